@@ -60,13 +60,15 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
   readonly #executor: Runner;
   readonly #undoTimeoutMs: number;
   readonly #labRemoved: AbortSignal | undefined;
+  readonly #isTest: boolean;
   /** Changes made by this process and not yet undone, the oldest first. */
   readonly #pending = new Map<string, UndoableChange<Runner>>();
   readonly #applyAbort = new AbortController();
   readonly #undoAbort = new AbortController();
 
   /** @param labRemoved Aborted when the lab is removed, after which there is nothing to undo. */
-  constructor(executor: Runner, undoTimeoutMs: number, labRemoved?: AbortSignal) {
+  constructor(executor: Runner, undoTimeoutMs: number, labRemoved?: AbortSignal, isTest = false) {
+    this.#isTest = isTest;
     this.#executor = executor;
     this.#undoTimeoutMs = undoTimeoutMs;
     this.#labRemoved = labRemoved;
@@ -105,7 +107,8 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
     const newChanges = changes.filter((c) => !existingLines.includes(serializeJournalEntry(c.change)));
     const activeChanges = await appendToJournal(
       executor,
-      changes.map((c) => c.change),
+      newChanges.map((c) => c.change),
+      this.#isTest,
     );
     for (const entry of newChanges) this.#pending.set(serializeJournalEntry(entry.change), entry);
     try {

@@ -38,6 +38,8 @@ export interface LabExecutorOptions {
   readonly labRemoved?: AbortSignal | undefined;
   /** Timeout for undoing all of this process's changes after an abort. */
   readonly undoTimeoutMs?: number | undefined;
+  /** Set if this process holds the test lock. If it is killed, the next test undoes its changes. */
+  readonly isTest?: boolean;
 }
 
 /** Environment variable that identifies commands that modify the lab. It also names their command server lane. */
@@ -74,6 +76,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
       this,
       this.#options.undoTimeoutMs ?? UNDO_TIMEOUT_MS,
       this.#options.labRemoved,
+      this.#options.isTest,
     );
     return this.#changes;
   }

@@ -3,9 +3,11 @@ import { parseJsonWithSchema } from '../core/util/parse-json.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import type { CommandRunner } from './command-runner.ts';
 
+/** Marks the entries of a process that holds the test lock, which are not meant to outlast it. */
+const OWNER = { byTest: z.literal(true).optional() };
 const ENTRY_SCHEMA = z.union([
-  z.strictObject({ fault: z.string() }),
-  z.strictObject({ what: z.string(), node: z.string(), command: z.array(z.string()).min(1) }),
+  z.strictObject({ fault: z.string(), ...OWNER }),
+  z.strictObject({ what: z.string(), node: z.string(), command: z.array(z.string()).min(1), ...OWNER }),
 ]);
 
 /**
@@ -18,24 +20,29 @@ export function describeJournalEntry(change: JournalEntry): string {
   return 'fault' in change ? change.fault : change.what;
 }
 
-/** Serializes an entry as a journal line, which also serves as its identity. */
-export function serializeJournalEntry(change: JournalEntry): string {
+/** Serializes an entry as a journal line. The line without `byTest` serves as the entry's identity. */
+export function serializeJournalEntry({ byTest: _, ...change }: JournalEntry): string {
   return JSON.stringify(change);
+}
+
+function serializeTestEntry(change: JournalEntry): string {
+  return JSON.stringify({ ...change, byTest: true });
 }
 
 /** Records changes that are about to be made. Returns all changes that are then active, including these, the oldest first. */
 export async function appendToJournal(
   executor: CommandRunner,
   changes: readonly JournalEntry[],
+  byTest = false,
 ): Promise<readonly JournalEntry[]> {
-  return parseJournal(
-    await executor.runInFabric(scriptCommand('journal', 'add', ...changes.map(serializeJournalEntry))),
-  );
+  const lines = changes.map(byTest ? serializeTestEntry : serializeJournalEntry);
+  return parseJournal(await executor.runInFabric(scriptCommand('journal', 'add', ...lines)));
 }
 
 /** Removes undone changes from the journal. */
 export async function removeFromJournal(executor: CommandRunner, changes: readonly JournalEntry[]): Promise<void> {
-  await executor.runInFabric(scriptCommand('journal', 'remove', ...changes.map(serializeJournalEntry)));
+  const lines = [...changes.map(serializeJournalEntry), ...changes.map(serializeTestEntry)];
+  await executor.runInFabric(scriptCommand('journal', 'remove', ...lines));
 }
 
 /** Returns the active changes of a lab, of all processes, the oldest first. */

@@ -105,7 +105,7 @@ function toUndoableChange(fault: Fault, bootTimeoutMs: number) {
   };
 }
 
-function parseJournalFaults(executor: LabExecutor, changes: readonly JournalEntry[]): readonly Fault[] {
+export function parseJournalFaults(executor: LabExecutor, changes: readonly JournalEntry[]): readonly Fault[] {
   return changes.flatMap((change) => {
     const fault = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
     return fault?.ok ? [fault.value] : [];

@@ -1,10 +1,13 @@
+import type { EventSink } from '../../core/events.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { createUndoFailure } from '../changes.ts';
 import type { LabExecutor } from '../executor.ts';
 import { describeJournalEntry, type JournalEntry, readJournal } from '../journal.ts';
-import { reinjectFaults, undoJournalEntry } from './active.ts';
+import type { RunningLab } from '../lab-state.ts';
+import { requireRunningLab } from '../observe.ts';
+import { parseJournalFaults, reinjectFaults, undoJournalEntry } from './active.ts';
 import { describeExitAfterRestart } from './program.ts';
 
 /** How long to wait for commands left running by a killed process. */
@@ -33,7 +36,6 @@ export async function healAll(
   bootTimeoutMs: number,
   report: (progress: HealProgress) => void,
 ): Promise<void> {
-  const { signal } = executor;
   // A change that a killed process had started must not take effect after it is undone.
   await executor.waitForChangeCommands(PENDING_COMMAND_TIMEOUT_MS);
   if (requested && !(await isActive(executor, requested))) {
@@ -44,6 +46,54 @@ export async function healAll(
     ? [{ fault: requested.text }]
     : [...(await readJournal(executor))].reverse();
   if (changes.length === 0) report({ text: 'no active faults' });
+  await undoEntries(executor, changes, bootTimeoutMs, report);
+}
+
+/**
+ * Undoes the changes of a test that was killed, and notes the others, which stay. The caller holds the test lock, so no
+ * test that made a change is still running. Returns the state of the lab after that.
+ * @throws Failure listing the changes that could not be undone.
+ */
+export async function undoLeftoverChanges(
+  executor: LabExecutor,
+  bootTimeoutMs: number,
+  emit: EventSink,
+): Promise<RunningLab> {
+  const { name } = executor.running;
+  const journal = await readJournal(executor);
+  const [leftovers, others] = [journal.filter((c) => c.byTest), journal.filter((c) => !c.byTest)];
+  const list = (changes: readonly JournalEntry[]) => changes.map(describeJournalEntry).join(', ');
+  if (leftovers.length > 0) {
+    emit({ type: 'note', text: `undoing what an earlier test left in ${name}: ${list(leftovers)}` });
+    await executor.waitForChangeCommands(PENDING_COMMAND_TIMEOUT_MS);
+    await undoEntries(executor, leftovers.toReversed(), bootTimeoutMs, () => undefined);
+  }
+  if (others.length > 0)
+    emit({
+      type: 'note',
+      text: `testing ${name} with active faults or changes (${list(others)}); run \`lab heal ${name}\` to undo them`,
+    });
+  return requireRunningLab(executor.engine, name);
+}
+
+/** Returns the nodes that a test has killed or stopped. That test, or else the next one, restarts them. */
+export async function listNodesStoppedByTest(executor: LabExecutor): Promise<readonly string[]> {
+  const changes = (await readJournal(executor)).filter((c) => c.byTest);
+  return listStoppedNodes(executor, changes);
+}
+
+function listStoppedNodes(executor: LabExecutor, changes: readonly JournalEntry[]): readonly string[] {
+  return parseJournalFaults(executor, changes)
+    .filter((fault) => faultDefinitions[fault.kind].getNodeEffect(fault) === 'exited')
+    .map(({ node }) => node);
+}
+
+async function undoEntries(
+  executor: LabExecutor,
+  changes: readonly JournalEntry[],
+  bootTimeoutMs: number,
+  report: (progress: HealProgress) => void,
+): Promise<void> {
   const tryUndo = async (change: JournalEntry): Promise<string | undefined> => {
     const parsed = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
     const text = parsed?.ok
@@ -60,15 +110,15 @@ export async function healAll(
   };
   const failed: JournalEntry[] = [];
   for (const change of changes) {
-    signal.throwIfAborted();
+    executor.signal.throwIfAborted();
     if ((await tryUndo(change)) !== undefined) failed.push(change);
   }
   // Retry, because an undo may have needed a node that has since been restarted.
   const remaining: string[] = [];
   for (const change of failed) remaining.push(...[(await tryUndo(change)) ?? []].flat());
-  // The other active faults of the node are injected again after its restart.
-  if (requested && remaining.length === 0 && faultDefinitions[requested.kind].getNodeEffect(requested) === 'exited')
-    for (const other of await reinjectFaults(executor, requested.node))
-      report({ text: `still active: ${faultDefinitions[other.kind].describe(other)[0]}` });
   if (remaining.length > 0) throw createUndoFailure(executor.running.name, remaining);
+  // The other active faults of a node are injected again after its restart.
+  for (const node of listStoppedNodes(executor, changes))
+    for (const other of await reinjectFaults(executor, node))
+      report({ text: `still active: ${faultDefinitions[other.kind].describe(other)[0]}` });
 }

@@ -141,6 +141,8 @@ export async function testLab(
     )
       throw new Failure('edited-before-test', { lab: lab.name });
     if (alreadyRunning) collectLabSecrets(running.lab, redactor);
+    if (createdFabricId === undefined)
+      running = await undoLeftoverChanges(new LabExecutor(engine, running, signal), run.bootTimeoutMs, record);
     engine.waitForExit(running.fabric.id, fabricWatch.signal).then(
       () => labRemoved.abort(createTakenDownFailure(lab.name, 'tested')),
       () => undefined,
@@ -284,7 +286,7 @@ async function runTest(
   engine: Engine,
   running: RunningLab,
   { evidence, emit, signal, labRemoved, results, leftoverChanges }: TestSession,
-  { lab, bootTimeoutMs, bail, keepsRunning, alreadyRunning }: TestRun & { readonly keepsRunning: boolean },
+  { lab, bootTimeoutMs, bail, keepsRunning }: TestRun & { readonly keepsRunning: boolean },
 ): Promise<void> {
   const segments = running.lab.segments.map((s) => s.name);
   const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
@@ -293,15 +295,9 @@ async function runTest(
     labRemoved,
   });
   const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
-  const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs };
+  const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
   const testbed = new Testbed(engine, { ...running, lab }, signal, options);
   try {
-    const activeChanges = alreadyRunning ? await readJournal(testbed) : [];
-    if (activeChanges.length > 0)
-      emit({
-        type: 'note',
-        text: `testing ${running.name} with active faults or changes (${activeChanges.map(describeJournalEntry).join(', ')}); run \`lab heal ${running.name}\` to undo them`,
-      });
     await runScenario(testbed, bail, results);
   } finally {
     const { activeDescriptions } = testbed.changes;

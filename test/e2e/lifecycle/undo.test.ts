@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, renameSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { readLab } from '../../../src/config/read.ts';
@@ -12,6 +12,7 @@ import {
   type LabFile,
   onContainerCommand,
   readFnatLabFile,
+  runLab,
   runLabOk,
   spawnLab,
   TRACE_COMMANDS_ENV,
@@ -188,6 +189,37 @@ describe('a fault', () => {
       // Each run may leave a command server behind until it times out.
     },
     FAULTS.length * (10_000 + CLEANUP_TIMEOUT_MS),
+  );
+});
+
+describe('the next test', () => {
+  const NAME = 'undo-leftover';
+  afterAll(() => runLabOk(['down', NAME]));
+
+  it.each([
+    ['cut:lb1', 'folder'],
+    ['pause:lb1', 'name'],
+    ['kill:lb1', 'name'],
+    ['kill:lb1', 'folder'],
+  ])(
+    'undoes %s of a killed test if the lab is given by %s, and keeps the faults of the user',
+    async (inject, givenBy) => {
+      const file = readFnatLabFile();
+      const nodes = { ...file.nodes, spare: { kind: 'host', lan: '192.168.100.77' } };
+      const path = writeLab(folder, { ...file, nodes, lab: NAME, scenario: [{ fault: inject }] });
+      await runLabOk(['up', path, '--recreate']);
+      await runLabOk(['fault', NAME, 'mute:spare']);
+      const argument = givenBy === 'name' ? NAME : dirname(path);
+      await interrupt(['test', argument], 'SIGKILL', [FAULT_LINE]);
+      expect((await runLabOk(['fault', NAME])).stdout).toBe(`mute:spare\n${inject}\n`);
+
+      const { stdout } = await runLabOk(['test', argument]);
+      expect(stdout).toContain(`undoing what an earlier test left in ${NAME}: ${inject}\n`);
+      expect(stdout).toContain('with active faults or changes (mute:spare)');
+      expect((await runLabOk(['fault', NAME])).stdout).toBe('mute:spare\n');
+      expect((await runLab(['exec', NAME, 'spare', '--', 'ping', '-c1', '-w1', '192.168.100.11'])).code).toBe(1);
+    },
+    240_000,
   );
 });
 

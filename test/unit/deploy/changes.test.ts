@@ -40,6 +40,16 @@ function createFixture(options: LabExecutorOptions = {}) {
 const makeChange = (name: string) => createCommandChange(`${name} done`, 'n', [`undo-${name}`]);
 
 describe('changes to a running lab', () => {
+  it("marks a test's changes, but does not take over those that were active", async () => {
+    const { hand: executor, journal } = createFixture({ isTest: true });
+    const [own, users] = [makeChange('a'), makeChange('b')];
+    journal.push(serializeJournalEntry(users.change));
+    await executor.changes.apply([own, users], async () => undefined);
+    expect(await readJournal(executor)).toEqual([users.change, { ...own.change, byTest: true }]);
+    await executor.changes.undo([own, users]);
+    expect(journal).toEqual([]);
+  });
+
   it('journals a change before applying it, then undoes it and removes the entry', async () => {
     const { hand: executor, done, journal } = createFixture();
     const a = makeChange('a');

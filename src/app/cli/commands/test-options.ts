@@ -3,6 +3,8 @@ import { Failure } from '../../../core/errors/failure.ts';
 import type { DriverChoice } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { formatUpCommand } from '../../../deploy/diagnose.ts';
+import { LabExecutor } from '../../../deploy/executor.ts';
+import { listNodesStoppedByTest } from '../../../deploy/faults/heal.ts';
 import { acquireLabLock } from '../../../deploy/lab-lock.ts';
 import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
 import { grepLab } from '../../../verify/scenario/grep.ts';
@@ -139,8 +141,13 @@ export async function findLab(
     .filter((n) => !running.nodes.get(n.name)?.running || unfinished.includes(n.name))
     .map((n) => n.name);
   if (unfinished === 'all') return { lab: loadLab(argument, options, options), alreadyRunning: false };
-  if (stoppedNodes.length > 0)
-    throw new Failure('nodes-not-running', { lab: name, nodes: stoppedNodes, upCommand: formatUpCommand(running) });
+  if (stoppedNodes.length > 0) {
+    const executor = new LabExecutor(engine, { ...running, lab: running.lab, fabric: running.fabric }, signal);
+    const stoppedByTest = await listNodesStoppedByTest(executor);
+    const nodes = stoppedNodes.filter((node) => !stoppedByTest.includes(node));
+    if (nodes.length > 0)
+      throw new Failure('nodes-not-running', { lab: name, nodes, upCommand: formatUpCommand(running) });
+  }
   const ignoredFlags = STARTUP_FLAGS.filter(([key]) => options[key] !== undefined).map(([, flag]) => flag);
   if (ignoredFlags.length > 0 && !options.watch)
     emit({
