@@ -268,6 +268,15 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       (await executor.runTimed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE)))
         .startedAtUs,
   },
+  'restart-network': {
+    async inject(executor, { node }) {
+      const links = getLinks(getNode(executor.lab, node)).map(({ name }) => name);
+      // In its own session, the script brings the links up again even if this process is killed.
+      const command = ['setsid', '--fork', '--wait', ...scriptCommand('restart-network', ...links)];
+      return (await executor.runTimed(node, command)).startedAtUs;
+    },
+    heal: (executor) => executor.nowUs(),
+  },
   delvip: {
     async inject(executor, fault) {
       const vip = getDeletedVip(fault);

@@ -21,7 +21,7 @@ export function getLinkUpDetection(lab: Lab, fault: Fault): DataPlane['detection
   return getNodeDataPlane(lab, fault)?.detection;
 }
 
-export function getNodeDataPlane(lab: Lab, fault: Fault): DataPlane | undefined {
+export function getNodeDataPlane(lab: Pick<Lab, 'nodes'>, fault: Fault): DataPlane | undefined {
   const node = getNode(lab, fault.node);
   return node.driver ? getDriver(node).dataPlane?.(node) : undefined;
 }

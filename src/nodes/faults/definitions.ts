@@ -288,6 +288,22 @@ export const faultDefinitions = {
     losslessReason: 'a reload must not interrupt the service',
     isHarmlessOnBackup: true,
   }),
+  'restart-network': define({
+    targetKind: 'node',
+    isOneShot: true,
+    summary: "take the node's interfaces down, and bring them up with only the addresses and routes of the lab file",
+    describe: ({ node }) => [`the network of ${node} is restarted`, `the network of ${node} is left as it is`],
+    validate(fault, lab) {
+      const refusal = `cannot restart the network of "${fault.node}"`;
+      if (getNode(lab, fault.node).container)
+        return `${refusal} because it is a custom container, with routes that the lab does not know`;
+      const dataPlane = getNodeDataPlane(lab, fault);
+      return (
+        dataPlane &&
+        `${refusal} because ${dataPlane.program} drives its interfaces; use stop:${fault.node}/${dataPlane.program}`
+      );
+    },
+  }),
   delvip: define({
     targetKind: 'director',
     amount: { placeholder: 'VIP', expects: 'the VIP to delete', isValid: (text) => parseAddress(text) !== undefined },

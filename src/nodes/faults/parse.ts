@@ -31,7 +31,7 @@ function formatAmountSyntax(amount: FaultDefinition['amount']): string {
 }
 
 const FAULT_PATTERN =
-  /^([a-z]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+(?:\+[a-z0-9-]+)*))?(?:=(\S+))?$/;
+  /^([a-z-]+):([a-z0-9-]+)(?:\+([a-z0-9-]+))?(?:\/([\w.-]+))?(?:@([a-z0-9-]+(?:\+[a-z0-9-]+)*))?(?:=(\S+))?$/;
 
 /**
  * Parses a fault such as `kill:lb1` or `loss:lb1@lan=10%` and validates it against the lab. Returns an error message on

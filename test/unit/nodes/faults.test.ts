@@ -45,6 +45,7 @@ describe('fault syntax', () => {
     ['cut:lb1', { kind: 'cut', segments: ['lan'] }],
     ['loss:rs1@lan', { kind: 'loss', segments: ['lan'], amount: '10%' }],
     ['delay:lb1=200ms', { kind: 'delay', amount: '200ms' }],
+    ['restart-network:lb1', { kind: 'restart-network', node: 'lb1' }],
     ['partition:lb1+lb2', { kind: 'partition', other: 'lb2' }],
     ['poison:rs2=192.168.100.254', { kind: 'poison', amount: '192.168.100.254' }],
   ])('parses %s', (text, expected) => expect(fault(text)).toMatchObject({ text, ...expected }));
@@ -68,6 +69,14 @@ describe('fault syntax', () => {
   ])('rejects %s with a helpful message', (text, expected) => {
     const parsed = parseFault(text, lab);
     expect(parsed.ok ? '' : parsed.error).toMatch(expected);
+  });
+
+  it.each([
+    [{ driver: 'dpvs' }, /because dpvs drives its interfaces/],
+    [{ container: { image: 'app' } }, /because it is a custom container/],
+  ] as const)('refuses to restart the network of a node with %o', (change, expected) => {
+    const nodes = lab.nodes.map((node) => (node.name === 'lb1' ? { ...node, ...change } : node));
+    expect(() => fault('restart-network:lb1', { ...lab, nodes })).toThrow(expected);
   });
 
   it('combines netem faults on a link, using the latest of each kind', () => {
