@@ -8,6 +8,7 @@ import {
   getBlockedLinkAdvertEffect,
   getCarrierLossAdvertEffect,
   getLinkRoutingEffect,
+  getNetworkRestartBudget,
   getProgramAdvertEffect,
   getProgramRoutingEffect,
   getReelectionBudget,
@@ -293,6 +294,7 @@ export const faultDefinitions = {
     isOneShot: true,
     summary: "take the node's interfaces down, and bring them up with only the addresses and routes of the lab file",
     describe: ({ node }) => [`the network of ${node} is restarted`, `the network of ${node} is left as it is`],
+    getRepairBudget: getNetworkRestartBudget,
     validate(fault, lab) {
       const refusal = `cannot restart the network of "${fault.node}"`;
       if (getNode(lab, fault.node).container)

@@ -2,10 +2,21 @@ import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findVrrpInstanceByAddress, getNode, getServiceVrrpInstances } from '../../core/model/lookup.ts';
+import {
+  findVrrpInstanceByAddress,
+  getNode,
+  getPreferredMasters,
+  getServiceVrrpInstances,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { describeSkewTime, skewTimeMs } from '../../core/model/vrrp-timers.ts';
+import {
+  describeMasterDownInterval,
+  describeSkewTime,
+  masterDownIntervalMs,
+  skewTimeMs,
+} from '../../core/model/vrrp-timers.ts';
 import { getDriver } from '../drivers/index.ts';
 import { getRoutingDaemon } from '../frr/domain.ts';
 import { KEEPALIVED } from '../keepalived/conf.ts';
@@ -110,4 +121,23 @@ export function getReelectionBudget(fault: Fault, service: Service, lab: Lab): B
       })),
     )
     .sort((a, b) => b.ms - a.ms)[0];
+}
+
+/**
+ * Returns how long a service may be down after a director's links were restarted. A master cannot resign over a link that
+ * is down, and returns as a backup, so every member waits for its master down interval.
+ */
+export function getNetworkRestartBudget({ node }: Fault, service: Service, lab: Lab): Budget | undefined {
+  const instances = getServiceVrrpInstances(lab, service).filter((vrrp) => getVrrpMemberNames(vrrp).includes(node));
+  const elections = instances
+    .filter((vrrp) => getPreferredMasters(vrrp).some((m) => m.node === node))
+    .flatMap((vrrp) =>
+      vrrp.members.map(({ priority }) => ({
+        ms: masterDownIntervalMs(vrrp, priority),
+        description: `new election: ${describeMasterDownInterval(vrrp, priority)}`,
+      })),
+    );
+  return (
+    elections.sort((a, b) => b.ms - a.ms)[0] ?? (instances[0] && { ms: 0, description: 'a backup carries no traffic' })
+  );
 }

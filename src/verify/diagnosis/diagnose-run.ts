@@ -69,7 +69,8 @@ function listSymptoms(incident: Incident): readonly Symptom[] {
     const symptom = explainFailedCheck(incident);
     // Most faults lose a few requests, which says nothing about why established connections broke.
     const isAboutConnections = /\.(outage|impact)$/.test(id) && symptom.suspects.length > 0;
-    const trace = REQUEST_CHECKS.test(id) && !isAboutConnections ? traceFailedRequest(incident) : undefined;
+    const isExplained = isAboutConnections || symptom.suspects[0]?.cause === 'reply-source';
+    const trace = REQUEST_CHECKS.test(id) && !isExplained ? traceFailedRequest(incident) : undefined;
     return trace ? [trace, symptom] : [symptom];
   } catch (error) {
     if (error instanceof ObservationError) return [describeFailedCheck(incident)];

@@ -12,7 +12,7 @@ import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
-import { describeJournalEntry, readJournal } from '../../deploy/journal.ts';
+import { undoLeftoverChanges } from '../../deploy/faults/heal.ts';
 import { UnsupportedLabError } from '../../deploy/kernels/choose-kernels.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
