@@ -23,7 +23,7 @@ const SUBFOLDER_ORDER = {
   nodes: ['images', 'base|frr', 'apps', 'kernels', 'drivers|keepalived', 'provision', 'faults', 'paths'],
   config: ['keepalived', 'schema|resolve|steps', 'lint'],
   runtime: ['engine|images', 'fabric'],
-  verify: ['recording|results', 'actions|checks|collect|diagnosis', 'steps', 'scenario'],
+  verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'scenario'],
   report: ['graph', 'terminal', 'page'],
   app: ['library', 'live', 'fleet', 'cli'],
 };
@@ -56,23 +56,13 @@ const rules = [
   {
     name: 'evaluation-needs-no-lab',
     comment: 'Checks and diagnoses read only the recording, so that a replay gives the same results.',
-    from: { path: '^src/verify/(checks|diagnosis)/' },
+    from: { path: '^src/verify/(analysis|prediction|checks|diagnosis)/' },
     to: { path: '^src/(verify/collect|deploy|runtime)/' },
   },
   {
     name: 'evaluation-does-no-io',
-    from: { path: '^src/verify/(checks|diagnosis)/' },
+    from: { path: '^src/verify/(analysis|prediction|checks|diagnosis)/' },
     to: { dependencyTypes: ['core'] },
-  },
-  {
-    name: 'collectors-and-diagnosis-run-no-actions',
-    from: { path: '^src/verify/(collect|diagnosis)/' },
-    to: { path: '^src/verify/actions/' },
-  },
-  {
-    name: 'collectors-and-checks-do-not-diagnose',
-    from: { path: '^src/verify/(collect|checks)/' },
-    to: { path: '^src/verify/diagnosis/' },
   },
   {
     name: 'only-app-uses-the-importer',

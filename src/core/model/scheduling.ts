@@ -44,3 +44,6 @@ export function gcd(a: number, b: number): number {
 export function keepsClients(service: Service): service is VirtualService {
   return isVirtualService(service) && (service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler));
 }
+
+/** Caps the connections opened to saturate a server or to observe a weighted scheduling cycle. */
+export const MAX_HELD_CONNECTIONS = 500;

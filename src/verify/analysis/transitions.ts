@@ -101,7 +101,7 @@ function listWeightRows(lab: Lab, table: ServiceTable): ReadonlyMap<string, Weig
 }
 
 /** Returns how a director's weights differ between two of its tables. */
-export function diffWeights(
+function diffWeights(
   lab: Lab,
   director: string,
   before: ServiceTable,
@@ -140,7 +140,7 @@ function readWeightTransitions(recording: Recording, director: string, startUs: 
 }
 
 /** Returns how the next hops of a domain differ between two times. */
-export function diffNextHops(
+function diffNextHops(
   recording: Recording,
   domain: RoutingDomain,
   beforeUs: number,

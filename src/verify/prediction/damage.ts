@@ -57,7 +57,7 @@ import { listExpectedTransitions, predictServerRemovals } from './transitions.ts
  * - `erratic`: the service recovers, but can lose requests again.
  * - `moving`: two masters take the VIP from each other, and the requests that are open at that moment are lost.
  */
-export type LastingDamage = 'down' | 'most' | 'some' | 'pinned' | 'erratic' | 'moving';
+type LastingDamage = 'down' | 'most' | 'some' | 'pinned' | 'erratic' | 'moving';
 
 export interface Damage extends ProbeSeries {
   /** The longest outage. Without it, the service must recover but the duration is only measured. */

@@ -1,13 +1,13 @@
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { listServices } from '../../core/model/lookup.ts';
+import { MAX_HELD_CONNECTIONS } from '../../core/model/scheduling.ts';
 import type { Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../nodes/drivers/timeouts.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
-import { MAX_HELD_CONNECTIONS } from '../checks/scheduling/scheduler-test.ts';
 import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 
 /** Time between requests to a service while no transition is pending. */

@@ -177,7 +177,7 @@ export function getObservationMs(phase: Phase): number {
 }
 
 /** The health checks of a proxy on the directors are unknown. HAProxy's defaults take this long: inter 2s, fall 3. */
-export const PROGRAM_CYCLE_MS = 6000;
+const PROGRAM_CYCLE_MS = 6000;
 
 /**
  * Returns how long a state must last until every health check and tracker has run once in it. A health check that has

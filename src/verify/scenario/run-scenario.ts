@@ -3,11 +3,11 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Action } from '../actions/action.ts';
-import { needsSnapshot, snapshotNodesAction } from '../actions/snapshot-nodes.ts';
 import { describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
+import { needsSnapshot, snapshotNodesAction } from './snapshot-nodes.ts';
 
 /** How often undecided checks are evaluated. This affects when a stage ends, but not what is measured. */
 const EVALUATION_INTERVAL_MS = 100;

@@ -11,6 +11,8 @@ import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
 import { createChangeAction } from '../actions/faults.ts';
+import type { OutageEnd } from '../actions/outage.ts';
+import { createOutageEndAction } from '../actions/outage.ts';
 import {
   createAdvertWaitAction,
   createHandOverAction,
@@ -33,10 +35,8 @@ import { matchesAny } from '../analysis/transitions.ts';
 import { planExpectation } from '../checks/availability/expectations.ts';
 import type { WindowRules } from '../checks/availability/invariants.ts';
 import { planLoad } from '../checks/availability/load.ts';
-import type { OutageEnd } from '../checks/availability/outage.ts';
 import {
   buildOutageCheck,
-  createOutageEndAction,
   findDamagePeriod,
   getDamageStartUs,
   getOutageCheckKey,

@@ -1,13 +1,7 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/check-summary.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import {
-  getAnyService,
-  getNode,
-  getNodeMacs,
-  getRealServerName,
-  getServiceVrrpInstances,
-} from '../../../core/model/lookup.ts';
+import { getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { Service } from '../../../core/model/service.ts';
 import { isVirtualService } from '../../../core/model/service.ts';
 import type { StepOf } from '../../../core/model/step.ts';
@@ -16,24 +10,18 @@ import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
-import { pinsClientsToDeadServers } from '../../../nodes/faults/health-budget.ts';
-import { listDisabledServers } from '../../../nodes/faults/server-effects.ts';
-import type { Action } from '../../actions/action.ts';
-import { findFailbackAdvert } from '../../actions/faults.ts';
-import { createRestartWaitAction } from '../../actions/prepare-fault.ts';
-import { createSettleAction, readChange, testHeldConnections } from '../../actions/settle.ts';
+import type { OutageEnd, OutageObservation } from '../../actions/outage.ts';
+import { findObstacle, mustRecover, OVERTIME_MS, observeOutage } from '../../actions/outage.ts';
+import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
 import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
 import { describeFrames } from '../../analysis/frames.ts';
-import { getRequestTimeoutMs } from '../../analysis/requests.ts';
 import type { ProbeSeries } from '../../analysis/samples.ts';
 import {
   describeSeries,
   hasRecovered,
   measureHeldConnections,
   measureLatency,
-  measureOutage,
-  measureStream,
   readSeries,
 } from '../../analysis/samples.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';
@@ -48,13 +36,10 @@ import {
   hasAnnouncementRace,
   splitBrainDurationMs,
 } from '../../analysis/vrrp-sender.ts';
-import type { Probes } from '../../collect/probes.ts';
-import type { Testbed } from '../../collect/testbed.ts';
 import { extendForAnnouncementRace, minFailureDetectionMs } from '../../prediction/budget.ts';
 import type { Damage } from '../../prediction/damage.ts';
-import { dependsOnUserPrograms, getOutageBudget } from '../../prediction/damage.ts';
 import type { Phase } from '../../prediction/phases.ts';
-import { describePhase, getAddedLatencyMs } from '../../prediction/phases.ts';
+import { describePhase } from '../../prediction/phases.ts';
 import { WATCH_MS } from '../../prediction/transitions.ts';
 import { RECORDING_FILE } from '../../recording/entries.ts';
 import type { ProbeSample } from '../../recording/probe-sample.ts';
@@ -64,21 +49,10 @@ import type { Check, Evaluation, Prerequisite } from '../check.ts';
 import { passIf } from '../check.ts';
 import { evaluateDuration, getLossTiming } from '../tolerance.ts';
 
-/** How long to keep recording past a budget, in order to report the size of the overrun. */
-const OVERTIME_MS = 5000;
-/** How long to wait for a recovery that depends on the timers of the user's programs. */
-const UNKNOWN_RECOVERY_MS = 20_000;
-/** How long an open connection may stay silent after a short outage, due to retransmission backoff. */
-const HELD_SILENCE_MS = 6000;
-/** The longest wait for a UDP flow to be rescheduled. By default, its connection entry lasts for five minutes. */
-const MAX_STREAM_WAIT_MS = 30_000;
 /** Requests that fail for this long in a row show that a service is down. */
 const MIN_DOWN_US = 225_000;
 
 const MAX_CITED_REQUESTS = 20;
-
-/** The end of the period in which a phase permits damage. All requests up to it have been reported. */
-export type OutageEnd = Awaited<ReturnType<Probes['sync']>>;
 
 /** Returns whether the outage of a series has a check of its own. Otherwise it may lose nothing. */
 export function hasOutageCheck({ isSelected, budget, lasting, continues, flow }: Damage): boolean {
@@ -88,144 +62,6 @@ export function hasOutageCheck({ isSelected, budget, lasting, continues, flow }:
 /** Returns the time from which a phase accounts for a series' requests. */
 export function getDamageStartUs(recording: Recording, phase: Phase, { continues }: Damage): number {
   return continues ? 0 : readChange(recording, phase).startUs;
-}
-
-/** Reads what a series saw from a phase's change up to `endUs`. */
-function observe(recording: Recording, phase: Phase, damage: Damage, endUs: number) {
-  const change = readChange(recording, phase);
-  const { samples, requests: all } = readSeries(recording, damage, { startUs: recording.stepStartUs, endUs });
-  const failbackUs = phase.failovers.map(
-    ({ vrrp, failsBack }) =>
-      (phase.heals && failsBack && findFailbackAdvert(recording, phase.fault, vrrp)?.timeUs) || 0,
-  );
-  // The losses of a service that was allowed to be down belong to the fault until its node is back.
-  const startUs =
-    damage.continues && phase.heals
-      ? Math.max(recording.result(createRestartWaitAction(phase)).endUs, ...failbackUs)
-      : Math.min(change.value.startUs, phase.heals ? change.startUs : Infinity);
-  const rerouted = findResetsByRouteChange(recording, damage.service, all);
-  const requests = all.filter((s) => !rerouted.includes(s));
-  // The timers of the backups start at the last advert, however long the command takes to return.
-  const lastAdvertUs = phase.failovers.map(
-    ({ vrrp, from }) =>
-      findAdverts(recording, vrrp, [from], startUs).findLast((p) => p.timeUs <= change.value.endUs)?.timeUs ?? startUs,
-  );
-  const changedUs = lastAdvertUs[0] ? Math.max(...lastAdvertUs) : change.value.endUs;
-  return {
-    startUs,
-    changeMs: phase.heals ? 0 : (changedUs - startUs) / 1000,
-    settledUs: recording.result(createSettleAction(phase)).endUs,
-    requests,
-    outage: measureOutage(requests, startUs, rerouted),
-    stream: measureStream(samples, startUs),
-    held: measureHeldConnections(samples, change.startUs),
-    deadServers: readDeadServers(recording, phase, damage.service),
-  };
-}
-
-type Observation = ReturnType<typeof observe>;
-
-/**
- * Returns the requests that were reset because a router moved them to another director, like any open connection. That says
- * nothing about whether new connections work. The probe has one request in flight, so a route change explains one reset.
- */
-function findResetsByRouteChange(recording: Recording, { vip }: Service, requests: readonly ProbeSample[]) {
-  const resets = requests.filter((s) => s.why === 'reset');
-  return recording
-    .entries('route')
-    .filter(({ destination }) => destination === vip)
-    .flatMap(({ sinceUs = Infinity, timeUs }) => resets.find((s) => sinceUs <= s.end && s.at <= timeUs) ?? []);
-}
-
-/**
- * Returns whether and until when the active directors used the real servers that a fault disables. Hashing or a small
- * weight can hide them from the probe.
- */
-function readDeadServers(recording: Recording, { lab, fault, heals }: Phase, { name }: Service) {
-  const service = lab.services.find((s) => s.name === name);
-  const isDrained = faultDefinitions[fault.kind].getServerEffect(fault) === 'draining';
-  // These schedulers keep servers in reserve, so a weight does not imply traffic.
-  if (!service || heals || isDrained || ['fo', 'ovf'].includes(service.scheduler)) return { untilUs: 0 };
-  const directors = getActiveDirectors(recording, service).filter((d) => d.name !== fault.node);
-  const weights = listDisabledServers(lab, service, fault).flatMap((r) =>
-    getServerWeights(recording, service, getRealServerName(r), directors),
-  );
-  const stale = weights.find(
-    ({ weight }) => weight !== 'none' && (weight > 0 || pinsClientsToDeadServers(lab, service)),
-  );
-  return {
-    untilUs: Math.max(0, ...weights.map((w) => w.earliestUs)),
-    problem: stale && `${stale.director} still sends connections to ${fault.node}`,
-  };
-}
-
-function mustRecover({ lasting, budget }: Damage): boolean {
-  return lasting === undefined || lasting === 'erratic' || (lasting === 'moving' && budget !== undefined);
-}
-
-/** Returns whether the check waits for a UDP flow to resume. */
-function awaitsStream({ budget, streamBudget }: Damage): boolean {
-  return streamBudget ? streamBudget.ms <= MAX_STREAM_WAIT_MS : budget !== undefined;
-}
-
-/** Describes why a service does not count as recovered although requests may succeed. */
-function findObstacle(damage: Damage, { deadServers, stream, settledUs }: Observation): string | undefined {
-  const isStreamStuck = stream && stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs;
-  return (
-    deadServers.problem ??
-    (isStreamStuck && awaitsStream(damage) ? 'the existing UDP flow gets no responses' : undefined)
-  );
-}
-
-/** Returns when to stop waiting for a series: for its recovery, or to see that its damage lasts. */
-function getDeadlineUs(phase: Phase, damage: Damage, { startUs, settledUs }: Observation): number {
-  const { budget, streamBudget, lasting, service } = damage;
-  const predictedMs =
-    lasting === 'down' ? (getOutageBudget(phase, getAnyService(phase.lab, service.name))?.ms ?? 0) : 0;
-  if (!mustRecover(damage)) return Math.max(settledUs, startUs + 1000 * (predictedMs + WATCH_MS));
-  const limitMs = Math.max(budget?.ms ?? 0, streamBudget && awaitsStream(damage) ? streamBudget.ms : 0);
-  const overtimeMs = !budget && dependsOnUserPrograms(phase.lab, service) ? UNKNOWN_RECOVERY_MS : OVERTIME_MS;
-  return (
-    Math.max(settledUs, startUs + 1000 * limitMs) +
-    1000 * (overtimeMs + getRequestTimeoutMs(service, getAddedLatencyMs(phase.active)))
-  );
-}
-
-/** Waits until every series has recovered or run out of time, tests the held connections, and ends the outage. */
-export function createOutageEndAction(phase: Phase, damages: readonly Damage[]): Action<OutageEnd> {
-  const run = async (testbed: Testbed) => {
-    const isOver = (recording: Recording, damage: Damage) => {
-      const seen = observe(recording, phase, damage, Infinity);
-      const lastUs = seen.requests.at(-1)?.at ?? 0;
-      const deadlineUs = getDeadlineUs(phase, damage, seen);
-      if (!mustRecover(damage)) return lastUs >= deadlineUs || recording.nowUs > deadlineUs + 1000 * OVERTIME_MS;
-      return (
-        recording.nowUs >= deadlineUs ||
-        (hasRecovered(seen.outage.attempts, seen.settledUs) && !findObstacle(damage, seen))
-      );
-    };
-    const deadlinesUs = damages.map((damage) =>
-      getDeadlineUs(phase, damage, observe(testbed.recording, phase, damage, Infinity)),
-    );
-    const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
-    await testbed.waitUntil((recording) => damages.every((damage) => isOver(recording, damage)), timeoutMs);
-    const { startUs } = readChange(testbed.recording, phase);
-    const getTimeoutMs = ({ flow, service }: Damage) => {
-      const usualMs = getRequestTimeoutMs(
-        { latencyMs: (service.latencyMs ?? 0) + getAddedLatencyMs(phase.active) },
-        PROBE_TIMEOUT_MS,
-      );
-      // The retransmission timeout doubles, so the next attempt can be as far away as the outage was long.
-      if (flow === 'survives') return usualMs + HELD_SILENCE_MS + (testbed.recording.nowUs - startUs) / 1000;
-      return usualMs + (flow || phase.step.flows > 1 ? HELD_SILENCE_MS : 0);
-    };
-    await testHeldConnections(
-      testbed,
-      damages.filter((d) => d.isSelected).map((damage) => ({ ...damage, timeoutMs: getTimeoutMs(damage) })),
-    );
-    return testbed.probes.sync();
-  };
-  return { name: `wait for the end of the outage (${phase.key})`, run };
 }
 
 /** Returns the ID and subject of the check of a series' outage. */
@@ -246,7 +82,7 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
   const evaluate = (recording: Recording): Evaluation => {
     const { timeUs: endUs, silent } = recording.result(end).value;
     if (silent.includes(client)) throw new ObservationError(`the probe on ${client} ended or hung`);
-    const seen = observe(recording, phase, damage, endUs);
+    const seen = observeOutage(recording, phase, damage, endUs);
     const { outage, held, stream } = seen;
     if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
     const outcome = evaluateOutage(recording, phase, damage, seen);
@@ -292,7 +128,7 @@ export function findProbePause(
 }
 
 /** Measures the latency that a fault adds, and for how long a failover left two masters. */
-function measureSideEffects(recording: Recording, phase: Phase, { requests, startUs }: Observation) {
+function measureSideEffects(recording: Recording, phase: Phase, { requests, startUs }: OutageObservation) {
   const { netem, getAddedLatencyMs } = faultDefinitions[phase.fault.kind];
   if (phase.heals) return [];
   const latency = (netem ?? getAddedLatencyMs) && measureLatency(requests, readChange(recording, phase).value);
@@ -324,7 +160,7 @@ function measureSideEffects(recording: Recording, phase: Phase, { requests, star
 function evaluateFlows(
   recording: Recording,
   damage: Damage,
-  { held, startUs }: Observation,
+  { held, startUs }: OutageObservation,
   result: Evaluation,
 ): Evaluation {
   const { flow, service, client, budget } = damage;
@@ -347,7 +183,7 @@ function evaluateFlows(
   return { ...result, verdict: 'failed', timing: flow === 'survives' ? timing : undefined };
 }
 
-function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen: Observation): Evaluation {
+function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen: OutageObservation): Evaluation {
   const { service, client, lasting } = damage;
   const { outage, startUs, settledUs } = seen;
   if (lasting === 'down') return evaluateDown(seen);
@@ -398,12 +234,12 @@ function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen
   };
 }
 
-export function tallyFailures(lost: readonly ProbeSample[]): string {
+function tallyFailures(lost: readonly ProbeSample[]): string {
   return formatTally(lost.map((s) => s.why ?? 'error'));
 }
 
 /** Checks that a service went down, and stayed down until the timers that could bring it back had expired. */
-function evaluateDown({ outage: { attempts, lost, endUs }, startUs, changeMs }: Observation): Evaluation {
+function evaluateDown({ outage: { attempts, lost, endUs }, startUs, changeMs }: OutageObservation): Evaluation {
   // Links are cut one at a time, so a bond can fail over and recover before the change is complete.
   const earlyUs = attempts.findLast((s) => s.ok && s.at < startUs + 1000 * changeMs)?.at ?? 0;
   const down = lost.find(
@@ -420,7 +256,7 @@ function describeSilencedServer(
   recording: Recording,
   { fault }: Phase,
   service: Service,
-  { requests, startUs, changeMs }: Observation,
+  { requests, startUs, changeMs }: OutageObservation,
 ) {
   if (!isVirtualService(service) || !service.realServers.some((r) => r.node === fault.node)) return undefined;
   const changedUs = startUs + 1000 * changeMs;
@@ -468,7 +304,12 @@ export function isLostWhileMoving(recording: Recording, service: Service, { at, 
 }
 
 /** Compares the outage of a service that has recovered with its budget. */
-function evaluateRecoveredOutage(recording: Recording, phase: Phase, damage: Damage, seen: Observation): Evaluation {
+function evaluateRecoveredOutage(
+  recording: Recording,
+  phase: Phase,
+  damage: Damage,
+  seen: OutageObservation,
+): Evaluation {
   const { service, client, streamBudget } = damage;
   const { outage, stream, startUs, changeMs, deadServers, settledUs } = seen;
   const outageMs = (outage.endUs - outage.startUs) / 1000;
@@ -525,7 +366,7 @@ function extendAfterRace(recording: Recording, phase: Phase, service: Service, b
 function findLateLossTiming(
   recording: Recording,
   { service, client }: Damage,
-  outage: Observation['outage'],
+  outage: OutageObservation['outage'],
   budget: Budget,
 ): TimingFailure | undefined {
   const late = outage.lost.filter((s) => s.at >= outage.startUs + 1000 * budget.ms);
@@ -573,7 +414,7 @@ export function findDamagePeriod(
   if (budget?.ms === 0 && flow === 'survives' && !lasting && !continues) return undefined;
   const change = readChange(recording, phase);
   const endUs = recording.result(end).value.timeUs;
-  const { lost } = observe(recording, phase, damage, endUs).outage;
+  const { lost } = observeOutage(recording, phase, damage, endUs).outage;
   const transitions = readTransitions(recording, change.startUs).filter(({ timeUs }) => timeUs <= endUs);
   const lastUs = Math.max(change.endUs, lost.at(-1)?.end ?? 0, transitions.at(-1)?.timeUs ?? 0);
   const nextChangeUs = recording.entries('fault').find(({ timeUs }) => timeUs > endUs)?.timeUs ?? Infinity;

@@ -1,6 +1,6 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import { getRealServerName } from '../../../core/model/lookup.ts';
-import { getRoundLength, getSchedulableServers } from '../../../core/model/scheduling.ts';
+import { getRoundLength, getSchedulableServers, MAX_HELD_CONNECTIONS } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { parseFault } from '../../../nodes/faults/parse.ts';
@@ -10,7 +10,6 @@ import { describeResponses, getRespondingServers } from '../../analysis/requests
 import { getWeightHistory } from '../../analysis/tables.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Evaluation, passIf, type Stage } from '../check.ts';
-import { MAX_HELD_CONNECTIONS } from '../scheduling/scheduler-test.ts';
 
 /** How long `--dest-check default` keeps a server out after its first failure (DEST_INHIBIT_DURATION_MIN in DPVS). */
 const INHIBIT_MS = 5000;

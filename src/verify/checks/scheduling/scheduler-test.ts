@@ -10,9 +10,6 @@ import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
 
-/** Caps the connections opened to saturate a server or to observe a weighted scheduling cycle. */
-export const MAX_HELD_CONNECTIONS = 500;
-
 /** The requests before and after the busiest server was excluded. */
 export interface ExclusionTraffic {
   readonly before: readonly RequestResult[];

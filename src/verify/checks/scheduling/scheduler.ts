@@ -2,7 +2,12 @@ import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Scheduler } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { describeMacOwner, findRoutingDomain, getRealServerName } from '../../../core/model/lookup.ts';
-import { getConnectionsPerRound, getRoundLength, getSchedulableServers } from '../../../core/model/scheduling.ts';
+import {
+  getConnectionsPerRound,
+  getRoundLength,
+  getSchedulableServers,
+  MAX_HELD_CONNECTIONS,
+} from '../../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../../nodes/drivers/timeouts.ts';
@@ -28,13 +33,7 @@ import {
   defineSourceHashTest,
 } from './hashing.ts';
 import { binomialUpperBound } from './probability.ts';
-import {
-  countOccurrences,
-  getSchedulableNames,
-  MAX_HELD_CONNECTIONS,
-  planSchedulerTest,
-  type SchedulerTest,
-} from './scheduler-test.ts';
+import { countOccurrences, getSchedulableNames, planSchedulerTest, type SchedulerTest } from './scheduler-test.ts';
 
 /** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
 const TOLERANCE = 1;

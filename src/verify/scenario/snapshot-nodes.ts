@@ -2,12 +2,12 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
+import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { compareConfigFiles } from '../diagnosis/config-differences.ts';
 import { SNAPSHOT_ACTION_NAME } from '../diagnosis/incident.ts';
 import type { NodeSnapshot, OfflineSnapshot } from '../diagnosis/node-settings.ts';
 import type { Recording } from '../recording/recording.ts';
-import type { Action } from './action.ts';
 
 const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = {
   links: 'ip -d -o link',
