@@ -287,8 +287,11 @@ function generateVrrp(random, { isIpv6, twoArms, local, services, gatewayAddress
     };
   };
   const vrrp = generateInstances();
+  const isTcp = (services[serviceNames[0]].protocol ?? 'tcp') === 'tcp';
   const fault = random
-    .pick(random.percent(70) ? DIRECTOR_FAULTS : REAL_SERVER_FAULTS)
+    .pick(
+      random.percent(70) ? DIRECTOR_FAULTS : REAL_SERVER_FAULTS.filter((f) => isTcp || !/^(reset|halfopen):/.test(f)),
+    )
     .replace('rs1', local ? 'lb2' : 'rs1');
   // A master that loses the real servers keeps the VIP for as long as its adverts still get out.
   const isStranded = fault.startsWith('deaf:') || (fault.endsWith('@lan') && vrrp.VI?.on === 'wan');
