@@ -44,7 +44,8 @@ async function describeExitedTarget(executor: LabExecutor, { kind, node, other }
   // A real server is drained on the directors.
   if (kind === 'drain') return undefined;
   for (const name of other === undefined ? [node] : [node, other])
-    if (!(await executor.engine.isRunning(executor.getContainerId(name)))) return `${name} is not running`;
+    if (!(await executor.engine.isRunning(executor.getContainerId(name))))
+      return `node "${name}" of lab "${executor.running.name}" is not running`;
   return undefined;
 }
 

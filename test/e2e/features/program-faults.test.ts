@@ -104,7 +104,7 @@ it('refuses faults that cannot have an effect, and changes nothing', async () =>
 
 it('injects the other faults of a node again after it restarts', async () => {
   for (const fault of ['drain:rs1', 'hang:rs1/download', 'kill:rs1']) await runLabOk(['fault', LAB, fault]);
-  await expectRefusal('mute:rs1', /rs1 is not running/);
+  await expectRefusal('mute:rs1', /node "rs1" .* is not running/);
   await runLabOk(['heal', LAB, 'kill:rs1']);
   expect((await runLabOk(['fault', LAB])).stdout).toBe('drain:rs1\nhang:rs1/download\n');
   expect(await request('rs1', 80)).toBe(TIMED_OUT);
