@@ -23,9 +23,9 @@ vrrp:
 scenario:
   - contract: chat
   - contract: files
-  # all connections survive both failover and failback
-  - fault: { inject: kill:lb1, service: chat, flows: 8, flow: survives }
-  - fault: { inject: kill:lb1, service: files, flows: 8, flow: survives }
-  - fault: { inject: pause:lb1, service: files, flow: survives }
+  # all connections survive the failover. A restarted lb1 takes the VIP back before the sync daemon has sent it the idle ones
+  - fault: { inject: kill:lb1, flows: 8, flow: survives, failback: { flow: breaks } }
+  # a director that was only paused still knows them
+  - fault: { inject: pause:lb1, flow: survives }
   # connections break when their real server fails
-  - fault: { inject: kill:rs1, service: files, outage: partial, flows: 8, flow: breaks }
+  - fault: { inject: kill:rs1, outage: partial, flows: 8, flow: breaks }

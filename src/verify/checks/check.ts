@@ -24,7 +24,10 @@ export interface Evaluation
  * Refers to the latest result of another check in the run. Its dependents are blocked if it failed, even if a stall
  * explains that, or if it was blocked itself.
  */
-export type Prerequisite = Pick<CheckExpectation, 'id' | 'subject'>;
+export interface Prerequisite extends Pick<CheckExpectation, 'id' | 'subject'> {
+  /** Set if an inconclusive result blocks them too. */
+  readonly mustPass?: true;
+}
 
 export interface Check extends CheckExpectation {
   readonly requires?: readonly Prerequisite[];

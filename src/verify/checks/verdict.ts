@@ -14,9 +14,10 @@ export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, Pr
 
 /** Names the failed check that blocks these prerequisites, or returns undefined if none does. */
 export function describeBlocker(required: readonly Prerequisite[], prior: readonly PriorResult[]): string | undefined {
-  for (const { id, subject } of required) {
+  for (const { id, subject, mustPass } of required) {
     const latest = prior.findLast((result) => result.id === id && result.subject === subject);
-    if (latest?.verdict === 'failed' || latest?.stalled) return `blocked by ${id} ${subject}`;
+    if (latest?.verdict === 'failed' || latest?.stalled || (mustPass && latest?.verdict === 'inconclusive'))
+      return `blocked by ${id} ${subject}`;
     if (latest?.verdict === 'blocked') return latest.actual;
   }
   return undefined;

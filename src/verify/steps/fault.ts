@@ -10,7 +10,7 @@ import { formatList } from '../../core/text/list.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
-import { createChangeAction } from '../actions/faults.ts';
+import { createChangeAction, createInjectAction } from '../actions/faults.ts';
 import type { OutageEnd } from '../actions/outage.ts';
 import { createOutageEndAction } from '../actions/outage.ts';
 import {
@@ -98,7 +98,7 @@ function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
   return [
     ...(upgrade ? [upgrade.copy] : []),
     ready,
-    ...withPrerequisites(ready.checks ?? [], stages),
+    ...withPrerequisites([{ id: 'fault.ready', subject: lab.lab, mustPass: true }], stages),
     { actions: [releaseAction] },
   ];
 }
@@ -173,14 +173,14 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   const bfd = withdrawals.flatMap((w) =>
     heals && w.domain.bfd ? createBfdAction(w.domain, getRouteRecoveryBudget(w).ms) : [],
   );
-  return [
-    ...reload.before,
-    ...(affinity[0] ? withProbesPaused([{ actions: affinity.map(({ before }) => before) }]) : []),
-    {
-      waitingFor: describeWait(phase),
-      actions: [createProbeStartAction(lab, plan), ...planChange(phase), ...bfd],
-      checks: buildTransitionChecks(phase),
-    },
+  const effect: Prerequisite = { id: 'fault.effect', subject: fault.text, mustPass: true };
+  const change = {
+    waitingFor: describeWait(phase),
+    requires: heals ? [effect] : [],
+    actions: [createProbeStartAction(lab, plan), ...planChange(phase), ...bfd],
+    checks: [...(heals ? [] : [buildEffectCheck(phase)]), ...withPrerequisites([effect], buildTransitionChecks(phase))],
+  };
+  const consequences: readonly Stage[] = [
     ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
       waitingFor: 'the health checks',
@@ -205,6 +205,22 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       phase.active.flatMap(listLastingTransitions),
     ),
   ];
+  return [
+    ...reload.before,
+    ...(affinity[0] ? withProbesPaused([{ actions: affinity.map(({ before }) => before) }]) : []),
+    change,
+    ...withPrerequisites([effect], consequences),
+  ];
+}
+
+/** Checks that a fault was injected. Each injector confirms its own effect, and fails without one. */
+function buildEffectCheck({ fault }: Phase): Check {
+  const [expected] = faultDefinitions[fault.kind].describe(fault);
+  const evaluate = (recording: Recording): Evaluation => {
+    recording.result(createInjectAction(fault)); // throws if it failed
+    return { verdict: 'passed', actual: expected };
+  };
+  return { id: 'fault.effect', subject: fault.text, expected, evaluate };
 }
 
 function explainIfFailed(result: Evaluation, explainedBy: readonly Prerequisite[]): Evaluation {
