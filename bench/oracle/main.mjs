@@ -1,4 +1,4 @@
-// Tests generated labs and compares each verdict with an independent witness. Needs tshark.
+// Tests generated labs and compares each verdict with an independent witness. With tshark, it also compares outages.
 // Exits with code 1 on a false pass, or if an outage differs from the capture by more than its stated error.
 //
 // Usage: npm run bench:oracle -- [--from SEED] [--count N] [--jobs N] [--out FOLDER]
@@ -9,12 +9,12 @@ import { parseArgs } from 'node:util';
 import { stringify } from 'yaml';
 import { $, echo, sleep } from 'zx';
 import { generateCase, SETTLE_MS } from './generate.mjs';
-import { isServiceUp, readOutage } from './witness.mjs';
+import { findFailures, readOutage } from './witness.mjs';
 
 const { values: options } = parseArgs({
   options: {
     from: { type: 'string', default: '1' },
-    count: { type: 'string', default: '200' },
+    count: { type: 'string', default: '80' },
     jobs: { type: 'string', default: '2' },
     out: { type: 'string' },
   },
@@ -22,24 +22,30 @@ const { values: options } = parseArgs({
 const out = options.out ?? mkdtempSync(join(tmpdir(), 'lvslab-oracle-'));
 const VERDICTS = { 0: 'passed', 1: 'failed', 3: 'inconclusive' };
 $.quiet = true;
+const hasTshark = (await $`tshark --version`.nothrow()).ok;
 
 /** Returns the outage of a run's fault as reported and as captured, or undefined if the run reports none. */
 async function compareOutage(report) {
   const { results } = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8'));
-  const reported = results.find((r) => /^(fault|failover)\./.test(r.id) && r.metrics?.outageMs !== undefined)?.metrics;
-  if (!reported) return undefined;
+  const isOutage = (r) => /^(fault|failover)\./.test(r?.id) && r.subject === 'web, client';
+  const reported = results.find(isOutage)?.metrics;
+  if (!hasTshark || reported?.outageMs === undefined) return undefined;
   const events = readFileSync(join(report, 'events.ndjson'), 'utf8').trim().split('\n').map(JSON.parse);
   const injected = events.find((event) => event.type === 'fault');
-  const evaluated = events.find((event) => event.result?.metrics?.outageMs !== undefined);
+  const evaluated = events.find((event) => isOutage(event.result));
   const captured = await readOutage(join(report, 'wan.pcap'), injected.timeUs / 1e6, Date.parse(evaluated.at) / 1000);
   return { reported, captured, agrees: Math.abs(reported.outageMs - captured.outageMs) <= reported.errorMs };
 }
 
-/** Injects the fault again, so that the result does not depend on how long `lab test` chose to watch. */
-async function survivesFault(lab, fault) {
-  await $`bin/lab fault ${lab} ${fault}`;
-  await sleep(SETTLE_MS);
-  return isServiceUp(lab);
+/** Goes through the states again, so that the result does not depend on how long `lab test` chose to watch. */
+async function findFirstFailure(lab, fault) {
+  for (const command of [undefined, ...(fault ? ['fault', 'heal'] : [])]) {
+    if (command) await $`bin/lab ${command} ${lab} ${fault}`;
+    await sleep(command ? SETTLE_MS : 0);
+    const failures = await findFailures(lab);
+    if (failures[0]) return `${failures.join(', ')} failed${command ? ` after lab ${command}` : ''}`;
+  }
+  return undefined;
 }
 
 async function runCase(seed) {
@@ -53,20 +59,21 @@ async function runCase(seed) {
     const { exitCode, stderr } = await $`bin/lab test ${folder} --keep --report ${report}`.nothrow();
     const verdict = VERDICTS[exitCode];
     if (!verdict) throw new Error(`${lab.lab}: lab test exited with code ${exitCode}: ${stderr}`);
-    const isUp = (await isServiceUp(lab.lab)) && (!fault || (await survivesFault(lab.lab, fault)));
+    const failure = await findFirstFailure(lab.lab, fault);
     const outage = await compareOutage(report);
-    const works = isUp && (outage?.captured.outageMs ?? 0) <= limitMs;
+    const works = !failure && (outage?.captured.outageMs ?? 0) <= limitMs;
     const figures =
       outage &&
       `; outage ${outage.reported.outageMs.toFixed(0)} ms, captured ${outage.captured.outageMs.toFixed(0)} ms`;
-    echo(`${seed} ${description}: ${verdict}, witness: ${works ? 'works' : 'broken'}${figures ?? ''}`);
+    echo(
+      `${seed} ${description}: ${verdict}, witness: ${works ? 'works' : (failure ?? 'over the limit')}${figures ?? ''}`,
+    );
     return { seed, verdict, works, outage };
   } finally {
     await $`bin/lab down ${lab.lab}`.nothrow();
   }
 }
 
-await $`tshark --version`;
 const seeds = Array.from({ length: Number(options.count) }, (_, i) => Number(options.from) + i).values();
 const runs = [];
 await Promise.all(

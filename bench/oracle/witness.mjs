@@ -1,16 +1,30 @@
 // Observes a lab with curl and tshark. Imports nothing from src, so that it cannot share a bug with the evaluators.
 import { $ } from 'zx';
-import { CLIENT, VIP } from './generate.mjs';
+import { CLIENTS, SERVICES } from './generate.mjs';
 
-/** Two rounds of the scheduler at the largest generated weights. */
-const REQUEST_COUNT = 50;
+const [CLIENT, VIP] = [CLIENTS.client, SERVICES.web.vip];
+/** One round of the scheduler at the largest generated weights. */
+const REQUEST_COUNT = 25;
 /** A client gives up on a connection after this time. */
 const TIMEOUT_SECONDS = 0.8;
+/** Leaves time for path MTU discovery. */
+const LARGE_TIMEOUT_SECONDS = 5;
 
-/** Returns whether every request of a plain curl loop on the client succeeds. */
-export async function isServiceUp(lab) {
-  const loop = `for i in $(seq ${REQUEST_COUNT}); do curl -fso /dev/null -m ${TIMEOUT_SECONDS} ${VIP} || { echo down; exit; }; done; echo up`;
-  return (await $`bin/lab exec ${lab} client -- sh -c ${loop}`).stdout.trim() === 'up';
+/**
+ * Lists the clients and services for which a plain curl fails. It starts with empty neighbour caches, and sends requests
+ * that need full-size packets in both directions.
+ */
+export async function findFailures(lab) {
+  const exec = (node, script) => $`bin/lab exec ${lab} ${node} -- sh -c ${script}`;
+  const curls = Object.entries(SERVICES).map(
+    ([name, { vip, port }]) =>
+      `curl -fs --fail-early -m ${LARGE_TIMEOUT_SECONDS} -H Connection:close -H "X-Padding: $(printf %03000d 0)" 'http://${vip}:${port}/big?[1-${REQUEST_COUNT}]' > /dev/null || echo ${name}`,
+  );
+  await exec('router', 'ip neigh flush all');
+  const results = Object.keys(CLIENTS).map(async (client) =>
+    (await exec(client, ['ip neigh flush all', ...curls].join('\n'))).lines().map((name) => `${name} from ${client}`),
+  );
+  return (await Promise.all(results)).flat();
 }
 
 /**

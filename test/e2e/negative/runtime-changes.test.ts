@@ -24,7 +24,7 @@ const IPVS_TESTS: readonly NegativeTest[] = [
     diagnosis: { node: 'lb', setting: /outage: until-healed/ },
     caughtBy: 'heal.table',
     actual: /lb_algo sh instead of rr/,
-    alsoFails: ['fault.unreachable', 'return.requests'],
+    alsoFails: ['fault.unreachable', 'cluster.stable'],
     scenario: [
       {
         fault: {

@@ -51,7 +51,7 @@ it.each([
     step: { check: { master: 'lb1' } },
     failure: 'service.responds api',
   },
-  { name: 'second-service', services: { web, api }, broken: [2], step: failover, failure: 'failover.requests api' },
+  { name: 'second-service', services: { web, api }, broken: [2], step: failover, failure: 'failover.outage api' },
   {
     name: 'backup-health',
     services: { web: { ...web, health: { misc: 'ip addr | grep -q 10.30.0.11/', interval: '20s' } } },
@@ -74,7 +74,7 @@ it.each([
     name: 'reload-drops-vip',
     services: { web, api },
     step: { fault: { inject: 'reload:lb1/keepalived', service: 'web', with: './one-vip.conf' } },
-    failure: 'failover.requests api',
+    failure: 'fault.outage api',
   },
   {
     name: 'reload-splits-vrrp',
@@ -82,7 +82,7 @@ it.each([
     broken: [2],
     setup: DROP_VIP_ARP,
     step: { fault: { inject: 'reload:lb2/keepalived', with: './other-id.conf' } },
-    failure: 'vrrp.master VI',
+    failure: 'vrrp.standby VI',
   },
   {
     name: 'backup-drops-large',

@@ -1,0 +1,180 @@
+import { getAnyService, getRealServerName } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { pinsClientsToDeadServers } from '../../nodes/faults/health-budget.ts';
+import { listDisabledServers } from '../../nodes/faults/server-effects.ts';
+import { getActiveDirectors } from '../analysis/directors.ts';
+import { getRequestTimeoutMs } from '../analysis/requests.ts';
+import { hasRecovered, measureHeldConnections, measureOutage, measureStream, readSeries } from '../analysis/samples.ts';
+import { getServerWeights } from '../analysis/tables.ts';
+import { findAdverts } from '../analysis/vrrp-sender.ts';
+import type { Probes } from '../collect/probes.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import type { Damage } from '../prediction/damage.ts';
+import { dependsOnUserPrograms, getOutageBudget } from '../prediction/damage.ts';
+import type { Phase } from '../prediction/phases.ts';
+import { getAddedLatencyMs } from '../prediction/phases.ts';
+import { WATCH_MS } from '../prediction/transitions.ts';
+import type { ProbeSample } from '../recording/probe-sample.ts';
+import { PROBE_TIMEOUT_MS } from '../recording/probe-sample.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { Action } from './action.ts';
+import { findFailbackAdvert } from './faults.ts';
+import { createRestartWaitAction } from './prepare-fault.ts';
+import { createSettleAction, readChange, testHeldConnections } from './settle.ts';
+
+/** How long to keep recording past a budget, in order to report the size of the overrun. */
+export const OVERTIME_MS = 5000;
+
+/** How long to wait for a recovery that depends on the timers of the user's programs. */
+const UNKNOWN_RECOVERY_MS = 20_000;
+
+/** How long an open connection may stay silent after a short outage, due to retransmission backoff. */
+const HELD_SILENCE_MS = 6000;
+
+/** The longest wait for a UDP flow to be rescheduled. By default, its connection entry lasts for five minutes. */
+const MAX_STREAM_WAIT_MS = 30_000;
+
+/** The end of the period in which a phase permits damage. All requests up to it have been reported. */
+export type OutageEnd = Awaited<ReturnType<Probes['sync']>>;
+
+/** Reads what a series saw from a phase's change up to `endUs`. */
+export function observeOutage(recording: Recording, phase: Phase, damage: Damage, endUs: number) {
+  const change = readChange(recording, phase);
+  const { samples, requests: all } = readSeries(recording, damage, { startUs: recording.stepStartUs, endUs });
+  const failbackUs = phase.failovers.map(
+    ({ vrrp, failsBack }) =>
+      (phase.heals && failsBack && findFailbackAdvert(recording, phase.fault, vrrp)?.timeUs) || 0,
+  );
+  // The losses of a service that was allowed to be down belong to the fault until its node is back.
+  const startUs =
+    damage.continues && phase.heals
+      ? Math.max(recording.result(createRestartWaitAction(phase)).endUs, ...failbackUs)
+      : Math.min(change.value.startUs, phase.heals ? change.startUs : Infinity);
+  const rerouted = findResetsByRouteChange(recording, damage.service, all);
+  const requests = all.filter((s) => !rerouted.includes(s));
+  // The timers of the backups start at the last advert, however long the command takes to return.
+  const lastAdvertUs = phase.failovers.map(
+    ({ vrrp, from }) =>
+      findAdverts(recording, vrrp, [from], startUs).findLast((p) => p.timeUs <= change.value.endUs)?.timeUs ?? startUs,
+  );
+  const changedUs = lastAdvertUs[0] ? Math.max(...lastAdvertUs) : change.value.endUs;
+  return {
+    startUs,
+    changeMs: phase.heals ? 0 : (changedUs - startUs) / 1000,
+    settledUs: recording.result(createSettleAction(phase)).endUs,
+    requests,
+    outage: measureOutage(requests, startUs, rerouted),
+    stream: measureStream(samples, startUs),
+    held: measureHeldConnections(samples, change.startUs),
+    deadServers: readDeadServers(recording, phase, damage.service),
+  };
+}
+
+export type OutageObservation = ReturnType<typeof observeOutage>;
+
+/**
+ * Returns the requests that were reset because a router moved them to another director, like any open connection. That says
+ * nothing about whether new connections work. The probe has one request in flight, so a route change explains one reset.
+ */
+function findResetsByRouteChange(recording: Recording, { vip }: Service, requests: readonly ProbeSample[]) {
+  const resets = requests.filter((s) => s.why === 'reset');
+  return recording
+    .entries('route')
+    .filter(({ destination }) => destination === vip)
+    .flatMap(({ sinceUs = Infinity, timeUs }) => resets.find((s) => sinceUs <= s.end && s.at <= timeUs) ?? []);
+}
+
+/**
+ * Returns whether and until when the active directors used the real servers that a fault disables. Hashing or a small
+ * weight can hide them from the probe.
+ */
+function readDeadServers(recording: Recording, { lab, fault, heals }: Phase, { name }: Service) {
+  const service = lab.services.find((s) => s.name === name);
+  const isDrained = faultDefinitions[fault.kind].getServerEffect(fault) === 'draining';
+  // These schedulers keep servers in reserve, so a weight does not imply traffic.
+  if (!service || heals || isDrained || ['fo', 'ovf'].includes(service.scheduler)) return { untilUs: 0 };
+  const directors = getActiveDirectors(recording, service).filter((d) => d.name !== fault.node);
+  const weights = listDisabledServers(lab, service, fault).flatMap((r) =>
+    getServerWeights(recording, service, getRealServerName(r), directors),
+  );
+  const stale = weights.find(
+    ({ weight }) => weight !== 'none' && (weight > 0 || pinsClientsToDeadServers(lab, service)),
+  );
+  return {
+    untilUs: Math.max(0, ...weights.map((w) => w.earliestUs)),
+    problem: stale && `${stale.director} still sends connections to ${fault.node}`,
+  };
+}
+
+export function mustRecover({ lasting, budget }: Damage): boolean {
+  return lasting === undefined || lasting === 'erratic' || (lasting === 'moving' && budget !== undefined);
+}
+
+/** Returns whether the check waits for a UDP flow to resume. */
+function awaitsStream({ budget, streamBudget }: Damage): boolean {
+  return streamBudget ? streamBudget.ms <= MAX_STREAM_WAIT_MS : budget !== undefined;
+}
+
+/** Describes why a service does not count as recovered although requests may succeed. */
+export function findObstacle(
+  damage: Damage,
+  { deadServers, stream, settledUs }: OutageObservation,
+): string | undefined {
+  const isStreamStuck = stream && stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs;
+  return (
+    deadServers.problem ??
+    (isStreamStuck && awaitsStream(damage) ? 'the existing UDP flow gets no responses' : undefined)
+  );
+}
+
+/** Returns when to stop waiting for a series: for its recovery, or to see that its damage lasts. */
+function getDeadlineUs(phase: Phase, damage: Damage, { startUs, settledUs }: OutageObservation): number {
+  const { budget, streamBudget, lasting, service } = damage;
+  const predictedMs =
+    lasting === 'down' ? (getOutageBudget(phase, getAnyService(phase.lab, service.name))?.ms ?? 0) : 0;
+  if (!mustRecover(damage)) return Math.max(settledUs, startUs + 1000 * (predictedMs + WATCH_MS));
+  const limitMs = Math.max(budget?.ms ?? 0, streamBudget && awaitsStream(damage) ? streamBudget.ms : 0);
+  const overtimeMs = !budget && dependsOnUserPrograms(phase.lab, service) ? UNKNOWN_RECOVERY_MS : OVERTIME_MS;
+  return (
+    Math.max(settledUs, startUs + 1000 * limitMs) +
+    1000 * (overtimeMs + getRequestTimeoutMs(service, getAddedLatencyMs(phase.active)))
+  );
+}
+
+/** Waits until every series has recovered or run out of time, tests the held connections, and ends the outage. */
+export function createOutageEndAction(phase: Phase, damages: readonly Damage[]): Action<OutageEnd> {
+  const run = async (testbed: Testbed) => {
+    const isOver = (recording: Recording, damage: Damage) => {
+      const seen = observeOutage(recording, phase, damage, Infinity);
+      const lastUs = seen.requests.at(-1)?.at ?? 0;
+      const deadlineUs = getDeadlineUs(phase, damage, seen);
+      if (!mustRecover(damage)) return lastUs >= deadlineUs || recording.nowUs > deadlineUs + 1000 * OVERTIME_MS;
+      return (
+        recording.nowUs >= deadlineUs ||
+        (hasRecovered(seen.outage.attempts, seen.settledUs) && !findObstacle(damage, seen))
+      );
+    };
+    const deadlinesUs = damages.map((damage) =>
+      getDeadlineUs(phase, damage, observeOutage(testbed.recording, phase, damage, Infinity)),
+    );
+    const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
+    await testbed.waitUntil((recording) => damages.every((damage) => isOver(recording, damage)), timeoutMs);
+    const { startUs } = readChange(testbed.recording, phase);
+    const getTimeoutMs = ({ flow, service }: Damage) => {
+      const usualMs = getRequestTimeoutMs(
+        { latencyMs: (service.latencyMs ?? 0) + getAddedLatencyMs(phase.active) },
+        PROBE_TIMEOUT_MS,
+      );
+      // The retransmission timeout doubles, so the next attempt can be as far away as the outage was long.
+      if (flow === 'survives') return usualMs + HELD_SILENCE_MS + (testbed.recording.nowUs - startUs) / 1000;
+      return usualMs + (flow || phase.step.flows > 1 ? HELD_SILENCE_MS : 0);
+    };
+    await testHeldConnections(
+      testbed,
+      damages.filter((d) => d.isSelected).map((damage) => ({ ...damage, timeoutMs: getTimeoutMs(damage) })),
+    );
+    return testbed.probes.sync();
+  };
+  return { name: `wait for the end of the outage (${phase.key})`, run };
+}

@@ -1,0 +1,60 @@
+// Clusters that are broken where a planned fault does not look, and sound ones that differ from the built-in servers.
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { keepReport, NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks } from '../../support/negative.ts';
+
+const FIXTURES = 'test/fixtures/verdicts';
+
+/** The exit code of each lab, a result that it must report, and its diagnosis. */
+const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis?: RegExp]> = {
+  'backup-fails-later': [
+    1,
+    /^failed cluster.stable .* lb2 changed the weight of rs\d in web from 1 to none/m,
+    /health check/,
+  ],
+  'backup-ignores-arp': [1, /^failed vip.arp web: no node replied; the active director is lb2/m],
+  'backup-in-fault': [1, /^failed vrrp.standby VI: lb1 is master; lb2 is in the FAULT state/m],
+  'backup-misses-idle-server': [1, /^failed service.servers web: .* no request reached rs2/m, /no route/],
+  'backup-serves-sorry-page': [1, /^failed failover.outage web: .*status 200 from lb2/m, /sets mark 1/],
+  'delay-counts-as-loss': [0, /^measured fault.impact web: .* median latency 9\d\d ms/m],
+  'failback-breaks-flows': [1, /^failed return.outage web: .* 0 of 2 idle connections survived/m, /takes the VIP back/],
+  'failback-ignores-limit': [1, /^failed return.outage web: outage \d+\.\d+ s/m],
+  'fault-without-effect': [3, /^inconclusive fault.effect stop:lb1\/proxy: .* still listens on tcp:80/m],
+  'idle-connection': [1, /^passed service.idle web.*^failed service.idle web: 0 of 4 idle/ms, /idle for 4.00 s/],
+  'killed-keepalived-keeps-vip': [1, /^failed vip.arp web: lb\d and lb\d replied/m],
+  'load-errors-on-backup': [1, /^failed (failover.outage|load.requests) .*status 503/m],
+  'own-site-without-json': [0, /^passed dr.bypass web/m],
+  'proxy-dead-backend': [1, /^failed service.responds 10.20.0.10:8443: .*status 503/m, /no available server/],
+  'proxy-default-scenario': [1, /^failed service.responds 10.60.0.100:80: .*status 502/m],
+  'proxy-maintenance-page': [1, /^failed failover.outage .*status 200 with other content/m],
+  'proxy-redirects': [0, /^passed failover.outage 10.60.0.100:80/m],
+  'proxy-second-vip': [1, /^failed failover.outage 10.60.0.101:80: .*refused/m, /nothing listens/],
+  'proxy-tls': [0, /^passed failover.outage 10.20.0.10:443/m],
+  'remote-client-after-failover': [1, /^failed failover.outage web, remote: the service did not recover/m],
+  'server-fault-other-service': [1, /^failed fault.impact api: .*lb still sends connections to rs1/m],
+  'split-brain-other-service': [1, /^failed fault.impact api: .* while the VIP did not move/m, /ip_forward/],
+  'starved-director-inconclusive': [0, /^measured fault.impact web/m],
+  'tracker-failover-unchecked': [1, /^failed fault.outage api: the service did not recover/m, /ip_forward/],
+  'tracker-slower-than-wait': [0, /^passed failover.master/m],
+  'tunnel-black-hole-mysql': [1, /^failed service.integrity db/m, /tc filter/],
+  'udp-large-datagrams': [1, /^failed service.integrity radius/m, /MTU 1400/],
+  'udp-on-vip': [1, /^failed service.responds 10.52.0.100:1194\/udp/m, /replies from 10.52.0.11 instead of VIP/],
+  'vip-without-vrrp': [1, /^failed fault.outage 10.52.0.100:80/m, /without a gratuitous ARP/],
+};
+
+const folder = setUpLabSuite('verdict-cluster', (lab) => lab in EXPECTED);
+
+it.concurrent.each(readdirSync(FIXTURES))(
+  'gives the right verdict for %s',
+  async (name) => {
+    const [exitCode, result = /./, diagnosis] = EXPECTED[name] ?? [];
+    const { code, output, diagnoses, report } = await runAndCollectChecks(join(FIXTURES, name), join(folder, name));
+    keepReport(report, name);
+    expect(output).toMatch(result);
+    expect(code, output).toBe(exitCode);
+    if (diagnosis) expect(diagnoses[0]?.summary).toMatch(diagnosis);
+  },
+  NEGATIVE_TEST_TIMEOUT_MS,
+);
