@@ -239,14 +239,20 @@ function tallyFailures(lost: readonly ProbeSample[]): string {
 }
 
 /** Checks that a service went down, and stayed down until the timers that could bring it back had expired. */
-function evaluateDown({ outage: { attempts, lost, endUs }, startUs, changeMs }: OutageObservation): Evaluation {
+function evaluateDown({
+  outage: { attempts, lost, endUs },
+  startUs,
+  changeMs,
+  settledUs,
+}: OutageObservation): Evaluation {
   // Links are cut one at a time, so a bond can fail over and recover before the change is complete.
   const earlyUs = attempts.findLast((s) => s.ok && s.at < startUs + 1000 * changeMs)?.at ?? 0;
   const down = lost.find(
     (s) => s.at > earlyUs && !attempts.some((next) => next.ok && next.at > s.at && next.at <= s.at + MIN_DOWN_US),
   );
-  if (!down || attempts.some((s) => s.ok && s.at > down.at))
+  if (!down || attempts.some((s) => s.ok && (s.at > down.at || s.at >= endUs - MIN_DOWN_US)))
     return { verdict: 'failed', actual: 'connections still succeed' };
+  if (endUs < settledUs) return { verdict: 'inconclusive', actual: 'the observation ended before the timers expired' };
   const value = `down for ${formatMs((endUs - down.at) / 1000)}`;
   return { verdict: 'passed', actual: value, value };
 }
