@@ -170,7 +170,8 @@ function evaluateFlows(
       ? { verdict: 'inconclusive', actual: `${result.actual}, but no connection to ${service.name} could be held open` }
       : result;
   if (!flow) return result;
-  if ((held.metrics.flowsBroken === 0) === (flow === 'survives')) return { ...result, verdict: 'passed' };
+  if ((held.metrics.flowsBroken === 0) === (flow === 'survives'))
+    return result.verdict === 'inconclusive' ? result : { ...result, verdict: 'passed' };
   // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
   const delayMs = minFailureDetectionMs(recording.lab, service);
   const timing = {
