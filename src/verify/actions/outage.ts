@@ -51,7 +51,8 @@ export function observeOutage(recording: Recording, phase: Phase, damage: Damage
     damage.continues && phase.heals
       ? Math.max(recording.result(createRestartWaitAction(phase)).endUs, ...failbackUs)
       : Math.min(change.value.startUs, phase.heals ? change.startUs : Infinity);
-  const rerouted = findResetsByRouteChange(recording, damage.service, all);
+  const { losslessReason } = faultDefinitions[phase.fault.kind];
+  const rerouted = losslessReason ? [] : findResetsByRouteChange(recording, damage.service, all);
   const requests = all.filter((s) => !rerouted.includes(s));
   // The timers of the backups start at the last advert, however long the command takes to return.
   const lastAdvertUs = phase.failovers.map(
