@@ -98,7 +98,7 @@ export function predictDamage(phase: Phase): readonly Damage[] {
     .map((series): Damage => {
       const isSelected = selectsSeries(step, series);
       const outage =
-        (heals && getOutageLimit({ ...step, outage: undefined, ...step.failback }, series)) ||
+        (heals ? getOutageLimit({ ...step, outage: undefined, ...step.failback }, series) : undefined) ??
         getOutageLimit(step, series);
       const continues = findLasting(earlier, series) !== undefined;
       const lasting = findLasting(active, series);
