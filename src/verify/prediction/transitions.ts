@@ -1,4 +1,5 @@
 import type { Budget } from '../../core/model/check-summary.ts';
+import type { Fault } from '../../core/model/fault.ts';
 import type { HealthTimers } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
@@ -6,12 +7,14 @@ import { parseRealServerKey } from '../../core/model/real-server-key.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Expectation } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { parseDuration } from '../../core/net/duration.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import {
   findMasterlessInstances,
   findSplitBrainInstances,
   getPossibleSuccessors,
 } from '../../nodes/faults/failovers.ts';
+import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
 import { listDisabledServers, losesQuorum } from '../../nodes/faults/server-effects.ts';
 import type { TransitionPattern } from '../analysis/transitions.ts';
 import { getTakeoverBudget, getWithdrawalBudget, maxStartupElectionMs } from './budget.ts';
@@ -173,7 +176,19 @@ export function getObservationMs(phase: Phase): number {
   const lastChecks = lab.services.flatMap(({ health }) =>
     reconnectsDirector(phase) && health?.retry === 0 ? health.timeoutMs : [],
   );
-  return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...elections, ...lastChecks);
+  const timeouts = lab.services.flatMap(({ health }) =>
+    health && !isPredicted && !heals && canFailHealthCheck(lab, fault, health) ? getSilentServerBudget(health).ms : [],
+  );
+  return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...elections, ...lastChecks, ...timeouts);
+}
+
+/** Enough for neighbour discovery, the TCP and TLS handshakes, a login and a request. */
+const MAX_CHECK_ROUND_TRIPS = 10;
+
+/** Returns whether a fault can degrade a link enough for a health check to time out. */
+function canFailHealthCheck(lab: Lab, { kind, node, amount = '' }: Fault, { timeoutMs }: HealthTimers): boolean {
+  if (faultDefinitions[kind].targetKind !== 'links' || getNode(lab, node).kind === 'client') return false;
+  return kind === 'delay' ? MAX_CHECK_ROUND_TRIPS * (parseDuration(amount) ?? 0) >= timeoutMs : kind !== 'duplicate';
 }
 
 /** The health checks of a proxy on the directors are unknown. HAProxy's defaults take this long: inter 2s, fall 3. */
