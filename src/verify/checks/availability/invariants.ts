@@ -86,7 +86,15 @@ function buildAvailabilityCheck(subject: string, { series, getExcuse, explainedB
     const hung = series.find(({ client }) => silent.includes(client));
     if (hung) throw new ObservationError(`the probe on ${hung.client} ended or hung`);
     const [pause] = results.flatMap(({ client, samples }) => findProbePause(client, samples) ?? []);
-    return pause ?? { verdict: metrics.attempts > 0 ? 'passed' : 'measured', actual: value, value, metrics };
+    const hasResponse = results.some(({ samples }) => samples.some(({ ok }) => ok));
+    return (
+      pause ?? {
+        verdict: hasResponse ? 'passed' : 'measured',
+        actual: hasResponse ? value : 'no response yet',
+        value,
+        metrics,
+      }
+    );
   };
   const expected = `every request gets the expected response and every connection stays open, outside a permitted outage${description}`;
   return { id: 'service.available', subject, expected, evaluate };
