@@ -184,7 +184,11 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
       waitingFor: 'the health checks',
-      checks: interrupted ? [] : predictServerRemovals(phase).map((removal) => buildHealthTimingCheck(phase, removal)),
+      checks: interrupted
+        ? []
+        : predictServerRemovals(phase).map((removal) =>
+            buildHealthTimingCheck(phase, removal, !earlier[0] && isAsDeclared(lab, step)),
+          ),
     },
     {
       waitingFor: 'the lab to settle',

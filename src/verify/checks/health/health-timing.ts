@@ -18,8 +18,15 @@ import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation } from '../check.ts';
 import { evaluateDuration } from '../tolerance.ts';
 
-/** Checks that a disabled real server leaves the tables neither late nor before its retries, or comes back in time. */
-export function buildHealthTimingCheck(phase: Phase, { service, server, budget: removal }: ServerRemoval): Check {
+/**
+ * Checks that a disabled real server leaves the tables neither late nor before its retries, or comes back in time.
+ * @param isAsDeclared Whether nothing can have taken the server out before.
+ */
+export function buildHealthTimingCheck(
+  phase: Phase,
+  { service, server, budget: removal }: ServerRemoval,
+  isAsDeclared: boolean,
+): Check {
   const { fault, heals, active } = phase;
   const health = requireDefined(service.health, `health check of ${service.name}`);
   const isRefusing = faultDefinitions[fault.kind].getServerEffect(fault) === 'refusing';
@@ -35,7 +42,7 @@ export function buildHealthTimingCheck(phase: Phase, { service, server, budget: 
           !affected.includes(name) ||
           (name === fault.node && fault.program === findServerProgram(recording.lab, service, name)),
       )
-      .map(({ name }) => evaluateChange(recording, phase, { service, server, director: name }, limits));
+      .map(({ name }) => evaluateChange(recording, phase, { service, server, director: name }, limits, isAsDeclared));
     const [slowest] = results.toSorted((a, b) => (b.metrics?.['durationMs'] ?? 0) - (a.metrics?.['durationMs'] ?? 0));
     const worst = results.find((r) => r.verdict === 'failed') ?? results.find((r) => r.verdict !== 'passed') ?? slowest;
     return worst
@@ -71,12 +78,17 @@ function evaluateChange(
   phase: Phase,
   { service, server, director }: Pick<ServerRemoval, 'service' | 'server'> & { readonly director: string },
   limits: { readonly minMs: number; readonly maxMs: number },
+  isAsDeclared: boolean,
 ): Evaluation {
   const { value: cause, startUs } = readChange(recording, phase);
   const table = findTableAt(recording, director, recording.result(createInjectAction(phase.fault)).startUs);
   const original = table ? findServerWeight(table, service, server) : 'none';
-  // An earlier command may have taken the server out on purpose. If not, `service.servers` has failed.
-  if (!Number(original)) return { verdict: 'measured', actual: `${director}: weight ${original} before the fault` };
+  if (!Number(original))
+    return {
+      verdict: isAsDeclared ? 'failed' : 'measured',
+      final: true,
+      actual: `${director}: weight ${original} before the fault`,
+    };
   const causeEndUs = phase.heals ? recording.result(createRestartWaitAction(phase)).endUs : cause.endUs;
   const latest = requireDefined(getWeightHistory(recording, service, server, director, startUs).at(-1), 'weight');
   // Without quorum, keepalived removes even the servers that it would keep with weight 0.
