@@ -197,7 +197,8 @@ export function buildVrrpAdvertsCheck(vrrp: VrrpInstance): Check {
  * @param isAsDeclared Whether nothing has changed the priorities, so that the master must be a preferred one.
  */
 export function buildStandbyCheck(vrrp: VrrpInstance, { faults, isAsDeclared, description }: State): Check {
-  const affected = faults.flatMap(listFaultNodes);
+  // A reloaded member keeps running, and may advertise another virtual router ID.
+  const affected = faults.filter(({ configFile }) => !configFile).flatMap(listFaultNodes);
   const members = getVrrpMemberNames(vrrp).filter((node) => !affected.includes(node));
   const eligible = isAsDeclared && faults.length === 0 ? getEligibleMasters(vrrp) : getVrrpMemberNames(vrrp);
   const evaluate = (recording: Recording): Evaluation => {
