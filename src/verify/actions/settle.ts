@@ -120,7 +120,7 @@ export function findUnrestored(recording: Recording, phase: Phase): readonly Tra
     ...active.flatMap(listLastingTransitions),
     ...listExpectedTransitions(
       lab,
-      step.healed.filter((e) => e.kind === 'weight' && e.node !== fault.node),
+      step.healed.filter((e) => e.kind === 'weight' && (e.node !== fault.node || !Number(e.weight))),
     ),
     ...lab.services.flatMap((s) => (s.suspends ? ({ signal: 'weight', subject: s.name } as const) : [])),
   ];

@@ -50,9 +50,9 @@ export function predictState(initial: State, phase: Phase, damage: readonly Dama
   };
 }
 
-/** Returns whether the step expects a real server other than a fault's to leave the table. */
+/** Returns whether the step expects a real server to be out of the table without an active fault of its own. */
 function changesTables({ step, active }: Phase): boolean {
-  const nodes = listStepFaults(step).map(({ node }) => node);
+  const nodes = active[0] ? listStepFaults(step).map(({ node }) => node) : [];
   return (active[0] ? step.during : step.healed).some(
     (e) => e.kind === 'weight' && (e.weight === 0 || e.weight === 'none') && !nodes.includes(e.node),
   );

@@ -165,6 +165,8 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     ];
     return { ...check, evaluate: (recording) => explainIfFailed(check.evaluate(recording), explainedBy) };
   });
+  const staysOut =
+    heals && phase.expectations.some((e) => e.kind === 'weight' && e.node === fault.node && !Number(e.weight));
   const restartsDirector =
     heals &&
     !phase.active[0] &&
@@ -184,11 +186,12 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
       waitingFor: 'the health checks',
-      checks: interrupted
-        ? []
-        : predictServerRemovals(phase).map((removal) =>
-            buildHealthTimingCheck(phase, removal, !earlier[0] && isAsDeclared(lab, step)),
-          ),
+      checks:
+        interrupted || staysOut
+          ? []
+          : predictServerRemovals(phase).map((removal) =>
+              buildHealthTimingCheck(phase, removal, !earlier[0] && isAsDeclared(lab, step)),
+            ),
     },
     {
       waitingFor: 'the lab to settle',
