@@ -37,7 +37,7 @@ function resolve(
   ] as const) {
     const director = resolver.resolveNodeName(context.nodes, name, 'director', [...path, key]);
     if (!director) namesAreValid = false;
-    else if (!resolver.isIncomplete('vrrp') && !vrrp?.members.some((m) => m.node === name)) {
+    else if (resolvedService && !resolver.isIncomplete('vrrp') && !vrrp?.members.some((m) => m.node === name)) {
       resolver.reportError([...path, key], `"${name}" is not a member of a vrrp instance for service "${service}"`);
       namesAreValid = false;
     }
