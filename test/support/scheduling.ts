@@ -42,6 +42,12 @@ export function getHopMacs(lab: Lab, from: string, to: string) {
   return { srcMac, dstMac };
 }
 
+/** Builds a line of the output of the `request` program. */
+export function buildRequestLine(fields: object = {}) {
+  const summary = { server: '', digest: 0, hasText: false, answer: '' };
+  return { status: 200, port: 1, source: '10.0.0.9', ms: 1, bytes: 0, unsent: 0, ...summary, ...fields };
+}
+
 /** Builds one request for each letter, which names its server. `-` is a timeout. Spaces separate clients. */
 export function buildServedBatch(servers: string, fields: Partial<RequestResult> = {}): RequestBatch {
   const defaults = {
@@ -57,7 +63,7 @@ export function buildServedBatch(servers: string, fields: Partial<RequestResult>
     [...letters].map((server) => ({
       ...defaults,
       source: `10.0.0.${9 + i}`,
-      ...(server === '-' ? { status: 0, server: '', command: 'curl' } : { status: 200, server }),
+      ...(server === '-' ? { ok: false, status: 0, server: '', command: 'curl' } : { ok: true, status: 200, server }),
       ...fields,
     })),
   );
