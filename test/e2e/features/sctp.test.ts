@@ -40,6 +40,11 @@ describe('SCTP clients', () => {
   });
 
   it('sends a probe with the handshake', async () => {
-    expect(await runOn('client', 'probe sctp 10.20.0.102 3868 500 5000 0 | head -1')).toContain('"ok":true');
+    expect(
+      await runOn(
+        'client',
+        `(echo rate 0 500 5000 5000; sleep 2) | probe sctp 10.20.0.102 3868 sctp / 200 '' | head -1`,
+      ),
+    ).toContain('"ok":true');
   });
 });

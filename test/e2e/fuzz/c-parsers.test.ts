@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
+import { type ProbeSample, parseProbeSample } from '../../../src/verify/recording/probe-sample.ts';
 import { docker } from '../../support/docker.ts';
 
 const SOURCES = 'images/node/src';
@@ -79,6 +80,21 @@ function runSanitized(line: string) {
   ]);
 }
 
+/**
+ * Defines the shell function `drive NAME ARGUMENT... <<< SCRIPT`, which runs a probe and saves its output in /tmp/NAME. The
+ * script's output is the probe's input, and its `await COUNT PATTERN` waits for that many matching samples.
+ */
+const DRIVE = `
+await() { for _ in $(seq 1200); do [ "$(grep -c "$2" "$out")" -ge "$1" ] && return; sleep 0.05; done; }
+drive() { out=/tmp/$1 script=$(cat); shift; : > "$out"; eval "$script" | probe "$@" >> "$out"; }`;
+
+const runScript = (script: string) => runSanitized(`bash << 'END'\n${DRIVE}\n${script}\nEND`);
+
+async function readSamples(name: string): Promise<readonly ProbeSample[]> {
+  const lines = (await runSanitized(`grep -v synced /tmp/${name}`)).stdout.trim().split('\n');
+  return lines.map((line) => parseProbeSample(line) ?? expect.unreachable(line));
+}
+
 describe('parsers of the node utilities', () => {
   it.each(Object.entries(HARNESSES))('%s handles arbitrary input', { timeout: 300_000 }, async (harness, sources) => {
     expect(await fuzz(harness, SEED, INPUTS, sources)).toMatchObject({
@@ -141,9 +157,13 @@ describe('node utilities under sanitizers', () => {
     ['request 10.0.0.1 99999', 'PORT: expected an integer from 1 to 65535, not "99999"'],
     ['request 10.0.0 80', 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
     ['request -s nonsense 127.0.0.1 80', '-s: expected an IPv4 or IPv6 address, not "nonsense"'],
-    ['probe http 10.0.0.1 80 0 800 1', 'INTERVAL_MS: expected an integer from 1 to'],
-    ['probe icmp 10.0.0.1 80 25 800 1', 'udp, syslog, dns-udp or dns-tcp, not "icmp"'],
-    ['probe http 10.0.0.1 80 25 800 257', 'HELD: expected an integer from 0 to 256'],
+    ['probe http 10.0.0.1 80', 'usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT)...'],
+    [`probe icmp 10.0.0.1 80 a / 0 ''`, 'udp, syslog, dns-udp or dns-tcp, not "icmp"'],
+    [`probe http 10.0.0 80 a / 0 ''`, 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
+    [`probe http 10.0.0.1 80 a / 600 ''`, 'STATUS: expected an integer from 0 to 599'],
+    [`echo rate 0 -1 | probe http 10.0.0.1 80 a / 0 ''`, 'invalid command "rate 0 -1"'],
+    [`echo jump 0 | probe http 10.0.0.1 80 a / 0 ''`, 'invalid command "jump 0"'],
+    [`echo wake 1 | probe http 10.0.0.1 80 a / 0 ''`, 'there is no target 1'],
     ['udp-server rs1 80x', 'PORT: expected an integer from 1 to 65535, not "80x"'],
     [`udp-server ${'n'.repeat(600)} 53`, 'NAME: expected at most 255 characters'],
     ['udp-server -u rs1', 'usage: udp-server [-u|-w] NAME PORT...'],
@@ -212,24 +232,21 @@ describe('node utilities under sanitizers', () => {
 exec 8<> /dev/tcp/127.0.0.1/8080 9<> /dev/tcp/127.0.0.1/8081
 for i in $(seq 100); do printf 'GET /big HTTP/1.1\r\n\r\n' >&8; done
 printf 'GET /' >&9
-timeout 3 probe http 127.0.0.1 8080 10 2000 64 > /tmp/probed
+drive probed http 127.0.0.1 8080 a /json 200 '' <<< 'echo rate 0 10 9000 9000; echo hold 0 64 0; await 200 held; await 11 new'
 exec 7<> /dev/tcp/127.0.0.1/8080
 printf 'no request\r\n\r\n' >&7
 head -n 1 <&7
 request -n 3 -b 60000 127.0.0.1 8080
 request -g /big 127.0.0.1 8080
 `;
-    const { stdout } = await runSanitized(`bash << 'END'\n${clients}\nEND\ncat /tmp/servers.log`);
+    const { stdout } = await runScript(`${clients}\ncat /tmp/servers.log`);
     const [badRequestStatus, ...responses] = stdout.trim().split('\n');
     expect(badRequestStatus?.trim()).toBe('HTTP/1.1 400 Bad Request');
     expect(responses.map((line) => JSON.parse(line) as unknown)).toEqual([
       ...Array.from({ length: 3 }, () => expect.objectContaining({ status: 200, unsent: 0 }) as unknown),
       expect.objectContaining({ status: 200, bytes: 60_000 }) as unknown,
     ]);
-    const samples = (await runSanitized('cat /tmp/probed')).stdout
-      .trim()
-      .split('\n')
-      .map((line) => JSON.parse(line) as { kind: string; n: number; ok: boolean; server: string });
+    const samples = await readSamples('probed');
     expect(samples.filter((s) => !s.ok || s.server !== 'rs1')).toEqual([]);
     expect(new Set(samples.filter((s) => s.kind === 'held').map((s) => s.n)).size).toBe(64);
     expect(samples.filter((s) => s.kind === 'new').length).toBeGreaterThan(10);
@@ -239,26 +256,102 @@ request -g /big 127.0.0.1 8080
     const clients = `
 toa rs2 8090 & server=$!
 timeout 60 nodectl await tcp:8090
-for how in websocket download; do timeout 2 probe $how 127.0.0.1 8090 50 800 8 > /tmp/$how; done
-timeout 4 probe download 127.0.0.1 8090 50 800 8 > /tmp/broken &
-until grep -q held /tmp/broken; do sleep 0.05; done
-kill $server
-wait
+start='echo rate 0 50 9000 9000; echo hold 0 8 0; await 40 held'
+for how in websocket download; do drive $how $how 127.0.0.1 8090 a /json 200 '' <<< "$start"; done
+drive broken download 127.0.0.1 8090 a /json 200 '' <<< "$start; kill $server; await 8 'held.*why'"
 `;
-    await runSanitized(`bash << 'END'\n${clients}\nEND`);
-    const readHeldSamples = async (name: string) =>
-      (await runSanitized(`grep held /tmp/${name}`)).stdout
-        .trim()
-        .split('\n')
-        .map((line) => JSON.parse(line) as { n: number; ok: boolean; why?: string; server: string });
+    await runScript(clients);
+    const readHeldSamples = async (name: string) => (await readSamples(name)).filter(({ kind }) => kind === 'held');
     for (const protocol of ['websocket', 'download']) {
       const samples = await readHeldSamples(protocol);
-      expect(samples.filter((s) => !s.ok || s.server !== 'rs2')).toEqual([]);
+      expect(samples.filter((s) => !s.ok)).toEqual([]);
       for (let n = 0; n < 8; n++) expect(samples.filter((s) => s.n === n).length).toBeGreaterThan(1);
     }
     const broken = (await readHeldSamples('broken')).filter((s) => !s.ok);
     expect(broken.map((s) => s.n).sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
     expect(broken.every((s) => s.why === 'reset' || s.why === 'closed')).toBe(true);
+  });
+
+  it('`probe` compares the responses of each target with its status and text', async () => {
+    const targets = ['8091 a /json 200 rs3', "8091 a /json 301 ''", '8091 a /json 0 absent', "9 a / 0 ''"];
+    const rates = targets.map((_, i) => `echo rate ${i} 50 9000 9000; await 1 target..${i}`);
+    await runScript(`
+toa rs3 8091 > /dev/null 2>&1 &
+timeout 60 nodectl await tcp:8091
+drive targets ${targets.map((target) => `http 127.0.0.1 ${target}`).join(' ')} <<< '${rates.join('; ')}'`);
+    const samples = await readSamples('targets');
+    expect(targets.map((_, i) => samples.find(({ target }) => target === i))).toMatchObject([
+      { n: 1, ok: true, status: 200, server: 'rs3' },
+      { n: 1, ok: false, status: 200, why: 'status' },
+      { n: 1, ok: false, status: 200, why: 'content' },
+      { n: 1, ok: false, why: 'refused' },
+    ]);
+  });
+
+  it('`probe` holds, wakes, releases and expires idle connections on command', async () => {
+    await runScript(`
+toa rs4 8092 > /dev/null 2>&1 & server=$!
+timeout 60 nodectl await tcp:8092
+drive commands http 127.0.0.1 8092 a /json 200 '' << COMMANDS
+echo hold 0 0 1; await 1 idle
+echo hold 0 0 2; await 2 idle
+echo release 0; echo hold 0 0 1; await 3 idle
+echo wake 0; await 4 idle
+kill -STOP $server; echo wake 0; echo expire 0 60000; echo sync 1; await 1 synced
+echo expire 0 0; await 5 idle
+COMMANDS
+kill -KILL $server`);
+    const results = (await readSamples('commands')).map(({ kind, n, why = 'ok' }) => `${kind} ${n} ${why}`);
+    expect(results).toEqual(['idle 0 ok', 'idle 1 ok', 'idle 2 ok', 'idle 2 ok', 'idle 2 timeout']);
+  });
+
+  it('`probe` confirms a sync only after it has reported the open requests', async () => {
+    const { stdout } = await runScript(`
+toa rs5 8093 > /dev/null 2>&1 & server=$!
+timeout 60 nodectl await tcp:8093
+kill -STOP $server
+drive synced http 127.0.0.1 8093 a /json 200 '' <<< 'echo rate 0 10 500 500; await 1 timeout; echo rate 0 0 500 500; echo sync 7; await 1 synced; sleep 0.6'
+kill -KILL $server
+tail -n 1 /tmp/synced`);
+    expect(stdout.trim()).toBe('{"synced":7}');
+    const samples = await readSamples('synced');
+    expect(samples.map(({ n }) => n).sort((a, b) => a - b)).toEqual(samples.map((_, i) => i + 1));
+  });
+
+  it.each([
+    ['-g /json -H shop.test -x rs3', { status: 200, server: 'rs3', hasText: true }],
+    ['-g /json -x absent', { status: 200, hasText: false }],
+    [`-m 'no request\r\n\r\n' -x 'Bad Request'`, { status: 200, hasText: true }],
+    ['-c', { status: 200, bytes: 0 }],
+  ])('`request %s` summarizes the response', async (options, expected) => {
+    const { stdout } = await runSanitized(`request -t 9000 ${options} 127.0.0.1 8091`);
+    expect(JSON.parse(stdout)).toMatchObject(expected);
+  });
+
+  it('`summarize` ignores the framing and the numbers of a response, but not its text or target', async () => {
+    const responses = [
+      'Content-Length: 4\r\n\r\nok 1',
+      '\r\nok 22',
+      'Transfer-Encoding: chunked\r\n\r\n1\r\no\r\n1\r\nk\r\n0\r\n\r\n',
+      'X-Server: rs1\r\n\r\nsorry',
+      'Location: /a\r\n\r\nok',
+      'Content-Length: 4\r\n\r\nok',
+      'Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n',
+    ];
+    const files = responses.map((text) => `<(printf 'HTTP/1.1 200 OK\r\n${text}')`);
+    const lines = (await runScript(`summarize ok ${files.join(' ')} /missing`)).stdout.split('\n').slice(0, -1);
+    const [plain, ...others] = lines.map((line) => line && (JSON.parse(line) as { digest: number }));
+    const digest = expect.toSatisfy((other) => typeof plain === 'object' && other !== plain.digest);
+    expect(plain).toMatchObject({ server: '', hasText: true });
+    expect(others).toEqual([
+      plain,
+      plain,
+      { server: 'rs1', digest, hasText: false },
+      { server: '', digest, hasText: true },
+      '',
+      '',
+      '',
+    ]);
   });
 
   it('init runs hundreds of services, lists them all and rejects unknown names', async () => {

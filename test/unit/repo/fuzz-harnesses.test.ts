@@ -12,10 +12,10 @@ const concatFiles = (folder: string, suffix: string) =>
 it('every parser of untrusted input in the node programs has a fuzz harness', () => {
   const headers = concatFiles('images/node/src', '.h');
   const parsers = [
-    ...headers.matchAll(/\b(\w+)\(const (?:unsigned )?char \*\w+, size_t len\b/g),
+    ...headers.matchAll(/\b(\w+)\((?:const )?(?:unsigned )?char \*\w+, size_t len\b/g),
     ...headers.matchAll(/\b(parse_\w+)\(/g),
   ].map(([, name]) => name ?? '');
   const harnesses = concatFiles('test/fuzz', '.c');
-  expect(parsers).toContain('dns_answer');
+  expect(parsers).toEqual(expect.arrayContaining(['dns_answer', 'summarize_http_response']));
   expect([...new Set(parsers)].filter((name) => !harnesses.includes(`${name}(`))).toEqual([]);
 });
