@@ -538,20 +538,12 @@ vrrp:`,
     [
       'rejects probing an address that VRRP does not manage',
       step('{ fault: { inject: kill:lb1, vip: 192.168.100.77 } }'),
-      /no VRRP instance manages 192\.168\.100\.77; the VRRP addresses are 192\.168\.100\.254/,
+      /no service or VRRP instance has 192\.168\.100\.77; the VIPs are 192\.168\.100\.254/,
     ],
     [
       'rejects probing a VIP with no listener',
       `${vrrp('', '[web, 192.168.100.77]')}scenario: [{ fault: { inject: kill:lb1, vip: 192.168.100.77 } }]`,
-      /lb1 and lb2 serve no common TCP port, so nothing responds on 192\.168\.100\.77; add serve: \[80\/tcp\] to each/,
-    ],
-    [
-      'rejects probing a service by its VIP',
-      step('{ fault: { inject: kill:lb1, vip: 192.168.100.254 } }').replaceAll(
-        'kind: director',
-        'kind: director, serve: [80/tcp]',
-      ),
-      /192\.168\.100\.254 is served by the real servers of "web", not by the directors; use service: web/,
+      /nothing responds on 192\.168\.100\.77; add serve: \[80\/tcp\] to lb1 and lb2/,
     ],
     [
       'rejects probing both a VIP and a service',

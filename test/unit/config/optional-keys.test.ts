@@ -402,6 +402,15 @@ scenario:
   - fault: { inject: kill:lb, vip: ${vip} }
 `;
 
+const blackBoxCase = (variant: string, baseline = ''): KeyCase => {
+  const render = (keys: string) =>
+    `${vrrpOnlyLab('172.16.0.99')}services: { proxy: { vip: 172.16.0.98, port: 81, ${keys} } }\n`.replace(
+      '[172.16.0.98',
+      '[proxy',
+    );
+  return ['whole', render(baseline), render(variant)];
+};
+
 /** For each expectation key: the body of the expectation without and with it. */
 const EXPECTATION_CASES: Readonly<Record<string, readonly [baseline: string, variant: string]>> = {
   master: ['responds: web', 'master: lb'],
@@ -447,7 +456,18 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   'builds.frr': ['lab', '', 'builds: { frr: ./frr }\n'],
   needs: ['lab', '', 'needs: [netfilter]\n'],
   'nodes.*.needs': ['rs', '', ', needs: [sctp]'],
+  unconfigured: ['lab', '', 'unconfigured: true\n'],
   'services.*.masquerade': serviceCase('masquerade: true'),
+  'services.*.mode': blackBoxCase('mode: dr, reals: { lb: 1 }'),
+  'services.*.reals': blackBoxCase('mode: dr, reals: { lb: 2 }', 'mode: dr, reals: { lb: 1 }'),
+  'services.*.servers': blackBoxCase('servers: [lb]'),
+  'services.*.request': blackBoxCase('request: { path: /up }'),
+  'services.*.request.host': blackBoxCase('request: { host: shop.test }', 'request: {}'),
+  'services.*.request.path': blackBoxCase('request: { path: /up }', 'request: {}'),
+  'services.*.request.data': blackBoxCase('request: { data: PING }', 'request: {}'),
+  'services.*.response': blackBoxCase('response: { status: 301 }'),
+  'services.*.response.status': blackBoxCase('response: { status: 301 }', 'response: {}'),
+  'services.*.response.contains': blackBoxCase('response: { contains: ok }', 'response: {}'),
   'snat.*.inside': ['snat', '', ', inside: rs'],
   'snat.*.outside': ['snat', '', ', outside: www2'],
   'nodes.*.carrier': ['lb', LIPS, `${LIPS}, carrier: true`],
@@ -521,11 +541,30 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   'scenario[].upgrade.load': upgradeCase('load: true'),
   'scenario[].upgrade.load.rate': upgradeCase('load: { rate: 9 }', 'load: true'),
   'scenario[].upgrade.load.connections': upgradeCase('load: { connections: 2 }', 'load: true'),
+  ...Object.fromEntries(
+    Object.entries({ '': '{}', '.outage': '{ outage: 1s }', '.flow': '{ flow: breaks }' }).flatMap(([key, limits]) => [
+      [`scenario[].fault.failback${key}`, faultCase(`failback: ${limits}`, key && 'failback: {}')],
+      [`scenario[].upgrade.failback${key}`, upgradeCase(`failback: ${limits}`, key && 'failback: {}')],
+    ]),
+  ),
+  'scenario[].fault.split_brain': faultCase('split_brain: true'),
+  'scenario[].fault.during_recovery': faultCase('during_recovery: { inject: kill:rs }'),
+  'scenario[].fault.during_recovery.after': faultCase(
+    'during_recovery: { inject: kill:rs, after: 1s }',
+    'during_recovery: { inject: kill:rs }',
+  ),
+  'scenario[].idle': ['steps', '{ contract: web }', '{ idle: { for: 1s } }'],
+  ...Object.fromEntries(
+    Object.entries({ service: 'web', vip: '10.0.0.99', flow: 'breaks' }).map(([key, value]): [string, KeyCase] => [
+      `scenario[].idle.${key}`,
+      ['steps', '{ idle: { for: 1s } }', `{ idle: { for: 1s, ${key}: ${value} } }`],
+    ]),
+  ),
   'scenario[].fault.repeat': faultCase('repeat: 2'),
   'scenario[].check': ['steps', '{ contract: web }', '{ check: { responds: web } }'],
   'scenario[].covers': ['steps', '{ contract: web }', '{ contract: web, covers: it }'],
   'scenario[].driver': ['steps', '{ contract: web }', '{ contract: web, driver: dpvs }'],
-  'scenario[].probe': ['steps', '{ contract: web }', '{ contract: web, probe: false }'],
+  'scenario[].probe': ['steps', '{ check: { responds: web } }', '{ check: { responds: web }, probe: false }'],
   'scenario[].persistence': ['steps', '{ contract: two }', '{ persistence: two }'],
   'scenario[].run': ['steps', '{ contract: web }', '{ run: { on: c, command: x } }'],
   'scenario[].arp': ['steps', '{ contract: web }', '{ arp: { address: 10.0.0.2, from: c, replies: 1 } }'],
