@@ -1,8 +1,10 @@
 import { expect, it } from 'vitest';
+import { predictDamage } from '../../../src/verify/prediction/damage.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { getPhases } from '../../support/phases.ts';
 
 /** Returns the outage allowed for a fault step. */
-function resolveAllowedOutage(fault: string, { reals: realServers = '{ rs1: 1, rs2: 0 }', more = '' } = {}): unknown {
+function predictOutage(fault: string, { reals: realServers = '{ rs1: 1, rs2: 0 }', more = '' } = {}): unknown {
   const lab = labFromYaml(`lab: x
 segments: { lan: 10.0.0.0/24 }
 nodes:
@@ -16,21 +18,20 @@ services:
 scenario:
   - fault: ${fault}
 `);
-  const [step] = lab.scenario;
-  return step?.kind === 'fault' ? step.outage : undefined;
+  const [damage] = predictDamage(getPhases(lab)[0]);
+  if (damage?.lasting) return damage.lasting;
+  return damage?.budget?.exact ? damage.budget.ms : 'budget';
 }
 
 it.each(['kill:rs1', 'cut:rs1', 'stop:rs1/nginx', 'drain:rs1', '{ inject: kill:rs1, outage: until-healed }'])(
   'expects an outage until healed when %s removes the only real server',
-  (fault) => expect(resolveAllowedOutage(fault)).toBe('until-healed'),
+  (fault) => expect(predictOutage(fault)).toBe('down'),
 );
 
 it('otherwise derives the allowed outage from timers unless the lab sets it', () => {
   for (const fault of ['kill:rs2', 'kill:lb', 'slow:rs1', 'kill:lb/keepalived'])
-    expect(resolveAllowedOutage(fault)).toBe('budget');
-  expect(resolveAllowedOutage('kill:rs1', { reals: '{ rs1: 1, rs2: 1 }' })).toBe('budget');
-  expect(resolveAllowedOutage('kill:rs1', { more: ', health: { tcp: 1s, interval: 1s }, sorry: sorry' })).toBe(
-    'budget',
-  );
-  expect(resolveAllowedOutage('{ inject: kill:rs1, outage: 3s }')).toBe(3000);
+    expect(predictOutage(fault)).toBe('budget');
+  expect(predictOutage('kill:rs1', { reals: '{ rs1: 1, rs2: 1 }' })).toBe('budget');
+  expect(predictOutage('kill:rs1', { more: ', health: { tcp: 1s, interval: 1s }, sorry: sorry' })).toBe('budget');
+  expect(predictOutage('{ inject: kill:rs1, outage: 3s }')).toBe(3000);
 });
