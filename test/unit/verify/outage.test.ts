@@ -1,144 +1,117 @@
-import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
-import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
+import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { explainByStall } from '../../../src/verify/analysis/stalls.ts';
-import { buildOutageCheck } from '../../../src/verify/checks/availability/outage.ts';
+import type { Damage } from '../../../src/verify/prediction/damage.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
-import { parseProbeSample } from '../../../src/verify/recording/probe-sample.ts';
 import { summarizeOutages } from '../../../src/verify/results/outage-statistics.ts';
-import { planStep } from '../../../src/verify/steps/plan.ts';
-import { labFromYaml } from '../../support/lab-fixtures.ts';
+import type { PhaseOptions } from '../../support/phases.ts';
+import { runPhase } from '../../support/phases.ts';
 import {
-  buildProbedTable,
-  buildProbeEntries,
+  buildSamples,
+  editRequest,
+  faultLab,
+  heldEntry,
   loseRequests as lose,
-  renderProbedLab,
+  probedLab,
   type SampleEdit,
   sampleEntry,
+  weightsEntry,
 } from '../../support/probe-samples.ts';
-import { actionEntry, buildRecording, collectorEntry, tableEntry, tcpPacket } from '../../support/recording.ts';
+import { arpPacket, stallEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
+import { getHopMacs } from '../../support/scheduling.ts';
 
-const PROBE = 'probe fault web';
-const wrrLab = labFromYaml(renderProbedLab('contract: web', 'scheduler: wrr, reals: { rs1: 1, rs2: 1 }'));
 const budget = { ms: 1000, description: 'timers' };
-type Options = Partial<Parameters<typeof buildOutageCheck>[0]>;
+const HEALTH = 'health: { tcp: 1s, interval: 1s, retry: 1, retry_delay: 1s }';
+const INTACT = lose(0, 0);
 
-/** Evaluates a change at 1 s whose timers expire at 2 s. */
-function evaluate(options: Options, nowMs: number, edits: SampleEdit[] = [], extra: RecordingEntry[] = []) {
-  const getWindow = () => ({ startUs: 1e6, settledUs: 2e6 });
-  const base = { id: 'x', subject: 'web', service: getService(wrrLab, 'web'), client: 'client', settleMs: 1000 };
-  const entries = [tableEntry('lb', buildProbedTable(1, 1)), ...buildProbeEntries(PROBE, nowMs, ...edits), ...extra];
-  const packets = [1000, 1025, 1025, 3000].map((ms) => tcpPacket(ms, { srcPort: 10_000 + ms / 25 }));
-  return buildOutageCheck({ ...base, getWindow, ...options }).evaluate(
-    buildRecording(wrrLab, { entries, packets, nowMs }),
-  );
-}
-
-function heldEntry(n: number, ms: number, why?: string) {
-  return sampleEntry(PROBE, { kind: 'held', n, at: 1000 * ms, end: 1000 * ms, lag: 0, ok: !why, ...(why && { why }) });
+/** Runs a change at 1 s whose timers expire at 2 s. */
+async function run(damage: Partial<Damage>, edits: SampleEdit[] = [], options: PhaseOptions = {}, step = 'cut:lb') {
+  const { outage, endMs } = await runPhase(faultLab(step), { settledMs: 2000, damage, edits, ...options });
+  return { ...outage, endMs };
 }
 
 describe('an outage', () => {
-  it('spans from the first loss to the first success after the last loss', () =>
-    expect(evaluate({ budget }, 4000, [lose(0, 100), lose(1000, 1500), lose(1600, 2000)])).toMatchObject({
+  it('spans from the first loss to the first success after the last loss', async () => {
+    const packets = [1000, 1025, 1025, 3000].map((ms) => tcpPacket(ms, { srcPort: 10_000 + ms / 25 }));
+    expect(await run({ budget }, [lose(0, 100), lose(1000, 1500), lose(1600, 2000)], { packets })).toMatchObject({
       verdict: 'passed',
       value: 'outage 1.00 s',
-      actual:
-        'outage 1.00 s ± 25 ms, recovered after 1.00 s, 36 of 120 connections lost, first loss after 0 ms, 1 flap',
+      actual: 'outage 1.00 s ± 25 ms, recovered after 1.00 s, 36 of 72 connections lost, first loss after 0 ms, 1 flap',
       metrics: { outageMs: 1000, errorMs: 25, lost: 36, budgetMs: 1000, toleranceMs: 50 },
       evidence: ['recording.ndjson', 'lan.pcap (frame.number in {1..2})'],
-    }));
+    });
+  });
+
   it.each([
     [budget, 2050, 'passed'],
     [budget, 2075, 'failed'],
     [{ ...budget, exact: true }, 2000, 'passed'],
     [{ ...budget, exact: true }, 2025, 'failed'],
-    [{ ...budget, ms: 0, lossless: true }, 1000, 'passed'],
-    [{ ...budget, ms: 0, lossless: true }, 1025, 'failed'],
+    [{ ...budget, ms: 0 }, 1000, 'passed'],
+    [{ ...budget, ms: 0 }, 1025, 'failed'],
     [undefined, 3000, 'measured'],
-  ] as const)('with budget %j and losses until %d ms is %s', (budget, endMs, verdict) =>
-    expect(evaluate({ budget }, 5000, [lose(1000, endMs)]).verdict).toBe(verdict),
+  ] as const)('with budget %j and losses until %d ms is %s', async (budget, endMs, verdict) =>
+    expect(await run({ budget }, [lose(1000, endMs)])).toMatchObject({ verdict }),
   );
-  it('fails on any loss if the change must be lossless', () =>
-    expect(evaluate({ budget: { ...budget, lossless: true } }, 3000, [lose(1000, 1025)]).verdict).toBe('failed'));
+
+  it.each([
+    [{ ok: false, why: 'status', status: 503 }, 'status 503 ×1'],
+    [{ status: 200, server: 'lb' }, 'status 200 from lb, which is not one of its servers ×1'],
+  ])('includes the response %j', async (fields, text) =>
+    expect(await run({ budget: { ...budget, ms: 0 } }, [editRequest(1200, fields)])).toMatchObject({
+      verdict: 'failed',
+      actual: expect.stringContaining(text),
+    }),
+  );
 
   /** Evaluates a budget of 0 ms with requests that fail at 1200 and 1250 ms, and route changes within time ranges. */
-  function evaluateRouteChanges(why: string, rangesMs: string[], lossless = false) {
-    const fail: SampleEdit = (ms) => ([1200, 1250].includes(ms) ? { ok: false, why, end: 1000 * ms + 500 } : {});
-    const destination = getService(wrrLab, 'web').vip;
-    const routes = rangesMs.map((range): RecordingEntry => {
+  function runRouteChanges(why: string, rangesMs: string[], step?: string) {
+    const edits = [1200, 1250].map((ms) => editRequest(ms, { ok: false, why, end: 1000 * ms + 500 }));
+    const entries = rangesMs.map((range): RecordingEntry => {
       const [sinceUs = 0, timeUs = 0] = range.split('-').map((ms) => 1000 * Number(ms));
-      return { kind: 'route', sinceUs, timeUs, node: 'gw', destination, nextHops: [] };
+      return { kind: 'route', sinceUs, timeUs, node: 'gw', destination: '10.0.0.100', nextHops: [] };
     });
-    return evaluate({ budget: { ...budget, ms: 0, ...(lossless && { lossless }) } }, 4000, [fail], routes);
+    return run({ budget: { ...budget, ms: 0 } }, edits, { entries }, step);
   }
 
-  it('does not include a request that a route change resets, but reports it', () =>
-    expect(evaluateRouteChanges('reset', ['1190-1210', '1240-1260'])).toMatchObject({
+  it('does not include a request that a route change resets, but reports it', async () =>
+    expect(await runRouteChanges('reset', ['1190-1210', '1240-1260'])).toMatchObject({
       verdict: 'passed',
-      actual: 'outage 0 ms ± 25 ms, 0 of 118 connections lost, 2 more reset by a route change',
+      actual: 'outage 0 ms ± 25 ms, 0 of 40 connections lost, 2 more reset by a route change',
     }));
   it.each([
-    ['reset', ['1190-1210', '1240-1260'], true],
-    ['reset', ['1140-1160', '1290-1310'], false],
-    ['refused', ['1190-1210', '1240-1260'], false],
-  ])('includes two requests that are %s with route changes at %j ms and lossless %s', (why, rangesMs, lossless) =>
-    expect(evaluateRouteChanges(why, rangesMs, lossless).verdict).toBe('failed'),
+    ['reset', ['1190-1210', '1240-1260'], 'reload:lb/keepalived'],
+    ['reset', ['1140-1160', '1290-1310'], 'cut:lb'],
+    ['refused', ['1190-1210', '1240-1260'], 'cut:lb'],
+  ])('includes two requests that are %s with route changes at %j ms during %s', async (why, rangesMs, step) =>
+    expect(await runRouteChanges(why, rangesMs, step)).toMatchObject({ verdict: 'failed' }),
   );
-  it('includes the second reset during one route change', () =>
-    expect(evaluateRouteChanges('reset', ['1190-1260']).metrics).toMatchObject({ lost: 1 }));
+  it('includes the second reset during one route change', async () =>
+    expect(await runRouteChanges('reset', ['1190-1260'])).toMatchObject({ metrics: { lost: 1 } }));
 
-  it('reports the time since the change, and leaves the rest to the next check', () =>
-    expect(evaluate({ budget }, 4000, [lose(1200, 1700)])).toMatchObject({
-      final: true,
-      metrics: { outageMs: 500, recoveryMs: 700 },
-    }));
+  it('reports the time since the change', async () =>
+    expect(await run({ budget }, [lose(1200, 1700)])).toMatchObject({ metrics: { outageMs: 500, recoveryMs: 700 } }));
 
   it.each([
-    [8000, false],
-    [8025, true],
-  ])('is overdue 5 s after its timers and budget: at %d ms, %s', (nowMs, final) =>
-    expect(evaluate({ budget }, nowMs, [lose(1000)]).final).toBe(final),
+    ['the timers have expired', INTACT, 2050, 'passed'],
+    ['no request is open', lose(1000, 2000), 2800, 'passed'],
+    ['5 s after the budget', lose(1000), 7000, 'failed'],
+    ['then, even between recurring losses', lose(1000, Infinity, 500), 7000, 'failed'],
+  ])('is watched until %s', async (_, edit, endMs, verdict) =>
+    expect(await run({ budget }, [edit])).toMatchObject({ endMs, verdict }),
   );
 
-  it.each([
-    ['most', 5000, lose(1000, Infinity, 50), 'failed'],
-    ['some', 2500, lose(1000, Infinity, 50), 'failed'],
-    ['some', 5000, lose(1000, Infinity, 50), 'measured'],
-    ['some', 5000, lose(1000, Infinity, 1000), 'failed'],
-    ['none', 5000, lose(1000), 'measured'],
-  ] as const)('is tolerated after the timers if %s requests must succeed (%#)', (mustSucceed, nowMs, edit, verdict) =>
-    expect(evaluate({ mustSucceed }, nowMs, [edit]).verdict).toBe(verdict),
-  );
-
-  it('is not over while requests are still open', () => {
-    expect(evaluate({ budget }, 2600, [lose(1000, 2000)])).toMatchObject({ verdict: 'failed', final: false });
-    expect(evaluate({ budget }, 2800, [lose(1000, 2000)])).toMatchObject({ verdict: 'passed', metrics: { lost: 40 } });
-  });
-  it('needs ten successes after the timers have expired', () =>
-    expect([2225, 2250].map((ms) => evaluate({ budget }, ms).verdict)).toEqual(['inconclusive', 'passed']));
-  it('needs as many anonymous responses as the smallest share in the recorded table requires', () => {
-    const table = [tableEntry('lb', buildProbedTable(1, 19))];
-    const verdicts = [179, 180].map(
-      (n) => evaluate({ budget }, 2000 + 25 * n, [() => ({ server: 'rs2' })], table).verdict,
-    );
-    expect(verdicts).toEqual(['inconclusive', 'passed']);
-  });
-  it('does not end between recurring losses', () => {
-    for (let ms = 3000; ms < 4000; ms += 100)
-      expect(evaluate({}, ms, [lose(1000, Infinity, 500)]).verdict).toBe('failed');
-  });
-  it('has no duration if the service does not recover', () => {
-    expect(evaluate({}, 7000, [lose(1000)]).final).toBe(false);
-    const result = evaluate({}, 7025, [lose(1000)]);
-    expect(result).toMatchObject({ verdict: 'failed', final: true, value: '100% lost', timing: { delayMs: 5000 } });
-    const { measured, unrecovered } = summarizeOutages([{ ...result, id: 'fault.impact' } as CheckResult]);
+  it('has no duration if the service does not recover', async () => {
+    const result = await run({}, [lose(1000)]);
+    expect(result).toMatchObject({ verdict: 'failed', value: '100% lost', timing: { delayMs: 5000 } });
+    const { measured, unrecovered } = summarizeOutages([{ ...result, id: 'fault.impact' } as unknown as CheckResult]);
     expect([measured.map((m) => m.name), unrecovered]).toEqual([['first loss'], 1]);
   });
-  it('can be explained by a stall as long as the overrun, or as the timeout of a later loss', () => {
-    expect(evaluate({ budget }, 9000, [lose(1000, 2500)]).timing).toMatchObject({ startUs: 1e6, delayMs: 450 });
-    expect(evaluate({ budget }, 9000, [lose(1000, 1500), lose(5000, 5050)]).timing).toMatchObject({
+
+  it('can be explained by a stall as long as the overrun, or as the timeout of a later loss', async () => {
+    expect((await run({ budget }, [lose(1000, 2500)])).timing).toMatchObject({ startUs: 1e6, delayMs: 450 });
+    expect((await run({ budget }, [lose(1000, 1500), lose(5000, 5050)], { settledMs: 9000 })).timing).toMatchObject({
       startUs: 5e6,
       delayMs: 800,
     });
@@ -146,298 +119,323 @@ describe('an outage', () => {
   it.each([
     [6000, 'lb stalled for 900 ms'],
     [6025, undefined],
-  ])('from 5000 to %d ms, after losses during a stall, is explained by: %s', (endMs, explanation) => {
-    const { timing } = evaluate({ budget }, 12_000, [lose(1000, 1150), lose(5000, endMs)]);
-    const stall = { kind: 'stall', node: 'lb', startUs: 1e6, timeUs: 1.9e6 } as const;
-    expect(explainByStall(requireDefined(timing, 'timing'), [stall])).toBe(explanation);
+  ])('from 5000 to %d ms, after losses during a stall, is explained by: %s', async (endMs, explanation) => {
+    const { timing } = await run({ budget }, [lose(1000, 1150), lose(5000, endMs)], { settledMs: 9000 });
+    expect(explainByStall(requireDefined(timing, 'timing'), [stallEntry('lb', 1000, 1900)])).toBe(explanation);
+  });
+
+  it('disturbs other requests only around its losses, and not at all if it must be lossless', async () => {
+    const findPeriod = async (step: string) =>
+      (await runPhase(faultLab(step), { edits: [lose(1000, 1500)] })).findDamagePeriod();
+    expect(await findPeriod('cut:lb')).toEqual({ startUs: 200_000, endUs: 3_075_000 });
+    expect(await findPeriod('reload:lb/keepalived')).toBeUndefined();
   });
 });
 
 describe('the probe', () => {
-  const expectInconclusive = (result: object, actual: string) =>
-    expect(result).toMatchObject({ verdict: 'inconclusive', actual });
-  it('proves nothing once it has ended', () =>
-    expectInconclusive(
-      evaluate({ budget }, 4000, [], [collectorEntry(PROBE, 'client', 'exited')]),
-      'could not be checked: the probe on client ended',
-    ));
-  it('proves nothing while it hangs', () =>
-    expectInconclusive(
-      evaluate({ budget }, 9000, [(ms) => (ms > 3000 ? { end: Infinity } : {})]),
-      'the probe on client hung for 6.00 s',
-    ));
-  it('proves nothing after a long pause', () =>
-    expectInconclusive(
-      evaluate({ budget }, 4000, [(ms) => (ms === 3000 ? { lag: 900_000 } : {})]),
-      'the probe on client hung for 900 ms',
-    ));
+  const pause = (lag: number) => editRequest(1500, { lag });
+  it.each<[string, PhaseOptions]>([
+    ['could not be checked: the probe on client ended or hung', { silent: ['client'] }],
+    ['could not be checked: the probe on client sent no request', { untilMs: 500 }],
+    ['the service was not observed for long enough', { untilMs: 1500 }],
+    ['the probe on client hung for 900 ms', { edits: [pause(900_000)] }],
+  ])('proves nothing if %s', async (actual, options) =>
+    expect(await run({ budget }, [], options)).toMatchObject({
+      verdict: 'inconclusive',
+      actual: expect.stringContaining(actual),
+    }),
+  );
   it.each([
     [125_000, 'passed'],
     [125_001, 'inconclusive'],
-  ])('must not pause for longer than an exact limit: %d µs is %s', (lag, verdict) =>
-    expect(
-      evaluate({ budget: { ...budget, ms: 100, exact: true } }, 4000, [(ms) => (ms === 3000 ? { lag } : {})]).verdict,
-    ).toBe(verdict),
+  ])('must not pause for longer than an exact limit: %d µs is %s', async (lag, verdict) =>
+    expect(await run({ budget: { ...budget, ms: 100, exact: true } }, [pause(lag)])).toMatchObject({ verdict }),
   );
-
-  it('does not disprove an outage by pausing, but may still recover from a hang', () => {
-    const pause: SampleEdit = (ms) => (ms === 3500 ? { lag: 900_000 } : {});
-    const hang: SampleEdit = (ms) => (ms > 3000 ? { end: Infinity } : {});
-    expect(evaluate({ budget }, 4000, [lose(1000, 2500), pause]).verdict).toBe('failed');
-    expect(evaluate({ budget }, 7000, [lose(1000, 2500), hang])).toMatchObject({
-      verdict: 'inconclusive',
-      final: false,
-    });
-  });
-
-  it('may leave an incomplete line', () => expect(parseProbeSample('{"kind":"new","at":1')).toBeUndefined());
+  it('does not disprove an outage by pausing', async () =>
+    expect(await run({ budget }, [lose(1000, 2500), pause(900_000)])).toMatchObject({ verdict: 'failed' }));
 });
 
-describe('long-lived flows', () => {
+describe('held connections', () => {
+  /** A connection that has a response every 500 ms, except in a period. */
+  const alive = (n: number, silentUntilMs = 0) =>
+    Array.from({ length: 30 }, (_, i) => 500 * i).flatMap((ms) =>
+      ms > 500 && ms < silentUntilMs ? [] : heldEntry(n, ms),
+    );
+  const [reset, silent] = [[heldEntry(0, 1500, 'reset')], [heldEntry(0, 500)]];
+
   it.each([
-    ['survives', 4000, heldEntry(0, 3000), 'passed', 'alive'],
-    ['breaks', 4000, heldEntry(0, 3000), 'failed', 'alive'],
-    ['survives', 4000, heldEntry(0, 1500, 'reset'), 'failed', 'reset after 500 ms'],
-    ['breaks', 4000, heldEntry(0, 1500, 'reset'), 'passed', 'reset after 500 ms'],
-    ['breaks', 7975, heldEntry(0, 1500), 'inconclusive', 'no response yet'],
-    ['breaks', 8000, heldEntry(0, 1500), 'passed', 'no response yet'],
-    ['survives', 9000, heldEntry(0, 1500), 'failed', 'no response yet'],
-  ] as const)('judges "%s" at %d ms (case %#)', (flow, nowMs, entry, verdict, text) =>
-    expect(evaluate({ flow, flows: 1 }, nowMs, [], [entry])).toMatchObject({
-      verdict,
-      actual: expect.stringContaining(`held connection: ${text}`),
-    }),
-  );
-  it.each([
-    [{ flows: 1 }, 3000, 'passed'],
-    [{ flows: 2 }, 3000, 'inconclusive'],
-    [{ flow: 'survives' }, 8975, 'inconclusive'],
-  ] as const)('with %j, a silent connection at %d ms is %s', (options, nowMs, verdict) =>
-    expect(evaluate({ budget, ...options }, nowMs, [], [heldEntry(0, 1500)])).toMatchObject({
-      verdict,
-      final: verdict === 'passed',
-    }),
+    ['survives', alive(0), 'passed', '1 of 1 held connections survived'],
+    ['breaks', alive(0), 'failed', '1 of 1 held connections survived'],
+    ['survives', reset, 'failed', '0 of 1 held connections survived (first break: reset after 500 ms)'],
+    ['breaks', reset, 'passed', 'reset after 500 ms'],
+    ['survives', silent, 'failed', 'first break: timeout'],
+    ['breaks', silent, 'passed', 'first break: timeout'],
+    ['survives', alive(0, 9500), 'passed', '1 of 1'],
+    ['breaks', alive(0, 8500), 'failed', '1 of 1'],
+    ['survives', [...alive(0), heldEntry(1, 1500, 'reset', 'idle')], 'failed', '0 of 1 idle connections survived'],
+    ['survives', [], 'inconclusive', 'no connection to web could be held open'],
+    ['breaks', [heldEntry(0, 500, 'reset')], 'inconclusive', 'no connection to web could be held open'],
+  ] as const)('are judged by "flow: %s" (%#)', async (flow, entries, verdict, text) =>
+    expect(await run({ flow }, [], { entries })).toMatchObject({ verdict, actual: expect.stringContaining(text) }),
   );
 
-  it('do not make up for the outage of new connections', () => {
-    const judge = (nowMs: number, edit: SampleEdit) =>
-      evaluate({ budget, flow: 'survives' }, nowMs, [edit], [heldEntry(0, 3500)]).verdict;
-    expect([judge(4000, lose(1000, 2500)), judge(2100, lose(0, 0))]).toEqual(['failed', 'inconclusive']);
+  it.each([
+    ['flows: 1', 2900],
+    ['flows: 2', 8900],
+    ['flow: survives', 9950],
+  ])('with %s, may be silent until %d ms', async (keys, endMs) =>
+    expect(await run({}, [], { entries: silent }, `cut:lb, ${keys}`)).toMatchObject({ endMs }),
+  );
+
+  it('do not make up for the outage of new connections', async () => {
+    const damage = { budget, flow: 'survives' } as const;
+    expect(await run(damage, [lose(1000, 2500)], { entries: alive(0) })).toMatchObject({ verdict: 'failed' });
+    const entries = alive(0);
+    expect(await run(damage, [], { entries, untilMs: 1500 })).toMatchObject({ verdict: 'inconclusive' });
   });
 
-  it('can break, but not survive, because of one long stall', () => {
-    const broken = [heldEntry(0, 1500, 'reset'), heldEntry(0, 2500)];
-    expect(evaluate({ flow: 'survives' }, 3000, [], broken)).toMatchObject({
-      final: true,
-      timing: { startUs: 1e6, endUs: 3e6, needsSingleStall: true },
-    });
-    expect(evaluate({ flow: 'breaks' }, 3000, [], [heldEntry(0, 2500)])).toMatchObject({
+  it('can break, but not survive, because of one long stall', async () => {
+    expect(await run({ flow: 'survives' }, [], { entries: [...reset, heldEntry(0, 2000)] })).toMatchObject({
       verdict: 'failed',
-      timing: undefined,
+      timing: { startUs: 1e6, needsSingleStall: true },
     });
+    expect(await run({ flow: 'breaks' }, [], { entries: alive(0) })).toMatchObject({ timing: undefined });
   });
 
-  it.each<[string, SampleEdit[], string, string]>([
-    ['two gaps', [lose(1000, 1500), lose(1600, 1700)], 'passed', 'longest gap 500 ms'],
-    [
-      'a datagram that is still open',
-      [(ms) => (ms === 1500 ? { end: Infinity } : {})],
-      'inconclusive',
-      'not observed for long enough',
-    ],
-    ['duplicates', [(ms) => (ms <= 1000 ? { kind: 'again' } : {})], 'passed', '1 duplicate responses'],
-  ])('judges a UDP flow with %s', (_, edits, verdict, text) => {
-    const stream = buildProbeEntries(PROBE, 3000, () => ({ kind: 'stream' }), ...edits);
-    expect(evaluate({ budget }, 3000, [], stream)).toMatchObject({ verdict, actual: expect.stringContaining(text) });
-  });
-
-  it('counts surviving, broken and silent connections', () => {
-    const entries = [heldEntry(0, 3000), heldEntry(1, 1200, 'reset'), heldEntry(2, 500), heldEntry(3, 500, 'reset')];
-    expect(evaluate({ flows: 4 }, 9000, [], entries).actual).toContain(
-      '1 of 3 held connections survived, 1 broke (first: reset after 200 ms), 1 had no response yet',
+  it('count if they were open at the change', async () => {
+    const entries = [...alive(0), heldEntry(1, 1200, 'reset'), heldEntry(2, 500), heldEntry(3, 500, 'reset')];
+    expect((await run({}, [], { entries })).actual).toContain(
+      '1 of 3 held connections survived (first break: reset after 200 ms)',
     );
   });
+
   it.each([
-    [2000, 'passed', '40 of 160 streamed datagrams lost, 0 duplicate responses, longest gap 1.00 s'],
-    [2500, 'failed', 'longest gap 1.50 s'],
-    [Infinity, 'failed', 'the existing UDP flow gets no responses'],
-  ])('judges a UDP flow that is lost until %d ms', (endMs, verdict, text) => {
-    const stream = buildProbeEntries(PROBE, 5000, lose(1000, endMs), () => ({ kind: 'stream' }));
-    expect(evaluate({ budget }, 5000, [], stream)).toMatchObject({ verdict, actual: expect.stringContaining(text) });
-  });
-  it.each([
-    [10_000, 4000, 5000, { verdict: 'passed' }],
-    [10_000, Infinity, 12_000, { verdict: 'failed', final: false }],
-    [10_000, Infinity, 19_000, { verdict: 'failed', final: true }],
-    [300_000, 4000, 5000, { verdict: 'passed' }],
-    [300_000, Infinity, 5000, { verdict: 'measured', actual: expect.stringContaining('has not resumed yet') }],
-  ])(
-    'judges a UDP flow that may take %d ms to expire and is lost until %d ms, at %d ms',
-    (ms, endMs, nowMs, result) => {
-      const stream = buildProbeEntries(PROBE, nowMs, lose(1000, endMs), () => ({ kind: 'stream' }));
-      expect(evaluate({ budget, streamBudget: { ...budget, ms } }, nowMs, [], stream)).toMatchObject(result);
-    },
+    ['flow: survives', 'failed'],
+    ['flow: survives, failback: { flow: breaks }', 'passed'],
+    ['flow: breaks', 'passed'],
+    ['', 'passed'],
+  ])('that break during the failback of a step with "%s" have %s', async (keys, verdict) =>
+    expect(
+      (await runPhase(faultLab(`kill:lb, ${keys}`, { vrrp: '' }), { phase: 1, entries: reset })).outage,
+    ).toMatchObject({ verdict }),
   );
 });
 
-describe('a fault step', () => {
+describe('a UDP flow', () => {
+  const runStream = (edits: SampleEdit[], damage: Partial<Damage> = {}) => {
+    const entries = buildSamples(20_000, () => ({ kind: 'stream' }), ...edits).map((s) => sampleEntry(s));
+    return run({ budget, ...damage }, [], { entries });
+  };
+  it.each<[string, SampleEdit[], string, string]>([
+    ['two gaps', [lose(1000, 1500), lose(1600, 1700)], 'passed', 'longest gap 500 ms'],
+    ['duplicates', [(ms) => (ms <= 1000 ? { kind: 'again' } : {})], 'passed', '1 duplicate responses'],
+    [
+      'a gap within the budget',
+      [lose(1000, 2000)],
+      'passed',
+      '40 of 72 streamed datagrams lost, 0 duplicate responses, longest gap 1.00 s',
+    ],
+    ['a longer gap', [lose(1000, 2500)], 'failed', 'longest gap 1.50 s'],
+    ['no end to its gap', [lose(1000)], 'failed', 'the existing UDP flow gets no responses'],
+  ])('is judged with %s', async (_, edits, verdict, text) =>
+    expect(await runStream(edits)).toMatchObject({ verdict, actual: expect.stringContaining(text) }),
+  );
+  it.each([
+    [10_000, 4000, { verdict: 'passed' }],
+    [10_000, Infinity, { verdict: 'failed', endMs: 16_000 }],
+    [300_000, Infinity, { verdict: 'measured', actual: expect.stringContaining('has not resumed yet') }],
+  ])('that may take %d ms to expire and is lost until %d ms', async (ms, endMs, result) =>
+    expect(await runStream([lose(1000, endMs)], { streamBudget: { ...budget, ms } })).toMatchObject(result),
+  );
+});
+
+describe('lasting damage', () => {
+  const refuseFrom3900: SampleEdit = (ms) => (ms >= 3900 ? { ok: false, why: 'refused' } : {});
   /** rs1 gets one request in twenty, and serves none after 1 s. */
   const loseMinorityServer: SampleEdit = (ms) => (ms % 500 === 0 ? lose(1000)(ms) : { server: 'rs2' });
 
   it.each([
-    ['loss:client=99%', '', lose(1000), 'fault.impact', 'failed'],
-    ['loss:client=30%', '', lose(1000, Infinity, 50), 'fault.impact', 'failed'],
-    ['loss:client=10%', '', lose(1000, Infinity, 100), 'fault.impact', 'measured'],
-    ['loss:rs1=10%', '', lose(1000, Infinity, 200), 'fault.impact', 'measured'],
-    ['loss:rs1=99%', '', loseMinorityServer, 'fault.impact', 'failed'],
-    ['delay:client=1ms', '', lose(1000, Infinity, 100), 'fault.impact', 'failed'],
-    ['kill:rs1', 'outage: 3s', lose(0, 0), 'fault.outage', 'failed'],
-    ['kill:rs1', 'outage: partial', lose(1000, Infinity, 50), 'fault.impact', 'measured'],
-    ['kill:rs1', 'outage: partial', lose(1000), 'fault.impact', 'failed'],
-    ['cut:lb', 'outage: until-healed', lose(1000), 'fault.unreachable', 'passed'],
-    ['cut:lb', 'outage: until-healed', lose(1000, 3500), 'fault.unreachable', 'failed'],
-    ['cut:lb', 'outage: until-healed', lose(1000, Infinity, 50), 'fault.unreachable', 'failed'],
-    ['cut:lb', '', lose(0), 'service.responds', 'failed'],
-    ['cut:lb', '', lose(0, 500), 'service.responds', 'passed'],
-    ['drain:rs1', '', lose(0, 0), 'heal.outage', 'passed'],
-    ['drain:rs1', '', lose(3000, 4000), 'heal.outage', 'failed'],
-    ['drain:rs1', '', lose(0, 200), 'heal.outage', 'failed'],
-    ['cut:lb', 'outage: until-healed', lose(0, 2000), 'heal.outage', 'passed'],
-    ['cut:lb', 'outage: until-healed', lose(0, 2100), 'heal.outage', 'failed'],
-  ])('judges %s %s (case %#)', (fault, keys, edit, id, verdict) => {
-    const lab = labFromYaml(renderProbedLab(`fault: { inject: "${fault}", ${keys} }`));
-    const { stages } = planStep(lab, requireDefined(lab.scenario[0], 'step'));
-    const entries = [
-      ...stages.flatMap((s) => s.actions ?? []).map((a) => actionEntry(a, { startUs: 1e6, endUs: 1e6 }, 1000)),
-      tableEntry('lb', buildProbedTable(1, 1)),
-      ...[PROBE, 'probe heal web'].flatMap((probe) => buildProbeEntries(probe, 20_000, edit)),
-      heldEntry(0, 10),
-    ];
-    const check = stages.flatMap((s) => s.checks).find((c) => c.id === id);
-    expect(check?.evaluate(buildRecording(lab, { entries })).verdict).toBe(verdict);
+    ['loss:client=99%', lose(1000), 'fault.impact', 'failed'],
+    ['loss:client=30%', lose(1000, Infinity, 50), 'fault.impact', 'failed'],
+    ['loss:client=10%', lose(1000, Infinity, 100), 'fault.impact', 'measured'],
+    ['loss:rs1=10%', lose(1000, Infinity, 200), 'fault.impact', 'measured'],
+    ['loss:rs1=99%', loseMinorityServer, 'fault.impact', 'failed'],
+    ['delay:client=1ms', lose(1000, Infinity, 100), 'fault.impact', 'failed'],
+    ['kill:rs1, outage: 3s', INTACT, 'fault.outage', 'failed'],
+    ['kill:rs1, outage: partial', lose(1000, Infinity, 50), 'fault.impact', 'measured'],
+    ['kill:rs1, outage: partial', lose(1000), 'fault.impact', 'failed'],
+    ['cut:lb, outage: until-healed', lose(1000), 'fault.unreachable', 'passed'],
+    ['cut:lb, outage: until-healed', INTACT, 'fault.unreachable', 'failed'],
+    ['cut:lb, outage: until-healed', lose(1000, 1225), 'fault.unreachable', 'failed'],
+    ['cut:lb, outage: until-healed', refuseFrom3900, 'fault.unreachable', 'failed'],
+    ['cut:lb, outage: until-healed', lose(1000, 3500), 'fault.unreachable', 'failed'],
+    ['cut:lb, outage: until-healed', lose(1000, Infinity, 50), 'fault.unreachable', 'failed'],
+  ])('is judged after %s (%#)', async (step, edit, id, verdict) =>
+    expect((await runPhase(faultLab(step), { edits: [edit] })).evaluate(id)).toMatchObject({ verdict }),
+  );
+
+  it('is not shown by a probe that stopped before the timers expired', async () => {
+    const { outage } = await runPhase(faultLab('cut:lb, outage: until-healed'), { edits: [lose(1000)], untilMs: 1100 });
+    expect(outage.verdict).not.toBe('passed');
+  });
+
+  it.each([
+    [800, 'passed'],
+    [500, 'failed'],
+  ])('that pauses 500 ms into a change of %d ms has %s', async (changeMs, verdict) =>
+    expect(await run({ lasting: 'down' }, [lose(1000, 1500), lose(1700)], { changeMs })).toMatchObject({ verdict }),
+  );
+
+  it.each([
+    ['delay:rs1=299ms', 4000],
+    ['duplicate:rs1', 4000],
+    ['delay:client=300ms', 4000],
+    ['delay:rs1=300ms', 11_000],
+    ['rate:lb=1mbit', 11_000],
+  ])('is awaited from health checks only if they can time out: %s settles at %d ms', async (step, settledMs) => {
+    const { endMs } = await runPhase(faultLab(step, { service: 'health: { tcp: 3s, interval: 3s }' }));
+    expect(endMs - settledMs).toBe(50);
   });
 });
 
-it.each([
-  ['delay:rs1=299ms', 'measured'],
-  ['duplicate:rs1', 'measured'],
-  ['delay:rs1=300ms', 'inconclusive'],
-  ['rate:rs1=1mbit', 'inconclusive'],
-])('waits for health checks only if they can time out: %s is %s after 4 s', (fault, verdict) => {
-  const service = 'reals: { rs1: 1, rs2: 1 }, health: { tcp: 3s, interval: 3s }';
-  const lab = labFromYaml(renderProbedLab(`fault: "${fault}"`, service));
-  const { stages } = planStep(lab, requireDefined(lab.scenario[0], 'step'));
-  const entries = [
-    ...stages.flatMap((s) => s.actions ?? []).map((a) => actionEntry(a, { startUs: 1e6, endUs: 1e6 }, 1000)),
-    tableEntry('lb', buildProbedTable(1, 1)),
-    ...buildProbeEntries(PROBE, 5000),
-  ];
-  const check = stages.flatMap((s) => s.checks).find((c) => c.id === 'fault.impact');
-  expect(check?.evaluate(buildRecording(lab, { entries, nowMs: 5000 })).verdict).toBe(verdict);
-});
-
-it.each([
-  ['keepalived', true],
-  ['kernel', false],
-])('after a hang of %s, the master must announce its addresses: %s', (program, mustAnnounce) => {
-  const lab = labFromYaml(readFileSync('labs/faults/lab.yaml', 'utf8'));
-  const step = lab.scenario.find((s) => s.kind === 'fault' && s.fault.text === `hang:lb1/${program}`);
-  const checks = planStep(lab, requireDefined(step, 'step')).stages.flatMap((s) => s.checks);
-  expect(checks.some((c) => c.id === 'return.garp')).toBe(mustAnnounce);
-});
-
-describe('a real server that the probe does not use', () => {
-  /** rs1 stops at 1 s. Its weight alternates between 0 and 1 at the given times. */
-  function evaluateStep(id: string, keys: string, ...changesMs: readonly number[]) {
-    const service =
-      'scheduler: sh, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 1s, retry: 1, retry_delay: 1s }';
-    const lab = labFromYaml(renderProbedLab(`fault: { inject: "stop:rs1/nginx", ${keys} }`, service));
-    const { stages } = planStep(lab, requireDefined(lab.scenario[0], 'step'));
-    const entries = [
-      ...stages.flatMap((s) => s.actions ?? []).map((a) => actionEntry(a, { startUs: 1e6, endUs: 1e6 }, 1000)),
-      ...[0, ...changesMs].map((ms, i) => ({
-        ...tableEntry('lb', buildProbedTable(1 - (i % 2), 1)),
-        timeUs: 1000 * ms,
-      })),
-      ...[PROBE, 'probe heal web'].flatMap((probe) => buildProbeEntries(probe, 20_000, () => ({ server: 'rs2' }))),
-    ];
-    const check = stages.flatMap((s) => s.checks).find((c) => c.id === id);
-    return check?.evaluate(buildRecording(lab, { entries }));
-  }
+describe('a dead real server that the probe does not use', () => {
+  const onlyRs2: SampleEdit = () => ({ server: 'rs2' });
+  const runWeights = (step: string, service: string, timeMs: number, weights: number[], edit = onlyRs2) =>
+    runPhase(faultLab(step, { service }), { edits: [edit], entries: [weightsEntry(timeMs, weights)] });
 
   it.each([
     ['outage: 100ms', 1100],
     ['', 3050],
-  ])('must leave the table within the limit (%s)', (keys, lastMs) => {
-    expect(evaluateStep('fault.outage', keys, lastMs)?.verdict).toBe('passed');
-    expect(evaluateStep('fault.outage', keys, lastMs + 1)).toMatchObject({
+  ])('must leave the table within the limit (%s)', async (keys, lastMs) => {
+    const remove = async (ms: number) =>
+      (await runWeights(`stop:rs1/nginx, ${keys}`, `scheduler: sh, ${HEALTH}`, ms, [0, 1])).outage;
+    expect(await remove(lastMs)).toMatchObject({ verdict: 'passed' });
+    expect(await remove(lastMs + 1)).toMatchObject({
       verdict: 'failed',
       actual: expect.stringMatching(/^the dead real server stayed in service for .*; client saw outage 0 ms/),
       timing: { delayMs: 1 },
     });
   });
 
-  it('must return after the fault, unless the step expects otherwise', () => {
-    expect(evaluateStep('heal.outage', '', 2000, 4000)?.verdict).toBe('passed');
-    expect(evaluateStep('heal.outage', 'healed: [{ weight: 0, real: rs1 }]', 2000)?.verdict).toBe('passed');
-    expect(evaluateStep('heal.outage', '', 2000)).toMatchObject({
-      verdict: 'failed',
-      actual: expect.stringContaining('(lb has not put rs1 back in service)'),
+  it.each([
+    ['drain:rs1', '', 'passed'],
+    ['kill:rs1', 'scheduler: fo', 'passed'],
+    ['kill:rs1', 'scheduler: ovf', 'passed'],
+    ['reset:rs1', '', 'failed'],
+    ['cut:rs1', '', 'failed'],
+    ['kill:rs1', 'protocol: udp', 'failed'],
+  ])('may stay in the table only if it gets no traffic: %s with { %s } has %s', async (fault, service, verdict) =>
+    expect((await runPhase(faultLab(`${fault}, outage: 1s`, { service }))).outage).toMatchObject({ verdict }),
+  );
+
+  it('still serves UDP while it resets TCP connections', async () => {
+    const lab = {
+      ...faultLab('kill:rs1', { service: 'protocol: udp' }),
+      scenario: faultLab('reset:rs1, outage: 1s').scenario,
+    };
+    expect((await runPhase(lab)).outage).toMatchObject({ verdict: 'passed' });
+  });
+
+  it.each([
+    ['persistence: 60s', '2s', [0, 1], onlyRs2, 'failed'],
+    ['scheduler: sh', '2s', [0, 1], onlyRs2, 'passed'],
+    ['scheduler: sh', 'partial', [0, 1], lose(1500), 'measured'],
+    ['scheduler: sh', 'partial', [0, 0], lose(1500), 'failed'],
+  ])('with %s and the outage %s, may leave the weights %j (%#)', async (keys, outage, weights, edit, verdict) => {
+    const service = `${keys}, health: { tcp: 1s, interval: 1s, inhibit: true }`;
+    expect((await runWeights(`stop:rs1/nginx, outage: ${outage}`, service, 1500, weights, edit)).outage).toMatchObject({
+      verdict,
     });
   });
 });
 
-it.each([
-  ['persistence: 60s', 'fault: { inject: "stop:rs1/nginx", outage: 2s }', [0, 1], 'fault.outage', 'failed'],
-  ['scheduler: sh', 'fault: { inject: "stop:rs1/nginx", outage: 2s }', [0, 1], 'fault.outage', 'passed'],
-  ['scheduler: sh', 'fault: { inject: "stop:rs1/nginx", outage: partial }', [0, 0], 'fault.impact', 'failed'],
-  [
-    'scheduler: rr',
-    'cut: { service: web, node: rs1, links: [lan], expect: responds }',
-    [0, 1],
-    'cut.restored',
-    'failed',
-  ],
-])('with %s, %s that leaves the weights %j: %s has %s', (keys, step, weights, id, verdict) => {
-  const service = `${keys}, reals: { rs1: 1, rs2: 1 }, health: { tcp: 1s, interval: 1s, inhibit: true }`;
-  const lab = labFromYaml(renderProbedLab(step, service));
-  const { stages } = planStep(lab, requireDefined(lab.scenario[0], 'step'));
-  const entries = [
-    ...stages
-      .flatMap((s) => s.actions ?? [])
-      .map((a) => actionEntry(a, Object.assign([], { startUs: 1e6, endUs: 1e6 }), 1000)),
-    tableEntry('lb', buildProbedTable(1, 1)),
-    tableEntry('lb', buildProbedTable(...weights), 1500),
-    ...buildProbeEntries(PROBE, 20_000, () => ({ server: 'rs2' }), weights[1] ? () => ({}) : lose(1500)),
-  ];
-  const check = stages.flatMap((s) => s.checks).find((c) => c.id === id);
-  expect(check?.evaluate(buildRecording(lab, { entries })).verdict).toBe(verdict);
+describe('with a backup', () => {
+  const pair = probedLab('', { vrrp: '' });
+  const adverts = (node: string, ...timesMs: number[]) =>
+    timesMs.map((ms) => vrrpPacket(ms, getHopMacs(pair, node, 'client')));
+  const garp = (node: string, timeMs: number) => {
+    const { srcMac } = getHopMacs(pair, node, 'client');
+    return arpPacket(timeMs, { srcMac, senderMac: srcMac, sender: '10.0.0.100' });
+  };
+  const runPair = async (step: string, options: PhaseOptions, vrrp = '') =>
+    (await runPhase(faultLab(step, { vrrp }), { changeMs: 500, settledMs: 4000, ...options })).outage;
+
+  it.each([
+    ['during the command', adverts('lb', 1400), 'passed'],
+    ['before it', adverts('lb', 900), 'failed'],
+    ['after it', adverts('lb', 1600), 'failed'],
+    ['from the backup', adverts('lb2', 1400), 'failed'],
+  ])("the timers start at the old master's last advert: %s", async (_, packets, verdict) =>
+    expect(await runPair('kill:lb', { edits: [lose(1000, 4900)], packets })).toMatchObject({ verdict }),
+  );
+
+  it('reports for how long there were two masters', async () =>
+    expect(
+      await runPair('kill:lb', { packets: [...adverts('lb', 1400, 2400), ...adverts('lb2', 2000, 3000)] }),
+    ).toMatchObject({
+      actual: expect.stringContaining('two masters for 400 ms'),
+      metrics: { splitBrainMs: 400 },
+    }));
+
+  it.each([
+    ['', [], 'failed'],
+    ['', [garp('lb', 1500), garp('lb2', 2010)], 'passed'],
+    ['', [garp('lb2', 1500), garp('lb2', 2010)], 'failed'],
+    ['outage: 1ms', [garp('lb', 1500), garp('lb2', 2010)], 'failed'],
+  ])('a split brain with "%s" may lose a request only as the VIP moves (%#)', async (keys, packets, verdict) =>
+    expect(await runPair(`partition:lb+lb2, ${keys}`, { edits: [lose(2000, 2025)], packets })).toMatchObject({
+      verdict,
+    }),
+  );
+
+  it.each([
+    ['partition:lb+lb2', 56_500, 'passed'],
+    ['partition:lb+lb2', 56_600, 'failed'],
+    ['partition:lb+lb2, outage: 1s', 3000, 'failed'],
+    ['kill:lb, outage: until-healed', 6000, 'passed'],
+    ['kill:lb, outage: until-healed', 6100, 'failed'],
+  ])('the losses of %s belong to the fault until it is over: until %d ms has %s', async (step, endMs, verdict) => {
+    const options = {
+      phase: 1,
+      edits: [lose(0, endMs)],
+      packets: adverts('lb', 4000),
+      settledMs: endMs,
+      untilMs: 60_000,
+    };
+    expect(await runPair(step, options)).toMatchObject({ verdict });
+  });
+
+  it.each([
+    ['the old master announces last', [garp('lb', 1600), garp('lb2', 1601)], '', 6000],
+    ['the new master announces last', [garp('lb2', 1600), garp('lb', 1601)], '', 1000],
+    ['the race precedes the heal', [garp('lb', 900), garp('lb2', 901)], '', 1000],
+    ['there is no failback', [garp('lb', 1600), garp('lb2', 1601)], 'preempt: false', 0],
+  ])('the budget of a failback is adjusted if %s', async (_, packets, vrrp, budgetMs) =>
+    expect(await runPair('kill:lb', { phase: 1, packets }, vrrp)).toMatchObject({ metrics: { budgetMs } }),
+  );
 });
 
-describe('an expected outage', () => {
-  it.each([
-    ['nine losses', 3000, lose(1000, 1225), { verdict: 'failed', final: false }],
-    ['scattered losses', 3000, lose(1000, Infinity, 50), { verdict: 'failed', final: false }],
-    ['ten losses', 3000, lose(1000, 1250), { verdict: 'failed', final: true }],
-    ['timers still running', 3775, lose(1000), { verdict: 'inconclusive' }],
-    ['timers expired', 3800, lose(1000), { verdict: 'passed' }],
-  ])('needs ten losses in a row, and no success until the timers expire: %s', (_, nowMs, edit, result) => {
-    const getWindow = () => ({ startUs: 1e6, settledUs: 3e6 });
-    const options = { id: 'x', subject: 'web', expected: '', client: 'client', settleMs: 2000, getWindow };
-    const check = buildUnreachableCheck({ ...options, service: getService(wrrLab, 'web') });
-    expect(
-      check.evaluate(buildRecording(wrrLab, { entries: buildProbeEntries(PROBE, nowMs, edit), nowMs })),
-    ).toMatchObject(result);
-  });
+it.each([
+  ['drain:rs1', INTACT, 'passed'],
+  ['drain:rs1', lose(1500, 2500), 'failed'],
+  ['drain:rs1', lose(0, 1200), 'failed'],
+  ['cut:lb, outage: until-healed', lose(0, 2000), 'passed'],
+  ['cut:lb, outage: until-healed', lose(0, 2100), 'failed'],
+])('heal.outage after %s (%#)', async (step, edit, verdict) =>
+  expect(
+    (await runPhase(faultLab(step), { phase: 1, settledMs: 2000, edits: [edit] })).evaluate('heal.outage'),
+  ).toMatchObject({ verdict }),
+);
 
-  it.each([
-    [800, 'passed'],
-    [500, 'failed'],
-  ])('that pauses 500 ms into a change of %d ms is %s', (changeMs, verdict) => {
-    const getWindow = () => ({ startUs: 1e6, changeMs, settledUs: 3e6 });
-    const options = { id: 'x', subject: 'web', expected: '', client: 'client', settleMs: 2000, getWindow };
-    const check = buildUnreachableCheck({ ...options, service: getService(wrrLab, 'web') });
-    const entries = buildProbeEntries(PROBE, 5000, lose(1000, 1500), lose(1700));
-    expect(check.evaluate(buildRecording(wrrLab, { entries, nowMs: 5000 })).verdict).toBe(verdict);
+it('a recovery is not blamed for an outage that the previous phase has reported', async () => {
+  const heal = async (edit: SampleEdit) =>
+    (await runPhase(faultLab('kill:rs1', { service: HEALTH }), { phase: 1, settledMs: 2000, edits: [edit] })).evaluate(
+      'heal.outage',
+    );
+  expect(await heal(lose(0, 2000))).toMatchObject({
+    verdict: 'failed',
+    explainedBy: [{ id: 'fault.outage' }, { id: 'service.responds' }],
   });
+  const later = await heal(lose(1500, 2000));
+  expect([later.verdict, later.explainedBy]).toEqual(['failed', undefined]);
 });
