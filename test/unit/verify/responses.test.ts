@@ -1,0 +1,163 @@
+import { describe, expect, it } from 'vitest';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getAnyService } from '../../../src/core/model/lookup.ts';
+import type { BlackBoxService } from '../../../src/core/model/service.ts';
+import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
+import type { ResponseSummary } from '../../../src/verify/analysis/responses.ts';
+import {
+  computeBaseline,
+  describeRequestFailure,
+  describeUnexpectedResponse,
+} from '../../../src/verify/analysis/responses.ts';
+import { buildResponseCheck, planProxiedServersCheck } from '../../../src/verify/checks/availability/reachability.ts';
+import { createHealthyState } from '../../../src/verify/prediction/state.ts';
+import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
+import { evaluateFirstCheck } from '../../support/check-cases.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { getFault } from '../../support/phases.ts';
+import { weightsEntry } from '../../support/probe-samples.ts';
+import { buildRecording, tcpPacket } from '../../support/recording.ts';
+import { buildServedBatch } from '../../support/scheduling.ts';
+
+const DR = 'mode: dr, reals: { a: 1 }';
+
+const createLab = (keys: string, scenario = 'contract: web') =>
+  labFromYaml(`lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1 }
+  a: { kind: realserver, lan: 10.0.0.2 }
+  b: { kind: realserver, lan: 10.0.0.3 }
+  c: { kind: realserver, lan: 10.0.0.4 }
+services:
+  web: { vip: 10.0.0.100, port: 80, ${keys} }
+scenario: [${scenario}]
+`);
+const getWeb = (lab: Lab) => getAnyService(lab, 'web');
+
+function baseline(fields: Partial<RecordingEntry<'baseline'>>): RecordingEntry {
+  return { kind: 'baseline', timeUs: 0, service: 'web', status: 200, servers: [], ...fields };
+}
+
+describe('a baseline', () => {
+  const toRequests = (...fields: Partial<RequestResult>[]) => fields.flatMap((f) => buildServedBatch('a', f).requests);
+  const anonymous = (...digests: number[]) => toRequests(...digests.map((digest) => ({ server: '', digest })));
+  it.each([
+    [
+      'the most frequent status',
+      '',
+      toRequests({ status: 404 }, { status: 301 }, { status: 301 }),
+      { status: 301, servers: ['a'], digests: [] },
+    ],
+    ['content that repeats', '', anonymous(1, 2, 1, 2), { status: 200, servers: [], digests: [1, 2] }],
+    ['no content that varies', '', anonymous(1, 1, 2), { status: 200, servers: [] }],
+    [
+      'a page for each real server',
+      'mode: dr, reals: { a: 1, b: 1 }',
+      anonymous(1, 2),
+      { status: 200, servers: [], digests: [1, 2] },
+    ],
+  ])('has %s', (_, keys, requests, expected) =>
+    expect(computeBaseline(getWeb(createLab(keys)), requests)).toEqual({ service: 'web', ...expected }),
+  );
+});
+
+describe('a response', () => {
+  const page = baseline({ digests: [7] });
+  const foreign = (name: string) => `status 200 from ${name}, which is not one of its servers`;
+
+  it.each<[string, RecordingEntry[], ResponseSummary, string | undefined]>([
+    [DR, [], { server: 'a' }, undefined],
+    [DR, [], { server: 'b' }, foreign('b')],
+    [DR, [], { server: 'nobody' }, foreign('nobody')],
+    [DR, [], {}, 'status 200 from an unknown server'],
+    // A sorry server, which a table may show a moment later.
+    [DR, [weightsEntry(2000, [null, 1])], { server: 'b' }, undefined],
+    [DR, [weightsEntry(2001, [null, 1])], { server: 'b' }, foreign('b')],
+    ['', [page], { digest: 7 }, undefined],
+    ['', [page], { digest: 8 }, 'status 200 with other content than at the start'],
+    ['', [page], { status: 404, digest: 7 }, 'status 404 instead of 200'],
+    ['', [baseline({})], { digest: 8 }, undefined],
+    ['response: { contains: ok }', [page], { digest: 8 }, undefined],
+    ['', [baseline({ servers: ['a'] })], { server: 'a' }, undefined],
+    ['', [baseline({ servers: ['a'] })], { server: 'b' }, foreign('b')],
+    ['', [baseline({ servers: ['a'] })], { server: 'lb' }, foreign('lb')],
+    ['', [baseline({ servers: ['a'], digests: [] })], { digest: 8 }, 'status 200 with other content than at the start'],
+    ['servers: [a]', [baseline({ servers: ['a', 'b'] })], { server: 'b' }, foreign('b')],
+    ['servers: [a]', [], {}, 'status 200 from an unknown server'],
+  ])('of the service { %s } (%#)', (keys, entries, response, expected) => {
+    const lab = createLab(keys);
+    expect(
+      describeUnexpectedResponse(buildRecording(lab, { entries }), getWeb(lab), { status: 200, ...response }, 1e6),
+    ).toBe(expected);
+  });
+
+  it.each([
+    ['', 'kill:a', undefined],
+    ['', 'kill:c', foreign('b')],
+    ['servers: [a]', 'kill:a', foreign('b')],
+  ])('of the service { %s } may come from a spare server during %s (%#)', (keys, fault, expected) => {
+    const lab = createLab(keys, `fault: ${fault}`);
+    const recording = buildRecording(lab, { entries: [baseline({ servers: ['a'] })] });
+    expect(describeUnexpectedResponse(recording, getWeb(lab), { status: 200, server: 'b' }, 0)).toBe(expected);
+  });
+
+  it.each([
+    ['', 503, 'status 503 from a'],
+    ['response: { contains: ok }', 503, 'status 503 from a'],
+    ['response: { contains: ok }', 200, 'status 200 from a without "ok"'],
+    ['response: { status: 301 }', 200, 'status 200 from a'],
+  ])('that fails { %s } shows its status %d', (keys, status, expected) => {
+    const lab = createLab(keys);
+    const failures = buildServedBatch('a', { ok: false, status }).requests.map((request) =>
+      describeRequestFailure(buildRecording(lab), getWeb(lab), request, 0),
+    );
+    expect(failures).toEqual([expected]);
+  });
+});
+
+describe('a service without a mode', () => {
+  it.each([
+    ['servers: [a, b]', 'ab', '', 'passed'],
+    ['servers: [a, b]', 'aa', '', 'failed: 2 of 2 requests succeeded (a ×2); no request reached b'],
+    ['servers: [a, b]', 'aa', 'kill:b', 'passed'],
+    ['servers: [a, b]', 'abc', '', 'failed: 2 of 3 requests succeeded (a ×1, b ×1), status 200 from c, which'],
+    ['servers: [a, b]', 'ab-', '', 'failed'],
+    ['', 'abc', '', 'passed'],
+    ['', 'ab', '', 'failed: 2 of 2 requests succeeded (a ×1, b ×1); no request reached c'],
+  ])('{ %s } with responses from %s during "%s" has service.servers %s', (keys, servers, fault, expected) => {
+    const lab = createLab(keys);
+    const state = { ...createHealthyState(lab), faults: fault ? [getFault(lab, fault)] : [] };
+    const stage = planProxiedServersCheck(getWeb(lab) as BlackBoxService, state);
+    const { verdict, actual } = evaluateFirstCheck(
+      lab,
+      stage,
+      [buildServedBatch(servers)],
+      [],
+      [baseline({ servers: ['a', 'b', 'c'] })],
+    );
+    expect(`${verdict}: ${actual}`).toContain(expected);
+  });
+
+  it('says that it could not test servers that do not name themselves', () => {
+    const lab = createLab('');
+    const stage = planProxiedServersCheck(getWeb(lab), createHealthyState(lab));
+    expect(evaluateFirstCheck(lab, stage, [buildServedBatch('aa', { server: '' })])).toMatchObject({
+      verdict: 'measured',
+      untested: [expect.stringContaining('which servers respond for web')],
+    });
+  });
+
+  const accepted = [tcpPacket(1, { srcPort: 80, dstPort: 40_000, ack: true })];
+  it.each([
+    ['', accepted, 'inconclusive'],
+    ['', [], 'failed'],
+    ['app: http', accepted, 'failed'],
+  ])('{ %s } that stays silent is inconclusive only if its protocol is unknown (%#)', (keys, packets, verdict) => {
+    const lab = createLab(keys);
+    const send = { name: 'send', run: async () => [buildServedBatch('--')] };
+    const stage = { actions: [send], checks: [buildResponseCheck(getWeb(lab), send, createHealthyState(lab))] };
+    expect(evaluateFirstCheck(lab, stage, [[buildServedBatch('--')]], packets).verdict).toBe(verdict);
+  });
+});
