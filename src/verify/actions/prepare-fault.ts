@@ -96,7 +96,10 @@ async function waitForBackups(testbed: Testbed, vrrp: VrrpInstance): Promise<voi
  * Returns the director that must be made master before a fault, if the election does not guarantee it: the fault's
  * target or peer on a priority tie, or the highest-priority director if preemption is off.
  */
-function getRequiredMaster(vrrp: VrrpInstance, { node, other }: Pick<Fault, 'node' | 'other'>): string | undefined {
+export function getRequiredMaster(
+  vrrp: VrrpInstance,
+  { node, other }: Pick<Fault, 'node' | 'other'>,
+): string | undefined {
   const best = getPreferredMasters(vrrp).map((m) => m.node);
   if (best.length > 1) return [node, other].find((name) => name !== undefined && best.includes(name));
   return vrrp.preempt ? undefined : best[0];

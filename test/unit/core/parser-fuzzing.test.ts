@@ -233,6 +233,9 @@ describe('client output parser', () => {
     ms: 1.5,
     bytes: 3,
     unsent: 0,
+    server: '',
+    digest: 0,
+    hasText: false,
     answer: '{"server":"rs1"}',
   };
   /** Generates objects with missing or wrongly typed fields. */
@@ -263,7 +266,7 @@ describe('client output parser', () => {
     );
   });
   it('returns only valid request results', () => {
-    const reported = { status: 200, port: 1, source: '10.0.0.1', ms: 1.5, bytes: 3, unsent: 0 };
+    const reported = { ok: true, status: 200, port: 1, source: '10.0.0.1', ms: 1.5, bytes: 3, unsent: 0 };
     expect(parseRequests(JSON.stringify(request))).toEqual([
       { ...reported, server: 'rs1', peerEndpoint: '', serverEndpoint: '', optionClient: '' },
     ]);

@@ -6,7 +6,6 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { getEgressLinkOrFirst, getNode, getService, getServiceClients } from '../../../src/core/model/lookup.ts';
 import { findReturnPathDirectors, getClientSourceAddress } from '../../../src/core/model/routing.ts';
 import { buildGraph } from '../../../src/report/graph/graph.ts';
-import { planClientsCheck } from '../../../src/verify/checks/availability/reachability.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 
@@ -145,7 +144,8 @@ nodes:
 services:
   one: { vip: 10.1.0.100, port: 80, mode: dr, reals: { rs: 1 } }
 `);
-    expect(planClientsCheck(lab, getService(lab, 'one'))[0]?.checks?.map((c) => c.expected)).toEqual([
+    const checks = declareStepChecks(lab, { kind: 'contract', service: 'one' });
+    expect(checks.filter((c) => c.id === 'service.clients').map((c) => c.expected)).toEqual([
       'the service responds to every request from lost as well as a',
     ]);
   });

@@ -13,11 +13,12 @@ const folder = mkdtempSync(join(tmpdir(), 'lvslab-commands-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** Builds a lab in which a command adds the second service between two contract steps. */
-function labWithCommand(command: string): Lab {
+function labWithCommand(command: string, isUnconfigured = true): Lab {
   writeFileSync(join(folder, 'k.conf'), 'global_defs { router_id lb }\n');
   writeFileSync(
     join(folder, 'lab.yaml'),
     `lab: later
+unconfigured: ${isUnconfigured}
 segments: { lan: 10.0.0.0/24 }
 nodes:
   client: { kind: client, lan: 10.0.0.1 }
@@ -50,13 +51,16 @@ describe('a lab that runs commands in its nodes', () => {
       declareStepChecks(testLab, step).flatMap((p) => (p.id === 'table.services' ? [p.expected] : [])),
     );
 
-  it('expects a service added by a command only from its contract step onwards', () => {
+  it('expects a service added by a command only from its contract step onwards, if it starts unconfigured', () => {
     expect(expectedServices(reloadLab)).toEqual([
       'services on lb: tcp 10.0.0.10:80',
       'services on lb: tcp 10.0.0.10:80, tcp 10.0.0.10:81',
     ]);
     const bothServices = 'services on lb: tcp 10.0.0.10:80, tcp 10.0.0.10:81';
-    expect(expectedServices(labWithCommand('{ on: client, command: reload }'))).toEqual([bothServices, bothServices]);
+    expect(expectedServices(labWithCommand('{ on: lb, command: reload }', false))).toEqual([
+      bothServices,
+      bothServices,
+    ]);
   });
 
   it('grants the usual root capabilities to those nodes, and only DAC_OVERRIDE to others', () => {

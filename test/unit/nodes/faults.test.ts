@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { buildMeasurementStep } from '../../../src/app/library/measurement.ts';
 import { readLab } from '../../../src/config/read.ts';
 import type { Fault } from '../../../src/core/model/fault.ts';
 import type { HealthProbe } from '../../../src/core/model/health.ts';
@@ -19,10 +18,11 @@ import {
   splitBrainDurationMs,
 } from '../../../src/verify/analysis/vrrp-sender.ts';
 import { extendForAnnouncementRace } from '../../../src/verify/prediction/budget.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
+import { getOutageBudget, predictDamage } from '../../../src/verify/prediction/damage.ts';
 import { getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { buildHistogram, computeDistribution } from '../../../src/verify/results/distribution.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
+import { getPhases } from '../../support/phases.ts';
 
 const lab = fnatLab();
 
@@ -204,10 +204,8 @@ describe('failovers and route withdrawals caused by a fault', () => {
 });
 
 describe('outage budget', () => {
-  const budget = (text: string, testLab = lab, name = testLab.services[0]?.name ?? '') => {
-    const parsedFault = fault(text, testLab);
-    return getOutageBudget(testLab, getService(testLab, name), parsedFault, predictFailovers(testLab, parsedFault));
-  };
+  const budget = (text: string, testLab = lab, name = testLab.services[0]?.name ?? '') =>
+    getOutageBudget(getPhases(testLab, text)[0], getService(testLab, name));
   it.each([
     ['kill:lb1', 3687.5],
     ['stop:lb1/keepalived', 687.5],
@@ -227,8 +225,7 @@ describe('outage budget', () => {
     ['flush:lb1', 1000],
     ['flush:lb2', 0],
   ])('allows for a failback when DPVS restarts to heal %s: %d ms', (text, expectedMs) => {
-    const getHealMs = (testLab: Lab) =>
-      maxHealOutageMs(createFaultCase(testLab, buildMeasurementStep(testLab, { fault: text, runs: 1, flows: 1 })));
+    const getHealMs = (testLab: Lab) => Number(predictDamage(getPhases(testLab, text)[1])[0]?.budget?.ms);
     expect(getHealMs(dpvsLab) - getHealMs(lab)).toBe(expectedMs);
   });
   it('is unbounded if keepalived does not repair the director', () => {
@@ -274,17 +271,17 @@ describe('outage budget', () => {
     expect(budget('hang:lb1/bgpd', bgp)?.ms).toBe(6000 + 110);
     expect(budget('withdraw:lb1', bgp)?.ms).toBe(110);
   });
-  it('is zero for a reload', () => expect(budget('reload:lb1/keepalived')).toMatchObject({ ms: 0, lossless: true }));
+  it('is zero for a reload', () => expect(budget('reload:lb1/keepalived')).toMatchObject({ ms: 0 }));
   it('is longer for a UDP flow that the director drops until its connection entry expires', () => {
     const testLab = loadBundledLab('udp-flow');
     const udpOutageMs = (sysctl: string, overrides: Partial<Lab> = {}) => {
       const nodes = testLab.nodes.map((n) => (n.kind === 'director' ? { ...n, sysctls: { [sysctl]: '1' } } : n));
       const changed = { ...testLab, nodes, ...overrides };
       const parsedFault = fault('kill:rs1', changed);
-      return getUdpFlowBudget(changed, getService(changed, 'log'), parsedFault, { ms: 100, description: '' }).ms;
+      return getUdpFlowBudget(changed, getService(changed, 'log'), parsedFault, { ms: 100, description: '' })?.ms;
     };
-    expect(udpOutageMs('net.ipv4.vs.expire_nodest_conn')).toBe(100);
-    expect(udpOutageMs('net/ipv4/vs/expire_nodest_conn')).toBe(100);
+    expect(udpOutageMs('net.ipv4.vs.expire_nodest_conn')).toBeUndefined();
+    expect(udpOutageMs('net/ipv4/vs/expire_nodest_conn')).toBeUndefined();
     expect(udpOutageMs('net.ipv4.vs.conntrack')).toBe(100 + 300_000 + Math.ceil((300_000 * 8) / 63));
     expect(udpOutageMs('net.ipv4.vs.conntrack', { timeouts: { tcpMs: 9000, finMs: 9000, udpMs: 5000 } })).toBe(
       100 + 5000 + 635,

@@ -101,6 +101,7 @@ function buildTraffic(
         ? ['', '', '']
         : [realServer.node, formatEndpoint(lip, 1025 + i), formatEndpoint(realServer.address, realServer.port)];
     return {
+      ok: true,
       status: 200,
       port: 40_000 + i,
       source: client,
@@ -132,6 +133,7 @@ function buildTraffic(
     packets: packets.reverse(),
     directors: [lb],
     client: getPrimaryClient(lab, service),
+    servers: service.realServers,
     sources: [client],
   };
 }

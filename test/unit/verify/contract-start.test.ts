@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { contractStepHandler } from '../../../src/verify/steps/contract.ts';
+import { planStep } from '../../../src/verify/steps/plan.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 it('a contract waits for routers to peer with the directors before checking routes', () => {
@@ -16,9 +16,10 @@ services:
 bgp:
   b: { on: [l1, l2], as: 64512, addresses: [web] }
 `);
-  const order = contractStepHandler
-    .plan(lab, { kind: 'contract', service: 'web' })
-    .flatMap(({ actions = [], checks = [] }) => [...actions.map((a) => a.name), ...checks.map((c) => c.id)]);
-  const expected = ['wait for convergence', 'bgp.nexthops', 'send requests'];
+  const order = planStep(lab, { kind: 'contract', service: 'web' }).stages.flatMap(({ actions = [], checks = [] }) => [
+    ...actions.map((a) => a.name),
+    ...checks.map((c) => c.id),
+  ]);
+  const expected = ['wait for the lab', 'bgp.nexthops', 'send requests'];
   expect(order.filter((name) => expected.includes(name))).toEqual(expected);
 });

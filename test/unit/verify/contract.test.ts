@@ -1,15 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { getNode, getNodeMacs, getService, requireDefined } from '../../../src/core/model/lookup.ts';
+import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { IcmpPacket, Packet, TcpPacket } from '../../../src/core/net/packet.ts';
 import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
 import type { RequestBatch, RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { toRequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readBatchPackets } from '../../../src/verify/analysis/traffic.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';
+import { planSteadyState } from '../../../src/verify/steps/steady-state.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { getFault } from '../../support/phases.ts';
 import { actionEntry, buildRecording, tableEntry, tcpPacket } from '../../support/recording.ts';
+import { buildRequestLine } from '../../support/scheduling.ts';
 
 const [CLIENT, VIP, OTHER] = ['10.0.0.9', '10.0.0.100', '10.0.0.77'];
 const createLab = (keys = 'mode: dr', weight = 1) =>
@@ -39,7 +43,7 @@ const connection = (n: number) => [syn(n), forwarded(n), reply(n)];
 const INTACT = [...connection(1), ...connection(2)];
 
 const request = (n: number, fields: Partial<RequestResult> = {}): RequestResult => ({
-  ...toRequestResult({ status: 200, port: n, source: CLIENT, ms: 1, bytes: 0, unsent: 0, answer: '' }),
+  ...toRequestResult(buildRequestLine({ port: n, status: fields.status ?? 200 })),
   server: `rs${n}`,
   ...fields,
 });
@@ -81,7 +85,7 @@ const failed = (actual: string) => ({ verdict: 'failed', actual: expect.stringCo
 
 it.each([
   ['service.responds', '2 of 2 requests succeeded (rs1 ×1, rs2 ×1)', undefined],
-  ['service.clients', '2 of 2 requests from c2 succeeded (rs1 ×1, rs2 ×1)', undefined],
+  ['service.clients', 'c2: 2 of 2 requests succeeded (rs1 ×1, rs2 ×1)', undefined],
   ['service.servers', 'directly: 2 of 2 requests succeeded (rs1 ×1, rs2 ×1)', undefined],
   ['dr.source', `${CLIENT} to ${VIP} from lb ×2; client: ${CLIENT}`, '2,5'],
   ['dr.bypass', `${VIP} to ${CLIENT} via c ×2`, '3,6'],
@@ -278,7 +282,7 @@ describe('traffic.retransmissions', () => {
   );
 });
 
-describe('requests after a failover', () => {
+describe('requests in a later steady state', () => {
   const table = (weights: number[], timeMs = 0) => {
     const realServers = weights.map((weight, i) => ({
       address: `10.0.0.${i + 1}`,
@@ -289,30 +293,32 @@ describe('requests after a failover', () => {
     const services = [{ protocol: 'tcp', address: VIP, port: 80, realServers }];
     return tableEntry('lb', { services } as unknown as ServiceTable, timeMs);
   };
-  const judge = (scheduler: string, tables: RecordingEntry[], requests = [request(1)]) => {
+  /** Evaluates the steady state while the real server `faulty` is stopped, or else after the recovery. */
+  const judge = (tables: RecordingEntry[], { scheduler = 'rr', faulty = '', requests = [request(1)] } = {}) => {
     const lab = createLab(`mode: dr, scheduler: ${scheduler}`);
-    const entries = [...tables, actionEntry('failover.requests', [batch(requests)])];
-    return planRequestsCheck(lab, getService(lab, 'web'), 'failover.requests').checks?.[0]?.evaluate(
-      buildRecording(lab, { entries }),
-    );
+    const state = { ...createHealthyState(lab), faults: faulty ? [getFault(lab, `stop:${faulty}/nginx`)] : [] };
+    const check = planSteadyState(lab, lab.services, state)
+      .flatMap(({ checks = [] }) => checks)
+      .find(({ id }) => id === 'service.servers');
+    const sent = [actionEntry('send requests', [batch(requests)]), actionEntry('send requests to missed servers', [])];
+    return check?.evaluate(buildRecording(lab, { entries: [...tables, ...sent], packets: connection(1) }));
   };
-  it.each([
-    ['rr', 'failed'],
-    ['wrr', 'failed'],
-    ['dh', 'passed'],
-  ])('must reach every listed server only with round-robin: %s', (scheduler, verdict) =>
-    expect(judge(scheduler, [table([1]), table([1, 1], 100)])).toMatchObject({
-      verdict,
-      actual: '1 of 1 requests succeeded (rs1 ×1); none was scheduled to rs2',
+  it.each(['rr', 'wrr', 'dh'])('must reach every listed server with %s', (scheduler) =>
+    expect(judge([table([1]), table([1, 1], 100)], { scheduler })).toMatchObject({
+      verdict: 'failed',
+      actual: 'directly: 1 of 1 requests succeeded (rs1 ×1); no request reached rs2',
     }),
   );
   it.each([
     ['removed', [table([1])]],
     ['drained', [table([1, 0])]],
     ['added meanwhile', [table([1]), table([1, 1], 101)]],
-  ])('need not reach a server that was %s', (_, tables) => expect(judge('rr', tables)?.verdict).toBe('passed'));
+  ])('need not reach a server that was %s, but only if a fault explains that', (_, tables) => {
+    expect(judge(tables, { faulty: 'rs2' })?.verdict).toBe('passed');
+    expect(judge(tables)).toMatchObject(failed('rs2 is out of service'));
+  });
   it('must all succeed', () =>
-    expect(judge('dh', [table([1, 1])], [request(1), TIMEOUT])).toMatchObject({
+    expect(judge([table([1])], { faulty: 'rs2', requests: [request(1), TIMEOUT] })).toMatchObject({
       verdict: 'failed',
       reproduce: 'curl',
     }));

@@ -23,8 +23,27 @@ it.each([
   expect(parse(line)[1]).toMatchObject({ status: 0, port: 10_001, error }),
 );
 
-it('accepts any status from a custom server', () =>
-  expect(parse('0 404 1 0.001 0 10.0.0.9 ', { ...web, hasCustomServers: true })[1]?.status).toBe(200));
+it.each([
+  [404, {}, true],
+  [503, {}, false],
+  [503, { response: { status: 503 } }, true],
+  [200, { response: { status: 301 } }, false],
+  [200, { response: { contains: 'text' } }, false],
+])('accepts status %i from a custom server with %j: %s', (status, fields, ok) => {
+  const stdout = '10000\n{"server":"","digest":7,"hasText":false}\n';
+  const output = { stdout, stderr: `0 ${status} 1 0.001 0 10.0.0.9 \n` };
+  expect(parseCurlBatch({ ...web, hasCustomServers: true, ...fields }, output)).toMatchObject([
+    { ok, status, digest: 7 },
+  ]);
+});
+
+it('sends the Host and path of a request to the VIP', () =>
+  expect(
+    formatCurlCommand(
+      { ...web, hasCustomServers: true, request: { host: 'shop.test', path: '/up' } },
+      { count: 1, timeoutMs: 500 },
+    ),
+  ).toContain('--connect-to ::10.0.0.100:80 --url "http://shop.test:80/up"'));
 
 it('formats a request for the shell', () =>
   expect(

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
+import { listStepFaults } from '../../../src/core/model/step.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
@@ -42,7 +43,6 @@ const reply = (timeMs: number, to: string) => ({
 });
 const TO_DIRECTOR = [hop(10, 'c', 'lb1')];
 const TO_SERVER = [...TO_DIRECTOR, hop(11, 'lb1', 'rs')];
-const INJECTED: RecordingEntry = { kind: 'fault', timeUs: 1, text: '', healed: false };
 const DROP_RULE = '[4:240] -A INPUT -p tcp -j DROP';
 
 type NodeChanges = Partial<NodeSnapshot['output']> & { conf?: readonly [string | RegExp, string] };
@@ -51,6 +51,8 @@ interface FailedRun {
   readonly lab?: Lab;
   readonly packets?: readonly Packet[];
   readonly entries?: readonly RecordingEntry[];
+  /** Whether the faults of the first step are active. */
+  readonly isInjected?: boolean;
   readonly result?: Partial<CheckResult>;
   readonly nodes?: Readonly<Record<string, NodeChanges>>;
 }
@@ -81,7 +83,7 @@ function createSnapshot(lab: Lab, name: string, { conf = ['', ''], ...changes }:
 }
 
 /** Diagnoses a run in which the same check fails in two steps. */
-function diagnose({ lab = LAB, packets = TO_SERVER, entries = [], result, nodes = {} }: FailedRun) {
+function diagnose({ lab = LAB, packets = TO_SERVER, entries = [], isInjected, result, nodes = {} }: FailedRun) {
   const failure: CheckResult = {
     id: 'service.responds',
     subject: 'web',
@@ -93,8 +95,10 @@ function diagnose({ lab = LAB, packets = TO_SERVER, entries = [], result, nodes 
     ms: 0,
     ...result,
   };
+  const faults = isInjected ? lab.scenario.flatMap(listStepFaults) : [];
   const step: RecordingEntry[] = [
     { kind: 'step', timeUs: 0, step: 0 },
+    ...faults.map(({ text }) => ({ kind: 'fault', timeUs: 1, spec: text, text, healed: false }) as const),
     ...entries,
     { kind: 'checkpoint', startUs: 0, timeUs: 2_000_000, checks: [failure.id] },
     actionEntry(
@@ -253,7 +257,7 @@ describe('a lost request', () => {
 });
 
 describe('an outage', () => {
-  const outage = { entries: [INJECTED], result: { id: 'fault.outage' } };
+  const outage = { isInjected: true, result: { id: 'fault.outage' } };
 
   it('is blamed on the missing health check rather than the injected fault', () =>
     expect(
@@ -277,7 +281,7 @@ describe('an outage', () => {
     [9000, 'unknown'],
   ])('of %i ms with a limit of 1 s has the cause %s', (outageMs, cause) => {
     const lab = createLab('fault: { inject: "kill:lb1", outage: 1s }');
-    const result = { id: 'failover.outage', metrics: { outageMs } };
+    const result = { id: 'failover.outage', metrics: { outageMs, budgetMs: 1000 } };
     expect(diagnose({ ...outage, lab, result, packets: TO_DIRECTOR })).toMatchObject([{ cause }]);
   });
 

@@ -81,7 +81,7 @@ describe('run', () => {
 
 describe('requests', () => {
   const sample = (statuses: number[], untested: string[] = []) => {
-    const requests = statuses.map((status) => ({ status, server: 'rs1', port: 40_000, ms: 800 }));
+    const requests = statuses.map((status) => ({ ok: status === 200, status, server: 'rs1', port: 40_000, ms: 800 }));
     const batch = {
       startUs: 0,
       endUs: 1,
@@ -100,6 +100,18 @@ describe('requests', () => {
     expect(evaluate(lab, { entries: sample([200]), packets: [tcpPacket(3100, from(lab, 'c'))] })).toMatch(
       /^failed: .* only after 3.10 s$/,
     );
+  });
+  it('must come from the declared servers, unless the step names others', () => {
+    const entries = [
+      actionEntry('expectation check', { batches: [buildServedBatch('a', { server: 'lb' })], untested: [] }),
+    ];
+    const verdicts = ['', 'by: lb'].map((by) =>
+      evaluate(twoServerLab(`{ check: { responds: web, ${by} } }`), { entries }),
+    );
+    expect(verdicts).toEqual([
+      expect.stringMatching(/^failed: .*from lb, which is not/),
+      expect.stringMatching(/^passed/),
+    ]);
   });
   it('must all succeed, and are timed from their own first packet', () => {
     const lab = twoServerLab('{ check: { responds: web, by: [rs1], within: 1s } }');
@@ -151,8 +163,8 @@ scenario: [{ check: { unreachable: web } }]`);
       expect(evaluate(lab, { entries: sample([0]), packets })).toMatch(
         /^passed: 0 of 1 requests succeeded, no response within 800 ms/,
       );
-      for (const status of [200, 503])
-        expect(evaluate(lab, { entries: sample([0, status]), packets })).toMatch(/^failed/);
+      expect(evaluate(lab, { entries: sample([0, 200]), packets })).toMatch(/^failed/);
+      expect(evaluate(lab, { entries: sample([0, 503]), packets })).toMatch(/^passed: .*status 503/);
       expect(evaluate(lab, { entries: sample([]), packets })).toMatch(/^inconclusive: .*c made no requests$/);
     }
   });

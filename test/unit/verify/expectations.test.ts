@@ -19,7 +19,7 @@ describe('step expectations', () => {
 
   it('include failover for all VRRP instances, but failback only for those that preempt', () => {
     const lab = getCatalogueLab('vrrp');
-    const kills = lab.scenario.filter((s) => s.kind === 'fault' && s.fault.text === 'kill:lb1');
+    const kills = lab.scenario.filter((s) => s.kind === 'fault' && s.faults[0].text === 'kill:lb1');
     expect(kills).toHaveLength(2);
     for (const step of kills) {
       const labels = toLabels(declareStepChecks(lab, step));
@@ -62,8 +62,9 @@ scenario: [${step}]
     );
   });
   it('allows time for a backup to take over after links are cut', () => {
-    const [, cut] = expectationsFor('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }');
-    expect(cut).toContain('cut.responds: outage at most 6.65 s');
+    expect(expectationsFor('{ cut: { service: web, node: lb1, links: [lan], expect: responds } }')).toContainEqual(
+      expect.stringContaining('failover.outage: outage at most 6.65 s'),
+    );
   });
   it('expects no failover from a muted director if backups still hear another instance of its sync group', () => {
     const failoverExpectations = (segmentSuffix: string) =>

@@ -82,8 +82,9 @@ it('requests at the real servers', () => {
       'extra checksum': tunnelled({ checksum: true }),
       'no checksum': tunnelled({ kind: 'gre' }, gre),
       timeout: createEvaluator('dr.source', dr, lab, buildServedBatch('-', { source: '' }))(),
-      'no servers and no packets': createEvaluator('dr.source', { ...dr, realServers: [] })(),
+      'no packets': direct(),
     },
+    measured: { 'no server in service': createEvaluator('dr.source', { ...dr, realServers: [] })() },
     inconclusive: {
       'no director': createEvaluator('dr.source', dr, lab, { ...buildServedBatch('a'), directors: [] })(),
     },
@@ -211,8 +212,8 @@ it('tun.ttl', () => {
 describe('path MTU discovery', () => {
   const round = {
     payloadBytes: 10,
-    downloads: buildServedBatch('a', { bytes: 10, port: 1 }),
-    uploads: buildServedBatch('a'),
+    downloads: [buildServedBatch('a', { bytes: 10, port: 1 })],
+    uploads: [buildServedBatch('a')],
   };
   const upload = [request, reply('a', 'client', { ackSeq: 12 })];
   const tooBig = (from: string, to: string, dst: string, mtu: number, fields: Partial<IcmpPacket> = {}): Packet => ({

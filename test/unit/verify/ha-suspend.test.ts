@@ -7,8 +7,6 @@ import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import type { TableService } from '../../../src/nodes/drivers/service-table.ts';
-import { predictFailovers } from '../../../src/nodes/faults/failovers.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
 import { getServerWeights } from '../../../src/verify/analysis/tables.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
@@ -16,6 +14,7 @@ import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/heal
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
+import { getPhases } from '../../support/phases.ts';
 import { buildRecording, tableEntry } from '../../support/recording.ts';
 
 const labYaml = (serviceKeys = ', suspend: true') => `lab: x
@@ -145,10 +144,7 @@ describe('ha_suspend', () => {
     expect(evaluate(web)).toMatchObject({ verdict: 'passed' });
     const { suspends: _, ...unsuspended } = web;
     expect(evaluate(unsuspended)).toMatchObject({ verdict: 'failed' });
-    const kill = parseFault('kill:lb1', lab);
-    if (!kill.ok) throw new Error('no fault');
-    const budget = (service: VirtualService) =>
-      getOutageBudget(lab, service, kill.value, predictFailovers(lab, kill.value))?.description;
+    const budget = (service: VirtualService) => getOutageBudget(getPhases(lab, 'kill:lb1')[0], service)?.description;
     expect(budget(web)).not.toMatch(/alpha/);
     expect(budget({ ...unsuspended, alpha: true })).not.toMatch(/alpha/);
     expect(budget({ ...web, alpha: true })).toMatch(/ \+ first health check \(alpha\) 1\.00 s$/);

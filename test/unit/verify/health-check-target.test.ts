@@ -2,11 +2,11 @@ import { expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readRequests } from '../../../src/verify/analysis/traffic.ts';
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
+import { getPhases } from '../../support/phases.ts';
 import { buildRecording } from '../../support/recording.ts';
 
 /** A database lab in which a second program listens on a separate health check port. */
@@ -27,9 +27,7 @@ function budgetMs(text: string, health: string): number | undefined {
 }
 
 function faultBudgetMs(lab: Lab, text: string): number | undefined {
-  const fault = parseFault(text, lab);
-  if (!fault.ok) throw new Error(fault.error);
-  return getOutageBudget(lab, getService(lab, 'db'), fault.value, [])?.ms;
+  return getOutageBudget(getPhases(lab, text)[0], getService(lab, 'db'))?.ms;
 }
 
 it('a health check against another program does not detect that the service has stopped', () => {
@@ -43,7 +41,7 @@ it('a UDP health check detects a stopped program but not a powered-off machine',
     databaseLab('{ udp: 1s, interval: 1s }').replace('port: 3306, app: mysql', 'port: 123, protocol: udp'),
   );
   expect(faultBudgetMs(lab, 'kill:db1')).toBeUndefined();
-  expect(faultBudgetMs(lab, 'stop:db1/answer')).toBe(2000);
+  expect(faultBudgetMs(lab, 'stop:db1/answer')).toBe(2000 + 2 * 1000);
 });
 
 it('the outage is unbounded for persistent clients of a dead real server that stays in the table', () => {

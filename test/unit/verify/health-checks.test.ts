@@ -224,7 +224,7 @@ it('health.result considers every director', () => {
     },
   });
   const { health: _, ...plain } = web;
-  expect([...planHealthResults(pair, plain), ...planHealthResults(pair, { ...web, unbalanced: true })]).toEqual([]);
+  expect(planHealthResults(pair, plain)).toEqual([]);
   expect(planHealthResults(withNode(pair, 'lb2', { keepalived: USER_FILE }), plain)).toHaveLength(1);
 });
 
@@ -248,11 +248,12 @@ it('health.removed reports the worst director', () => {
     },
     failed: {
       'one is early': run(web, ...removed('lb1', 1500), ...removed('lb2', 500)),
+      'one keeps it': run(web, ...removed('lb1', 1500), table('lb2', 1), table('lb1', undefined, 9000)),
       'one never had it': run(web, ...removed('lb1', 1500), table('lb2')),
-      'no master': run({ ...web, suspends: 'checks' }),
     },
-    inconclusive: { 'always weight 0': run(drained, table('lb1', 0), table('lb2', 0)) },
+    measured: { 'no master': run({ ...web, suspends: 'checks' }) },
   });
+  expect(() => run(drained)).toThrow('no health.removed');
   expect(
     ['health.removed', 'health.restored'].map((id) => describePlannedCheck(getPlannedCheck(pair, id))),
   ).toMatchSnapshot();

@@ -5,6 +5,7 @@ import { findLossyTransfers, findTransfers } from '../../../src/verify/analysis/
 import { planLargeTransferCheck } from '../../../src/verify/checks/forwarding/large-transfer.ts';
 import { planIsolatedModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
 import { planPathMtuCheck } from '../../../src/verify/checks/forwarding/mtu.ts';
+import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import { evaluateFirstCheck, withNode } from '../../support/check-cases.ts';
 import { tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, describeStageResult, getHopMacs } from '../../support/scheduling.ts';
@@ -20,8 +21,15 @@ const received = (timeMs: number, fields: Partial<TcpPacket>) => sent(timeMs, { 
 const HANDSHAKE = [sent(1, { syn: true, seq: 2 ** 32 - 1 }), received(3, { syn: true, seq: 2 ** 32 - 1 })];
 const COMPLETE = [...HANDSHAKE, received(50, { ackSeq: payloadBytes })];
 const downloads = buildServedBatch('a', { bytes: payloadBytes, port: 1 });
-const round = { payloadBytes, downloads, uploads: buildServedBatch('a') };
-const planStages = () => [...planIsolatedModeChecks(lab, service), planPathMtuCheck(lab, service, payloadBytes)];
+const upload = buildServedBatch('a');
+const round = { payloadBytes, downloads: [downloads], uploads: [upload] };
+const planIntegrity = (variant = lab, tested = service) =>
+  planLargeTransferCheck(variant, tested, ['client'], createHealthyState(variant));
+const planStages = () => [
+  ...planIsolatedModeChecks(lab, service),
+  planPathMtuCheck(lab, service, payloadBytes),
+  planIntegrity(),
+];
 
 describe.each([
   ['upload', sent, received],
@@ -43,11 +51,7 @@ describe.each([
     ['another connection', 0, [gap, { ...late, srcPort: 2, dstPort: 2 }]],
     ['the port is reused', 0, [gap, sent(10.5, { syn: true }), late]],
   ])('%s', (_name, count, packets) => {
-    const transfers = findTransfers(lab, round.uploads, [
-      ...HANDSHAKE,
-      data(10, { seq: 200, payload, ipId: 0 }),
-      ...packets,
-    ]);
+    const transfers = findTransfers(lab, upload, [...HANDSHAKE, data(10, { seq: 200, payload, ipId: 0 }), ...packets]);
     expect(findLossyTransfers(transfers)).toHaveLength(count);
   });
 
@@ -60,7 +64,7 @@ describe.each([
     ['is captured on another segment', 0, toSctp(data(12, { segment: 'other' }), 2 ** 32 - 1)],
   ])('an SCTP chunk %s', (_name, count, packet) => {
     const packets = [...HANDSHAKE.map((p) => toSctp(p)), toSctp(data(10, {}), 2 ** 32 - 1), packet];
-    const transfers = findTransfers({ ...lab, services: [{ ...service, protocol: 'sctp' }] }, round.uploads, packets);
+    const transfers = findTransfers({ ...lab, services: [{ ...service, protocol: 'sctp' }] }, upload, packets);
     expect(findLossyTransfers(transfers)).toHaveLength(count);
   });
 });
@@ -75,13 +79,13 @@ describe('service.integrity', () => {
       /^failed.*0 of 1 POSTs/,
     );
     expect(evaluate([round], COMPLETE.slice(1))).toMatch(/^failed.*0 of 1 POSTs/);
-    expect(evaluate([{ ...round, uploads: buildServedBatch('-') }], COMPLETE)).toMatch(/^failed.*0 of 1 POSTs/);
-    expect(evaluate([{ ...round, downloads: buildServedBatch('a') }], COMPLETE)).toMatch(/^failed: 0 of 1 responses/);
+    expect(evaluate([{ ...round, uploads: [buildServedBatch('-')] }], COMPLETE)).toMatch(/^failed.*0 of 1 POSTs/);
+    expect(evaluate([{ ...round, downloads: [buildServedBatch('a')] }], COMPLETE)).toMatch(/^failed: 0 of 1 responses/);
     expect(evaluate([round], [])).toMatch(/^inconclusive.*no packets were captured/);
   });
 
   it('ignores an earlier upload from the same port', () =>
-    expect(evaluate([{ ...round, uploads: { ...round.uploads, startUs: 1001 } }], COMPLETE)).toMatch(
+    expect(evaluate([{ ...round, uploads: [{ ...upload, startUs: 1001 }] }], COMPLETE)).toMatch(
       /^failed.*0 of 1 POSTs/,
     ));
 
@@ -90,14 +94,14 @@ describe('service.integrity', () => {
     [1, 'failed'],
   ])('an SCTP upload with %i unacknowledged chunks has %s', (unsent, verdict) => {
     const sctp = { ...service, protocol: 'sctp' as const };
-    const [stage] = planLargeTransferCheck(lab, sctp);
-    const values = [{ ...round, uploads: buildServedBatch('a', { unsent }) }];
+    const stage = planIntegrity(lab, sctp);
+    const values = [{ ...round, uploads: [buildServedBatch('a', { unsent })] }];
     expect(evaluateFirstCheck({ ...lab, services: [sctp] }, stage, values, COMPLETE.slice(1)).verdict).toBe(verdict);
   });
 
   it('does not count a response with an error status', () => {
-    const failed = buildServedBatch('a', { bytes: payloadBytes, status: 500 });
-    expect(evaluate([{ ...round, downloads: failed }], COMPLETE)).toMatch(/^failed: 0 of 1 responses/);
+    const failed = buildServedBatch('a', { bytes: payloadBytes, ok: false, status: 500 });
+    expect(evaluate([{ ...round, downloads: [failed] }], COMPLETE)).toMatch(/^failed: 0 of 1 responses/);
   });
 
   it.each([
@@ -107,17 +111,29 @@ describe('service.integrity', () => {
     [{ kind: 'vlan' }, 'sctp', true],
   ] as const)('with the device %j and %s, looks for loss: %s', (device, protocol, expected) => {
     const variant = withNode(lab, 'b', { devices: [device as never] });
-    const [stage] = planLargeTransferCheck(variant, { ...service, protocol });
+    const stage = planIntegrity(variant, { ...service, protocol });
     const { actual, final } = evaluateFirstCheck(lab, stage, [round], COMPLETE);
-    expect([actual, stage?.checks?.[0]?.expected].map((text) => text?.includes('packet loss'))).toEqual([
+    expect([actual, stage.checks?.[0]?.expected].map((text) => text?.includes('packet loss'))).toEqual([
       expected,
       expected,
     ]);
     expect(final).toBe(true);
   });
 
+  it.each([
+    ['a', 1400, 'passed', undefined],
+    ['a', 1399, 'passed', ['full-size packets from web to its clients: it has no large response']],
+    ['a-', 1400, 'failed', undefined],
+  ])('with custom servers and responses from %s of %i bytes has %s', (servers, bytes, verdict, untested) => {
+    const stage = planIntegrity(lab, { ...service, hasCustomServers: true });
+    const variant = { ...lab, services: [{ ...service, hasCustomServers: true as const }] };
+    const padded = { payloadBytes: 3000, downloads: [], uploads: [buildServedBatch(servers, { bytes })] };
+    const result = evaluateFirstCheck(variant, stage, [padded], COMPLETE);
+    expect([result.verdict, result.untested]).toEqual([verdict, untested]);
+  });
+
   it('allows loss in one of four rounds', () => {
-    const clean = { ...round, uploads: buildServedBatch('a', { port: 2 }) };
+    const clean = { ...round, uploads: [buildServedBatch('a', { port: 2 })] };
     const loss = [
       sent(10, { seq: 200, payload }),
       received(11, { ackSeq: 100, sack: 'gap' }),

@@ -6,7 +6,6 @@ import { fnatLab } from '../../support/lab-fixtures.ts';
 import { actionEntry, buildRecording } from '../../support/recording.ts';
 
 const lab = fnatLab();
-const HEAL = { name: 'heal', run: async () => undefined };
 
 /** One request of a connection every 500 ms, from 1 s on. Each takes 2 ms. */
 function buildBatches(connection: number, statuses: readonly number[]): RecordingEntry[] {
@@ -17,19 +16,15 @@ function buildBatches(connection: number, statuses: readonly number[]): Recordin
 }
 const ok = (count: number) => Array.from({ length: count }, () => 200);
 
-/** Evaluates a load on two connections that runs from 1 s to 6.25 s. */
-function evaluate(batches: readonly RecordingEntry[], { allowsErrors = false, wasRunning = true } = {}) {
+/** Evaluates a load on two connections that runs from 1 s to 6.25 s. An outage begins with it. */
+function evaluate(batches: readonly RecordingEntry[], { outageEndMs = 0, wasRunning = true } = {}) {
   const { stop } = planLoad(
     getService(lab, 'web'),
     'client',
     { requestsPerSecond: 4, connections: 2 },
-    allowsErrors ? HEAL : undefined,
+    outageEndMs ? () => [{ startUs: 1e6, endUs: 1000 * outageEndMs }] : undefined,
   );
-  const actions = [
-    actionEntry('start the load', undefined, 900, 1010),
-    actionEntry(HEAL.name, undefined, 2900, 3000),
-    actionEntry('stop the load', wasRunning, 6250),
-  ];
+  const actions = [actionEntry('start the load', undefined, 900, 1010), actionEntry('stop the load', wasRunning, 6250)];
   return stop.checks?.[0]?.evaluate(buildRecording(lab, { entries: [...batches, ...actions] }));
 }
 
@@ -46,22 +41,22 @@ it.each([
   ['a failed connection', [0, ...ok(9)], 'connection failed ×1'],
   ['a connection that hangs', ok(3), 'no response ×1'],
   ['a connection that never opens', [], 'no response ×1'],
-])('fails for %s, and only counts it during a fault', (_, statuses, error) => {
+])('fails for %s, and only counts it during an outage', (_, statuses, error) => {
   const batches = [...buildBatches(1, ok(10)), ...buildBatches(2, statuses)];
   expect(evaluate(batches)).toMatchObject({ verdict: 'failed', actual: expect.stringContaining(error) });
-  expect(evaluate(batches, { allowsErrors: true })).toMatchObject({ verdict: 'measured', metrics: { errors: 1 } });
+  expect(evaluate(batches, { outageEndMs: 6250 })).toMatchObject({ verdict: 'passed', metrics: { errors: 1 } });
 });
 
 it.each([
   ['continues after the recovery', [...ok(9), 503], 'failed'],
-  ['is the last response before a fault makes the connection hang', [200, 503], 'measured'],
+  ['is the last response before a fault makes the connection hang', [200, 503], 'passed'],
 ])('evaluates an error status that %s', (_, statuses, verdict) => {
   const batches = [...buildBatches(1, ok(10)), ...buildBatches(2, statuses)];
-  expect(evaluate(batches, { allowsErrors: true })?.verdict).toBe(verdict);
+  expect(evaluate(batches, { outageEndMs: 4500 })?.verdict).toBe(verdict);
 });
 
 it('fails without any response, even during a fault', () => {
-  expect(evaluate([], { allowsErrors: true })?.verdict).toBe('failed');
+  expect(evaluate([], { outageEndMs: 6250 })?.verdict).toBe('failed');
 });
 
 it('is inconclusive if wrk ended early', () => {

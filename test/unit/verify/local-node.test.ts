@@ -3,8 +3,6 @@ import { readLab } from '../../../src/config/read.ts';
 import { getNode, getNodeMacs, getPrimaryClient, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/local-node.ts';
-import { predictFailovers } from '../../../src/nodes/faults/failovers.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 import {
   findLocalConnections,
@@ -20,6 +18,7 @@ import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/ret
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
+import { getPhases } from '../../support/phases.ts';
 import { buildRecording } from '../../support/recording.ts';
 
 const result = readLab('labs/dr-localnode/lab.yaml');
@@ -51,9 +50,9 @@ function buildTraffic(
   packets: readonly Packet[],
   served: readonly (readonly [port: number, by: string])[] = [],
 ): Traffic {
-  const requests = served.map(([port, server]) => ({ status: 200, port, source: CLIENT_ADDRESS, server }));
+  const requests = served.map(([port, server]) => ({ ok: true, status: 200, port, source: CLIENT_ADDRESS, server }));
   const rest = { batches: [{ description: '', requests }], client, sources: [CLIENT_ADDRESS] };
-  return { packets, requests, directors: [lb1], ...rest } as never;
+  return { packets, requests, directors: [lb1], servers: web.realServers, ...rest } as never;
 }
 
 /** Connection 1 stays on lb1; connection 2 goes to lb2. */
@@ -202,11 +201,7 @@ describe('a lab whose directors are real servers', () => {
     expect(check).toBeDefined();
   });
   it('budgets for both failover and real server loss', () => {
-    const budget = (text: string) => {
-      const fault = parseFault(text, lab);
-      if (!fault.ok) throw new Error(fault.error);
-      return getOutageBudget(lab, web, fault.value, predictFailovers(lab, fault.value))?.description;
-    };
+    const budget = (text: string) => getOutageBudget(getPhases(lab, text)[0], web)?.description;
     expect(budget('kill:lb1')).toMatch(/timeouts/);
     expect(budget('kill:lb2')).toMatch(/timeouts/);
     expect(budget('kill:lb1/keepalived')).toMatch(/^3 × 1\.00 s/);

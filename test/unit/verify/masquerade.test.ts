@@ -73,6 +73,7 @@ function evaluatePackets(packets: readonly TransportPacket[]) {
     packets,
     directors: [getNode(LAB, 'lb')],
     client: getPrimaryClient(LAB, SERVICE),
+    servers: SERVICE.realServers,
     sources: ['10.21.0.48'],
   } as unknown as Traffic;
   const checks = buildModeChecks(LAB, SERVICE, () => traffic).filter((c) =>

@@ -15,6 +15,7 @@ import {
   planLipOwnerCheck,
   planVipOwnerCheck,
 } from '../../../src/verify/checks/redundancy/neighbour.ts';
+import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
 import { actionEntry, arpPacket, buildRecording } from '../../support/recording.ts';
 
@@ -48,7 +49,7 @@ it.each([
   [[reply('lb1'), reply('lb2'), reply('rs1')], 'failed', 'lb1, lb2 and rs1'],
   [[reply('lb1', '10.9.9.9'), reply('lb1', service.vip, 'rs1')], 'failed', 'no node'],
 ])('vip.arp requires a reply from the active director alone %#', (packets, verdict, owners) =>
-  expect(evaluate(planVipOwnerCheck(lab, service), packets)).toMatchObject({
+  expect(evaluate(planVipOwnerCheck(lab, service, createHealthyState(lab)), packets)).toMatchObject({
     verdict,
     actual: `${owners} replied; the active director is lb1`,
   }),
@@ -67,7 +68,7 @@ nodes:
 services:
   web: { vip: 10.2.0.100, port: 80, mode: nat, reals: { rs: 1 } }
 `);
-  const { actions = [], checks = [] } = planVipOwnerCheck(lab, getService(lab, 'web'));
+  const { actions = [], checks = [] } = planVipOwnerCheck(lab, getService(lab, 'web'), createHealthyState(lab));
   const senderMac = getNode(lab, 'lb').interfaces.find((i) => i.segment === segment)?.mac ?? '';
   const dstMac = getNodeMacs(getNode(lab, 'client'))[0] ?? '';
   const packets = [arpPacket(5, { op: 'reply', sender: '10.2.0.100', senderMac, dstMac })];

@@ -3,6 +3,7 @@ import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { planAffinityCheck } from '../../../src/verify/checks/scheduling/client-affinity.ts';
 import { planPersistenceChecks } from '../../../src/verify/checks/scheduling/persistence.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import { getPhases } from '../../support/phases.ts';
 import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, describeStageResult } from '../../support/scheduling.ts';
 
@@ -77,11 +78,7 @@ it.each([
   ['a a', 3001, /^inconclusive: .*span 3.00 s, longer than the persistence timeout$/],
   ['a -', 9000, /^failed: 0 of 32.*some requests failed$/],
 ])('fault.sticky with responses from %s after %i ms', (servers, elapsedMs, expected) => {
-  const { before, after } = planAffinityCheck({
-    lab,
-    service,
-    step: { fault: { kind: 'pause', node: 'lb' } },
-  } as FaultCase);
+  const { before, after } = planAffinityCheck(getPhases(lab, 'pause:lb')[0], service);
   const stage = { ...after, actions: [before, ...(after.actions ?? [])] };
   const batches = [buildServedBatch('a b'), { ...buildServedBatch(servers), endUs: 1000 * elapsedMs }];
   expect(describeStageResult(lab, [stage], 'fault.sticky', batches)).toMatch(expected);

@@ -8,9 +8,8 @@ import type { LabNode } from '../../../src/core/model/node.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
 import { formatMs } from '../../../src/core/net/duration.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { predictFailovers, predictWithdrawals, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
-import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
+import { predictWithdrawals, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
+import { createInjectAction } from '../../../src/verify/actions/faults.ts';
 import {
   planArpRepliesCheck,
   planLipOwnerCheck,
@@ -21,6 +20,7 @@ import {
   planEcmpCheck,
   planRoutingChecks,
 } from '../../../src/verify/checks/redundancy/routes.ts';
+import { buildTransitionChecks } from '../../../src/verify/checks/redundancy/transitions.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import {
   getHandoverBudget,
@@ -28,8 +28,9 @@ import {
   getWithdrawalBudget,
   maxFailureDetectionMs,
 } from '../../../src/verify/prediction/budget.ts';
-import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
+import { getOutageBudget, predictDamage } from '../../../src/verify/prediction/damage.ts';
 import { getServiceRecoveryBudget, getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
+import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import {
   describePlannedCheck,
   evaluateFirstCheck,
@@ -39,14 +40,10 @@ import {
 } from '../../support/check-cases.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
-import { actionEntry, arpPacket, buildRecording, routeEntry, tcpPacket } from '../../support/recording.ts';
+import { getFault, getPhases } from '../../support/phases.ts';
+import { arpPacket, buildRecording, routeEntry, tcpPacket } from '../../support/recording.ts';
 import { buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 import { vrrpLab } from '../../support/state-fixtures.ts';
-
-const parse = (lab: Lab, text: string) => {
-  const fault = parseFault(text, lab);
-  return fault.ok ? fault.value : expect.unreachable(text);
-};
 
 describe('routing', () => {
   const lab = getCatalogueLab('dr-bgp');
@@ -94,7 +91,7 @@ describe('routing', () => {
   it('only a silent failure must wait for a timeout', () => {
     const { bfd: _, ...plain } = domain;
     const run = (text: string, fields: Partial<Withdrawal> = {}, before = BOTH) => {
-      const fault = parse(lab, text);
+      const fault = getFault(lab, text);
       const check = buildWithdrawalCheck(lab, fault, {
         domain,
         from: 'lb1',
@@ -163,7 +160,7 @@ describe('neighbours', () => {
 
   it('vip.arp', () => {
     const run = (lab: Lab, packets: Packet[], name = 'own') =>
-      evaluateFirstCheck(lab, planVipOwnerCheck(lab, getService(lab, name)), [0], packets);
+      evaluateFirstCheck(lab, planVipOwnerCheck(lab, getService(lab, name), createHealthyState(lab)), [0], packets);
     const custom = (fields: Partial<LabNode>, ...macs: string[]) =>
       run(
         withNode(plain, 'lb1', fields),
@@ -201,7 +198,9 @@ describe('neighbours', () => {
       },
     });
     const service = getService(vmac, 'own');
-    expect(planVipOwnerCheck(withNode(vmac, 'client', { interfaces: [] }), service)).toEqual({});
+    expect(planVipOwnerCheck(withNode(vmac, 'client', { interfaces: [] }), service, createHealthyState(vmac))).toEqual(
+      {},
+    );
     expect(planLipOwnerCheck(vmac, service)).toEqual({});
   });
 
@@ -218,117 +217,17 @@ describe('neighbours', () => {
   });
 });
 
-it('cut.restored needs a complete bond and a recorded recovery', () => {
-  const lab = getCatalogueLab('fnat-bond');
-  const stage = planCutChecks(
-    lab,
-    requireDefined(
-      lab.scenario.find((s) => s.kind === 'cut'),
-      'cut',
-    ),
-  ).at(-1);
-  const run = (...bonds: string[][]) => evaluateFirstCheck(lab, stage, [{ startUs: 0, endUs: 1 }, ...bonds]);
-  expectVerdicts({ failed: { degraded: run(['bond1']) }, inconclusive: { 'bond not read': run() } });
-  expect(run([]).verdict).toBe('inconclusive');
-});
-
-describe('VRRP failover', () => {
-  const createLab = (step: string, serviceKeys = 'mode: dr', vrrpKeys = '') =>
-    labFromYaml(`lab: x
-segments: { lan: 10.0.0.0/24 }
-nodes:
-  c: { kind: client, lan: 10.0.0.9 }
-  lb1: { kind: director, lan: 10.0.0.1 }
-  lb2: { kind: director, lan: 10.0.0.2 }
-  rs: { kind: realserver, lan: 10.0.0.3 }
-services:
-  web: { vip: 10.0.0.100, port: 80, reals: { rs: 1 }, ${serviceKeys} }
-vrrp:
-  VI: { on: lan, id: 1, priorities: { lb1: 192, lb2: 128 }, addresses: [web], ${vrrpKeys} }
-scenario: [${step}]
-`);
-  const getCase = (lab: Lab) =>
-    createFaultCase(
-      lab,
-      requireDefined(
-        lab.scenario.find((s) => s.kind === 'fault'),
-        'fault',
-      ),
-    );
-
-  it.each([
-    ['{ fault: "stop:lb2/keepalived" }', 1],
-    ['{ fault: "kill:lb2" }', 1],
-    ['{ fault: "pause:lb2" }', 0],
-    ['{ fault: "kill:lb1" }', 0],
-    ['{ fault: "kill:rs" }', 0],
-  ])('%s has %i checks that no second master appears', (step, count) => {
-    const faultCase = getCase(createLab(step));
-    expect(buildSoleMasterChecks(faultCase, 'fault')).toEqual([]);
-    expect(buildSoleMasterChecks(faultCase, 'heal')).toHaveLength(count);
-  });
-
-  const transfer = 'service.integrity after cut.responds after failover.requests';
-  it.each([
-    ['responds', 'sh', ['cut.responds', 'failover.requests after cut.responds', transfer, 'cut.restored']],
-    ['responds', 'rr', ['cut.responds', transfer, 'cut.restored']],
-    ['unreachable', 'sh', ['cut.unreachable', 'cut.restored']],
-  ])('plans a cut with "expect: %s" and scheduler %s', (outcome, scheduler, ids) => {
-    const lab = createLab(
-      `{ cut: { service: web, node: lb1, links: [lan], expect: ${outcome} } }`,
-      `mode: dr, scheduler: ${scheduler}, health: { tcp: 1s, interval: 1s }`,
-      'preempt: 5s',
-    );
-    const stages = lab.scenario.flatMap((step) => (step.kind === 'cut' ? planCutChecks(lab, step) : []));
-    expect(
-      stages.map(({ checks = [], requires = [] }) => [...checks, ...requires].map((c) => c.id).join(' after ')),
-    ).toEqual(ids);
-    expect(
-      stages.flatMap((s) => s.checks?.map((c) => `${s.waitingFor}: ${describePlannedCheck(c)}`)),
-    ).toMatchSnapshot();
-  });
-
-  it.each([
-    ['mode: nat', '', 1],
-    ['mode: dr', '', 0],
-    ['mode: nat, protocol: udp', '', 0],
-    ['mode: nat', 'outage: until-healed', 0],
-  ])('{ %s } with { %s } has %i reply checks', (serviceKeys, faultKeys, count) =>
-    expect(
-      buildFailoverReplyChecks(getCase(createLab(`{ fault: { inject: "kill:lb1", ${faultKeys} } }`, serviceKeys))),
-    ).toHaveLength(count),
+it.each([
+  ['kill:lb1', 2000],
+  ['pause:lb1', 0],
+  ['pause:lb1', 2000],
+])('plans the return from %s with a GARP refresh of %i ms', (text, garpRefreshMs) => {
+  const lab = vrrpLab();
+  const checks = buildTransitionChecks(
+    getPhases({ ...lab, vrrp: lab.vrrp.map((vrrp) => ({ ...vrrp, garpRefreshMs })) }, text)[1],
   );
-
-  it.each([
-    ['kill:lb1', 2000],
-    ['pause:lb1', 0],
-    ['pause:lb1', 2000],
-    ['partition:lb1+lb2', 0],
-  ])('plans the return from %s with a GARP refresh of %i ms', (text, garpRefreshMs) => {
-    const lab = createLab(`{ fault: "${text}" }`);
-    const checks = buildReturnChecks(getCase({ ...lab, vrrp: lab.vrrp.map((vrrp) => ({ ...vrrp, garpRefreshMs })) }));
-    expect(checks.map(describePlannedCheck)).toMatchSnapshot();
-    for (const check of checks) expect(evaluateCheck(check, buildRecording(lab)).verdict).toBe('inconclusive');
-  });
-
-  it.each([
-    ['the old master announces last', ['lb1', 'lb2'], 0, '', 5100],
-    ['the new master announces last', ['lb2', 'lb1'], 0, '', 100],
-    ['the race precedes the heal', ['lb1', 'lb2'], 5, '', 100],
-    ['there is no failback', ['lb1', 'lb2'], 0, 'preempt: false', 100],
-  ])('adjusts the recovery budget if %s', (_, senders, healMs, vrrpKeys, ms) => {
-    const lab = createLab('{ fault: "kill:lb1" }', 'mode: dr', vrrpKeys);
-    const faultCase = getCase(lab);
-    const packets = senders.map((name, i) => {
-      const { srcMac } = getHopMacs(lab, name, 'c');
-      return arpPacket(i, { srcMac, senderMac: srcMac, sender: '10.0.0.100' });
-    });
-    const recording = buildRecording(lab, {
-      entries: [actionEntry(createHealAction(faultCase.step.fault).name, {}, healMs)],
-      packets,
-    });
-    expect(adjustRecoveryBudget(recording, faultCase, { ms: 100, description: '' }).ms).toBe(ms);
-  });
+  expect(checks.map(describePlannedCheck)).toMatchSnapshot();
+  for (const check of checks) expect(evaluateCheck(check, buildRecording(lab)).verdict).toBe('inconclusive');
 });
 
 describe('budgets', () => {
@@ -342,8 +241,7 @@ describe('budgets', () => {
     retryDelayMs: 0,
     inhibit: false,
   };
-  const format = (budget?: Budget) =>
-    budget ? `${Math.round(budget.ms)} = ${budget.description}${budget.lossless ? ' (lossless)' : ''}` : 'no limit';
+  const format = (budget?: Budget) => (budget ? `${Math.round(budget.ms)} = ${budget.description}` : 'no limit');
 
   it.each<[HealthProbe, string[]]>([
     [{ kind: 'tcp' }, ['cut:rs1', 'reset:rs1', 'stop:rs1/nginx']],
@@ -353,7 +251,7 @@ describe('budgets', () => {
   ])('the health check %j limits the outage of %j', (probe, limited) => {
     const faults = ['cut:rs1', 'reset:rs1', 'stop:rs1/nginx', 'hang:rs1/nginx', 'loss:rs1=20%'];
     const service = { ...web, health: { ...health, probe } };
-    expect(faults.filter((text) => getOutageBudget(lab, service, parse(lab, text), []))).toEqual(limited);
+    expect(faults.filter((text) => getOutageBudget(getPhases(lab, text)[0], service))).toEqual(limited);
   });
 
   it.each([
@@ -365,8 +263,8 @@ describe('budgets', () => {
     const variant = getCatalogueLab(name);
     const service = getService(variant, 'web');
     const lines = texts.map((text) => {
-      const fault = parse(variant, text);
-      const outage = getOutageBudget(variant, service, fault, predictFailovers(variant, fault));
+      const fault = getFault(variant, text);
+      const outage = getOutageBudget(getPhases(variant, text)[0], service);
       return `${text}: ${format(outage)}; recovery: ${format(getServiceRecoveryBudget(variant, service, fault))}`;
     });
     expect(lines).toMatchSnapshot();
@@ -404,25 +302,25 @@ describe('budgets', () => {
     const instances = timers.flatMap(([advertIntervalMs = 0, garpRefreshMs = 0]) =>
       lab.vrrp.map((vrrp) => ({ ...vrrp, advertIntervalMs, garpRefreshMs })),
     );
-    expect(format(getHandoverBudget(lab, parse(lab, text), instances))).toBe(expected);
+    expect(format(getHandoverBudget(lab, getFault(lab, text), instances))).toBe(expected);
   });
 
   it.each([
     ['', 'mode: dr', 3997],
-    ['track: [{ script: "true", interval: 2s, fall: 3 }]', 'mode: dr', 9997],
+    ['track: [{ script: "true", interval: 2s, fall: 3 }]', 'mode: dr', 11_997],
     ['', 'mode: dr, health: { tcp: 1s, interval: 9s, retry: 0 }', 10_000],
   ])('of detection follow the slowest timer of { %s } and { %s }', (vrrp, service, ms) =>
     expect(Math.ceil(maxFailureDetectionMs(vrrpLab({ vrrp, service })))).toBe(ms),
   );
 
   it.each([
-    ['faults', 'kill:lb2', []],
-    ['faults', 'kill:rs1', []],
-    ['dr-localnode', 'kill:lb1', []],
-    ['dr-bgp', 'kill:lb1', ['web']],
-  ])('in %s, %s must not take down %j', (name, text, services) => {
-    const variant = getCatalogueLab(name);
-    expect(listAffectedServices(variant, parse(variant, text)).map((s) => s.name)).toEqual(services);
+    ['faults', 'kill:lb2'],
+    ['faults', 'kill:rs1'],
+    ['dr-localnode', 'kill:lb1'],
+    ['dr-bgp', 'kill:lb1'],
+  ])('in %s, %s must not take down a service', (name, text) => {
+    const damages = predictDamage(getPhases(getCatalogueLab(name), text)[0]);
+    expect(new Set(damages.map(({ lasting }) => lasting))).toEqual(new Set([undefined]));
   });
 
   it('of a service follow only its own instances', () => {
@@ -435,15 +333,12 @@ describe('budgets', () => {
       services: ['other'],
     }));
     const variant = { ...base, vrrp: [...base.vrrp, ...slow] };
-    const fault = parse(variant, 'kill:lb1');
-    expect(getOutageBudget(variant, getService(variant, 'web'), fault, predictFailovers(variant, fault))?.ms).toBe(
-      3500,
-    );
+    expect(getOutageBudget(getPhases(variant, 'kill:lb1')[0], getService(variant, 'web'))?.ms).toBe(3500);
   });
 
   it('of a reload allow no loss', () =>
-    expect(format(getOutageBudget(lab, web, { ...parse(lab, 'kill:lb1'), kind: 'reload' }, []))).toBe(
-      '0 = a reload must not interrupt the service (lossless)',
+    expect(format(getOutageBudget(getPhases(lab, 'reload:lb1/keepalived')[0], web))).toBe(
+      '0 = a reload must not interrupt the service',
     ));
 
   it('of a route that depends on quorum follow the slowest health check', () => {
@@ -465,7 +360,7 @@ describe('budgets', () => {
     const routed = getCatalogueLab(name);
     const withdrawalMs = (driver: 'ipvs' | 'dpvs') => {
       const variant = withNode(routed, 'lb1', { driver });
-      return getWithdrawalBudget(requireDefined(predictWithdrawals(variant, parse(variant, fault))[0], 'withdrawal'))
+      return getWithdrawalBudget(requireDefined(predictWithdrawals(variant, getFault(variant, fault))[0], 'withdrawal'))
         .ms;
     };
     expect(withdrawalMs('dpvs') - withdrawalMs('ipvs')).toBe(extraMs);
@@ -476,8 +371,10 @@ describe('budgets', () => {
     const expire = (variant: Lab, name: string) =>
       withNode(variant, name, { sysctls: { 'net.ipv4.vs.expire_nodest_conn': '1' } });
     const expiring = expire(expire(lab, 'lb1'), 'lb2');
-    const run = (variant: Lab, service = udp, fault = 'kill:rs2', ms = 100) =>
-      format(getUdpFlowBudget(variant, service, parse(lab, fault), { ms, description: 'removal' }));
+    const run = (variant: Lab, service = udp, fault = 'kill:rs2', ms = 100) => {
+      const removal = { ms, description: 'removal' };
+      return format(getUdpFlowBudget(variant, service, getFault(lab, fault), removal) ?? removal);
+    };
     expect([run(expiring), run(lab, web), run(lab, getService(lab, 'stream')), run(lab, udp, 'kill:lb1')]).toEqual(
       Array(4).fill('100 = removal'),
     );

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { parseConfiguredTable } from '../../../src/config/keepalived/configured-table.ts';
-import type { FaultStep } from '../../../src/core/model/step.ts';
 import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
 import type { CheckerStatus } from '../../../src/nodes/keepalived/checker-dump.ts';
 import { planReloadChecks } from '../../../src/verify/checks/configuration/reload.ts';
+import { getPhases } from '../../support/phases.ts';
 import { actionEntry, buildRecording, tableEntry } from '../../support/recording.ts';
 import { checkerStatus, serverRow, twoServerLab, webTable } from '../../support/state-fixtures.ts';
 
@@ -34,11 +34,9 @@ function evaluateReload(
     actionEntry('checkers after fault', { checkers }),
     ...tables.map((t, i) => tableEntry('lb', t, 100 * i)),
   ];
-  return planReloadChecks(
-    { ...lab, untestedServices },
-    lab.scenario[0] as FaultStep,
-    'fault',
-  ).after[0]?.checks?.[0]?.evaluate(buildRecording(lab, { entries, nowMs }));
+  return planReloadChecks(getPhases({ ...lab, untestedServices })[0]).after[0]?.checks?.[0]?.evaluate(
+    buildRecording(lab, { entries, nowMs }),
+  );
 }
 
 function evaluate(...args: Parameters<typeof evaluateReload>) {

@@ -4,6 +4,7 @@ import { planExpectation } from '../../../src/verify/checks/availability/expecta
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 import { actionEntry, buildRecording, tableEntry } from '../../support/recording.ts';
+import { buildRequestLine } from '../../support/scheduling.ts';
 import { serverRow, webTable } from '../../support/state-fixtures.ts';
 
 const yaml = (ops: string, step: string) => `lab: asked
@@ -42,7 +43,7 @@ async function observeService(step: string, servers: readonly string[], ops = ''
           client: '10.0.0.1',
           address: '10.0.0.10',
         });
-        return JSON.stringify({ status: 200, port: 9, source: '10.0.0.1', ms: 1, bytes: 9, unsent: 0, answer });
+        return JSON.stringify(buildRequestLine({ source: '10.0.0.1', answer }));
       }).join('\n');
     },
   } as unknown as Testbed;

@@ -8,9 +8,10 @@ import {
   buildResponseCheck,
   planClientsCheck,
 } from '../../../src/verify/checks/availability/reachability.ts';
+import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
 import { tcpPacket } from '../../support/recording.ts';
-import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
+import { buildPool, buildRequestLine, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 
 const { lab, service: web } = buildPool('scheduler: rr', 'a: 1, b: 1', 'nat');
 const withServers = (...servers: object[]): VirtualService => ({
@@ -27,15 +28,7 @@ describe('two real servers on one node', () => {
     ['a', '10.0.0.2:82', 'a'],
     ['b', '10.0.0.3:80', 'b'],
   ])('name a response from %s at %s as %s', (server, asked, name) => {
-    const line = {
-      status: 200,
-      port: 1,
-      source: '',
-      ms: 1,
-      bytes: 1,
-      unsent: 0,
-      answer: JSON.stringify({ server, asked }),
-    };
+    const line = buildRequestLine({ answer: JSON.stringify({ server, asked }) });
     expect(parseRequests(`noise\n${JSON.stringify(line)}`, shared)).toMatchObject([
       { server: name, peerEndpoint: '', optionClient: '' },
     ]);
@@ -51,23 +44,33 @@ describe('two real servers on one node', () => {
 });
 
 it.each([
-  [404, 200],
-  [0, 0],
-])('status %i from a custom server counts as %i', (status, expected) => {
-  const line = JSON.stringify({ status, port: 1, source: '', ms: 1, bytes: 1, unsent: 0, answer: '' });
-  expect(parseRequests(line, { ...web, hasCustomServers: true })[0]?.status).toBe(expected);
+  [404, false, false],
+  [404, true, true],
+  [500, true, false],
+  [0, true, false],
+])('status %i, with custom servers %s, is a success: %s', (status, isCustom, ok) => {
+  const service: VirtualService = { ...web, ...(isCustom && { hasCustomServers: true }) };
+  expect(parseRequests(JSON.stringify(buildRequestLine({ status })), service)).toMatchObject([{ ok, status }]);
 });
 
-it('explains failed requests to a VRRP address that has no service', () => {
-  const batch = { ...buildServedBatch('--'), service: '10.0.0.200' };
-  expect(explainFailedRequests(lab, [batch])).toMatchObject({ reproduce: 'curl', timing: { delayMs: 4000 } });
+it('explains failed requests to a service without real servers', () => {
+  const blackBoxServices = [{ name: 'proxy', vip: '10.0.0.200', port: 80, protocol: 'tcp', app: 'http' } as const];
+  const batch = { ...buildServedBatch('--'), service: 'proxy' };
+  expect(explainFailedRequests({ ...lab, blackBoxServices }, [batch])).toMatchObject({
+    reproduce: 'curl',
+    timing: { delayMs: 4000 },
+  });
 });
 
 it('service.responds needs every batch to be complete', () => {
   const run = (batches: RequestBatch[], service = web, base = lab) => {
     const variant = { ...base, services: [service] };
     const send = { name: 'send', run: async () => batches };
-    return evaluateFirstCheck(variant, { actions: [send], checks: [buildResponseCheck(service, send)] }, [batches]);
+    return evaluateFirstCheck(
+      variant,
+      { actions: [send], checks: [buildResponseCheck(service, send, createHealthyState(variant))] },
+      [batches],
+    );
   };
   const served = buildServedBatch('ab');
   expectVerdicts({
@@ -88,22 +91,18 @@ it.each([
   ['b', 'connections reach a and b'],
 ])('service.servers with the sorry server %s', (node, expected) => {
   const service = { ...web, sorry: { node, address: '10.0.0.4', port: 80 } };
-  expect(buildReachabilityCheck(lab, service, () => expect.unreachable()).expected).toBe(expected);
+  expect(buildReachabilityCheck(service, () => expect.unreachable(), createHealthyState(lab)).expected).toBe(expected);
 });
 
-it.each<[string, VirtualService, boolean]>([
-  ['a short wrr cycle', { ...web, scheduler: 'wrr' }, true],
-  ['a long wrr cycle', { ...withServers({ weight: 999 }), scheduler: 'wrr' }, false],
-  ['a connection limit', withServers({ limit: { upper: 1 } }), false],
-])('with %s, requests after a failover must reach every server (%#)', (_, service, expected) =>
-  expect(planRequestsCheck(lab, service, 'id').checks?.[0]?.expected.includes('each real server')).toBe(expected),
+it.each<[string, VirtualService]>([
+  ['a short wrr cycle', { ...web, scheduler: 'wrr' }],
+  ['a long wrr cycle', { ...withServers({ weight: 999 }), scheduler: 'wrr' }],
+  ['a connection limit', withServers({ limit: { upper: 1 } })],
+])('with %s, requests must reach every server', (_, service) =>
+  expect(buildReachabilityCheck(service, () => expect.unreachable(), createHealthyState(lab)).expected).toBe(
+    'connections reach a and b',
+  ),
 );
 
-it('service.clients is planned only for further clients that get responses', () => {
-  const two = withNode(lab, 'c', { kind: 'client' });
-  expect(
-    [planClientsCheck(lab, web), planClientsCheck(two, { ...web, app: 'syslog' }), planClientsCheck(two, web)].map(
-      (s) => s.length,
-    ),
-  ).toEqual([0, 0, 1]);
-});
+it('service.clients is planned only for further clients', () =>
+  expect([['client'], ['client', 'c']].map((clients) => planClientsCheck(web, clients).length)).toEqual([0, 1]));

@@ -7,6 +7,7 @@ import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { runScenario } from '../../../src/verify/scenario/run-scenario.ts';
 import { contractStepHandler } from '../../../src/verify/steps/contract.ts';
+import * as watch from '../../../src/verify/steps/watch.ts';
 import { buildRecording, stallEntry } from '../../support/recording.ts';
 import { twoServerLab } from '../../support/state-fixtures.ts';
 
@@ -25,10 +26,12 @@ function buildCheck(id: string, waitMs: number, ...evaluations: Evaluation[]): C
 /** Runs stages on a fake testbed whose clock advances by a second for each stage and each round of a wait. */
 async function run(stages: Stage[], { captureError = '', steps = 1, bail = false } = {}) {
   vi.spyOn(contractStepHandler, 'title').mockReturnValue('step');
+  vi.spyOn(watch, 'withClusterChecks').mockImplementation((_lab, _step, own) => own);
   vi.spyOn(contractStepHandler, 'plan').mockReturnValue(stages);
   const entries: RecordingEntry[] = [];
   const results: CheckResult[] = [];
   const refreshesMs: number[] = [];
+  const pauses: boolean[] = [];
   let nowMs = 0;
   const testbed = {
     lab: { ...lab, nodes: [], scenario: Array(steps).fill(lab.scenario[0]) },
@@ -36,6 +39,7 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
     get recording() {
       return buildRecording(lab, { entries, nowMs });
     },
+    probes: { isPaused: false, setPaused: (isPaused: boolean) => pauses.push(isPaused) },
     emit: vi.fn(),
     beginStep: vi.fn(),
     changes: { undoAll: vi.fn() },
@@ -52,7 +56,13 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
     waitForStallReports: () => entries.push(stallEntry('lb', 0, 500)),
   };
   await runScenario(testbed as unknown as Testbed, bail, results);
-  return { entries, results, refreshesMs, summary: results.map((r) => `${r.verdict} after ${r.ms}`).join(', ') };
+  return {
+    entries,
+    results,
+    refreshesMs,
+    pauses,
+    summary: results.map((r) => `${r.verdict} after ${r.ms}`).join(', '),
+  };
 }
 
 it.each<[string, number, Evaluation[], string]>([
@@ -105,6 +115,11 @@ it('neither acts nor waits in a blocked stage', async () => {
   ]);
   expect(summary).toBe('failed after 1000, blocked after 1000');
   expect(action.run).not.toHaveBeenCalled();
+});
+
+it('pauses the probes only for the stages that ask for it', async () => {
+  const checks = [buildCheck('a', 0, PASSED)];
+  expect((await run([{ checks }, { checks, pausesProbes: true }, { checks }])).pauses).toEqual([false, true, false]);
 });
 
 it('records a capture error without waiting', async () => {

@@ -76,7 +76,7 @@ describe('--grep', () => {
   it('matches a lab, a step and a check, in the order in which they are printed', () => {
     expect(grepLab(lab, new RegExp(`^${lab.name} `, 'i'))).toEqual(lab);
     expect(grepLab(lab, /forwards traffic/i)?.scenario).toEqual([lab.scenario[0]]);
-    expect(grepLab(lab, /FNAT\.SOURCE web$/i)?.scenario).toEqual([lab.scenario[0]]);
+    expect(grepLab(lab, /FNAT\.LIP web$/i)?.scenario).toEqual([lab.scenario[0]]);
     expect(titles[0]).toMatch(/forwards traffic/);
   });
 

@@ -5,7 +5,7 @@ import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { ServiceTable, TableRealServer, TableService } from '../../../src/nodes/drivers/service-table.ts';
 import { findRealServer, getServerWeights } from '../../../src/verify/analysis/tables.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
-import { evaluateFirstCheck, expectVerdicts, USER_FILE, withNode } from '../../support/check-cases.ts';
+import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
 import { buildRecording, collectorEntry, tableEntry } from '../../support/recording.ts';
 import { serverRow, vrrpLab, webTable } from '../../support/state-fixtures.ts';
 
@@ -54,7 +54,6 @@ it('compares the properties of an entry', () => {
       'no master': run('servers', row(), { ...web, suspends: 'checks' }),
     },
   });
-  expect(buildTableChecks(lab, { ...web, unbalanced: true }, 0)).toEqual([]);
   expect(buildTableChecks(withNode(lab, 'lb2', { driver: 'dpvs' }), web, 0).map((c) => c.id)).not.toContain(
     'table.timeouts',
   );
@@ -65,9 +64,10 @@ it('table.services ignores only services that may come and go', () => {
   const both = { services: [...row().services, ...entry({ port: 81 }).services] };
   const [contract, command] = lab.scenario;
   const steps = { web: contract, run: command, other: { ...contract, service: 'other' } };
-  const addLater = (scenario: (keyof typeof steps)[], custom = 'lb1') =>
+  const addLater = (scenario: (keyof typeof steps)[], startsUnconfigured = true) =>
     run('services', row(), web, {
-      ...withNode(lab, custom, { keepalived: USER_FILE }),
+      ...lab,
+      ...(startsUnconfigured && { startsUnconfigured }),
       services: [web, other],
       scenario: scenario.map((name) => requireDefined(steps[name], name)) as Lab['scenario'],
     });
@@ -83,9 +83,9 @@ it('table.services ignores only services that may come and go', () => {
       untested: run('services', both, web, { ...lab, untestedServices: ['tcp 10.0.0.100:81'] }),
     },
     failed: {
-      'command on a generated configuration': addLater(['web', 'run', 'other'], 'lb2'),
-      'command before the contract': addLater(['run', 'web', 'other']),
-      'command after its contract': addLater(['web', 'other', 'run']),
+      'in a lab that starts configured': addLater(['web', 'run', 'other'], false),
+      'after its own contract': addLater(['other', 'run', 'web']),
+      'without a contract': addLater(['web', 'run']),
       unknown: run('services', both),
     },
   });

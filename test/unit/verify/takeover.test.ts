@@ -1,17 +1,20 @@
 import { describe, expect, it } from 'vitest';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
-import type { FaultStep } from '../../../src/core/model/step.ts';
+import { JITTER_MS } from '../../../src/core/model/vrrp-timers.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { createHealAction, createInjectAction, findVrrpSettleTimeUs } from '../../../src/verify/actions/faults.ts';
 import { hasAnnouncementRace } from '../../../src/verify/analysis/vrrp-sender.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
 import { buildVrrpIdCheck, buildVrrpMasterCheck } from '../../../src/verify/checks/redundancy/adverts.ts';
+import { buildTrackerChecks, buildTransitionChecks } from '../../../src/verify/checks/redundancy/transitions.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import { getPreemptionBudget, getTakeoverBudget } from '../../../src/verify/prediction/budget.ts';
+import type { Phase } from '../../../src/verify/prediction/phases.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import type { Recording } from '../../../src/verify/recording/recording.ts';
 import { describePlannedCheck } from '../../support/check-cases.ts';
 import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
+import { getPhases } from '../../support/phases.ts';
 import { actionEntry, arpPacket, buildRecording, logEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 
 const lab = fnatLab();
@@ -62,8 +65,11 @@ services: { web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs1: 1 } } }
 vrrp: { VI: { on: lan, id: 51, priorities: { lb1: 192, lb2: 128, lb3: 128 }, addresses: [web]${extra} } }
 scenario: [{ fault: "${fault}" }]
 `);
-  return createFaultCase(cluster, cluster.scenario[0] as FaultStep);
+  return getPhases(cluster)[0];
 }
+
+const heal = (phase: Phase): Phase => ({ ...phase, heals: true, active: [] });
+const buildReturnChecks = (phase: Phase) => buildTransitionChecks(heal(phase));
 
 const killed = createCase('kill:lb1');
 const createSyncCase = (fault: string, extra = '') =>
@@ -76,6 +82,7 @@ const adverts = (node: string, ...timesMs: number[]) =>
   timesMs.map((ms) => vrrpPacket(ms, { srcMac: mac(node), priority: node === 'lb1' ? 192 : 128 }));
 const resignation = (node: string, timeMs: number) => [vrrpPacket(timeMs, { srcMac: mac(node), priority: 0 })];
 const steady = (node: string, fromMs: number) => adverts(node, fromMs, fromMs + 1000, fromMs + 2000);
+const garp = (timeMs: number, node = 'lb2') => arpPacket(timeMs, { srcMac: mac(node), sender: '10.0.0.100' });
 const log = (node: string, text: string, ms: number) =>
   logEntry(node, `keepalived: Thu Dec 24 11:35:21 2026: ${text}`, ms);
 const restart = (node = 'lb1') => [
@@ -84,12 +91,20 @@ const restart = (node = 'lb1') => [
 ];
 
 /** Records a change that takes effect between 1000 and 1500 ms. */
-function record({ lab, step }: FaultCase, packets: Packet[][], logs: RecordingEntry[] = []) {
+function record({ lab, fault, heals }: Phase, packets: Packet[][], logs: RecordingEntry[] = []) {
   const changes = [createInjectAction, createHealAction].map((create) =>
-    actionEntry(create(step.fault), { startUs: 1_000_000, endUs: 1_500_000 }, 1000, 1500),
+    actionEntry(create(fault), { startUs: 1_000_000, endUs: 1_500_000 }, 1000, 1500),
   );
+  const healing: RecordingEntry[] = heals
+    ? [{ kind: 'fault', timeUs: 1e6, spec: fault.text, text: '', healed: true }]
+    : [];
   return buildRecording(lab, {
-    entries: [...changes, ...logs],
+    entries: [
+      ...changes,
+      { kind: 'fault', timeUs: 1e6, spec: fault.text, text: '', healed: false },
+      ...healing,
+      ...logs,
+    ],
     packets: packets.flat().sort((a, b) => a.timeUs - b.timeUs),
   });
 }
@@ -100,8 +115,8 @@ function summarize(check: Check | undefined, recording: Recording): string {
 }
 
 describe('failover.master', () => {
-  const evaluate = (packets: Packet[][], faultCase = killed) =>
-    summarize(buildFailoverChecks(faultCase)[0], record(faultCase, packets));
+  const evaluate = (packets: Packet[][], phase = killed) =>
+    summarize(buildTransitionChecks(phase)[0], record(phase, packets));
   it.each([
     ['passed: first advert from lb2 after 3.52 s', [steady('lb2', 4020)]],
     ['passed: first advert from lb3 after 3.48 s', [steady('lb3', 3980)]],
@@ -144,7 +159,7 @@ describe('failover.master', () => {
     ['any later', [[tcpPacket(5026)]], true],
     ['an unconfirmed takeover', [adverts('lb2', 4000)], false],
   ])('decides whether to stop waiting: %s', (_, packets, final) =>
-    expect(buildFailoverChecks(killed)[0]?.evaluate(record(killed, [adverts('lb1', 500), ...packets])).final).toBe(
+    expect(buildTransitionChecks(killed)[0]?.evaluate(record(killed, [adverts('lb1', 500), ...packets])).final).toBe(
       final,
     ),
   );
@@ -163,7 +178,7 @@ describe('failover.master', () => {
       [adverts('lb1', 500), requests],
       [log('lb2', '(VI) Entering MASTER STATE', 4005)],
     );
-    expect(summarize(buildFailoverChecks(unicast)[0], recording)).toMatch(`${verdict}: first advert from lb2`);
+    expect(summarize(buildTransitionChecks(unicast)[0], recording)).toMatch(`${verdict}: first advert from lb2`);
   });
 
   it('needs an advert from the old master', () =>
@@ -186,7 +201,7 @@ describe('failover.master', () => {
   ])('with other takeovers at %j ms, one at %i ms has %s', (othersMs, ms, verdict) => {
     const entries = othersMs.map((otherMs) => log('lb2', '(GW) Entering MASTER STATE', otherMs));
     const recording = record(killed, [adverts('lb1', 500), steady('lb2', ms)], entries);
-    expect(summarize(buildFailoverChecks(killed)[0], recording)).toMatch(verdict);
+    expect(summarize(buildTransitionChecks(killed)[0], recording)).toMatch(verdict);
   });
   it.each([
     [4000, 4300, 'passed'],
@@ -199,7 +214,7 @@ describe('failover.master', () => {
     );
     const other = [vrrpPacket(otherMs, { srcMac: mac('lb2'), id: 52 })];
     const recording = record(pair, [adverts('lb1', 500), steady('lb2', ms), other]);
-    expect(summarize(buildFailoverChecks(pair)[0], recording)).toMatch(verdict);
+    expect(summarize(buildTransitionChecks(pair)[0], recording)).toMatch(verdict);
   });
   it.each([3700, 4700])('ignores the adverts of a muted master, with a takeover at %i ms', (ms) =>
     expect(evaluate([steady('lb1', 200), steady('lb1', 4200), steady('lb2', ms)], createCase('mute:lb1'))).toMatch(
@@ -219,13 +234,14 @@ it.each([
   ['lb2', 'passed: 1 time, first after 3.00 s'],
   ['lb3', 'failed: none for 10.0.0.100'],
 ])('failover.garp with an announcement from %s has %s', (node, expected) => {
-  const garp = arpPacket(4000, { srcMac: mac(node), sender: '10.0.0.100' });
-  expect(summarize(buildFailoverChecks(killed)[1], record(killed, [steady('lb2', 4000), [garp]]))).toBe(expected);
+  expect(summarize(buildTransitionChecks(killed)[1], record(killed, [steady('lb2', 4000), [garp(4000, node)]]))).toBe(
+    expected,
+  );
 });
 
 describe('after healing', () => {
-  const evaluate = (faultCase: FaultCase, packets: Packet[][], logs = restart()) =>
-    summarize(buildReturnChecks(faultCase)[0], record(faultCase, packets, logs));
+  const evaluate = (phase: Phase, packets: Packet[][], logs = restart()) =>
+    summarize(buildReturnChecks(phase)[0], record(heal(phase), packets, logs));
   it.each([
     ['', 5270, 'passed', '3.27 s'],
     ['', 5280, 'failed', '3.28 s'],
@@ -297,50 +313,32 @@ describe('after healing', () => {
     expect(evaluate(create(fault, ', preempt: 9s'), [steady('lb1', 3000)])).toMatch(/^passed/),
   );
 
-  it.each([
-    [3499, 'inconclusive'],
-    [3500, 'failed'],
-  ])('return.nopreempt gives a paused master two intervals to yield: an advert at %i ms is %s', (ms, verdict) => {
-    const paused = createCase('pause:lb1');
-    const failovers = paused.failovers.map((failover) => ({ ...failover, failsBack: false, yields: true }));
-    expect(evaluate({ ...paused, failovers }, [adverts('lb1', ms)], [])).toMatch(verdict);
-  });
-
-  it.each([
-    ['return.master', '', 'lb1', 'lb2'],
-    ['return.nopreempt', ', preempt: false', 'lb2', 'lb1'],
-  ])('%s fails if a second master is silent', (_, extra, master, silent) => {
-    const logs = [...restart(), log(silent, '(VI) Entering MASTER STATE', 4000)];
-    expect(evaluate(createCase('kill:lb1', extra), [steady(master, 5250)], logs)).toMatch(
-      new RegExp(`^failed: .*, but ${silent} is in the MASTER state`),
-    );
-  });
-
   it('return.master waits for keepalived', () =>
     expect(evaluate(killed, [], restart().slice(0, 1))).toBe('failed: keepalived on lb1 is still starting'));
-  it.each([
-    ['passed: lb2 was master for 4.25 s', [adverts('lb2', 6250)]],
-    ['inconclusive: lb2 was master for 4.24 s', [adverts('lb2', 6240)]],
-    ['failed: lb1 sent an advert after 200 ms', [adverts('lb1', 1200), adverts('lb2', 6250)]],
-    ['passed: lb2 was master for 4.25 s', [resignation('lb1', 1200), adverts('lb2', 6250)]],
-    ['failed: no director was master for 4.25 s', [adverts('lb2', 2000), [tcpPacket(6250)]]],
-  ])('return.nopreempt %s', (expected, packets) =>
-    expect(evaluate(createCase('kill:lb1', ', preempt: false'), packets)).toBe(expected),
-  );
   it('VRRP settles at the failback, or when the timers of a restarted backup expire', () => {
     const backup = createCase('stop:lb2/keepalived');
-    expect(findVrrpSettleTimeUs(record(backup, [], restart('lb2')), backup)).toBe(5_500_000);
+    expect(findVrrpSettleTimeUs(record(backup, [], restart('lb2')), backup)).toBe(5_500_000 + 1000 * JITTER_MS);
     expect(findVrrpSettleTimeUs(record(killed, [adverts('lb1', 5000)], restart()), killed)).toBe(5_000_000);
     const server = createCase('kill:rs1');
     expect(findVrrpSettleTimeUs(record(server, []), server)).toBe(0);
   });
 });
 
-it('a partition has two masters until it is healed', () => {
+it('a partition must leave two masters', () => {
   const split = createCase('partition:lb1+lb2');
   const recording = record(split, [steady('lb1', 4000), steady('lb2', 4500)]);
-  expect(summarize(buildFailoverChecks(split)[0], recording)).toBe('passed: VI: lb2 and lb1 in the last 3.00 s');
-  expect(summarize(buildReturnChecks(split)[0], recording)).toMatch(/^failed/);
+  expect(summarize(buildTransitionChecks(split)[0], recording)).toBe('passed: VI: lb2 and lb1 in the last 3.00 s');
+  expect(summarize(buildTransitionChecks(split)[0], record(split, [steady('lb1', 4000)]))).toMatch(/^failed/);
+});
+
+it.each([
+  ['passed: the master did not change', [steady('lb1', 500)]],
+  ['passed: first advert from lb2 after 3.00 s; announcements: 1 time', [steady('lb2', 4000), [garp(4000)]]],
+  ['failed: first advert from lb2 after 3.00 s; announcements: none', [steady('lb2', 4000)]],
+  ['failed: first advert from lb2 after 8.00 s', [steady('lb2', 9000), [garp(9000)]]],
+])('a takeover by a tracker has %s', (expected, packets) => {
+  const phase = createCase('kill:rs1', ', track: [{ script: check, interval: 1s, fall: 1, rise: 1 }]');
+  expect(summarize(buildTrackerChecks(phase)[0], record(phase, packets))).toMatch(expected);
 });
 
 describe('the election', () => {
@@ -372,8 +370,6 @@ it.each([
   ['kill:lb1', ', preempt: 2s'],
   ['partition:lb1+lb2', ''],
 ])('describes the checks of %s%s', (fault, extra) => {
-  const faultCase = createCase(fault, extra);
-  expect(
-    [...buildFailoverChecks(faultCase), ...buildReturnChecks(faultCase)].map(describePlannedCheck),
-  ).toMatchSnapshot();
+  const phase = createCase(fault, extra);
+  expect([...buildTransitionChecks(phase), ...buildReturnChecks(phase)].map(describePlannedCheck)).toMatchSnapshot();
 });

@@ -8,12 +8,14 @@ import { getActiveDirectors, getCurrentMasters } from '../../../src/verify/analy
 import { findMasterIntervals, hasAnnouncementRace } from '../../../src/verify/analysis/vrrp-sender.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
 import {
+  buildStandbyCheck,
   buildVrrpAdvertsCheck,
   buildVrrpIdCheck,
   buildVrrpMasterCheck,
 } from '../../../src/verify/checks/redundancy/adverts.ts';
 import { buildAnnouncementChecks } from '../../../src/verify/checks/redundancy/announcements.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
+import { createHealthyState, type State } from '../../../src/verify/prediction/state.ts';
 import type { TimeRange } from '../../../src/verify/recording/recording.ts';
 import {
   describePlannedCheck,
@@ -23,10 +25,11 @@ import {
   withNode,
 } from '../../support/check-cases.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';
+import { getFault } from '../../support/phases.ts';
 import {
-  actionEntry,
   arpPacket,
   buildRecording,
+  collectorEntry,
   logEntry,
   routeEntry,
   tcpPacket,
@@ -56,43 +59,77 @@ const garp = (node: string, timeMs: number, address = VIP) =>
 const run = (check: Check, packets: Packet[], { variant = lab, nowMs = 9000, stepStartMs = 0 } = {}) =>
   evaluateCheck(check, buildRecording(variant, { packets, nowMs, stepStartMs }));
 
-const reload: Action<TimeRange> = { name: 'reload', run: () => Promise.reject() };
-
-it('vrrp.master after a reload', () => {
-  const evaluate = (adverts: VrrpPacket[], reloadMs = 4500) => {
-    const packets = adverts.map((p) => (p.addresses[0] ? p : { ...p, addresses: [VIP] }));
-    const entries = [actionEntry('reload', {}, 0, reloadMs)];
-    return evaluateCheck(buildSoleMasterCheck(vrrp, reload), buildRecording(lab, { entries, packets, nowMs: 9000 }));
-  };
+describe('vrrp.standby', () => {
   const master = advert('lb1', 9000);
-  expectVerdicts({
-    passed: {
-      'another master, ID and priority': evaluate([advert('lb2', 9000, { id: 9, priority: 200 })]),
-      'an earlier master': evaluate([advert('lb2', 4499), master]),
-      'a resignation': evaluate([advert('lb2', 8000, { priority: 0 }), master]),
-      'another instance': evaluate([advert('lb2', 8000, { id: 9, addresses: ['10.0.0.101'] }), master]),
-    },
-    failed: {
-      'two masters': evaluate([advert('lb2', 4500), master]),
-      'two virtual router IDs': evaluate([advert('lb2', 8000, { id: 9 }), master]),
-      'another virtual MAC': evaluate([advert('lb2', 8000, { id: 9, srcMac: '00:00:5e:00:01:09' }), master]),
-      'no master': evaluate([]),
-    },
-    inconclusive: { 'a backup may still take over': evaluate([master], 4501) },
+  const entering = (state: string, node = 'lb2') => logEntry(node, `(VI) Entering ${state} STATE`);
+  const backups = [entering('BACKUP', 'lb1'), entering('BACKUP')];
+  function evaluate(packets: VrrpPacket[], entries = backups, state: Partial<State> = {}) {
+    const check = buildStandbyCheck(vrrp, { ...createHealthyState(lab), ...state });
+    return evaluateCheck(check, buildRecording(lab, { entries, packets, nowMs: 9000 }));
+  }
+
+  it('needs one master, and backups that can take over', () =>
+    expectVerdicts({
+      passed: {
+        healthy: evaluate([master]),
+        'out of FAULT again': evaluate([master], [entering('FAULT'), entering('BACKUP')]),
+        'a fault on the backup': evaluate([master], [entering('FAULT')], { faults: [getFault(lab, 'cut:lb2')] }),
+        'after a failover': evaluate([advert('lb2', 9000)], [], { faults: [getFault(lab, 'kill:lb1')] }),
+      },
+      failed: {
+        FAULT: evaluate([master], [entering('BACKUP'), entering('FAULT')]),
+        'FAULT while a real server is down': evaluate([master], [entering('FAULT')], {
+          faults: [getFault(lab, 'kill:rs')],
+        }),
+        'no instance': evaluate([master], []),
+        'keepalived ended': evaluate([master], [...backups, logEntry('lb2', 'keepalived: ended with status 1')]),
+        'no failback': evaluate([advert('lb2', 9000)]),
+        'two masters': evaluate([advert('lb2', 8500), master]),
+        'no master': evaluate([]),
+      },
+      inconclusive: { 'no log': evaluate([master], [...backups, collectorEntry('log', 'lb2', 'exited')]) },
+    }));
+
+  it('accepts any single master after a reload', () => {
+    const reloaded = (adverts: VrrpPacket[], state = 'BACKUP') =>
+      evaluate(
+        adverts.map((p) => (p.addresses[0] ? p : { ...p, addresses: [VIP] })),
+        [...backups, entering(state)],
+        { isAsDeclared: false, faults: [{ ...getFault(lab, 'reload:lb2/keepalived'), configFile: USER_FILE }] },
+      );
+    expectVerdicts({
+      passed: {
+        'another master and priority': reloaded([advert('lb2', 9000, { priority: 200 })]),
+        'an earlier master': reloaded([advert('lb2', 4499), master]),
+        'a resignation': reloaded([advert('lb2', 8000, { priority: 0 }), master]),
+        'another instance': reloaded([advert('lb2', 8000, { id: 9, addresses: ['10.0.0.101'] }), master]),
+      },
+      failed: {
+        'two masters': reloaded([advert('lb2', 8000), master]),
+        'two virtual router IDs': reloaded([advert('lb2', 8000, { id: 9 }), master], 'MASTER'),
+        'another virtual MAC': reloaded(
+          [advert('lb2', 8000, { id: 9, srcMac: '00:00:5e:00:01:09' }), master],
+          'MASTER',
+        ),
+        'no master': reloaded([]),
+      },
+    });
   });
 });
 
 it.each([
-  [['(VI) Entering MASTER STATE'], 'failed'],
-  [['(VI) Entering MASTER STATE', '(VI) Entering BACKUP STATE'], 'passed'],
-  [['(VI) Entering MASTER STATE', '(VI) removing VIPs.'], 'passed'],
-  [['(OTHER) Entering MASTER STATE'], 'passed'],
-  [['(OTHER) Entering MASTER STATE', `(OTHER) Sending/queueing gratuitous ARPs on eth0 for ${VIP}`], 'failed'],
-  [['(OTHER) Entering MASTER STATE', '(OTHER) Sending/queueing gratuitous ARPs on eth0 for 10.0.0.101'], 'passed'],
-])('vrrp.master with a silent backup that logged %j has %s', (lines, verdict) => {
-  const entries = [actionEntry('reload', {}), ...lines.map((text) => logEntry('lb2', text))];
-  const recording = buildRecording(lab, { entries, packets: [advert('lb1', 9000)] });
-  for (const check of [buildVrrpMasterCheck(vrrp), buildSoleMasterCheck(vrrp, reload)])
+  [['(VI) Entering MASTER STATE'], 'VI', 'failed'],
+  [['(VI) Entering MASTER STATE', '(VI) Entering BACKUP STATE'], 'VI', 'passed'],
+  [['(VI) Entering MASTER STATE', '(VI) removing VIPs.'], 'VI', 'passed'],
+  [['(VI) Entering BACKUP STATE', '(OTHER) Entering MASTER STATE'], 'VI', 'passed'],
+  [['(VI) Entering BACKUP STATE', '(OTHER) Entering MASTER STATE'], 'OTHER', 'failed'],
+])('a silent backup that logged %j and calls the instance %s has %s', (lines, instanceName, verdict) => {
+  const named = { ...vrrp, members: vrrp.members.map((member) => ({ ...member, instanceName })) };
+  const recording = buildRecording(lab, {
+    entries: lines.map((text) => logEntry('lb2', text)),
+    packets: [advert('lb1', 9000)],
+  });
+  for (const check of [buildVrrpMasterCheck(named), buildStandbyCheck(named, createHealthyState(lab))])
     expect(evaluateCheck(check, recording).verdict).toBe(verdict);
 });
 

@@ -12,11 +12,13 @@ import {
 } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+import { getRequiredMaster } from '../../../src/verify/actions/prepare-fault.ts';
 import { buildVrrpMasterCheck } from '../../../src/verify/checks/redundancy/adverts.ts';
 import { getPreemptionBudget } from '../../../src/verify/prediction/budget.ts';
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { getServiceRecoveryBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
+import { getPhases } from '../../support/phases.ts';
 
 const labYaml = (priorities: string, extra = '', step = '') => `lab: equal
 segments: { lan: 10.20.0.0/24 }
@@ -151,7 +153,7 @@ describe('tracked direct link between two directors', () => {
     const lab = trackedLinkLab('');
     const cut = parseFault('cut:lb2@cable', lab);
     expect(cut.ok && findMasterlessInstances(lab, cut.value).map((v) => v.name)).toEqual(['VI']);
-    expect(cut.ok && getOutageBudget(lab, requireDefined(lab.services[0], 'web'), cut.value, [])).toBeUndefined();
+    expect(getOutageBudget(getPhases(lab, 'cut:lb2@cable')[0], requireDefined(lab.services[0], 'web'))).toBeUndefined();
   });
   it('fails over normally if a switch keeps the carrier up for the other director', () =>
     expect(summarizeMoves(trackedLinkLab(', cable: 10.9.0.13'), 'cut:lb1@cable')).toEqual(['lb1 to lb2, and back']));
