@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { predictDamage } from '../../../src/verify/prediction/damage.ts';
-import { describePlannedCheck } from '../../support/check-cases.ts';
 import { getPhases, listPhaseChecks } from '../../support/phases.ts';
 import { faultLab } from '../../support/probe-samples.ts';
 
@@ -34,7 +33,9 @@ it.each<[fault: string, service: string, vrrp?: string]>([
 ])('plans the limits of %s with { %s } (%#)', (fault, service, vrrp) => {
   const checks = listPhaseChecks(faultLab(fault, { service, vrrp })).flat();
   expect(
-    checks.filter(({ id }) => /\.(outage|impact|unreachable)$/.test(id)).map(describePlannedCheck),
+    checks
+      .filter(({ id }) => /\.(outage|impact|unreachable)$/.test(id))
+      .map(({ id, expected }) => `${id}: ${expected}`),
   ).toMatchSnapshot();
 });
 

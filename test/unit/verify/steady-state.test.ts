@@ -165,3 +165,13 @@ describe('fault.ready', () => {
     expect(stage?.requires?.map(({ id }) => id)).toEqual(['fault.ready']);
   });
 });
+
+it.each([
+  [{}, ['passed', 'failed']],
+  [{ error: 'lb still runs' }, ['inconclusive', 'blocked']],
+])('judges the consequences of a fault only if fault.effect has passed: %j', (result, verdicts) => {
+  const lab = faultLab('partition:lb+lb2', { vrrp: '' });
+  const entries = [{ ...actionEntry('inject partition:lb+lb2', { startUs: 0, endUs: 0 }), ...result }];
+  const checks = ['fault.effect', 'expect.master'].map((id) => getPlannedCheck(lab, id));
+  expect(evaluateStage(checks, buildRecording(lab, { entries }), []).map(({ verdict }) => verdict)).toEqual(verdicts);
+});
