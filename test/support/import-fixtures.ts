@@ -27,10 +27,12 @@ export function writeTempFiles(files: Readonly<Record<string, string | Buffer>>)
   return folder;
 }
 
-function validateYaml(yaml: string): readonly Diagnostic[] | Lab {
+function validateYaml(yaml: string, written: ImportResult['written']): readonly Diagnostic[] | Lab {
   const source = parseLabSource('lab.yaml', Buffer.from(yaml));
   if (!source.ok) return source.error;
-  const lab = resolveLab(source.value, () => ok({ bytes: Buffer.from(''), mode: 0o644 }));
+  const lab = resolveLab(source.value, (path) =>
+    ok({ bytes: written.find((file) => `./${file.path}` === path)?.bytes ?? Buffer.from(''), mode: 0o644 }),
+  );
   return lab.ok ? lab.value : lab.error;
 }
 
@@ -59,14 +61,14 @@ export function tryImportFixture(
       allowOutside: false,
       environment,
     },
-    (yaml) => {
-      const result = validateYaml(yaml);
+    (yaml, written) => {
+      const result = validateYaml(yaml, written);
       return 'nodes' in result ? [] : result;
     },
   );
   const stripFolder = (text: string) => text.replaceAll(`${folder}/`, '');
   if (!outcome.ok) return stripFolder(outcome.error.map(formatDiagnostic).join('\n'));
-  const lab = validateYaml(outcome.value.yaml);
+  const lab = validateYaml(outcome.value.yaml, outcome.value.written);
   if (!('nodes' in lab)) throw new Error('the import produced an invalid lab');
   const warnings = outcome.value.warnings.map((l) =>
     stripFolder(`${l.location ? formatConfigLocation(l.location) : ''} ${l.text}`),
@@ -87,7 +89,7 @@ export function importFixture(
 /** Lists each step as its command, fault, expected master or kind. Requests are left out. */
 export function listImportedSteps({ lab }: ImportedFixture): readonly string[] {
   return lab.scenario.flatMap((step) => {
-    if (step.kind === 'fault') return step.fault.text;
+    if (step.kind === 'fault') return step.faults.map(({ text }) => text);
     if (step.kind !== 'check') return step.kind;
     const { expect: e } = step;
     if (e.kind === 'run') return e.run.command.startsWith('curl') ? [] : `${e.run.node}: ${e.run.command}`;

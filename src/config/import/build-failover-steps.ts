@@ -1,8 +1,9 @@
+import type { RealServerConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { listSnatRulesAfterTakeover } from './build-snat.ts';
 import type { ImportContext } from './context.ts';
 import { getInstanceDevice, listTakeoverPrograms, type SharedVrrpInstance } from './directors.ts';
-import type { ImportListItem } from './document.ts';
+import { type ImportListItem, toYamlMap } from './document.ts';
 import type { NamedVirtualServer } from './input.ts';
 import { buildMailChecks } from './mail.ts';
 import { findInferredSegment, type InferredSegment } from './segments.ts';
@@ -12,36 +13,44 @@ import {
   buildCommandStep,
   buildRequestCheck,
   createStep,
+  findMovingService,
   hasFixedMaster,
   hasPinnedServer,
   listInstanceServices,
   rankMembers,
+  type StepGroups,
 } from './steps.ts';
 
-/** A fault in the notation of the lab file. */
+/** A fault and its expectations, in the notation of the lab file. */
 interface FaultSettings {
   readonly inject: string;
+  /** The instances that fail over. */
+  readonly moves?: readonly SharedVrrpInstance[];
   readonly during?: readonly object[];
   readonly healed?: readonly object[];
 }
 
 /** Builds the steps that reload the master under traffic, cut each of its links and kill it. */
-export function buildFailoverSteps(context: ImportContext): readonly ImportListItem[] {
+export function buildFailoverSteps(context: ImportContext): StepGroups {
   const redundant = context.instances.filter((shared) => shared.members.length > 1);
-  const probed = selectOnePerMaster(redundant.filter((shared) => findProbe(shared, context)));
-  const [first] = probed;
-  if (!first) reportMissingProbe(redundant, context);
+  const served = redundant.filter((shared) => findMovingService(shared, context));
+  // A fault step requires every service to recover, which one with a pinned server does only if its master returns.
+  const recovers = redundant.every((shared) => hasFixedMaster(shared) || !listPinnedServices(shared, context)[0]);
+  const probed = recovers ? selectOnePerMaster(served) : [];
+  if (!probed[0]) reportMissingProbe(redundant, context);
   // A takeover without traffic tests each script that moves an address, each master that no fault step kills, and SNAT.
   const spared = selectOnePerMaster(redundant).filter(
     (s) =>
       !probed.some((p) => getMaster(p) === getMaster(s)) || buildSnatContracts(s, getMaster(s), context).length > 0,
   );
   const unprobed = redundant.filter((shared) => shared.instance.vips.length === 0 || spared.includes(shared));
-  return [
-    ...buildReloadSteps(first, context),
-    ...probed.flatMap((shared) => buildMasterFaultSteps(shared, redundant, context)),
-    ...unprobed.flatMap((shared) => buildTakeoverSteps(shared, context)),
-  ];
+  return {
+    faults: [
+      ...buildReloadSteps(served[0], context),
+      ...probed.flatMap((shared) => buildMasterFaultSteps(shared, redundant, context)),
+    ],
+    commands: unprobed.flatMap((shared) => buildTakeoverSteps(shared, context)),
+  };
 }
 
 /** Cuts each link of an instance's master, and then kills it. */
@@ -57,7 +66,7 @@ function buildMasterFaultSteps(
   return [
     ...buildCutSteps(shared, instances, context),
     ...(notifications.length > 0 ? [buildNotifyReset(shared)] : []),
-    buildFaultStep(shared, { inject: `kill:${master}`, during: notifications }, context),
+    buildFaultStep(shared, { inject: `kill:${master}`, moves: instances, during: notifications }, context),
   ];
 }
 
@@ -100,7 +109,13 @@ function buildTakeoverSteps(shared: SharedVrrpInstance, context: ImportContext):
     ...switchKeepalived('start', stopped),
   ];
   const notifications = buildNotifyChecks(shared, context);
-  const afterTakeover = [...notifications.map((check) => ({ check })), ...buildSnatContracts(shared, second, context)];
+  const responses = listInstanceServices(shared, context).flatMap((service) =>
+    hasPinnedServer(service, context) ? [] : { responds: service.name },
+  );
+  const afterTakeover = [
+    ...[...notifications, ...responses].map((check) => ({ check })),
+    ...buildSnatContracts(shared, second, context),
+  ];
   const otherTakeovers = others.flatMap((director) => {
     const contracts = buildSnatContracts(shared, director, context);
     const stopped = [...others.filter((other) => other !== director), second, first];
@@ -132,29 +147,29 @@ function buildReloadSteps(probed: SharedVrrpInstance | undefined, context: Impor
   return [createStep('a fault:reload', services[0].config.location, { fault: `reload:${director.name}/keepalived` })];
 }
 
-/** Returns the keys of a fault that name what is probed: a service of the instance, or one of its addresses. */
-function findProbe(shared: SharedVrrpInstance, context: ImportContext): object | undefined {
-  const service = listInstanceServices(shared, context).find((s) => !hasPinnedServer(s, context));
-  const target = context.probeTargets.find((t) => t.shared === shared);
-  return service ? { service: service.name } : target && { vip: target.address.text, clients: target.client };
+function listPinnedServices(shared: SharedVrrpInstance, context: ImportContext): readonly NamedVirtualServer[] {
+  return listInstanceServices(shared, context).filter((service) => hasPinnedServer(service, context));
 }
 
-function buildFaultStep(shared: SharedVrrpInstance, settings: FaultSettings, context: ImportContext): ImportListItem {
-  const { services, routedPaths } = context;
-  const probe = findProbe(shared, context);
-  // The automatic checks would include the services whose gateway goes down with the master, so list the others.
-  const survivors = services.filter((s) => !hasPinnedServer(s, context));
-  const isPartial = survivors.length < services.length;
-  const responses = [
-    ...(isPartial ? survivors.map(({ name }) => ({ responds: name })) : []),
-    ...routedPaths.map((path) => buildRequestCheck(path, context)),
-  ];
-  const [during, healed] = [settings.during, settings.healed].map((own = []) => {
-    const all = [...own, ...responses];
+function buildFaultStep(
+  { instance }: SharedVrrpInstance,
+  { inject, moves = [], ...expectations }: FaultSettings,
+  context: ImportContext,
+): ImportListItem {
+  const { topology, pinnedServers, routedPaths } = context;
+  const pinned = moves.flatMap((shared) => listPinnedServices(shared, context));
+  const isPinned = ({ address }: RealServerConfig) =>
+    [...pinnedServers].some((server) => server === topology.servers.get(address.text));
+  const outage = toYamlMap(
+    pinned.map((s) => [s.name, s.config.realServers.every(isPinned) ? 'until-healed' : 'partial']),
+  );
+  const [during, healed] = [expectations.during, expectations.healed].map((own = []) => {
+    const all = [...own, ...routedPaths.map((path) => buildRequestCheck(path, context))];
     return all.length > 0 ? all : undefined;
   });
-  const step = { fault: { inject: settings.inject, ...probe, during, healed }, probe: isPartial ? false : undefined };
-  return createStep(`a fault:${settings.inject}`, shared.instance.location, step);
+  const fault = (outage ?? during ?? healed) ? { inject, outage, during, healed } : inject;
+  const guesses = pinned.map(({ name }) => `${name} does not survive ${inject}, because of its real servers' gateway`);
+  return { ...createStep(`a fault:${inject}`, instance.location, { fault }), guesses };
 }
 
 /** Cuts each link that the master tracks, or that leads to real servers. `instances` are those that it is master of. */
@@ -175,17 +190,22 @@ function buildCutSteps(
     affected.map((instance) => ({ master: rankMembers(instance)[rank]?.director, instance: instance.name }));
   return [...new Set([...links.map(({ segment }) => segment), ...segments])].flatMap((segment) => {
     const trackers = links.filter((link) => link.segment === segment);
-    const moving = trackers.map(({ shared }) => shared);
-    const stranded = listStrandedServices(segment, instances, moving, context);
-    if (moving.length === 0 && !isUntrackedLinkTestable(master, segment, stranded, context)) return [];
+    const groups = trackers.flatMap(({ shared }) => shared.instance.sync ?? []);
+    const moves = instances.filter(
+      (s) => trackers.some((t) => t.shared === s) || groups.some((g) => g === s.instance.sync),
+    );
+    const staying = instances.filter((shared) => !moves.includes(shared));
+    const stranded = listStrandedServices(segment, staying, context);
+    if (moves.length === 0 && !isUntrackedLinkTestable(master, segment, stranded, context)) return [];
     // A weight lowers the priority instead of stopping the adverts, so the step has to expect the failover itself.
     const weighted = trackers.flatMap(({ weight, shared }) => (weight ? shared : []));
     const settings = {
       inject: `cut:${master}@${segment.name}`,
+      moves,
       during: [...expectMasters(weighted, 1), ...stranded.map((service) => expectRealServers(service, context))],
       healed: expectMasters(weighted.filter(hasFixedMaster), 0),
     };
-    return buildFaultStep(moving.find((shared) => findProbe(shared, context)) ?? probed, settings, context);
+    return buildFaultStep(moves[0] ?? probed, settings, context);
   });
 }
 
@@ -218,13 +238,10 @@ function isUntrackedLinkTestable(
 /** Lists the services whose master keeps their VIP when it loses the segment of their real servers. */
 function listStrandedServices(
   segment: InferredSegment,
-  instances: readonly SharedVrrpInstance[],
-  moving: readonly SharedVrrpInstance[],
+  staying: readonly SharedVrrpInstance[],
   context: ImportContext,
 ): readonly NamedVirtualServer[] {
-  const groups = moving.flatMap(({ instance }) => instance.sync ?? []);
-  return instances
-    .filter((shared) => !moving.includes(shared) && !groups.some((group) => group === shared.instance.sync))
+  return staying
     .flatMap((shared) => listInstanceServices(shared, context))
     .filter(({ config }) => config.realServers.every(({ address }) => findInferredSegment([segment], address)));
 }

@@ -5,11 +5,11 @@ import type { RealServerConfig, VirtualServerConfig } from '../keepalived/config
 import { getCommandProgram } from '../keepalived/statements.ts';
 import { getServiceAppProgram } from './build-services.ts';
 import type { ImportContext } from './context.ts';
-import type { ImportListItem } from './document.ts';
+import { type ImportListItem, toYamlMap } from './document.ts';
 import { checksApplication, getCheckerProtocol } from './health.ts';
 import { describeVirtualServer, type NamedVirtualServer } from './input.ts';
 import { FAILING_SERVER_FILE } from './stand-ins.ts';
-import { buildCommandStep, createStep, maxDetectionMs } from './steps.ts';
+import { buildCommandStep, createStep, maxDetectionMs, type StepGroups } from './steps.ts';
 
 /** Stopping a real server takes two health check cycles, so large tables get a sample. */
 const MAX_STOPPED_SERVERS = 4;
@@ -21,13 +21,15 @@ interface ServerSwitch {
 }
 
 /** Builds the steps in which real servers fail: one at a time, and then enough to lose the quorum. */
-export function buildHealthSteps(context: ImportContext): readonly ImportListItem[] {
+export function buildHealthSteps(context: ImportContext): StepGroups {
   const checked = context.services.filter(({ config }) => config.realServers.some((r) => r.checkers.length > 0));
-  return [
-    ...buildTimedSteps(checked.filter(checksOnlyApplication), context),
-    ...checked.filter((s) => !checksOnlyApplication(s)).flatMap((service) => buildRemovalSteps(service, context)),
-    ...checked.flatMap((service) => buildQuorumSteps(service, context)),
-  ];
+  return {
+    faults: buildTimedSteps(checked.filter(checksOnlyApplication), context),
+    commands: [
+      ...checked.filter((s) => !checksOnlyApplication(s)).flatMap((service) => buildRemovalSteps(service, context)),
+      ...checked.flatMap((service) => buildQuorumSteps(service, context)),
+    ],
+  };
 }
 
 function checksOnlyApplication({ config }: NamedVirtualServer): boolean {
@@ -43,7 +45,7 @@ function findStoppableNode({ address }: RealServerConfig, { input, topology }: I
 /** Builds `health` steps. A real server that alone has no check comes first, to show that it keeps getting requests. */
 function buildTimedSteps(services: readonly NamedVirtualServer[], context: ImportContext): readonly ImportListItem[] {
   const candidates = services
-    .flatMap(({ name, config }) => config.realServers.map((server) => ({ service: name, server })))
+    .flatMap(({ name, config }) => config.realServers.map((server) => ({ service: name, config, server })))
     .filter(({ server }) => server.weight > 0)
     .map((candidate) => ({ ...candidate, stop: findStoppableNode(candidate.server, context) }))
     .sort((a, b) => Math.sign(a.server.checkers.length) - Math.sign(b.server.checkers.length));
@@ -55,9 +57,36 @@ function buildTimedSteps(services: readonly NamedVirtualServer[], context: Impor
       candidates.find((c) => !sample.includes(c))?.server.statement.location,
       `the failure of ${candidates.length - sample.length} of ${candidates.length} real servers: the sample is ${formatList(sample.map((c) => `${c.stop} of ${c.service}`)) || 'empty'}`,
     );
-  return sample.map(({ service, stop, server }) =>
-    createStep(`a health step:${stop}`, server.statement.location, { health: { service, stop } }),
-  );
+  const others = context.services.filter((s) => !services.includes(s));
+  return sample.map(({ service, config, stop, server }) => {
+    const program = getServiceAppProgram(config);
+    const outages = others.flatMap((other) => predictUnnoticedOutage(other, stop, program, context));
+    const fault = { inject: `stop:${stop}/${program}`, outage: toYamlMap(outages) };
+    const step = fault.outage ? { fault } : { health: { service, stop } };
+    const guesses = outages.map(([name]) => `${name} fails with ${service} on ${stop}, and no health check notices`);
+    return { ...createStep(`a health step:${stop}`, server.statement.location, step), guesses };
+  });
+}
+
+/** One program serves all ports of a real server in the lab. Returns the `outage` of a service that does not check it. */
+function predictUnnoticedOutage(
+  { name, config }: NamedVirtualServer,
+  node: string | undefined,
+  program: string | undefined,
+  { topology }: ImportContext,
+): readonly (readonly [string, string])[] {
+  const servers = config.realServers.filter(({ weight }) => weight > 0);
+  const stopped = servers.filter(({ address }) => topology.servers.get(address.text)?.name === node);
+  const isUnnoticed = stopped.some((server) => findCheckedProgram(config, server) !== program);
+  if (getServiceAppProgram(config) !== program || !isUnnoticed) return [];
+  return [[name, stopped.length < servers.length ? 'partial' : 'until-healed']];
+}
+
+/** Returns the application if a health check uses it, or else the program on another checked port. */
+function findCheckedProgram(service: VirtualServerConfig, server: RealServerConfig): string | undefined {
+  if (server.checkers.some((c) => checksApplication(c, service, server))) return getServiceAppProgram(service);
+  const checker = server.checkers.find(({ kind }) => kind !== 'misc' && kind !== 'ping');
+  return checker && serversByProtocol[getCheckerProtocol(checker)].program;
 }
 
 /** Fails the health check of one real server, which must then leave the table and return. */
@@ -98,13 +127,8 @@ function findServerSwitch(
   server: RealServerConfig,
   context: ImportContext,
 ): ServerSwitch | undefined {
-  const { checkers } = server;
   const node = findStoppableNode(server, context);
-  const portChecker = checkers.find(({ kind }) => kind !== 'misc' && kind !== 'ping');
-  const checksPort = checkers.length === 0 || checkers.some((checker) => checksApplication(checker, service, server));
-  const program = checksPort
-    ? getServiceAppProgram(service)
-    : portChecker && serversByProtocol[getCheckerProtocol(portChecker)].program;
+  const program = server.checkers.length === 0 ? getServiceAppProgram(service) : findCheckedProgram(service, server);
   if (node === undefined || program === undefined) return findScriptSwitch(server, context);
   const run = (action: string) => [buildCommandStep(node, `svc ${action} ${program}`, `${node} ${action}s ${program}`)];
   return { fail: run('stop'), recover: run('start') };

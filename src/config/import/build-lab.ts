@@ -76,16 +76,18 @@ function createContext(input: ImportInput, document: ImportDocument, notes: Impo
   );
   // An untested service takes the requests to its port, or to all ports, and has no real servers in the lab.
   const untested = input.services.map(({ config }) => config);
-  const probeTargets = accepted.filter(({ address }) => !untested.some((s) => s.vip.text === address.text && !s.port));
   let probePort = 80;
   while (untested.some(({ port }) => port === probePort)) probePort++;
+  const probeTargets = accepted
+    .filter(({ address }) => !untested.some((s) => s.vip.text === address.text && !s.port))
+    .map((target, i) => ({ ...target, name: `tcp${probePort}${i === 0 ? '' : `-${i + 1}`}` }));
   const pinnedServers = new Set<InferredServer>();
   return { input, notes, services, instances, probeTargets, probePort, routedPaths, topology, pinnedServers };
 }
 
 /** Directors count as routers if they track no program, and have different instances on different segments. */
 function findRoutedPaths(
-  targets: ImportContext['probeTargets'],
+  targets: readonly Omit<ImportContext['probeTargets'][number], 'name'>[],
   { clients }: ImportContext['topology'],
   notes: ImportNotes,
 ): ImportContext['routedPaths'] {

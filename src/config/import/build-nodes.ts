@@ -45,7 +45,7 @@ export function addImportedNodes(nodes: ImportSection, context: ImportContext): 
 function addClient(
   nodes: ImportSection,
   { name, assignments }: ImportContext['topology']['clients'][number],
-  { topology, instances, routedPaths, probePort }: ImportContext,
+  { topology, instances, routedPaths, probeTargets, probePort }: ImportContext,
 ): void {
   const [routedPath] = routedPaths;
   const vips = instances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address));
@@ -62,7 +62,10 @@ function addClient(
     guesses.push(`the directors are routers, and their VIPs are the gateways of ${routedPath?.client} and ${name}`);
   const routes = toYamlMap(gateways.map(toDefaultRoute));
   const serve = isTarget ? [`${probePort}/tcp`] : undefined;
-  nodes.add(name, { kind: 'client', ...buildInterfaces(assignments), routes, serve }, { guesses });
+  // Every client must reach a service, which a node on a heartbeat link cannot.
+  const isClient =
+    topology.router.length > 0 || probeTargets.some(({ client }) => client === name || gateways.length > 0);
+  nodes.add(name, { kind: isClient ? 'client' : 'host', ...buildInterfaces(assignments), routes, serve }, { guesses });
 }
 
 function addDirector(nodes: ImportSection, director: ImportedDirector, context: ImportContext): void {
@@ -116,7 +119,6 @@ function addDirector(nodes: ImportSection, director: ImportedDirector, context: 
   );
   // The directors of a cluster run the same programs, whichever of them tracks one.
   const standIns = [...input.standIns.values()];
-  // A fault probes the first port.
   if (probeTargets.some(({ shared }) => shared.members.some((m) => m.director === name)))
     ports.push(`${probePort}/tcp`);
   ports.push(...standIns.flatMap((s) => [...s.ports]));

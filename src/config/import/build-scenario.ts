@@ -16,6 +16,8 @@ export function buildImportedScenario(context: ImportContext): readonly ImportLi
   const electionSteps = services.some((s) => hasPinnedServer(s, context)) ? instances.flatMap(buildElectionSteps) : [];
   const hasOwnAddresses = (shared: SharedVrrpInstance) =>
     shared.instance.vips.some(({ address }) => !services.some(({ config }) => config.vip.text === address.text));
+  const health = buildHealthSteps(context);
+  const failover = buildFailoverSteps(context);
   return [
     ...electionSteps,
     ...services.map(
@@ -25,15 +27,19 @@ export function buildImportedScenario(context: ImportContext): readonly ImportLi
     ...instances
       .filter((shared) => hasOwnAddresses(shared) || listInstanceServices(shared, context).length === 0)
       .map(({ name }): ImportListItem => ({ key: 'contract', value: name, origin: { kind: 'instance', name } })),
+    ...probeTargets.map(({ name }) => createStep(`a request:${name}`, undefined, { contract: name })),
     ...buildUnmanagedVipSteps(context),
     ...buildScriptFormatSteps(context),
-    ...[...probeTargets, ...routedPaths].map((target) =>
-      createStep(`a request:${target.address.text}`, undefined, buildRequestCheck(target, context)),
+    ...routedPaths.map((path) =>
+      createStep(`a request:${path.address.text}`, undefined, buildRequestCheck(path, context)),
     ),
-    ...buildHealthSteps(context),
+    // Faults come first: after a command with `probe: false`, they cannot rely on the declared weights and priorities.
+    ...health.faults,
+    ...failover.faults,
+    ...health.commands,
     ...buildLocalServerSteps(context),
     ...buildTrackerSteps(context),
-    ...buildFailoverSteps(context),
+    ...failover.commands,
   ];
 }
 

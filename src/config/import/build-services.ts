@@ -22,6 +22,12 @@ export function addImportedServices(root: ImportSection, context: ImportContext)
     addHealthSettings(section, config, context);
     addDpvsSettings(section, config, context);
   }
+  // Derived services would include the ports of other stand-ins, and VIPs that accept no packets.
+  for (const { name, address, shared } of context.probeTargets) {
+    services ??= root.addSection('services');
+    const service = { vip: address.text, port: context.probePort, app: 'http' };
+    services.addOptional(name, service, shared.instance.location, `a service:${name}`);
+  }
   const untested = listUntestedEntries(context);
   if (untested.length > 0) root.add('untested', untested);
 }

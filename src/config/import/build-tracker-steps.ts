@@ -5,15 +5,7 @@ import type { ImportContext } from './context.ts';
 import type { SharedVrrpInstance } from './directors.ts';
 import type { ImportListItem } from './document.ts';
 import type { TrackerSwitch } from './input.ts';
-import {
-  buildCommandStep,
-  buildRequestCheck,
-  createStep,
-  hasFixedMaster,
-  hasPinnedServer,
-  listInstanceServices,
-  rankMembers,
-} from './steps.ts';
+import { buildCommandStep, createStep, findMovingService, hasFixedMaster, rankMembers } from './steps.ts';
 
 type Member = SharedVrrpInstance['members'][number];
 
@@ -206,11 +198,6 @@ function buildMasterChecks(
   { director }: Member,
   context: ImportContext,
 ): readonly object[] {
-  const service = listInstanceServices(shared, context).find((s) => !hasPinnedServer(s, context));
-  const target = context.probeTargets.find((t) => t.shared === shared);
-  return [
-    { check: { master: director, instance: shared.name } },
-    ...(service ? [{ check: { responds: service.name } }] : []),
-    ...(target ? [buildRequestCheck(target, context)] : []),
-  ];
+  const responds = findMovingService(shared, context);
+  return [{ check: { master: director, instance: shared.name } }, ...(responds ? [{ check: { responds } }] : [])];
 }

@@ -18,8 +18,8 @@ export interface ImportContext {
   readonly services: readonly NamedVirtualServer[];
   readonly instances: readonly SharedVrrpInstance[];
   readonly topology: InferredTopology;
-  /** The VIPs that clients query if there are no services. The directors respond on them themselves. */
-  readonly probeTargets: readonly (ProbeTarget & { readonly shared: SharedVrrpInstance })[];
+  /** The services of a lab without virtual servers. The directors respond on these VIPs themselves. */
+  readonly probeTargets: readonly (ProbeTarget & { readonly name: string; readonly shared: SharedVrrpInstance })[];
   /** The port on which they respond. */
   readonly probePort: number;
   /** If the directors are routers, the paths from the client on the first side to a client on each other side. */

@@ -24,6 +24,12 @@ export function createStep(part: string, location: ConfigLocation | undefined, v
   return only && !second ? { key: only[0], value: only[1], location, origin } : { value, location, origin };
 }
 
+/** The steps that test a mechanism: with faults, or else with commands during which the probe is paused. */
+export interface StepGroups {
+  readonly faults: readonly ImportListItem[];
+  readonly commands: readonly ImportListItem[];
+}
+
 /** Runs a command that may interrupt services. */
 export function buildCommandStep(on: string, command: string, title: string): object {
   return { run: { on, command, title }, probe: false };
@@ -39,6 +45,12 @@ export function buildRequestCheck({ client, address }: ProbeTarget, { instances,
 
 export function listInstanceServices({ instance }: SharedVrrpInstance, { services }: ImportContext) {
   return services.filter(({ config }) => instance.vips.some(({ address }) => address.text === config.vip.text));
+}
+
+/** Returns the name of a service that must fail over with an instance. */
+export function findMovingService(shared: SharedVrrpInstance, context: ImportContext): string | undefined {
+  const service = listInstanceServices(shared, context).find((s) => !hasPinnedServer(s, context));
+  return (service ?? context.probeTargets.find((t) => t.shared === shared))?.name;
 }
 
 /** Returns whether a real server's gateway is one specific director, so that the service cannot fail over. */

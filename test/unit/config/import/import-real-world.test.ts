@@ -57,8 +57,8 @@ virtual_server 10.0.0.37 53 {
 `;
     const importPair = (secondPriority: number) =>
       importFixture({ 'a.conf': conf(50), 'b.conf': conf(secondPriority) });
-    expect(importPair(60).lab.scenario.at(-1)).toMatchObject({ fault: { text: 'kill:lb2' } });
-    expect(importPair(50).lab.scenario.at(-1)).toMatchObject({ fault: { text: 'kill:lb1' } });
+    expect(importPair(60).lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb2' }] });
+    expect(importPair(50).lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
     expect(importPair(50).yaml).not.toContain('master:');
   });
 
@@ -79,10 +79,9 @@ virtual_server 10.0.0.37 53 {
     const importPair = (extraLines = '') =>
       importFixture({ 'a.conf': conf('MASTER', extraLines), 'b.conf': conf('BACKUP', extraLines) });
     expect(importPair().lab.scenario.at(-1)).toMatchObject({
-      fault: { text: 'kill:lb1' },
-      clients: ['client'],
-      addressService: { vip: '2001:db8::37', port: 80, unbalanced: true, realServers: [] },
+      faults: [{ text: 'kill:lb1' }],
     });
+    expect(importPair().lab.blackBoxServices).toMatchObject([{ vip: '2001:db8::37', port: 80, app: 'http' }]);
     expect(importPair().lab.nodes.map((n) => [n.name, n.serve.map((s) => s.port)])).toEqual([
       ['client', []],
       ['lb1', [80]],
@@ -95,6 +94,7 @@ virtual_server 10.0.0.37 53 {
     // With no_accept the director drops packets to the VIP, so it cannot respond.
     const withoutRequests = importPair('no_accept');
     expect(JSON.stringify(withoutRequests.lab.scenario)).not.toContain('curl');
+    expect(withoutRequests.lab.blackBoxServices).toBeUndefined();
     expect(listImportedSteps(withoutRequests).slice(0, 3)).toEqual(['vrrp', 'lb1: svc stop keepalived', 'master lb2']);
   });
 
@@ -139,7 +139,7 @@ virtual_server 10.0.0.200 3306 {
 `;
     const importPair = (secondRealServer: string) =>
       importFixture({ 'a.conf': conf(100, '10.0.0.11'), 'b.conf': conf(90, secondRealServer) });
-    expect(importPair('10.0.0.12').lab.scenario.at(-1)).toMatchObject({ fault: { text: 'kill:lb1' } });
+    expect(importPair('10.0.0.12').lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
     expect(importPair('10.0.0.12').warnings).toEqual([
       expect.stringMatching(
         /^a\.conf:7 service tcp 10\.0\.0\.200:3306 was not imported: each director forwards it to a different single server/,

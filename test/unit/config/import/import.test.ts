@@ -128,7 +128,7 @@ describe('importing both configurations of a cluster', () => {
   it('reports omissions with file and line', () =>
     expect(warnings).toContain('a.conf:12 auth_pass: keepalived uses only the first 8 characters'));
   it('generates a step for each mechanism', () =>
-    expect([...new Set(lab.scenario.map((s) => s.kind))]).toEqual(['contract', 'vrrp', 'health', 'check', 'fault']));
+    expect([...new Set(lab.scenario.map((s) => s.kind))]).toEqual(['contract', 'vrrp', 'fault', 'check']));
 });
 
 describe('health check warmup', () => {

@@ -85,7 +85,7 @@ describe('a real server fails', () => {
 
   it('on the other port that its health check uses, which leaves its own port untested', () => {
     const imported = importFixture({ 'k.conf': withCheck('TCP_CHECK {\nconnect_port 8080') });
-    expect(listImportedSteps(imported).slice(1, 5)).toEqual([
+    expect(listImportedSteps(imported).slice(2, 6)).toEqual([
       'rs1: svc stop nginx',
       'weight',
       'rs1: svc start nginx',
@@ -95,7 +95,7 @@ describe('a real server fails', () => {
   });
 
   it('on TCP if that is how a UDP service is checked', () =>
-    expect(importSteps(renderVirtualServer('protocol UDP')).slice(1, 3)).toEqual(['rs1: svc stop nginx', 'weight']));
+    expect(importSteps(renderVirtualServer('protocol UDP')).slice(2, 4)).toEqual(['rs1: svc stop nginx', 'weight']));
 
   it('together with the others, so that a sorry server responds despite a script as the health check', () =>
     expect(importSteps(withCheck('MISC_CHECK {\nmisc_path "/opt/gone.sh $1"', 'sorry_server 10.40.0.9 80'))).toEqual(
@@ -107,8 +107,7 @@ describe('a real server fails', () => {
     [renderScript('/usr/bin/pidof nginx'), false],
   ])('if it is a director, unless that has a tracker: %j', (script, isStopped) => {
     const conf = script + renderInstance(100, 'mcast_src_ip 10.40.0.21') + renderVirtualServer();
-    const { scenario } = importFixture({ 'k.conf': conf }).lab;
-    expect(scenario.some((step) => step.kind === 'health' && step.stop === 'lb1')).toBe(isStopped);
+    expect(importSteps(conf).includes('stop:lb1/nginx')).toBe(isStopped);
   });
 
   it('if it is the database of a director at 127.0.0.1', () =>
@@ -256,8 +255,8 @@ it.each([
   const services =
     renderVirtualServer('', '10.40.0.100', ['10.41.0.21']) + renderVirtualServer('', '10.41.0.1', ['10.41.0.22']);
   const { scenario } = importFixture(renderRouterPair(group + services)).lab;
-  const cut = scenario.findLast((step) => step.kind === 'fault' && step.fault.kind === 'cut');
-  expect(cut).toMatchObject({ service: 'tcp80-2', during: expectations });
+  const cut = scenario.findLast((step) => step.kind === 'fault' && step.faults[0].kind === 'cut');
+  expect(cut).toMatchObject({ faults: [{ text: 'cut:lb1@front2' }], during: expectations });
 });
 
 describe('a link to the real servers that no instance tracks', () => {
@@ -265,8 +264,8 @@ describe('a link to the real servers that no instance tracks', () => {
 
   it('is cut if the configuration has an address on it, and the sorry server does not count', () => {
     const { scenario } = importFixture({ 'k.conf': `${conf}static_ipaddress {\n10.41.0.2/24 dev eth1\n}\n` }).lab;
-    expect(scenario.findLast((step) => step.kind === 'fault' && step.fault.kind === 'cut')).toMatchObject({
-      fault: { text: 'cut:lb1@back' },
+    expect(scenario.findLast((step) => step.kind === 'fault' && step.faults[0].kind === 'cut')).toMatchObject({
+      faults: [{ text: 'cut:lb1@back' }],
       during: [{ kind: 'responds', by: ['rs1'] }],
     });
   });

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { RESTART_KEEPALIVED } from '../../../../src/config/import/steps.ts';
-import { getNode } from '../../../../src/core/model/lookup.ts';
+import { getNode, listServices } from '../../../../src/core/model/lookup.ts';
 import { buildNodeConfig } from '../../../../src/nodes/provision/build-node-config.ts';
 import { formatCaveats } from '../../../../src/report/terminal/caveats.ts';
+import { listProbeSeries } from '../../../../src/verify/prediction/probe-series.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
 import {
   type ImportedFixture,
@@ -27,6 +28,8 @@ function readCopy({ written }: ImportedFixture, path: string): string | undefine
 }
 
 const FAULTS = ['reload:lb1/keepalived', 'cut:lb1@lan', 'kill:lb1'];
+/** The steps of a pair without virtual servers that precede the tests of its trackers. */
+const FIRST_STEPS = ['vrrp', 'contract', ...FAULTS];
 
 it.each([
   ['vrrp_strict', 'global_defs {\n  vrrp_strict\n  vrrp_garp_interval 0\n}\n', 'state MASTER'],
@@ -60,12 +63,13 @@ describe('a tracker is made to fail and to recover', () => {
     const imported = importFixture(renderTrackingPair(command));
     const recover = fail.replace('stop', 'start').replace('touch', 'rm');
     expect(listImportedSteps(imported)).toEqual([
-      'vrrp',
+      ...FIRST_STEPS,
       `lb1: ${fail}`,
       'master lb2',
+      'responds',
       `lb1: ${recover}`,
       'master lb1',
-      ...FAULTS,
+      'responds',
     ]);
     expect(Object.keys(imported.lab.nodes[1]?.files ?? {})).toEqual(executables);
   });
@@ -108,18 +112,19 @@ describe('a tracker is made to fail and to recover', () => {
   });
 
   it('on each director in turn if either may be master', () =>
-    expect(listImportedSteps(importFixture(renderTrackingPair('pidof haproxy', '', 'nopreempt'))).slice(1, -3)).toEqual(
-      [
-        'lb1: svc stop haproxy',
-        'master lb2',
-        'lb1: svc start haproxy',
-        'master lb2',
-        'lb2: svc stop haproxy',
-        'master lb1',
-        'lb2: svc start haproxy',
-        'master lb1',
-      ],
-    ));
+    expect(listImportedSteps(importFixture(renderTrackingPair('pidof haproxy', '', 'nopreempt')))).toEqual([
+      ...FIRST_STEPS,
+      'lb1: svc stop haproxy',
+      'master lb2',
+      'responds',
+      'lb1: svc start haproxy',
+      'master lb2',
+      'lb2: svc stop haproxy',
+      'master lb1',
+      'responds',
+      'lb2: svc start haproxy',
+      'master lb1',
+    ]));
 
   it('and without preemption, the next step waits until keepalived has noticed the recovery', () =>
     expect(importFixture(renderTrackingPair('pidof haproxy', 'interval 15\nrise 2', 'nopreempt')).yaml).toMatch(
@@ -150,7 +155,7 @@ describe('a tracker is made to fail and to recover', () => {
 
   it('on a master that does not track it, so that the lab fails', () => {
     const imported = importFixture({ ...renderTrackingPair('pidof haproxy'), 'a.conf': renderInstance(150) });
-    expect(listImportedSteps(imported).slice(1, 3)).toEqual(['lb1: svc stop haproxy', 'master lb2']);
+    expect(listImportedSteps(imported).slice(0, 7)).toEqual([...FIRST_STEPS, 'lb1: svc stop haproxy', 'master lb2']);
     expect(imported.yaml).toContain('fails on lb1, whose instance does not track it');
   });
 
@@ -252,13 +257,13 @@ describe('the scenario', () => {
       listImportedSteps(importFixture({ 'a.conf': renderVirtualServer('quorum 2\n  sorry_server 10.40.0.9 80') })),
     ).toEqual([
       'contract',
-      'health',
-      'health',
+      'stop:rs1/nginx',
+      'stop:rs2/nginx',
+      'reload:lb1/keepalived',
       'rs1: svc stop nginx',
       'responds',
       'rs1: svc start nginx',
       'responds',
-      'reload:lb1/keepalived',
     ]));
 
   it('expects the remaining server to respond without a quorum, if there is no sorry server', () =>
@@ -328,14 +333,17 @@ describe('the scenario', () => {
 
   it('probes every VIP, and puts interfaces with the same VIP on one segment', () => {
     const vips = '10.40.0.100 dev eth0\n    10.41.0.100 dev eth1';
-    const { lab, yaml } = importFixture(renderPair((p) => renderInstance(p, '', 'FRONT', vips)));
+    const { lab } = importFixture(renderPair((p) => renderInstance(p, '', 'FRONT', vips)));
     expect(lab.segments).toHaveLength(2);
-    expect(yaml).toMatch(/response from 10\.40\.0\.100[\s\S]*response from 10\.41\.0\.100/);
+    expect(listProbeSeries(lab).map(({ client, service }) => `${client} ${service.vip}`)).toEqual([
+      'client 10.40.0.100',
+      'client2 10.41.0.100',
+    ]);
   });
 
   it('asks for a VIP that no instance manages', () => {
     const files = renderPair((p) => renderInstance(p) + renderVirtualServer('', '10.40.0.101'));
-    expect(importFixture(files).lab.scenario[1]).toMatchObject({ kind: 'arp', address: '10.40.0.101', replies: 1 });
+    expect(importFixture(files).lab.scenario[2]).toMatchObject({ kind: 'arp', address: '10.40.0.101', replies: 1 });
   });
 
   it('expects a notify script to run', () =>
@@ -450,7 +458,7 @@ describe('a single real server with a notify_down script', () => {
 
   it('is another machine if both directors forward to it', () =>
     expect(listImportedSteps(importFixture(renderPair((p) => renderDatabaseDirector(p, '10.40.0.21'))))).toContain(
-      'health',
+      'stop:rs1/nginx',
     ));
 });
 
@@ -507,8 +515,8 @@ it.each([
 it('tests the failover on another port than that of a service that is not tested', () => {
   const conf = renderInstance(100) + renderVirtualServer('persistence_engine sip');
   const imported = importFixture({ 'a.conf': conf });
-  const ports = imported.lab.scenario.flatMap((step) => (step.kind === 'fault' ? step.addressService?.port : []));
-  expect(ports).toEqual([81, 81, 81]);
+  expect(listServices(imported.lab).map(({ port }) => port)).toEqual([81]);
+  expect(listImportedSteps(imported)).toEqual(FIRST_STEPS);
   expect(imported.lab.untestedServices).toEqual(['tcp 10.40.0.100:80']);
 });
 

@@ -1,0 +1,97 @@
+import { describe, expect, it } from 'vitest';
+import type { Lab } from '../../../../src/core/model/lab.ts';
+import { listProbeSeries } from '../../../../src/verify/prediction/probe-series.ts';
+import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
+import { importFixture, listImportedSteps } from '../../../support/import-fixtures.ts';
+import {
+  renderInstance,
+  renderPair,
+  renderTrackingPair,
+  renderVirtualServer,
+} from '../../../support/keepalived-configs.ts';
+
+const renderService = (port: number, lines = '', servers?: string[]) =>
+  renderVirtualServer(lines, undefined, servers).replaceAll(' 80 ', ` ${port} `);
+
+/** Returns the `outage` of each fault step, by its fault. */
+const listOutages = ({ scenario }: Lab) =>
+  Object.fromEntries(scenario.flatMap((step) => (step.kind === 'fault' ? [[step.faults[0].text, step.outage]] : [])));
+
+describe('a failover', () => {
+  const PINNED = renderService(81, 'lb_kind NAT', ['10.41.0.21']);
+  const importPair = (service: string, lines = '') =>
+    importFixture(
+      renderPair(
+        (p) =>
+          renderInstance(p, `mcast_src_ip 10.41.0.${p}\n${lines}`) + renderService(80) + service + renderService(82),
+      ),
+    );
+
+  it.each([
+    ['has its gateway on the master', PINNED, ['tcp80', 'tcp82']],
+    ['replies directly', renderService(81), ['tcp80', 'tcp81', 'tcp82']],
+  ])('must be survived by every service that can, if one %s', (_, service, expected) => {
+    const { lab } = importPair(service);
+    const checks = lab.scenario.slice(-1).flatMap((step) => declareStepChecks(lab, step));
+    expect(checks.filter(({ id }) => id === 'failover.outage').map(({ subject }) => subject)).toEqual(expected);
+  });
+
+  it('may interrupt a service whose gateway is on the master, which the verdict lists as a guess', () => {
+    const { lab } = importPair(PINNED);
+    expect(listOutages(lab)).toMatchObject({
+      'reload:lb1/keepalived': undefined,
+      'kill:lb1': { tcp81: 'until-healed' },
+    });
+    expect(lab.caveats?.assumed?.join()).toContain('tcp81 does not survive kill:lb1');
+  });
+
+  it('is a takeover without traffic if that master does not return', () => {
+    const imported = importPair(PINNED, 'nopreempt');
+    expect(listImportedSteps(imported)).not.toContain('kill:lb1');
+    expect(imported.yaml).toMatch(/master: lb2.*\n.*responds: tcp80.*\n.*responds: tcp82/);
+    expect(imported.warnings.join()).toContain('traffic during a failover');
+  });
+});
+
+describe('stopping a real server', () => {
+  const withCheck = (check: string, servers?: string[]) =>
+    renderService(81, '', servers).replaceAll(/TCP_CHECK \{[^}]*\}/g, check);
+
+  it.each([
+    ['has no health check', withCheck(''), { tcp81: 'partial' }],
+    ['has no health check and no other server', withCheck('', ['10.40.0.21']), { tcp81: 'until-healed' }],
+    ['is checked by a stand-in', withCheck('MISC_CHECK {\nmisc_path /opt/gone.sh\n}'), { tcp81: 'partial' }],
+    ['is checked on its port', renderService(81), undefined],
+    ['is checked on another port of the same program', withCheck('TCP_CHECK {\nconnect_port 80\n}'), undefined],
+    ['has other real servers', withCheck('', ['10.40.0.23']), undefined],
+  ])('may interrupt another service only if nothing can notice: it %s', (_, service, outage) => {
+    const { lab } = importFixture({ 'k.conf': renderService(80) + service });
+    expect(listOutages(lab)).toHaveProperty(['stop:rs1/nginx'], outage);
+  });
+});
+
+describe('a lab without virtual servers', () => {
+  const listSeries = (files: Readonly<Record<string, string>>) =>
+    listProbeSeries(importFixture(files).lab).map(({ client, service }) => `${client} ${service.vip}:${service.port}`);
+
+  it('does not treat the port of a stand-in as a service', () =>
+    expect(listSeries(renderTrackingPair('nc -z localhost 5432'))).toEqual(['client 10.40.0.100:80']));
+
+  it('sends no request to a VIP with no_accept', () =>
+    expect(listSeries(renderTrackingPair('nc -z localhost 5432', '', 'no_accept'))).toEqual([]));
+
+  it('sends no request from the third node of a heartbeat link', () => {
+    const render = (p: number) =>
+      renderInstance(p, `interface eth1\nmcast_src_ip 10.99.0.${p}`, 'FRONT', '10.40.0.100/24 dev eth0');
+    expect(listSeries(renderPair(render))).toEqual(['client2 10.40.0.100:80']);
+  });
+});
+
+it('allows for the delay of a tracked process', () => {
+  const definition = 'vrrp_track_process proxy {\nprocess haproxy\ndelay 12\n}\n';
+  const files = renderPair((p) => definition + renderInstance(p, 'track_process {\nproxy\n}'));
+  const [step] = importFixture(files).lab.scenario.flatMap((s) =>
+    s.kind === 'check' && s.expect.kind === 'master' ? s : [],
+  );
+  expect(step?.expect.timeoutMs).toBeGreaterThan(12_000);
+});
