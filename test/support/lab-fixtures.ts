@@ -43,3 +43,17 @@ export function labFromYaml(text: string): Lab {
   if (!lab.ok) throw new Error(lab.error.map(formatDiagnostic).join('\n'));
   return lab.value;
 }
+
+const PROXY_VRRP = 'vrrp: { VI_1: { on: lan, id: 71, priorities: { lb1: 150, lb2: 100 }, addresses: [10.20.0.10] } }';
+
+/** Two directors that serve two ports themselves. `keys` are the top-level keys that give them a VIP. */
+export function proxyPairLab(keys = PROXY_VRRP): Lab {
+  return labFromYaml(`lab: proxy
+segments: { lan: 10.20.0.0/24 }
+nodes:
+  client: { kind: client, lan: 10.20.0.48 }
+  lb1: { kind: director, lan: 10.20.0.11, serve: [80/tcp, 443/tls] }
+  lb2: { kind: director, lan: 10.20.0.12, serve: [80/tcp, 443/tls] }
+${keys}
+`);
+}

@@ -14,7 +14,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { getClientSourceAddress } from '../../core/model/routing.ts';
-import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import type { ForwardingPath } from '../../core/modes/mode.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -56,11 +56,42 @@ export function buildWalkthroughsByMode(
   );
 }
 
+/** Returns the path between a client and the VIP. What the director's programs do with a request is unknown. */
+export function traceBlackBoxPath(
+  lab: Lab,
+  service: BlackBoxService,
+  expectations: readonly CheckExpectation[],
+): PacketWalkthrough {
+  const routing = { active: findActiveDirector(lab, service), vip: service.vip };
+  const client = getPrimaryClient(lab, service);
+  const director = routing.active ?? client;
+  const src = getClientSourceAddress(client, service) ?? '';
+  const vip = formatEndpoint(service.vip, service.port);
+  const selectChecks = (...ids: readonly string[]) => expectations.filter(({ id }) => ids.includes(id));
+  const legs: PathLeg[] = [
+    {
+      ...pickPathFields(tracePacket(lab, routing, client, service.vip, { src, dst: vip })),
+      name: 'request',
+      direction: 'request',
+      action: `${client.name} sends a request to ${vip}${describeVipOwner(lab, service, director)}`,
+      checks: selectChecks('vip.arp', 'service.responds'),
+    },
+    {
+      ...pickPathFields(tracePacket(lab, routing, director, src, { src: vip, dst: src })),
+      name: 'answer',
+      direction: 'reply',
+      action: `${director.name} responds from ${vip}; the lab file does not say how it handles the request`,
+      checks: selectChecks('service.servers', 'service.integrity'),
+    },
+  ];
+  return { title: `${service.name}: ${service.protocol} ${vip}, black box`, legs, similarNodes: [] };
+}
+
 /**
  * Returns the preferred member of the service's VRRP instance, the first member of its routing domain, or the only
  * director.
  */
-function findActiveDirector(lab: Lab, service: VirtualService): LabNode | undefined {
+function findActiveDirector(lab: Lab, service: Service): LabNode | undefined {
   const name =
     findVrrpInstanceByAddress(lab, service.vip)?.members[0]?.node ?? findRoutingDomain(lab, service.name)?.members[0];
   return name === undefined ? lab.nodes.find((n) => n.kind === 'director') : getNode(lab, name);
@@ -187,7 +218,7 @@ function findSourceAddress(node: LabNode, to: string): string {
   return [...linkAddresses, ...getNodeAddresses(node)].find((a) => getAddressFamily(a) === getAddressFamily(to)) ?? '';
 }
 
-function describeVipOwner(lab: Lab, service: VirtualService, director: LabNode): string {
+function describeVipOwner(lab: Lab, service: Service, director: LabNode): string {
   const vrrp = findVrrpInstanceByAddress(lab, service.vip);
   const domain = findRoutingDomain(lab, service.name);
   if (vrrp) return `, which ${director.name} holds as the master of ${vrrp.name}`;

@@ -1,3 +1,4 @@
+import { listUndeclaredVips, listVipDirectors } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
@@ -76,13 +77,8 @@ function getSegmentLabels(lab: Lab, node: LabNode, segment: string): readonly st
 /** Returns the VIPs that a director holds, or may take over, on a link. */
 function getLinkVips(lab: Lab, node: LabNode, link: string): readonly string[] {
   if (node.kind !== 'director') return [];
-  return [
-    ...new Set(
-      listServices(lab)
-        .filter((s) => (findSubnetLink(node, s.vip)?.name ?? 'lo') === link)
-        .map((s) => s.vip),
-    ),
-  ];
+  const vips = new Set([...listServices(lab).map((s) => s.vip), ...listUndeclaredVips(lab)]);
+  return [...vips].filter((vip) => (findSubnetLink(node, vip)?.name ?? 'lo') === link);
 }
 
 function getNodeNotes(lab: Lab, node: LabNode): readonly string[] {
@@ -153,16 +149,14 @@ function describeSnatPath(rule: Lab['snat'][number]): GraphPath {
 }
 
 function describeBlackBoxPath(lab: Lab, service: BlackBoxService): GraphPath {
-  const hops = [
-    getPrimaryClient(lab, service).name,
-    getDirectors(lab)
-      .map((d) => d.name)
-      .join(' or '),
-  ];
-  const path = [...hops, ...(service.servers ? [service.servers.join(', ')] : [])];
+  const client = getPrimaryClient(lab, service).name;
+  const directors = listVipDirectors(lab, service.vip)
+    .map((d) => d.name)
+    .join(' or ');
+  const app = service.needsDetection ? '' : `, ${service.app}`;
   return {
-    title: `${service.name}  ${service.protocol} ${formatEndpoint(service.vip, service.port)}  ${service.app}`,
-    request: path.join(' → '),
-    reply: `from ${service.vip} → ${hops[0]}`,
+    title: `${service.name}  ${service.protocol} ${formatEndpoint(service.vip, service.port)}  black box${app}`,
+    request: `${client} → ${directors}${service.servers ? ` → ${service.servers.join(', ')}` : ''}`,
+    reply: `${directors} → ${client}, from ${service.vip}`,
   };
 }

@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getNode, getNodeAddresses, getRealServerName } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { VirtualService } from '../../core/model/service.ts';
+import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import {
@@ -9,6 +9,7 @@ import {
   type PacketWalkthrough,
   type PathLeg,
   pickPathFields,
+  traceBlackBoxPath,
   truncateAtNode,
 } from '../../nodes/paths/packet-path.ts';
 import { type TracedPath, tracePacket } from '../../nodes/paths/route.ts';
@@ -16,11 +17,18 @@ import { declareStepChecks } from '../../verify/steps/plan.ts';
 
 /** Returns the packet path to each real server, grouped by forwarding mode, with the contract checks that verify it. */
 export function traceServicePaths(lab: Lab, service: VirtualService): ReturnType<typeof buildWalkthroughsByMode> {
-  return buildWalkthroughsByMode(lab, service, declareStepChecks(lab, { kind: 'contract', service: service.name }));
+  return buildWalkthroughsByMode(lab, service, listContractChecks(lab, service));
+}
+
+/** Omits the checks of other addresses, such as the gateway of the real servers. */
+function listContractChecks(lab: Lab, { name }: Service) {
+  const checks = declareStepChecks(lab, { kind: 'contract', service: name });
+  return checks.filter(({ id, subject }) => id !== 'vip.arp' || subject === name);
 }
 
 /** Returns one walkthrough per distinct path and forwarding mode. */
-export function buildServiceWalkthroughs(lab: Lab, service: VirtualService): readonly PacketWalkthrough[] {
+export function buildServiceWalkthroughs(lab: Lab, service: Service): readonly PacketWalkthrough[] {
+  if (!isVirtualService(service)) return [traceBlackBoxPath(lab, service, listContractChecks(lab, service))];
   return traceServicePaths(lab, service).flatMap((walkthroughs) => {
     // Merge real servers whose paths use the same nodes and segments.
     const shapes = new Map<string, typeof walkthroughs>();

@@ -2,7 +2,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getLinkSegment, getLinks, getNode } from '../../core/model/lookup.ts';
 import type { PathLeg } from '../../nodes/paths/packet-path.ts';
 import type { Hop } from '../../nodes/paths/route.ts';
-import { buildSnatWalkthrough, traceServicePaths } from '../graph/walkthrough.ts';
+import { buildServiceWalkthroughs, buildSnatWalkthrough, traceServicePaths } from '../graph/walkthrough.ts';
 
 /** A hop from one node to the next across a segment. */
 export interface DiagramHop {
@@ -22,8 +22,11 @@ export function getRoundTripHops(lab: Lab): readonly RoundTripHops[] {
   const services = lab.services
     .flatMap((s) => traceServicePaths(lab, s))
     .map((walkthroughs) => walkthroughs.flatMap((w) => w.legs));
-  const rules = lab.snat.map((rule) => buildSnatWalkthrough(lab, rule).legs);
-  return [...services, ...rules].map((legs) => ({
+  const others = [
+    ...(lab.blackBoxServices ?? []).flatMap((s) => buildServiceWalkthroughs(lab, s)),
+    ...lab.snat.map((rule) => buildSnatWalkthrough(lab, rule)),
+  ];
+  return [...services, ...others.map(({ legs }) => legs)].map((legs) => ({
     requests: collectHops(lab, legs, 'request'),
     replies: collectHops(lab, legs, 'reply'),
   }));

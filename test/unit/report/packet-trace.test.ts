@@ -6,6 +6,7 @@ import { listLabNames } from '../../../src/config/discovery.ts';
 import { findLabFile, readLab } from '../../../src/config/read.ts';
 import { MODES } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
+import { listServices } from '../../../src/core/model/lookup.ts';
 import { formatEndpoint } from '../../../src/core/net/cidr.ts';
 import { parsePacket } from '../../../src/core/net/parse-packet.ts';
 import { PcapReader } from '../../../src/core/net/pcap.ts';
@@ -21,7 +22,7 @@ function loadValidLab(file: string): Lab {
 
 function traceAll(lab: Lab): readonly PacketWalkthrough[] {
   return [
-    ...lab.services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
+    ...listServices(lab).flatMap((s) => buildServiceWalkthroughs(lab, s)),
     ...lab.snat.map((rule) => buildSnatWalkthrough(lab, rule)),
   ];
 }
@@ -44,7 +45,7 @@ function summarizeTrace({ title: head, legs, similarNodes: alike }: PacketWalkth
 describe('packet traces of the bundled labs', () => {
   it('cover services in every mode and SNAT rules, with both IPVS and DPVS', () => {
     const text = ALL_LABS.flatMap(({ walks }) => walks.map(renderWalkthrough)).join('\n');
-    for (const mode of [...MODES, 'snat']) expect(text).toContain(`, ${mode}`);
+    for (const mode of [...MODES, 'snat', 'black box']) expect(text).toContain(`, ${mode}`);
     for (const driver of ['(ipvs, ', '(dpvs, ']) expect(text).toContain(driver);
     expect(text).not.toMatch(/undefined|\(\)| {2}on /);
   });

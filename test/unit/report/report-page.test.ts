@@ -10,6 +10,7 @@ import { listLabNames } from '../../../src/config/discovery.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { Failure } from '../../../src/core/errors/failure.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
+import { listStepFaults } from '../../../src/core/model/step.ts';
 import { buildPageData } from '../../../src/report/page/build-page-data.ts';
 import type { Diagram, PageData } from '../../../src/report/page/data.ts';
 import { buildDiagram } from '../../../src/report/page/diagram.ts';
@@ -212,7 +213,7 @@ describe('saved models and tables', () => {
 
   it('omits the configuration of a reload fault from lab.json', () => {
     const lab = loadModel('reload');
-    const configFiles = lab.scenario.flatMap((step) => (step.kind === 'fault' ? (step.fault.configFile ?? []) : []));
+    const configFiles = lab.scenario.flatMap(listStepFaults).flatMap((fault) => fault.configFile ?? []);
     expect(configFiles).not.toHaveLength(0);
     const saved = JSON.stringify(redactLab(lab));
     for (const { path, base64 } of configFiles) {
@@ -406,6 +407,9 @@ describe('packet path', () => {
       requests: ['client wan lb', 'lb lan rs1', 'lb lan rs2'],
       replies: ['rs1 lan lb', 'lb wan client', 'rs2 lan lb'],
     }));
+
+  it('ends at the master for a black-box service', () =>
+    expect(getHops('haproxy-keepalived')).toEqual({ requests: ['client lan lb1'], replies: ['lb1 lan client'] }));
 
   it('bypasses the director on the return path in direct routing', () =>
     expect(getHops('dr-two-arm').replies).toEqual(['rs1 lan gw', 'gw wan client', 'rs2 lan gw']));

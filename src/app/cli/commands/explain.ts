@@ -1,5 +1,6 @@
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import { listServices } from '../../../core/model/lookup.ts';
 import type { PacketWalkthrough } from '../../../nodes/paths/packet-path.ts';
 import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../../../report/graph/walkthrough.ts';
 import { renderWalkthrough } from '../../../report/graph/walkthrough-text.ts';
@@ -22,13 +23,13 @@ export async function runExplain(
 function selectWalkthroughs(lab: Lab, serviceName: string | undefined): readonly PacketWalkthrough[] {
   const filterByName = <T extends { readonly name: string }>(all: readonly T[]) =>
     all.filter((item) => serviceName === undefined || item.name === serviceName);
-  const services = filterByName(lab.services);
+  const services = filterByName(listServices(lab));
   const rules = filterByName(lab.snat);
   if (services.length + rules.length === 0)
     throw new Failure('nothing-to-explain', {
       lab: lab.name,
       requested: serviceName,
-      names: [...lab.services, ...lab.snat].map((item) => item.name),
+      names: [...listServices(lab), ...lab.snat].map((item) => item.name),
     });
   return [
     ...services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
