@@ -19,8 +19,11 @@ export function OutageBar({ outage, x, top, right }: OutageBarProps) {
   const isLabelInside = labelX > right - 190;
   return (
     <g class={`outage outage-${outage.verdict}`}>
-      <text class="lane-name" x="8" y={top + 24}>
+      <text class="lane-name" x="8" y={top + 18}>
         outage
+      </text>
+      <text class="lane-details" x="8" y={top + 32}>
+        {outage.subject}
       </text>
       {deadlineMs !== undefined && (
         <rect

@@ -16,9 +16,14 @@ export function TimelineProbe({ probe, x, top, right }: TimelineProbeProps) {
   const baseline = top + 48;
   return (
     <g class="probe">
-      <text class="lane-name" x="8" y={baseline - 22}>
-        {probe.client === '' ? 'client' : probe.client}
-      </text>
+      {[probe.service, probe.client || 'client'].map(
+        (name, i) =>
+          name && (
+            <text class="lane-name" x="8" y={baseline - 37 + 15 * i}>
+              {name}
+            </text>
+          ),
+      )}
       <text class="lane-details" x="8" y={baseline - 7}>
         new connections
       </text>

@@ -21,7 +21,7 @@ const HOVER_TOLERANCE_MS = 500;
 /** The timeline of a fault: client requests, director activity, and the outage compared with its budget. */
 export function TimelineView({ timeline, name }: { timeline: Timeline; name: string }) {
   const [hoverMs, setHoverMs] = useState<number>();
-  const { probes, lanes, outages, markers } = timeline;
+  const { probes, lanes, outages, markers, pauses = [], omittedRows } = timeline;
   const x = createLinearScale(timeline.startMs, timeline.endMs, LEFT, RIGHT);
   const visibleOutages = outages.filter((outage) => outage.startMs !== undefined);
   const outageTop = TOP + probes.length * PROBE_HEIGHT;
@@ -35,6 +35,7 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
         {outages.map((outage) => (
           <OutageSummary outage={outage} />
         ))}
+        {omittedRows && <span class="muted">{omittedRows} more clients or services are only listed in the checks</span>}
       </figcaption>
       <Scroll label={`Timeline of ${name}`}>
         <svg
@@ -51,6 +52,9 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
                 {`${Number((t / 1000).toFixed(2))} s`}
               </text>
             </g>
+          ))}
+          {pauses.map(({ startMs, endMs }) => (
+            <rect class="pause" x={px(x(startMs))} y={TOP} width={px(x(endMs) - x(startMs))} height={outageTop - TOP} />
           ))}
           {probes.map((probe, i) => (
             <TimelineProbe probe={probe} x={x} top={TOP + i * PROBE_HEIGHT} right={RIGHT} />
@@ -89,6 +93,7 @@ export function TimelineView({ timeline, name }: { timeline: Timeline; name: str
           lanes={lanes.some((l) => !l.isRealServer)}
           tables={lanes.some((l) => l.isRealServer)}
           outage={visibleOutages.length > 0}
+          pauses={pauses.length > 0}
         />
         <output class="readout">
           {hoverMs === undefined ? '' : `${formatOffset(hoverMs)}: ${hoverText ?? 'no connection'}`}
@@ -103,7 +108,8 @@ function OutageSummary({ outage }: { outage: OutageViewModel }) {
   const checkId = outage.check.split(':')[0] ?? '';
   return (
     <span class="outage-summary">
-      <code>{checkId}</code> {outage.subject}:{' '}
+      <code>{checkId}</code> {outage.subject}
+      {outage.change && ` (${outage.change})`}:{' '}
       <strong class={`text-${outage.verdict}`}>{formatMs(outage.outageMs)}</strong>
       <span class="muted">
         {' '}
@@ -114,15 +120,20 @@ function OutageSummary({ outage }: { outage: OutageViewModel }) {
   );
 }
 
-function Legend({ lanes, tables, outage }: { lanes: boolean; tables: boolean; outage: boolean }) {
+function Legend({ lanes, tables, outage, pauses }: Record<'lanes' | 'tables' | 'outage' | 'pauses', boolean>) {
   return (
     <ul class="legend" aria-label="Legend">
       <li>
         <i class="key key-responded" /> response (height shows latency)
       </li>
       <li>
-        <i class="key key-lost" /> lost
+        <i class="key key-lost" /> lost or wrong response
       </li>
+      {pauses && (
+        <li>
+          <i class="key key-pause" /> probe paused for other checks
+        </li>
+      )}
       {outage && (
         <li>
           <i class="key key-budget" /> budget and tolerance

@@ -125,9 +125,11 @@ export function getStepOutageRows(lab: LabPage, index: number): readonly DotRow[
   for (const timeline of lab.steps[index]?.timelines ?? [])
     for (const outage of timeline.outages) {
       const description = `${outage.check.split(':')[0]} ${outage.subject}`;
-      const dots = [...(rows.get(description)?.dots ?? []), { outageMs: outage.outageMs, verdict: outage.verdict }];
-      rows.set(description, {
-        name: timeline.title,
+      const name = outage.change ?? timeline.title;
+      const key = `${outage.change} ${description}`;
+      const dots = [...(rows.get(key)?.dots ?? []), { outageMs: outage.outageMs, verdict: outage.verdict }];
+      rows.set(key, {
+        name,
         description,
         href: `#${toFragment({ lab: lab.name, step: index + 1 })}`,
         dots,

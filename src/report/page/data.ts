@@ -106,23 +106,29 @@ export interface FrameViewModel {
   readonly isUnexpected: boolean;
 }
 
-/** A fault and the recovery from it. Times are relative to the injection. */
+/** The faults of a step and the recovery from them. Times are relative to the first injection. */
 export interface Timeline {
   readonly title: string;
   readonly startMs: number;
   readonly endMs: number;
   readonly probes: readonly ProbeLine[];
+  /** The number of further pairs of a client and a service that the timeline has no room for. */
+  readonly omittedRows?: number;
+  /** When checks sent their own requests instead of the probes. */
+  readonly pauses?: readonly { readonly startMs: number; readonly endMs: number }[];
   readonly markers: readonly TimelineMarker[];
   readonly lanes: readonly LaneData[];
   readonly outages: readonly OutageViewModel[];
 }
 
-/** The probe samples of one client. */
+/** The probe samples of one client and service. */
 export interface ProbeLine {
   readonly client: string;
+  /** Absent if the timeline has only one. */
+  readonly service?: string;
   /** One sample per new connection. */
   readonly newConnections: PackedSamples;
-  /** Each request on a held connection, or datagram of a stream. */
+  /** Each request on a held connection, active or idle, or datagram of a stream. */
   readonly heldConnections: PackedSamples;
 }
 
@@ -157,6 +163,8 @@ export interface LaneData {
 export interface OutageViewModel {
   /** Key of the check that evaluated the outage. */
   readonly check: string;
+  /** The injection or heal that caused it, if the step has several faults. */
+  readonly change?: string;
   readonly subject: string;
   readonly verdict: Verdict;
   readonly outageMs: number;

@@ -36,7 +36,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const entries = parseRecording(readText(RECORDING_FILE));
   const events = listTimelineEvents(entries, readLoggedEvents(folder, report.started));
   const faultRuns =
-    entries.length > 0 ? findFaultRuns(entries, report.results) : readLegacyFaultRuns(report.results, readText);
+    entries.length > 0 ? findFaultRuns(lab, entries, report.results) : readLegacyFaultRuns(report.results, readText);
   const abortReason = describeRunError(report);
   const packets = readPackets(
     folder,

@@ -2,6 +2,7 @@ import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
+import { isHeld } from '../../verify/analysis/samples.ts';
 import {
   findAddressAnnouncements,
   findMasterIntervals,
@@ -10,7 +11,7 @@ import {
 } from '../../verify/analysis/vrrp-sender.ts';
 import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
 import type { LaneData, OutageViewModel, ProbeLine, Timeline, TimelineMarker } from './data.ts';
-import type { RecordedFaultRun } from './fault-runs.ts';
+import type { RecordedFaultRun, ResultContext } from './fault-runs.ts';
 import { buildHealthLanes, type HealthChange } from './health-lanes.ts';
 import type { CaptureTimeRange } from './packets.ts';
 import { packSamples } from './samples.ts';
@@ -34,7 +35,7 @@ export interface TimelineEvent {
 export function getRunTimeRange({ probes }: RecordedFaultRun): CaptureTimeRange | undefined {
   let startUs = Number.POSITIVE_INFINITY;
   let endUs = 0;
-  for (const samples of probes.values())
+  for (const { samples } of probes)
     for (const s of samples) {
       startUs = Math.min(startUs, s.at);
       endUs = Math.max(endUs, s.end);
@@ -53,23 +54,30 @@ export function buildTimeline(
   const range = getRunTimeRange(run);
   if (!range) return undefined;
   const eventsInRange = events.filter((h) => h.timeUs >= range.startUs && h.timeUs <= range.endUs);
-  const fault = eventsInRange.find((h) => h.kind === 'fault');
-  const originUs = fault?.timeUs ?? range.startUs;
+  const faults = eventsInRange.filter((h) => h.kind === 'fault');
+  const originUs = faults[0]?.timeUs ?? range.startUs;
   const toTimelineMs = (timeUs: number) => (timeUs - originUs) / 1000;
   const startMs = Math.max(toTimelineMs(range.startUs), -LEAD_IN_MS);
   const inView = announcements.filter((p) => p.timeUs >= originUs + startMs * 1000 && p.timeUs <= range.endUs);
   return {
-    title: fault?.text ?? 'client impact',
+    title: faults.map(({ text }) => text).join(', then ') || 'client impact',
     startMs,
     endMs: toTimelineMs(range.endUs),
     probes: buildProbeLines(run, originUs, startMs, maxSamples),
+    ...(run.omittedRows && { omittedRows: run.omittedRows }),
+    pauses: (run.pauses ?? [])
+      .filter(({ startUs }) => startUs > originUs && startUs < range.endUs)
+      .map(({ startUs, endUs }) => ({
+        startMs: toTimelineMs(startUs),
+        endMs: toTimelineMs(Math.min(endUs, range.endUs)),
+      })),
     markers: eventsInRange.map(({ timeUs, kind, text }) => ({ timeMs: toTimelineMs(timeUs), kind, text })),
     lanes: [
       ...(lab ? buildVrrpLanes(lab, inView, toTimelineMs) : []),
       ...buildHealthLanes(health, { startUs: originUs + startMs * 1000, endUs: range.endUs }, toTimelineMs),
     ],
     outages: run.checks.flatMap(
-      ({ key, result }) => toOutagePage(run.results.get(result), key, result, toTimelineMs) ?? [],
+      ({ key, result }) => toOutagePage(key, result, toTimelineMs, run.results.get(result)) ?? [],
     ),
   };
 }
@@ -80,17 +88,17 @@ function buildProbeLines(
   startMs: number,
   maxSamples: number,
 ): readonly ProbeLine[] {
-  return [...probes].map(([client, allSamples]) => {
+  return probes.map(({ samples: allSamples, ...names }) => {
     const samples = allSamples.filter((s) => (s.at - originUs) / 1000 >= startMs);
     return {
-      client,
+      ...names,
       newConnections: packSamples(
         samples.filter((s) => s.kind === 'new'),
         originUs,
         maxSamples,
       ),
       heldConnections: packSamples(
-        samples.filter((s) => s.kind === 'held' || s.kind === 'stream'),
+        samples.filter((s) => isHeld(s) || s.kind === 'stream'),
         originUs,
         maxSamples / 2,
       ),
@@ -130,16 +138,17 @@ export function buildVrrpLanes(
 
 /** Returns undefined if the check did not measure an outage. */
 function toOutagePage(
-  samples: readonly ProbeSample[] | undefined,
   key: string,
   { subject, verdict, expected, metrics }: CheckResult,
   toTimelineMs: (timeUs: number) => number,
+  { samples, change }: ResultContext = {},
 ): OutageViewModel | undefined {
   const { outageMs, budgetMs, toleranceMs = 0 } = metrics ?? {};
   if (outageMs === undefined || !samples) return undefined;
   const startUs = outageMs > 0 ? findOutageStartUs(samples, outageMs) : undefined;
   return {
     check: key,
+    ...(change && { change }),
     subject,
     verdict,
     outageMs,

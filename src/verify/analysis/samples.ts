@@ -49,7 +49,8 @@ function groupSamples(recording: Recording, startUs: number): ReadonlyMap<string
   return groups;
 }
 
-function evaluateSample(recording: Recording, service: Service, sample: ProbeSample): ProbeSample {
+/** Marks a sample with an unexpected response as failed. */
+export function evaluateSample(recording: Recording, service: Service, sample: ProbeSample): ProbeSample {
   const { ok, why, status, server, digest, kind, at } = sample;
   if (why === 'status') return { ...sample, why: `status ${status}` };
   if (why === 'content') return { ...sample, why: `status ${status} without "${service.response?.contains}"` };

@@ -30,7 +30,7 @@ const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
   step: { step: z.int().nonnegative() },
   action: { name: text, startUs: number, error: text.optional() },
   checkpoint: { checks: z.array(text), startUs: number, error: text.optional() },
-  fault: { spec: text, text, healed: z.boolean() },
+  fault: { spec: text.default(''), text, healed: z.boolean() },
   window: { startUs: number, silent: z.array(text) },
   pause: { startUs: number },
   baseline: { service: text, status: number, servers: z.array(text), digests: z.array(number).optional() },
