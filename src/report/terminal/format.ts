@@ -9,10 +9,11 @@ import {
   describeRunError,
   describeRunHistory,
   findRunHistory,
+  getCheckKey,
   getWorstRunVerdict,
   groupReportsByLab,
 } from '../../verify/results/history.ts';
-import { type OutageStatistics, summarizeOutages } from '../../verify/results/outage-statistics.ts';
+import { summarizeOutages } from '../../verify/results/outage-statistics.ts';
 import type { Report, RunHistory, RunVerdict } from '../../verify/results/report-types.ts';
 import type { Style } from './style.ts';
 
@@ -127,7 +128,7 @@ export function formatLabsSummary(reports: readonly Report[], counts: Counts, el
   ].join('\n');
 }
 
-/** Formats one line per lab and matrix cell, with the range of measured outages, and a total. */
+/** Formats one line per lab and matrix cell, with its longest outage, and a total. */
 export function formatMatrixSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
   const labs = groupReportsByLab(reports);
   const skipped = labs.filter((runs) => runs.every(isSkipped));
@@ -136,7 +137,7 @@ export function formatMatrixSummary(reports: readonly Report[], counts: Counts, 
     runs[0]?.cell ?? '',
     runs[0]?.lab ?? '',
     formatCounts(sumCounts(runs.map((r) => r.counts))),
-    formatOutageRange(summarizeOutages(runs.flatMap((r) => r.results))),
+    formatLongestOutage(runs.flatMap((r) => r.results)),
     summarizeRunErrors(runs),
   ]);
   const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
@@ -150,9 +151,18 @@ function isSkipped({ counts }: Report): boolean {
   return counts.skipped > 0 && counts.passed + counts.failed + counts.inconclusive === 0;
 }
 
-function formatOutageRange({ measured }: OutageStatistics): string {
-  const outage = measured.find((m) => m.name === 'outage')?.distribution;
-  return outage ? `outage ${[...new Set([outage.min, outage.max].map(formatMs))].join(' to ')}` : '';
+/** Formats the range over all runs of the check with the longest outage. Names its subject if others were measured. */
+function formatLongestOutage(all: readonly CheckResult[]): string {
+  const results = all.filter(({ metrics }) => metrics?.['outageMs'] !== undefined);
+  const outages = [...new Map(results.map((r) => [getCheckKey(r), r.subject]))].flatMap(([key, subject]) => {
+    const { measured } = summarizeOutages(results.filter((r) => getCheckKey(r) === key));
+    return measured.flatMap(({ name, distribution }) => (name === 'outage' ? { subject, ...distribution } : []));
+  });
+  const [longest] = outages.sort((a, b) => b.max - a.max);
+  if (!longest) return '';
+  const range = [...new Set([longest.min, longest.max].map(formatMs))].join(' to ');
+  const hasOthers = outages.some(({ subject }) => subject !== longest.subject);
+  return `outage ${range}${hasOthers ? ` (${escapeToSingleLine(longest.subject)})` : ''}`;
 }
 
 /** Summarises repeated runs of one lab. */

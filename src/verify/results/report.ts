@@ -1,4 +1,5 @@
 import { type CheckResult, countResults, type Diagnosis, type Verdict } from '../../core/events.ts';
+import { listCaveats } from '../../core/model/caveats.ts';
 import { createXmlElement, serializeXml, type XmlElement } from '../../core/text/xml.ts';
 import { describeRunError, findRunHistory, getCheckKey, groupReportsByLab, groupVerdictsByCheck } from './history.ts';
 import type { Report } from './report-types.ts';
@@ -18,7 +19,13 @@ function buildOutput(lines: readonly string[]): readonly XmlElement[] {
   return lines.length > 0 ? [createXmlElement('system-out', {}, lines.join('\n'))] : [];
 }
 
-function buildTestCase(lab: string, result: CheckResult, runs: readonly (Verdict | null)[]): XmlElement {
+/** A step repeats a check in each state. CI tools merge cases of the same name, so `occurrence` numbers them. */
+function buildTestCase(
+  lab: string,
+  result: CheckResult,
+  runs: readonly (Verdict | null)[],
+  occurrence: number,
+): XmlElement {
   const passed = runs.filter((v) => v === 'passed').length;
   const flaky = passed > 0 ? `flaky, passed in ${passed} of ${runs.length} runs: ` : '';
   const details = listResultDetails(result).join('\n');
@@ -33,7 +40,7 @@ function buildTestCase(lab: string, result: CheckResult, runs: readonly (Verdict
   const output = [...(result.value ? [`value: ${result.value}`] : []), ...result.evidence.map((e) => `evidence: ${e}`)];
   const attributes = {
     classname: `${lab}.${result.step}`,
-    name: `${result.id} ${result.subject}`,
+    name: `${result.id} ${result.subject}${occurrence > 1 ? ` (${occurrence})` : ''}`,
     time: (result.ms / 1000).toFixed(3),
   };
   return createXmlElement('testcase', attributes, [...outcome, ...buildOutput(output)]);
@@ -78,12 +85,24 @@ function buildTestSuite(report: Report, allRuns: readonly Report[]): XmlElement 
     ...(history ? [['history', history.runs.join(', ')]] : []),
     ...(history ? [['flaky', String(history.flaky)]] : []),
   ].map(([name = '', value = '']) => createXmlElement('property', { name, value }));
+  const occurrences = new Map<string, number>();
+  const cases = report.results.map((result) => {
+    const key = getCheckKey(result);
+    const occurrence = (occurrences.get(key) ?? 0) + 1;
+    occurrences.set(key, occurrence);
+    return buildTestCase(report.lab, result, verdicts.get(key)?.verdicts ?? [], occurrence);
+  });
   const name = report.run !== undefined ? `${report.lab} (run ${report.run})` : report.lab;
   return createXmlElement('testsuite', { name, timestamp: report.started, ...computeTotals([report]) }, [
     createXmlElement('properties', {}, properties),
-    ...report.results.map((r) => buildTestCase(report.lab, r, verdicts.get(getCheckKey(r))?.verdicts ?? [])),
+    ...cases,
     ...(message === undefined ? [] : [createXmlElement('testcase', runCase, [createXmlElement('error', { message })])]),
-    ...buildOutput(report.diagnoses.map((d) => `diagnosis: ${listDiagnosisDetails(d).join('\n')}`)),
+    ...buildOutput([
+      ...report.diagnoses.map((d) => `diagnosis: ${listDiagnosisDetails(d).join('\n')}`),
+      ...listCaveats(report.caveats ?? {}).flatMap(({ heading, texts }) =>
+        texts.map((t) => `${heading.toLowerCase()}: ${t}`),
+      ),
+    ]),
   ]);
 }
 

@@ -61,6 +61,20 @@ describe('a test matrix', () => {
     ],
   ])('rejects %s and lists the valid values', (spec, expected) => expect(parseAxis(spec)).toMatch(expected));
 
+  it('does not mix the outages of different clients, services or steps', () => {
+    const counts = { passed: 1, failed: 0, inconclusive: 0, blocked: 0, measured: 0, skipped: 0 };
+    const results = (
+      [
+        ['kill', 'web, near', 0],
+        ['kill', 'web, far', 3000],
+        ['kill', 'web, far', 3200],
+        ['cut', 'web, far', 600],
+      ] as const
+    ).map(([step, subject, outageMs]) => ({ id: 'failover.outage', step, subject, metrics: { outageMs } }));
+    const report = { lab: 'pair', ms: 1000, counts, results } as unknown as Report;
+    expect(formatMatrixSummary([report], counts, 0)).toContain('outage 3.00 s to 3.20 s (web, far)');
+  });
+
   it('prints the verdict, counts and outages of each combination', () => {
     const report = (cell: string, outageMs: number, failed: number) =>
       ({

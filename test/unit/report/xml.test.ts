@@ -171,3 +171,25 @@ describe('SVG', () => {
     );
   });
 });
+
+it('numbers the JUnit cases of a check that a step repeats, and lists what was not tested', () => {
+  const result = { id: 'vip.arp', subject: 'web', step: 'kill', verdict: 'passed', evidence: [], ms: 0 };
+  const report = {
+    lab: 'x',
+    started: '',
+    ms: 0,
+    engine: {},
+    nodes: [],
+    software: [],
+    diagnoses: [],
+    counts: { passed: 2 },
+    results: [result, result],
+    caveats: { untested: ['failovers'] },
+  };
+  const xml = parse(formatJunit([report as unknown as Report]));
+  expect(findAll(xml, 'testcase').map(({ attributes }) => attributes['name'])).toEqual([
+    'vip.arp web',
+    'vip.arp web (2)',
+  ]);
+  expect(findAll(xml, 'system-out').map(({ text }) => text)).toEqual(['not tested: failovers']);
+});
