@@ -35,8 +35,9 @@ export function hideAbsentVips(
   const isShownOn = (name: string) => (label: DiagramLabel) => {
     if (label.kind !== 'vip') return true;
     const node = nodes.find((n) => n.name === name);
-    const instance = node?.kind === 'director' ? instancesByVip[label.text.split(/[ ,]/)[1] ?? ''] : undefined;
-    if (instance === undefined) return node?.state === 'running';
+    const vip = label.text.split(/[ ,]/)[1] ?? '';
+    const instance = node?.kind === 'director' ? instancesByVip[vip] : undefined;
+    if (instance === undefined) return node?.state === 'running' && !node.absentVips?.includes(vip);
     return masters.some((m) => m.instance === instance && m.nodes.includes(name));
   };
   return {

@@ -29,6 +29,8 @@ export interface LiveNode {
   readonly kind: string;
   /** `running`, `exited`, `gone` or `not responding`. */
   readonly state: string;
+  /** The VIPs of black-box services without VRRP that this director does not have now. */
+  readonly absentVips?: readonly string[];
 }
 
 /** A real server in the table of a director. */

@@ -1,5 +1,11 @@
+import { listUndeclaredVips } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getDirectors, getRealServerName } from '../../core/model/lookup.ts';
+import {
+  findNodeByAddress,
+  findVrrpInstanceByAddress,
+  getDirectors,
+  getRealServerName,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -7,6 +13,7 @@ import { findDeploymentProblems } from '../../deploy/diagnose.ts';
 import { type LabExecutor, ObservationError } from '../../deploy/executor.ts';
 import { describeJournalEntry, readJournal } from '../../deploy/journal.ts';
 import type { LabDeployment } from '../../deploy/lab-state.ts';
+import { includesAddress } from '../../nodes/base/addresses.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import type { ServiceTable, TableRealServer } from '../../nodes/drivers/service-table.ts';
 import { findCandidateEntries, formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
@@ -25,14 +32,18 @@ export type LabSnapshot = Pick<LiveState, 'nodes' | 'tables' | 'activeChanges' |
 export async function pollLab(executor: LabExecutor, tableStreams: ServiceTableStreams): Promise<LabSnapshot> {
   const { running, lab } = executor;
   const [responses, changes] = await Promise.all([
-    Promise.all(getDirectors(lab).map((node) => readDirectorTable(executor, node, tableStreams))),
+    Promise.all(getDirectors(lab).map((node) => readDirector(executor, node, tableStreams))),
     readJournal(executor),
   ]);
   const unresponsive = responses.flatMap((t) => ('unresponsive' in t ? [t.unresponsive] : []));
+  const directors = responses.flatMap((t) => ('unresponsive' in t ? [] : t));
   const [firstProblem] = findDeploymentProblems(running);
   return {
-    nodes: lab.nodes.map((node) => toLiveNode(running, node, unresponsive)),
-    tables: responses.flatMap((t) => ('unresponsive' in t || t.services.length === 0 ? [] : [t])),
+    nodes: lab.nodes.map((node) => {
+      const { absentVips = [] } = directors.find((d) => d.node === node.name) ?? {};
+      return { ...toLiveNode(running, node, unresponsive), ...(absentVips[0] && { absentVips }) };
+    }),
+    tables: directors.flatMap(({ node, services }) => (services[0] ? { node, services } : [])),
     activeChanges: changes.map(describeJournalEntry),
     ...(firstProblem ? { problem: firstProblem.problem } : {}),
   };
@@ -45,12 +56,18 @@ function toLiveNode(running: LabDeployment, { name, kind }: LabNode, unresponsiv
   return { name, kind, state };
 }
 
-/** Returns a director's table, or marks the director unresponsive if it times out or has exited. */
-async function readDirectorTable(
+/** Returns the VIPs of black-box services whose holder no VRRP advert reveals. */
+export function listUnmanagedVips(lab: Lab): readonly string[] {
+  const vips = new Set([...(lab.blackBoxServices ?? []).map((s) => s.vip), ...listUndeclaredVips(lab)]);
+  return [...vips].filter((vip) => !findVrrpInstanceByAddress(lab, vip));
+}
+
+/** Returns a director's table and VIPs, or marks the director unresponsive if it times out or has exited. */
+async function readDirector(
   executor: LabExecutor,
   node: LabNode,
   tables: ServiceTableStreams,
-): Promise<LiveTable | { readonly unresponsive: string }> {
+): Promise<(LiveTable & Pick<LiveNode, 'absentVips'>) | { readonly unresponsive: string }> {
   const { engine, running, lab, signal } = executor;
   const container = running.nodes.get(node.name);
   if (!container?.running) return { unresponsive: node.name };
@@ -68,7 +85,10 @@ async function readDirectorTable(
     const table =
       (tableWatch && (await tables.getTable(executor, node.name, tableWatch))) ??
       (await createAdmin(run, node).readTable());
-    return { node: node.name, services: toLiveServices(lab, table) };
+    const vips = listUnmanagedVips(lab);
+    const addresses = vips[0] ? await createAdmin(run, node).listAddresses() : [];
+    const absentVips = vips.filter((vip) => !includesAddress(addresses, vip));
+    return { node: node.name, services: toLiveServices(lab, table), absentVips };
   } catch (error) {
     if (error instanceof ObservationError || error instanceof CommandLimitError || error instanceof EngineError)
       return { unresponsive: node.name };

@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from 'node:util';
+import { listUndeclaredVips } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getServiceClients, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -33,12 +35,15 @@ export interface ProbeCallbacks {
   /** Called when each connection completes. */
   readonly onSample: (sample: ProbeSample) => void;
   readonly onLate: () => void;
+  /** Called when more is known about the services, so that `ensureRunning` can use it. */
+  readonly onDiscovery: () => void;
 }
 
 /** Probes the first service of a running lab once a second, and holds one connection open. */
 export class LiveProbe {
   readonly #callbacks: ProbeCallbacks;
-  #discovery: { readonly id: string; readonly lab: Promise<Lab> } | undefined;
+  #discovered: Lab | undefined;
+  #isDiscovering = false;
   #state: RunningProbe | { readonly reason: string } = { reason: 'probing has not started' };
 
   constructor(callbacks: ProbeCallbacks) {
@@ -61,16 +66,15 @@ export class LiveProbe {
    * is counting packets.
    */
   async ensureRunning(executor: LabExecutor, disabledReason: string | undefined): Promise<void> {
-    const reason = disabledReason ?? (await findProbeBlocker(executor));
-    if (reason !== undefined) {
-      this.stop(reason);
+    const reason = disabledReason ?? (await findTestConflict(executor));
+    const target = reason === undefined ? this.#findTarget(executor) : { reason };
+    if ('reason' in target) {
+      this.stop(target.reason);
       return;
     }
-    if ('client' in this.#state) return;
-    const [service] = listServices(await this.#discover(executor));
-    if ('client' in this.#state) return;
-    const client = service && findRunningClient(executor, service);
-    if (!client) return;
+    const { service, client } = target;
+    if ('client' in this.#state && isDeepStrictEqual(this.#state.service, service)) return;
+    this.stop('the service has changed');
     const probe: RunningProbe = {
       executor,
       client: client.name,
@@ -113,11 +117,36 @@ export class LiveProbe {
     probe.write?.(formatRateCommand(0, probe.service, enabled ? FAST_INTERVAL_MS : IDLE_INTERVAL_MS));
   }
 
-  /** Observes the protocols of the services once for each definition of the lab. */
-  #discover(executor: LabExecutor): Promise<Lab> {
-    const id = executor.running.revision?.id ?? executor.running.fabric.id;
-    if (this.#discovery?.id !== id) this.#discovery = { id, lab: discoverServices(executor) };
-    return this.#discovery.lab;
+  /** Returns the lab's first service and a client of it, or why there is nothing to probe. */
+  #findTarget(executor: LabExecutor): { readonly service: Service; readonly client: LabNode } | { reason: string } {
+    const lab = this.#discover(executor);
+    if (!lab) return { reason: 'detecting the services' };
+    const [service] = listServices(lab);
+    if (!service) return { reason: 'the lab has no service' };
+    if (getServiceApp(service).oneWay) return { reason: `${service.name} does not respond to datagrams by design` };
+    const client = getServiceClients(lab, service).find((n) => executor.running.nodes.get(n.name)?.running);
+    return client ? { service, client } : { reason: `no client of ${service.name} is running` };
+  }
+
+  /**
+   * Returns the lab with its observed services, or undefined before the first observation. That takes seconds if a service
+   * is down, so it runs in the background. It is repeated until the first service's protocol is known.
+   */
+  #discover(executor: LabExecutor): Lab | undefined {
+    const { lab } = executor;
+    if (!listUndeclaredVips(lab)[0] && !listServices(lab)[0]?.hasCustomServers) return lab;
+    const [known] = this.#discovered ? listServices(this.#discovered) : [];
+    if (this.#isDiscovering || (known && !('needsDetection' in known))) return this.#discovered;
+    this.#isDiscovering = true;
+    void discoverServices(executor)
+      .catch(() => this.#discovered) // the lab is going down, or the next poll tries again
+      .then((discovered) => {
+        const isNews = !isDeepStrictEqual(discovered, this.#discovered);
+        this.#discovered = discovered;
+        this.#isDiscovering = false;
+        if (isNews) this.#callbacks.onDiscovery();
+      });
+    return this.#discovered;
   }
 
   /** Stops the probe. `reason` becomes its status. */
@@ -151,17 +180,7 @@ export class LiveProbe {
   }
 }
 
-function findRunningClient({ lab, running }: LabExecutor, service: Service): LabNode | undefined {
-  return getServiceClients(lab, service).find((n) => running.nodes.get(n.name)?.running);
-}
-
-/** Returns why the lab's first service cannot be probed now, or undefined if it can. */
-async function findProbeBlocker(executor: LabExecutor): Promise<string | undefined> {
-  const { engine, running, lab } = executor;
-  const [service] = listServices(lab);
-  if (!service) return 'the lab has no service';
-  if (getServiceApp(service).oneWay) return `${service.name} does not respond to datagrams by design`;
-  if (!findRunningClient(executor, service)) return `no client of ${service.name} is running`;
+async function findTestConflict({ engine, running }: LabExecutor): Promise<string | undefined> {
   const commands = await engine.listCommands(running.fabric.id);
   return commands.some(isFullCaptureCommand) ? 'probing is paused while a test captures all traffic' : undefined;
 }

@@ -34,20 +34,15 @@ export class LiveSession {
   readonly probe: LiveProbe;
   #samples: ProbeSample[] = [];
 
-  private constructor(
-    lab: Lab,
-    capture: PacketCapture | undefined,
-    clockOffsetUs: number,
-    { onSample: forwardSample, onLate }: ProbeCallbacks,
-  ) {
+  private constructor(lab: Lab, capture: PacketCapture | undefined, clockOffsetUs: number, callbacks: ProbeCallbacks) {
     this.#lab = lab;
     this.#capture = capture;
     this.#clockOffsetUs = clockOffsetUs;
     const onSample = (result: ProbeSample) => {
       this.#samples.push(result);
-      forwardSample(result);
+      callbacks.onSample(result);
     };
-    this.probe = new LiveProbe({ onSample, onLate });
+    this.probe = new LiveProbe({ ...callbacks, onSample });
   }
 
   /** Starts capturing on the VRRP segments. `callbacks` receive the probe's results. */

@@ -17,7 +17,7 @@ import { ChangeListener } from './change-listener.ts';
 import { describeStateChanges } from './changes.ts';
 import { GapDetector } from './gaps.ts';
 import type { LiveNode, LiveState, LiveTable, LogEntry, PageMessage, StaticLabInfo } from './messages.ts';
-import { pollLab, toLiveServices } from './poll.ts';
+import { listUnmanagedVips, pollLab, toLiveServices } from './poll.ts';
 import { type LiveMarker, LiveSession } from './session.ts';
 import { ServiceTableStreams } from './table-streams.ts';
 import { WakeableTimer } from './wakeable-timer.ts';
@@ -68,7 +68,7 @@ export class LabWatcher {
   /** When each change was read from the journal. */
   readonly #journalTimesMs = new Map<string, number>();
   #isSubscribed = false;
-  #allTablesStreamed = false;
+  #isEverythingStreamed = false;
   /** The most recently streamed tables. Their counters are published with the next timeline update. */
   readonly #latestTables = new Map<string, LiveTable>();
   #busyUntilMs = 0;
@@ -175,7 +175,7 @@ export class LabWatcher {
       const pauseMs = Math.min(POLL_INTERVAL_MS / 2, performance.now() - startMs);
       await delay(pauseMs, undefined, { signal }).catch(() => undefined); // aborted by stop()
       await this.#pollTimer.wait(
-        (this.#allTablesStreamed && this.#isSubscribed && failures === 0
+        (this.#isEverythingStreamed && this.#isSubscribed && failures === 0
           ? SUBSCRIBED_POLL_INTERVAL_MS
           : POLL_INTERVAL_MS) - pauseMs,
         signal,
@@ -233,9 +233,8 @@ export class LabWatcher {
         const gap = detector.addSample(sample);
         if (gap) this.log('gap', gap.text, gap.timeUs);
       };
-      const session = await LiveSession.open(executor, { onSample, onLate: () => this.markBusy() }, () =>
-        this.#refreshMasters(),
-      );
+      const callbacks = { onSample, onLate: () => this.markBusy(), onDiscovery: () => this.pollNow() };
+      const session = await LiveSession.open(executor, callbacks, () => this.#refreshMasters());
       const tables = new ServiceTableStreams((node, table) => this.#handleTable(executor.lab, node, table));
       this.#connection = { definition, session, tables };
       this.#labInfo = {
@@ -260,7 +259,7 @@ export class LabWatcher {
       const container = executor.running.nodes.get(name);
       if (container?.running) void this.#listener.followLogs(container.id);
     }
-    this.#allTablesStreamed = polledDirectors.length === 0;
+    this.#isEverythingStreamed = polledDirectors.length === 0 && listUnmanagedVips(executor.lab).length === 0;
     const snapshot = await pollLab(executor, tables);
     let disabledReason: string | undefined;
     if (!this.#options.probe) disabledReason = 'probing is disabled (--no-probe)';
@@ -382,7 +381,7 @@ export class LabWatcher {
   async #close(lab: { readonly gone: boolean }): Promise<void> {
     const connection = this.#connection;
     this.#connection = undefined;
-    this.#allTablesStreamed = false;
+    this.#isEverythingStreamed = false;
     this.#latestTables.clear();
     this.#journalTimesMs.clear();
     connection?.tables.close();

@@ -1,16 +1,21 @@
 import { PassThrough } from 'node:stream';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { LiveProbe } from '../../../src/app/live/probe.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
 import type { LabExecutor } from '../../../src/deploy/executor.ts';
-import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
+import { discoverServices } from '../../../src/verify/actions/discover-services.ts';
+import { fnatLab, labFromYaml, proxyPairLab } from '../../support/lab-fixtures.ts';
 
-let processes: { readonly command: readonly string[]; readonly stdout: PassThrough; ended: boolean }[];
+vi.mock('../../../src/verify/actions/discover-services.ts');
+
+let processes: { readonly command: readonly string[]; readonly stdout: PassThrough; input: string; ended: boolean }[];
 let executor: LabExecutor;
 let probe: LiveProbe;
 const onSample = vi.fn();
 const onLate = vi.fn();
-/** Returns the interval in milliseconds and the number of long-lived connections of each running probe process. */
-const activeProbeArgs = () => processes.filter((r) => !r.ended).map(({ command }) => [command[4], command[6]]);
+const onDiscovery = vi.fn();
+/** Returns the commands that each running probe process has received, without their timeouts. */
+const listActiveCommands = () => processes.filter((r) => !r.ended).map(({ input }) => input.match(/^\w+ \d+ \d+/gm));
 const emitResponse = (child = processes[0]) =>
   child?.stdout.write('{"kind":"new","n":1,"at":1,"end":2,"lag":0,"ok":true,"server":"rs1"}\n');
 const advanceTime = (ms: number) => vi.advanceTimersByTimeAsync(ms);
@@ -21,9 +26,11 @@ beforeEach(async () => {
   processes = [];
   const spawn = async (_node: string, command: readonly string[]) => {
     await new Promise((resolve) => setTimeout(resolve, 5));
-    const child = { command, stdout: new PassThrough(), ended: false };
+    const child = { command, stdout: new PassThrough(), input: '', ended: false };
     processes.push(child);
-    const stdin = new PassThrough();
+    const stdin = new PassThrough().on('data', (chunk) => {
+      child.input += chunk;
+    });
     const exit = new Promise<number>((resolve) =>
       stdin.once('finish', () => {
         child.ended = true;
@@ -40,7 +47,7 @@ beforeEach(async () => {
     engine: { listCommands: async () => [] },
     running: { nodes, fabric: { id: 'x' } },
   } as unknown as LabExecutor;
-  probe = new LiveProbe({ onSample, onLate });
+  probe = new LiveProbe({ onSample, onLate, onDiscovery });
   await probe.ensureRunning(executor, undefined);
   await advanceTime(10);
 });
@@ -50,23 +57,20 @@ afterEach(() => {
 });
 
 it('probes once a second, and more often on demand', async () => {
-  expect([activeProbeArgs(), probe.status]).toEqual([[['1000', '1']], 'client sends a request once a second']);
+  const commands = ['rate 0 1000', 'hold 0 1'];
+  expect([listActiveCommands(), probe.status]).toEqual([[commands], 'client sends a request once a second']);
   probe.setFastMode(true);
   probe.setFastMode(true);
   await advanceTime(10);
-  expect([activeProbeArgs(), probe.status]).toEqual([
-    [
-      ['1000', '1'],
-      ['200', '0'],
-    ],
-    'client sends a request every 200 ms',
-  ]);
-  emitResponse(processes[1]);
+  commands.push('rate 0 200');
+  expect([listActiveCommands(), probe.status]).toEqual([[commands], 'client sends a request every 200 ms']);
+  emitResponse();
   await advanceTime(1);
   expect(onSample).toHaveBeenCalledOnce();
   probe.setFastMode(false);
   await advanceTime(1);
-  expect([activeProbeArgs(), probe.status]).toEqual([[['1000', '1']], 'client sends a request once a second']);
+  commands.push('rate 0 1000');
+  expect([listActiveCommands(), probe.status]).toEqual([[commands], 'client sends a request once a second']);
 });
 
 it('probes only from a running client that can reach the VIP', async () => {
@@ -85,7 +89,7 @@ services:
     lab,
     running: { fabric: { id: 'x' }, nodes: new Map(names.map((name) => [name, { running: true }])) },
   });
-  const otherProbe = new LiveProbe({ onSample, onLate });
+  const otherProbe = new LiveProbe({ onSample, onLate, onDiscovery });
   await otherProbe.ensureRunning(withRunningNodes(['a', 'b']) as unknown as LabExecutor, undefined);
   expect(otherProbe.client).toBe('b');
   otherProbe.stop('over');
@@ -104,8 +108,44 @@ it('reports a connection as late before it is lost', async () => {
 });
 
 it('stops all processes, including one that is still starting', async () => {
-  probe.setFastMode(true);
+  probe.stop('paused');
+  await probe.ensureRunning(executor, undefined);
   probe.stop('over');
   await advanceTime(10);
-  expect([processes.length, activeProbeArgs(), probe.status]).toEqual([2, [], 'over']);
+  expect([processes.length, listActiveCommands(), probe.status]).toEqual([2, [], 'over']);
+});
+
+describe('a black-box service', () => {
+  const declared = proxyPairLab('services: { web: { vip: 10.20.0.10, port: 443 } }');
+  const detected: Lab = {
+    ...declared,
+    blackBoxServices: [{ name: 'web', vip: '10.20.0.10', port: 443, protocol: 'tcp', app: 'https' }],
+  };
+  const poll = async () => {
+    await probe.ensureRunning({ ...executor, lab: declared } as LabExecutor, undefined);
+    await advanceTime(10);
+    return processes.filter(({ ended }) => !ended).map(({ command }) => command.slice(1, 4).join(' '));
+  };
+
+  it('is probed once its protocol is detected, which does not delay the poll', async () => {
+    vi.mocked(discoverServices).mockReturnValue(new Promise((resolve) => setTimeout(resolve, 500, detected)));
+    expect([await poll(), probe.status]).toEqual([[], 'detecting the services']);
+    await advanceTime(500);
+    expect(onDiscovery).toHaveBeenCalledOnce();
+    expect(await poll()).toEqual(['https 10.20.0.10 443']);
+    expect(discoverServices).toHaveBeenCalledOnce();
+  });
+
+  it('is detected again if it was down at first', async () => {
+    vi.mocked(discoverServices)
+      .mockRejectedValueOnce(new Error())
+      .mockResolvedValueOnce(declared)
+      .mockResolvedValue(detected);
+    expect([await poll(), await poll(), await poll(), await poll()]).toEqual([
+      [],
+      [],
+      ['http 10.20.0.10 443'],
+      ['https 10.20.0.10 443'],
+    ]);
+  });
 });

@@ -4,12 +4,13 @@ import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../../.
 import { describeStateChanges } from '../../../src/app/live/changes.ts';
 import { GapDetector } from '../../../src/app/live/gaps.ts';
 import type { LiveState } from '../../../src/app/live/messages.ts';
+import { listUnmanagedVips } from '../../../src/app/live/poll.ts';
 import { parseUiRequest } from '../../../src/app/live/requests.ts';
 import { renderTimelineText } from '../../../src/app/live/timeline-text.ts';
 import { buildGraph } from '../../../src/report/graph/graph.ts';
 import type { Timeline } from '../../../src/report/page/data.ts';
 import { buildDiagram } from '../../../src/report/page/diagram.ts';
-import { fnatLab } from '../../support/lab-fixtures.ts';
+import { fnatLab, proxyPairLab } from '../../support/lab-fixtures.ts';
 
 const realServer = (node: string, weight: number) => ({
   node,
@@ -130,6 +131,23 @@ it('shows a VIP only on the directors that hold it', () => {
   for (const masters of [[], ['lb2'], ['lb1', 'lb2']])
     expect(listHolders({ '192.168.100.254': 'VI_1' }, withMasters(...masters))).toEqual(masters);
   expect(listHolders({}, { ...STATE, nodes: nodes.slice(1) })).toEqual(['lb2']);
+});
+
+it('shows the VIP of a black-box service only on its holder, with or without VRRP', () => {
+  const VIP = '10.20.0.10';
+  const [lb1, lb2] = ['lb1', 'lb2'].map((name) => ({ name, kind: 'director', state: 'running' }));
+  const unmanaged = proxyPairLab(`services: { web: { vip: ${VIP}, port: 80 } }`);
+  expect([proxyPairLab(), unmanaged, fnatLab()].map(listUnmanagedVips)).toEqual([[], [VIP], []]);
+  for (const [lab, instancesByVip, changes] of [
+    [proxyPairLab(), { [VIP]: 'VI_1' }, { nodes: [lb1, lb2], masters: [{ instance: 'VI_1', nodes: ['lb2'] }] }],
+    [unmanaged, {}, { nodes: [{ ...lb1, absentVips: [VIP] }, lb2], masters: [] }],
+  ] as const) {
+    const { links } = hideAbsentVips({ picture: buildDiagram(lab), instancesByVip }, {
+      ...STATE,
+      ...changes,
+    } as LiveState);
+    expect(links.filter((l) => l.labels.some((t) => t.kind === 'vip')).map((l) => l.node)).toEqual(['lb2']);
+  }
 });
 
 it('makes a node box wide enough for its name and status', () => {
