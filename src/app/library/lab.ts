@@ -20,6 +20,7 @@ import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { warnDeprecated } from '../../report/terminal/deprecation-warnings.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import { discoverServices } from '../../verify/actions/discover-services.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import { findUntestedFailure } from '../../verify/results/history.ts';
 import type { Report } from '../../verify/results/report-types.ts';
@@ -161,7 +162,7 @@ export class Lab implements AsyncDisposable {
   async outage(options: OutageOptions): Promise<OutageResult> {
     const spec = { runs: 1, flows: 1, ...options };
     validateMeasurement(spec);
-    const { lab } = await this.#getRunningLab();
+    const lab = await discoverServices(await this.#createExecutor());
     const step = buildMeasurementStep(lab, spec);
     const report = await this.#runTest({ ...lab, scenario: [step] }, options);
     const { measured, budgetMs, uncertaintyMs } = summarizeMeasurement(lab, step, report);

@@ -49,7 +49,8 @@ describe('lab used for bisecting', () => {
   const lab = fnatLab();
   it('stops after the last step that contains the check', () => {
     expect(lab.scenario.length).toBeGreaterThan(1);
-    expect(truncateScenario(lab, 'fnat.source').scenario).toEqual(lab.scenario.slice(0, 1));
+    expect(truncateScenario(lab, 'scheduler.rr').scenario).toEqual(lab.scenario.slice(0, 1));
+    expect(truncateScenario(lab, 'fnat.source').scenario).toEqual(lab.scenario);
     expect(truncateScenario(lab, 'up').scenario).toEqual([]);
   });
   it('rejects an unknown check', () => {

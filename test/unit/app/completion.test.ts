@@ -5,11 +5,12 @@ import {
   completeCaptureLocations,
   completeFaults,
   completeNodeCommand,
+  completeServices,
 } from '../../../src/app/cli/completion/complete-values.ts';
 import type { CliCommand } from '../../../src/app/cli/define-command.ts';
 import { faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
-import { fnatLab } from '../../support/lab-fixtures.ts';
+import { fnatLab, proxyPairLab } from '../../support/lab-fixtures.ts';
 
 const completionFor = (...argv: string[]) => findCompletionTarget(argv, cliCommands);
 const suggestionsFor = (...argv: string[]) => {
@@ -89,3 +90,10 @@ describe('completions from a lab', () => {
     expect(completeNodeCommand(lab, 'nope', [])).toEqual([]);
   });
 });
+
+it('completes services of every kind', () =>
+  expect([fnatLab(), proxyPairLab()].flatMap(completeServices).map(({ word }) => word)).toEqual([
+    'web',
+    '10.20.0.10:80',
+    '10.20.0.10:443',
+  ]));

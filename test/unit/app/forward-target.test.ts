@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { listForwardTargets, parseForwardTarget } from '../../../src/app/library/forward-target.ts';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
-import { fnatLab } from '../../support/lab-fixtures.ts';
+import { fnatLab, proxyPairLab } from '../../support/lab-fixtures.ts';
 
 it.each([
   ['web', { localPort: 0, address: '192.168.100.254', port: 80, scheme: 'http', client: 'client' }],
@@ -22,6 +22,10 @@ it('rejects a UDP service', () => {
   expect(() => parseForwardTarget(lab, lab.services[0]?.name ?? '')).toThrow('only TCP can be forwarded');
 });
 
-it('offers the VIP of a proxy pair, which has no service', () => {
-  expect(listForwardTargets(loadLab('haproxy-keepalived'))).toContainEqual(expect.stringMatching(/^[\d.]+:80$/));
+it('offers the ports of a proxy pair, each with its scheme', () => {
+  const lab = proxyPairLab();
+  expect(listForwardTargets(lab).map((name) => parseForwardTarget(lab, `8080:${name}`))).toMatchObject([
+    { localPort: 8080, scheme: 'http', address: '10.20.0.10', port: 80 },
+    { localPort: 8080, scheme: 'https', address: '10.20.0.10', port: 443 },
+  ]);
 });

@@ -1,7 +1,7 @@
 import { LABEL } from '../../../core/model/docker-labels.ts';
-import { getDirectors } from '../../../core/model/lookup.ts';
+import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
+import type { Service } from '../../../core/model/service.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { VrrpPacket } from '../../../core/net/packet.ts';
@@ -82,7 +82,7 @@ export async function runInspect(name: string, options: { json?: boolean }): Pro
       activeChanges: changes.map(describeJournalEntry),
       broken: holder === undefined ? [...findDeploymentProblems(running, unfinished), ...brokenLinks] : [],
       segments: running.lab?.segments ?? [],
-      services: running.lab?.services ?? [],
+      services: running.lab ? listServices(running.lab) : [],
       vrrp: (await vrrpStates).map(({ vrrp, masters }) => ({
         name: vrrp.name,
         segment: vrrp.segment,
@@ -114,7 +114,7 @@ export async function runInspect(name: string, options: { json?: boolean }): Pro
     for (const node of view.nodes)
       if (node.table && node.table.services.length + view.services.length > 0)
         print(
-          `\n${node.name}${node.masterOf.length > 0 ? ` is master of ${node.masterOf.join(', ')}` : ' is backup'}\n${formatServiceTable(node.table)}`,
+          `\n${node.name}${node.masterOf.length > 0 ? ` is master of ${node.masterOf.join(', ')}` : ' is backup'}\n${formatServiceTable(node.table)}`.trimEnd(),
         );
   }
   if (accessError) throw accessError;
@@ -253,8 +253,8 @@ async function inspectRunningNode(
     admin && tryRead(admin.readTable(), unreadable),
   ]);
   const addresses = assigned ?? [];
-  const isMasterFor = (s: VirtualService) => {
-    const instance = instances.find((h) => h.vrrp.services.includes(s.name));
+  const isMasterFor = (s: Service) => {
+    const instance = instances.find(({ vrrp }) => vrrp.addresses.some((a) => a.address === s.vip));
     return instance ? instance.masters.some((m) => m.node === node.name) : includesAddress(addresses, s.vip);
   };
   return {
@@ -266,7 +266,11 @@ async function inspectRunningNode(
       .split('\n')
       .filter((l) => l !== ''),
     memoryMb: Math.round(memory / 1024 / 1024),
-    masterOf: isDirector ? lab.services.filter(isMasterFor).map((s) => s.name) : [],
+    masterOf: isDirector
+      ? listServices(lab)
+          .filter(isMasterFor)
+          .map((s) => s.name)
+      : [],
     ...(serviceTable ? { table: serviceTable } : {}),
   };
 }

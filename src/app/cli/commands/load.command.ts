@@ -20,11 +20,7 @@ export const loadCommand = defineCommand({
     ),
   },
   flags: {
-    service: stringFlag(
-      '--service <service>',
-      'Service, or VIP of a proxy pair, to send requests to (default: the first)',
-      'service',
-    ),
+    service: stringFlag('--service <service>', 'Service or VIP to send requests to (default: the first)', 'service'),
     rate: positiveIntegerFlag('--rate <n>', 'Requests per second').withDefault(DEFAULT_LOAD.requestsPerSecond),
     connections: positiveIntegerFlag(
       '--connections <n>',

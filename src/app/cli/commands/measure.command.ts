@@ -22,11 +22,7 @@ export const measureCommand = defineCommand({
   flags: {
     fault: requiredFlag('--fault <fault>', 'Fault to inject, such as kill:lb1 (see `lab fault`)', 'fault'),
     runs: countFlag('--runs <n>', 'Number of runs').withDefault(20),
-    service: stringFlag(
-      '--service <service>',
-      'Service, or VIP of a proxy pair, to measure (default: the first)',
-      'service',
-    ),
+    service: stringFlag('--service <service>', 'Service or VIP to measure (default: the first)', 'service'),
     clients: stringListFlag('--clients <client...>', 'Clients that probe the service (default: the first)', 'client'),
     flows: countFlag('--flows <n>', 'Number of connections each client keeps open').withDefault(1),
     ...commonFlags.lab(),

@@ -4,9 +4,11 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Failure } from '../../../core/errors/failure.ts';
 import { scriptCommand } from '../../../core/util/shell.ts';
+import { LabExecutor } from '../../../deploy/executor.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { startSignalableExec } from '../../../runtime/engine/signalable-exec.ts';
+import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import { listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
 import { type CommandSession, withSession } from '../session.ts';
 
@@ -19,8 +21,9 @@ export async function runPortForward(name: string, specs: readonly string[]): Pr
   return withSession({}, async (session) => {
     const { engine, signal } = session;
     const running = await requireRunningLab(engine, name);
-    const [first = ''] = listForwardTargets(running.lab);
-    const targets = (specs.length > 0 ? specs : [first]).map((spec) => parseForwardTarget(running.lab, spec));
+    const lab = await discoverServices(new LabExecutor(engine, running, signal));
+    const [first = ''] = listForwardTargets(lab);
+    const targets = (specs.length > 0 ? specs : [first]).map((spec) => parseForwardTarget(lab, spec));
     const servers: Server[] = [];
     const relays = new Map<Socket, Promise<unknown>>();
     try {

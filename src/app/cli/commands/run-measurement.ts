@@ -1,9 +1,12 @@
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import type { Step } from '../../../core/model/step.ts';
+import { LabExecutor } from '../../../deploy/executor.ts';
+import { requireRunningLab } from '../../../deploy/observe.ts';
 import { getReportsExitCode } from '../../../report/exit.ts';
 import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
+import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import { getRunVerdict } from '../../../verify/results/history.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
@@ -32,7 +35,9 @@ export async function runMeasurement(
   applyBuildOverrides(options);
   return withSession(options.json ? { quiet: true } : {}, async (session) => {
     const { engine, emit, signal } = session;
-    const { lab, alreadyRunning } = await findLab(session, argument, options);
+    const { lab: declared, alreadyRunning } = await findLab(session, argument, options);
+    const running = alreadyRunning && (await requireRunningLab(engine, declared.name));
+    const lab = running ? await discoverServices(new LabExecutor(engine, running, signal), declared) : declared;
     const { scenario, summarize } = plan(lab);
     const run = {
       lab: { ...lab, scenario },

@@ -1,8 +1,12 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getLinks } from '../../../core/model/lookup.ts';
+import { getLinks, listServices } from '../../../core/model/lookup.ts';
 import { FAULT_KINDS, faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import { listFaultsOfKind, listNodePrograms } from '../../../nodes/faults/enumerate.ts';
 import type { CompletionCandidate } from './complete-line.ts';
+
+export function completeServices(lab: Lab): readonly CompletionCandidate[] {
+  return listServices(lab).map(({ name, vip }) => ({ word: name, help: vip }));
+}
 
 export function completeNodes(lab: Lab): readonly CompletionCandidate[] {
   return lab.nodes.map(({ name, kind }) => ({ word: name, help: kind }));

@@ -70,7 +70,7 @@ async function lookUpCandidates(
     case 'client':
       return values.completeNodes(lab).filter(({ help }) => help === 'client');
     case 'service':
-      return lab.services.map(({ name, vip }) => ({ word: name, help: vip }));
+      return values.completeServices(lab);
     case 'capture-point':
       return values.completeCaptureLocations(lab);
     case 'fault':
