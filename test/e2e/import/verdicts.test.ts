@@ -254,7 +254,12 @@ it.concurrent.for([
 // These may need QEMU, whose emulation would stall a lab beside it.
 it.for([
   ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, 0, /pass scheduler\.twos/],
-  ['strict', renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`), 1, /FAIL run client/],
+  [
+    'strict',
+    renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`),
+    1,
+    /FAIL service\.available tcp80[\s\S]*because of vrrp_strict/,
+  ],
 ] as const)(
   'chooses a kernel for the configuration %s',
   { timeout: 600_000 },
