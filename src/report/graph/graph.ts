@@ -153,9 +153,10 @@ function describeBlackBoxPath(lab: Lab, service: BlackBoxService): GraphPath {
   const directors = listVipDirectors(lab, service.vip)
     .map((d) => d.name)
     .join(' or ');
+  const endpoint = service.isDerived ? '' : ` ${formatEndpoint(service.vip, service.port)}`;
   const app = service.needsDetection ? '' : `, ${service.app}`;
   return {
-    title: `${service.name}  ${service.protocol} ${formatEndpoint(service.vip, service.port)}  black box${app}`,
+    title: `${service.name}  ${service.protocol}${endpoint}  black box${app}`,
     request: `${client} → ${directors}${service.servers ? ` → ${service.servers.join(', ')}` : ''}`,
     reply: `${directors} → ${client}, from ${service.vip}`,
   };
