@@ -30,6 +30,9 @@ nodes:
 services:
   web: { vip: 10.0.0.100, port: 80, mode: dr, scheduler: rr, reals: { c3: 1, c4: 1 } }
 
+# the client cannot reach the VIP until it has a host route
+unconfigured: true
+
 scenario:
   - check: { output: { on: c2, command: ipvsadm -Ln, file: ipvsadm-Ln.txt } }
   - run:

@@ -55,8 +55,9 @@ scenario:
   # Before the next failover: keepalived repeats its gratuitous ARP 5 s after one, which would undo this fault.
   - fault: { inject: 'poison:rs2=192.168.100.254', during: [ { run: { on: client, command: "ip neigh show 192.168.100.254", matches: "02:00:c0:a8:64:03", within: 2s } } ] , healed: [ { responds: web, by: [rs1, rs2], within: 10s } ] }
   - fault: { inject: 'flap:lb1=300ms', outage: partial }
-  - fault: { inject: 'kill:lb1/keepalived' }
-  - fault: { inject: 'hang:lb1/keepalived' }
+  # lb1 keeps the VIPs, so both directors answer for them
+  - fault: { inject: 'kill:lb1/keepalived', split_brain: true }
+  - fault: { inject: 'hang:lb1/keepalived', split_brain: true }
   # DPVS on packet sockets has no kernel of its own
   - fault: { inject: 'hang:lb1/kernel' }
     driver: ipvs

@@ -6,6 +6,9 @@ import { getTrackerKey } from '../keepalived/read-trackers.ts';
 
 type TrackerTimers = Pick<TrackerConfig, 'intervalMs' | 'rise' | 'fall'> & Partial<Pick<TrackerConfig, 'timeoutMs'>>;
 
+/** A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). */
+const BFD_STARTUP_MS = 3000;
+
 /** The wait for the next run, then `rise` or `fall` runs that may each time out (vrrp_script in keepalived.conf(5)). */
 function maxScriptDelayMs({ intervalMs, timeoutMs = intervalMs, rise, fall }: TrackerTimers): number {
   return intervalMs + Math.max(rise, fall) * Math.max(intervalMs, timeoutMs);
@@ -35,7 +38,10 @@ export function addCustomSettings(
         (item) => directors.get(node)?.trackers.get(getTrackerKey(item)) ?? [],
       ),
     );
+    const configs = vrrp.members.flatMap(({ node }) => findCustom(vrrp, node) ?? []);
     return [
+      ...configs.flatMap(({ keywordLocations }) => (keywordLocations.has('track_bfd') ? BFD_STARTUP_MS : [])),
+      ...configs.flatMap(({ tracked }) => (tracked.some((t) => t.kind === 'interface' && t.weight) ? 0 : [])),
       ...scripts.map(maxScriptDelayMs),
       ...vrrp.track.flatMap((t) => ('segment' in t && t.weight !== 0 ? 0 : [])),
       ...custom.flatMap((t) => (t.kind !== 'script' ? t.delayMs : isAsDeclared(t) ? maxScriptDelayMs(t) : [])),

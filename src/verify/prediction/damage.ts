@@ -103,8 +103,10 @@ export function predictDamage(phase: Phase): readonly Damage[] {
       const continues = findLasting(earlier, series) !== undefined;
       const lasting = findLasting(active, series);
       const predicted = predictBudget(phase, series, continues);
+      // The step's limit is for the fault and a failback. It does not loosen a recovery that has neither.
+      const isLosslessRecovery = heals && predicted?.ms === 0 && step.failback?.outage === undefined;
       const budget =
-        typeof outage === 'number'
+        typeof outage === 'number' && !isLosslessRecovery
           ? { ms: outage, description: 'set in the lab file', exact: true as const }
           : predicted;
       // A failback need not break anything, unless the step says so.
