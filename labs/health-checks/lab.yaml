@@ -90,6 +90,8 @@ scenario:
   - contract: quorate
   - fault:
       inject: stop:rs1/nginx
+      # these checks do not depend on nginx, so rs1 keeps getting connections
+      outage: { weights: partial, names: partial }
       during:
         - { weight: none, real: rs1, service: status }
         - { weight: none, real: rs1, service: digest }
@@ -103,9 +105,11 @@ scenario:
         - { weight: 1, real: rs1, service: status }
         - { weight: 1, real: rs1, service: tls }
         - run: { on: lb, command: tail -n 1 /tmp/quorum, matches: ^up$, title: the quorum is reached again, within: 3s }
-  - run: { on: rs1, command: echo other > /lab/www/big, title: one real server serves different content }
+  - run: { on: rs1, command: cp /lab/www/big /tmp/big && echo other > /lab/www/big, title: one real server serves different content }
   - check: { weight: none, real: rs1, service: digest }
   - check: { weight: 1, real: rs1, service: status }
+  - run: { on: rs1, command: cp /tmp/big /lab/www/big, title: it serves the original content again }
+  - check: { weight: 1, real: rs1, service: digest }
   - fault: { inject: stop:rs2/dnsmasq, during: [{ weight: none, real: rs2, service: names }] }
   - fault: { inject: stop:rs2/answer, during: [{ weight: none, real: rs2, service: datagrams }] }
   - run: { on: lb, command: echo 12 > /tmp/weight-192.168.100.2, title: the check script of one real server exits with 12 }

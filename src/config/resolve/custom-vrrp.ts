@@ -44,7 +44,8 @@ export function addCustomSettings(
       ...configs.flatMap(({ tracked }) => (tracked.some((t) => t.kind === 'interface' && t.weight) ? 0 : [])),
       ...scripts.map(maxScriptDelayMs),
       ...vrrp.track.flatMap((t) => ('segment' in t && t.weight !== 0 ? 0 : [])),
-      ...custom.flatMap((t) => (t.kind !== 'script' ? t.delayMs : isAsDeclared(t) ? maxScriptDelayMs(t) : [])),
+      ...custom.filter((t) => t.kind !== 'script').map((t) => t.delayMs),
+      ...custom.filter((t) => t.kind === 'script' && isAsDeclared(t)).map(maxScriptDelayMs),
     ];
   };
   return instances.map((vrrp) => {

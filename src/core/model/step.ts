@@ -135,3 +135,9 @@ export function getExpectations(step: Step): readonly Expectation[] {
 
 /** A step of one kind. */
 export type StepOf<K extends Step['kind']> = Extract<Step, { readonly kind: K }>;
+
+/** Returns the outage that a step allows for a service, if it selects the service and sets one. */
+export function getServiceOutage(step: ServiceSelection & DamageLimits, service: Service): AllowedOutage | undefined {
+  if (!isSelected(step, service)) return undefined;
+  return typeof step.outage === 'object' ? step.outage[service.name] : step.outage;
+}

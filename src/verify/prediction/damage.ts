@@ -17,16 +17,10 @@ import {
 import type { Service } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { AllowedOutage, FaultStep } from '../../core/model/step.ts';
-import { isSelected } from '../../core/model/step.ts';
+import { getServiceOutage, isSelected } from '../../core/model/step.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findMasterlessInstances, findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
-import {
-  affectsOnlyRealServer,
-  isNodeResponsive,
-  leavesServerUnaffected,
-  listDisabledServers,
-  losesQuorum,
-} from '../../nodes/faults/server-effects.ts';
+import { affectsOnlyRealServer, isNodeResponsive, leavesServerUnaffected } from '../../nodes/faults/server-effects.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import {
@@ -84,11 +78,10 @@ export const BOND_RECOVERY: Budget = { ms: 6000, description: 'carrier and link 
 export function predictDamage(phase: Phase): readonly Damage[] {
   const { lab, step, heals, active, interrupted } = phase;
   const stopped = [phase, ...active].flatMap(({ fault }) => (isNodeResponsive(fault) ? [] : fault.node));
-  const earlier = heals
-    ? [...active, { ...phase, heals: false, active: [...active, phase] }]
-    : interrupted
-      ? [{ ...interrupted, heals: false, active: [interrupted] }]
-      : active.slice(0, -1);
+  // A recovery, interrupted or not, follows the state in which its fault was still active.
+  const healing = heals ? phase : interrupted;
+  const remaining = heals ? active : active.slice(0, -1);
+  const earlier = healing ? [...remaining, { ...healing, heals: false, active: [...remaining, healing] }] : remaining;
   const findLasting = (phases: readonly Phase[], series: ProbeSeries) => {
     const all = phases.map((p) => predictLastingDamage(p, series));
     return (['down', 'pinned', 'some', 'most', 'erratic', 'moving'] as const).find((kind) => all.includes(kind));
@@ -98,8 +91,7 @@ export function predictDamage(phase: Phase): readonly Damage[] {
     .map((series): Damage => {
       const isSelected = selectsSeries(step, series);
       const outage =
-        (heals ? getOutageLimit({ ...step, outage: undefined, ...step.failback }, series) : undefined) ??
-        getOutageLimit(step, series);
+        (heals ? getOutageLimit({ ...step, ...step.failback }, series) : undefined) ?? getOutageLimit(step, series);
       const continues = findLasting(earlier, series) !== undefined;
       const lasting = findLasting(active, series);
       const predicted = predictBudget(phase, series, continues);
@@ -125,19 +117,12 @@ export function predictDamage(phase: Phase): readonly Damage[] {
     });
 }
 
-function selectsSeries(
-  step: Pick<FaultStep, 'services' | 'vip' | 'clients'>,
-  { service, client }: ProbeSeries,
-): boolean {
+function selectsSeries(step: FaultStep, { service, client }: ProbeSeries): boolean {
   return isSelected(step, service) && (step.clients?.includes(client) ?? true);
 }
 
-function getOutageLimit(
-  step: Pick<FaultStep, 'services' | 'vip' | 'clients'> & { readonly outage?: FaultStep['outage'] | undefined },
-  series: ProbeSeries,
-): AllowedOutage | undefined {
-  if (!selectsSeries(step, series)) return undefined;
-  return typeof step.outage === 'object' ? step.outage[series.service.name] : step.outage;
+function getOutageLimit(step: FaultStep, series: ProbeSeries): AllowedOutage | undefined {
+  return selectsSeries(step, series) ? getServiceOutage(step, series.service) : undefined;
 }
 
 /** A connection also ends without an outage if it moves to another director, or its real server leaves the table. */
@@ -164,14 +149,6 @@ function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage 
       : 'some';
   if (!isOnPath(lab, fault, { ...series, service })) return undefined;
   const hasLimit = typeof outage === 'number';
-  if (
-    !hasLimit &&
-    isVirtualService(service) &&
-    !service.sorry &&
-    losesQuorum(service, fault.node) &&
-    listDisabledServers(lab, service, fault)[0]
-  )
-    return 'down';
   if (getServiceVrrpInstances(lab, service).some((vrrp) => findSplitBrainInstances(lab, fault).includes(vrrp)))
     return 'moving';
   if (!faultDefinitions[fault.kind].isErratic || getOutageBudget(phase, service)?.ms === 0) return undefined;

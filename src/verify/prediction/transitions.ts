@@ -6,6 +6,7 @@ import { getDirectors, getNode, getPreferredMasters, getVrrpMemberNames } from '
 import { parseRealServerKey } from '../../core/model/real-server-key.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Expectation } from '../../core/model/step.ts';
+import { getServiceOutage } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
@@ -33,8 +34,10 @@ export interface ServerRemoval {
   readonly budget: Budget;
 }
 
-export function predictServerRemovals({ lab, fault }: Phase): readonly ServerRemoval[] {
+export function predictServerRemovals({ lab, step, fault }: Phase): readonly ServerRemoval[] {
   return lab.services.flatMap((service) => {
+    // The user accepts that the server stays in service.
+    if (getServiceOutage(step, service) === 'partial') return [];
     const budget = getFailureDetectionBudget(lab, service, fault);
     const servers = listDisabledServers(lab, service, fault).filter(({ weight }) => weight > 0);
     return budget && budget.ms > 0 ? servers.map((server) => ({ service, server, budget })) : [];

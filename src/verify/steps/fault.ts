@@ -327,8 +327,10 @@ function getPhaseRules(
     const { startUs } = readChange(recording, phase);
     const endUs = recording.result(end).value.timeUs;
     const settling = [...lasting, ...listPermittedTransitions(phase)];
-    const getPermitted = ({ timeUs }: Transition) =>
-      timeUs < startUs ? earlier : timeUs <= endUs ? settling : lasting;
+    const getPermitted = ({ timeUs }: Transition) => {
+      if (timeUs < startUs) return earlier;
+      return timeUs <= endUs ? settling : lasting;
+    };
     return [
       ...transitions.filter((t) => !matchesAny(t, getPermitted(t))),
       ...findUnrestored(recording, phase).map(({ text }) => `since before the fault, ${text}`),

@@ -124,7 +124,7 @@ function requiresResponse(step: Step, { name }: Service): boolean {
 function findIntendedOutage(lab: Lab, index: number, service: Service): number | undefined {
   const steps = lab.scenario.slice(0, index + 1);
   const last = steps.findLastIndex((step) => optsOut(lab, step) || expectsDown(step, service));
-  const isBack = steps.slice(last + 1).some((step) => requiresResponse(step, service));
+  const isBack = steps.slice(Math.max(0, last)).some((step) => requiresResponse(step, service));
   return isBack || (last < 0 && !lab.startsUnconfigured) ? undefined : last + 1;
 }
 

@@ -49,11 +49,8 @@ export function buildHealthTimingCheck(
       ? { ...worst, actual: results.map((r) => r.actual).join(', ') }
       : { verdict: 'measured', actual: 'no other director checks it' };
   };
-  const outcome = heals
-    ? 'has its weight again'
-    : health.inhibit
-      ? 'has weight 0 (inhibit)'
-      : 'is removed from the table';
+  const removed = health.inhibit ? 'has weight 0 (inhibit)' : 'is removed from the table';
+  const outcome = heals ? 'has its weight again' : removed;
   const { description } = heals ? recovery : removal;
   return {
     id: heals ? 'health.restored' : 'health.removed',
