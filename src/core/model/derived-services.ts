@@ -42,7 +42,7 @@ const SERVED_PORTS: Readonly<Record<ServedProtocol, Pick<Service, 'protocol' | '
 };
 
 /** Returns the ports that a node's `programs` are declared to listen on. */
-export function listProgramPorts({ programs = [] }: LabNode): readonly ListeningPort[] {
+function listProgramPorts({ programs = [] }: LabNode): readonly ListeningPort[] {
   return programs
     .flatMap(({ ready }) => ready)
     .flatMap((condition) => {
