@@ -40,6 +40,7 @@ scenario:
   - fault: stop:lb1/dpvs
   - fault: hang:lb1/dpvs
   - contract: web
-  - fault: hang:lb1/keepalived
+  # lb1 keeps the VIP, so both directors answer for it
+  - fault: { inject: hang:lb1/keepalived, split_brain: true }
   - fault: pause:lb1
   - fault: cut:lb1@lan

@@ -59,8 +59,8 @@ scenario:
       command: mariadb -h 172.17.42.200 -N -e 'select @@report_host, user()'
       title: a real MariaDB answers behind the VIP, and sees the client itself
       matches: rs2\slab@172\.17\.42\.110
-  # the sync daemon replicates the master's connections to the backup
-  - fault: { inject: 'kill:director1', flow: survives }
+  # the sync daemon replicates the master's connections to the backup, but not idle ones to a director that restarts
+  - fault: { inject: 'kill:director1', flow: survives, failback: { flow: breaks } }
   # open connections may break: a packet that arrives between the table flush and VIP removal gets a reset
   - fault: stop:director1/keepalived
   - fault: { inject: 'cut:director1@wan', flow: survives }
