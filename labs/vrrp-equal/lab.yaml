@@ -22,6 +22,6 @@ lint_ignore:
 scenario:
   - contract: web
   # the target director is made master before each fault
-  - fault: { inject: kill:lb2/keepalived }
+  - fault: { inject: kill:lb2/keepalived, split_brain: true }
   # after a split brain, the master with the higher address wins
   - fault: { inject: mute:lb2 }

@@ -66,7 +66,7 @@ export const faultOptionsSchema = z.strictObject({
     })
     .meta({
       description:
-        'Longest allowed outage, also for the failback (default: derived from the configured timers), `partial` if some requests keep failing, or `until-healed` if the outage continues until the fault is healed. A mapping gives each service its own',
+        'Longest allowed outage, also for the failback (default: derived from the configured timers), `partial` if some requests keep failing, or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server). A mapping gives each service its own',
     })
     .optional(),
   flows: integerSchema(

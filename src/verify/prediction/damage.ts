@@ -20,7 +20,12 @@ import type { AllowedOutage, FaultStep } from '../../core/model/step.ts';
 import { getServiceOutage, isSelected } from '../../core/model/step.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findMasterlessInstances, findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
-import { affectsOnlyRealServer, isNodeResponsive, leavesServerUnaffected } from '../../nodes/faults/server-effects.ts';
+import {
+  affectsOnlyRealServer,
+  isNodeResponsive,
+  leavesServerUnaffected,
+  listDisabledServers,
+} from '../../nodes/faults/server-effects.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import {
@@ -149,6 +154,7 @@ function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage 
       : 'some';
   if (!isOnPath(lab, fault, { ...series, service })) return undefined;
   const hasLimit = typeof outage === 'number';
+  if (!hasLimit && selectsSeries(step, series) && disablesLastServer(lab, service, fault)) return 'down';
   if (getServiceVrrpInstances(lab, service).some((vrrp) => findSplitBrainInstances(lab, fault).includes(vrrp)))
     return 'moving';
   if (!faultDefinitions[fault.kind].isErratic || getOutageBudget(phase, service)?.ms === 0) return undefined;
@@ -276,4 +282,11 @@ export function dependsOnUserPrograms(lab: Lab, service: Service): boolean {
 
 function createZeroBudget(description: string): Budget {
   return { ms: 0, description };
+}
+
+/** No configuration can keep such a service up. */
+function disablesLastServer(lab: Lab, service: Service, fault: Fault): boolean {
+  if (!isVirtualService(service) || service.sorry) return false;
+  const disabled = listDisabledServers(lab, service, fault);
+  return disabled.length > 0 && service.realServers.every((r) => r.weight === 0 || disabled.includes(r));
 }
