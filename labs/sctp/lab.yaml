@@ -34,6 +34,8 @@ scenario:
   # connections are refused until the check removes the server, which is restored on recovery
   - fault:
       inject: stop:rs2/sctp
+      # sigtran has no health check
+      outage: { sigtran: partial }
       during:
         - { weight: none, real: rs2 }
         - { responds: diameter, by: rs1, for: 2s }

@@ -23,7 +23,8 @@ import type { Action } from './action.ts';
 import { forEachMissedServer } from './reach-servers.ts';
 import { sendBatch, withExtraClientAddresses } from './requests.ts';
 
-/** Limit per direction. Enough for four requests to each real server of a small service. */
+const REQUESTS_PER_SERVER = 4;
+/** Limit per direction. */
 const MAX_LARGE_REQUESTS = 16;
 /** ECMP then misses a director with a probability below e^-8. */
 const REQUESTS_PER_DIRECTOR = 8;
@@ -38,10 +39,10 @@ export interface LargeTransfer {
 }
 
 /** Returns how many requests to send in each direction, so that every real server and ECMP director gets some. */
-function countLargeRequests(lab: Lab, service: Service): number {
+function countLargeRequests(lab: Lab, service: Service, perServer = REQUESTS_PER_SERVER): number {
   const directorCount = findRoutingDomain(lab, service.name)?.members.length ?? 0;
   const serverCount = isVirtualService(service) ? service.realServers.length : 2;
-  const count = Math.max(Math.min(4 * serverCount, MAX_LARGE_REQUESTS), REQUESTS_PER_DIRECTOR * directorCount);
+  const count = Math.max(Math.min(perServer * serverCount, MAX_LARGE_REQUESTS), REQUESTS_PER_DIRECTOR * directorCount);
   return limitRequestCount(service, count);
 }
 
@@ -111,16 +112,21 @@ export function createTransferAction(
   return { name: `test ${id} in mode ${service.mode}`, run: (testbed) => transfer(testbed, service, options) };
 }
 
-/** Sends large requests from each of these clients, and through every director to every real server in service. */
+/**
+ * Sends large requests from each of these clients, and through every director to every real server in service.
+ * @param isRepeated Whether an earlier state has tested the real servers, so that one request each is enough.
+ */
 export function createAllPathsTransferAction(
   service: Service,
   [first, ...others]: readonly string[],
+  isRepeated: boolean,
 ): Action<LargeTransfer> {
   const run = async (testbed: Testbed) => {
     const { lab } = testbed;
-    const addressCount = dependsOnClientAddress(lab, service) ? countLargeRequests(lab, service) : 0;
+    const count = countLargeRequests(lab, service, isRepeated ? 1 : REQUESTS_PER_SERVER);
+    const addressCount = dependsOnClientAddress(lab, service) ? count : 0;
     const main = await withExtraClientAddresses(testbed, service, addressCount, (sources) =>
-      transfer(testbed, service, { sources, ...(first && { client: first }) }),
+      transfer(testbed, service, { count, sources, ...(first && { client: first }) }),
     );
     const all = [main];
     if (isVirtualService(service))

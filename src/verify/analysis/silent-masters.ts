@@ -65,7 +65,9 @@ function getUnresolvedAddress(packet: Packet): string | undefined {
  */
 export function findBlockedAdverts(recording: Recording, vrrp: VrrpInstance, startUs: number) {
   if (!vrrp.unicast) return [];
-  const members = vrrp.members.map(({ node }) => getNode(recording.lab, node));
+  // A prediction's copy of an instance lacks the members that faults have disabled.
+  const declared = recording.lab.vrrp.find(({ name }) => name === vrrp.name) ?? vrrp;
+  const members = declared.members.map(({ node }) => getNode(recording.lab, node));
   return recording.packets({ startUs }, 'control').flatMap((packet) => {
     const address = packet.segment === vrrp.segment && getUnresolvedAddress(packet);
     const sender = members.find((member) => getNodeMacs(member).includes(packet.srcMac));

@@ -182,6 +182,7 @@ function getStepRules(lab: Lab, step: Step, index: number): WindowRules {
     series: listProbeSeries(lab, step).filter(isWatched),
     getExcuse,
     findUnexpected: (_, transitions) => transitions.filter((t) => !matchesAny(t, announced)),
+    permitsAnyChange: announced.some((pattern) => !pattern.signal),
     description: '',
     untested: listUntested(lab, step),
   };

@@ -35,6 +35,8 @@ export interface WindowRules {
     recording: Recording,
     transitions: readonly Transition[],
   ) => readonly (Transition | string)[];
+  /** Set if a command may have stopped a load balancer on purpose, so that its table cannot be read. */
+  readonly permitsAnyChange?: boolean;
   /** Ends the sentence of an expectation, such as " while lb1 is killed". */
   readonly description: string;
   readonly untested: readonly string[];
@@ -103,11 +105,14 @@ function buildAvailabilityCheck(subject: string, { series, getExcuse, explainedB
 const MAX_LISTED = 6;
 
 /** Checks that no master, weight or next hop changes, except as predicted. */
-function buildStabilityCheck(lab: Lab, { findUnexpected, description, untested }: WindowRules): Check {
+function buildStabilityCheck(
+  lab: Lab,
+  { findUnexpected, permitsAnyChange, description, untested }: WindowRules,
+): Check {
   const evaluate = (recording: Recording): Evaluation => {
     const { startUs } = readWindow(recording);
     const stopped = recording.faultsAt().flatMap(listFaultNodes);
-    for (const { name } of lab.services[0] ? getDirectors(lab) : [])
+    for (const { name } of lab.services[0] && !permitsAnyChange ? getDirectors(lab) : [])
       if (!stopped.includes(name)) recording.requireCollector('table', name);
     const transitions = readTransitions(recording, startUs);
     const unexpected = findUnexpected(recording, transitions);

@@ -73,7 +73,7 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
     largeResponseBytes !== undefined &&
     !lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bond' && d.mode === 0)) &&
     !state.faults.some(({ kind }) => faultDefinitions[kind].netem);
-  const action = createAllPathsTransferAction(service, clients);
+  const action = createAllPathsTransferAction(service, clients, state.description !== '');
   const evaluate = (recording: Recording): Evaluation => {
     if (payloadBytes === undefined) {
       const actual = 'the server may not understand a padded request';
