@@ -23,9 +23,8 @@ services:
 scenario:
   - contract: web
   - contract: full
-  # a node failure takes down both of its real servers
+  # a node failure takes down both of its real servers in web, and all those of full
   - fault:
       inject: kill:rs1
-      service: web
       during: [{ weight: none, real: rs1:8002 }, { responds: web, by: rs2 }]
       healed: [{ weight: 1, real: rs1:8002 }, { responds: web, by: [rs1, rs2] }]

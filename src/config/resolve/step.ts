@@ -44,7 +44,7 @@ function resolveStep(
     resolved && {
       ...resolved,
       ...(step.covers === undefined ? {} : { covers: [step.covers].flat() }),
-      ...(step.probe === false ? { pausesProbe: true } : {}),
+      ...(step.probe === false ? { isUnprobed: true } : {}),
     }
   );
 }

@@ -4,7 +4,7 @@ import type { Load } from './load.ts';
 import type { Service } from './service.ts';
 
 /** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
-export type Step = { readonly covers?: readonly string[]; readonly pausesProbe?: true } & (
+export type Step = { readonly covers?: readonly string[]; readonly isUnprobed?: true } & (
   | { readonly kind: 'contract'; readonly service: string }
   | { readonly kind: 'snat'; readonly rule: string }
   | { readonly kind: 'vrrp'; readonly instance: string }

@@ -8,7 +8,7 @@ import {
 } from '../../core/model/derived-services.ts';
 import type { App, Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getPrimaryClient } from '../../core/model/lookup.ts';
+import { getAddressFamily, getNodeAddresses, getPrimaryClient } from '../../core/model/lookup.ts';
 import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
@@ -69,9 +69,11 @@ async function listServedPorts(executor: LabExecutor, lab: Lab, vip: string): Pr
   );
   const sockets = outputs.flatMap((output) => parseListeners(output, vip));
   const isSame = (a: ListeningPort, b: ListeningPort) => a.port === b.port && a.protocol === b.protocol;
-  // A port that is bound only to other addresses, such as loopback, is no service of this VIP.
+  // A port that is bound only to loopback or to other VIPs is no service of this one.
+  const ownAddresses = directors.flatMap(getNodeAddresses);
   const isElsewhere = (port: ListeningPort) =>
-    sockets.some((s) => isSame(s, port)) && !sockets.some((s) => isSame(s, port) && s.servesVip);
+    sockets.some((s) => isSame(s, port)) &&
+    !sockets.some((s) => isSame(s, port) && (s.servesVip || ownAddresses.includes(s.address)));
   const found = sockets.filter((s) => s.servesVip && (s.protocol === 'tcp' || s.port < FIRST_EPHEMERAL_PORT));
   return [...declared.filter((port) => !isElsewhere(port)), ...found.sort((a, b) => a.port - b.port)];
 }
@@ -80,12 +82,17 @@ async function listServedPorts(executor: LabExecutor, lab: Lab, vip: string): Pr
 export function parseListeners(
   output: string,
   vip: string,
-): readonly (ListeningPort & { readonly servesVip: boolean })[] {
+): readonly (ListeningPort & { readonly address: string; readonly servesVip: boolean })[] {
   const wildcard = getAddressFamily(vip) === 4 ? '0.0.0.0' : '::';
   return output.split('\n').flatMap((line) => {
     const [, protocol, address = '', port] = /^(tcp|udp) +\S+ +\d+ +\d+ +\[?(\S+?)\]?(?:%\S+)?:(\d+) /.exec(line) ?? [];
     if (!protocol || INFRASTRUCTURE.test(line)) return [];
-    return { protocol: protocol as Protocol, port: Number(port), servesVip: ['*', wildcard, vip].includes(address) };
+    return {
+      protocol: protocol as Protocol,
+      port: Number(port),
+      address,
+      servesVip: ['*', wildcard, vip].includes(address),
+    };
   });
 }
 

@@ -23,8 +23,10 @@ export async function withServersExcluded<T>(
   exclusion: ServerExclusion,
   work: () => Promise<T>,
 ): Promise<T> {
+  const directors = getActiveDirectors(testbed.recording, service);
+  testbed.probes.addTableChange(directors);
   const changes = await Promise.all(
-    getActiveDirectors(testbed.recording, service).map(async ({ name }) => {
+    directors.map(async ({ name }) => {
       const match = findTableEntry(await testbed.getAdmin(name).readServers(), service);
       return realServers.map((requested) => {
         const realServer = match?.service.realServers.find(

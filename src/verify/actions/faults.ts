@@ -1,5 +1,5 @@
 import type { Fault } from '../../core/model/fault.ts';
-import { getNode, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import { getDirectors, getNode, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
 import type { VrrpPacket } from '../../core/net/packet.ts';
@@ -40,6 +40,8 @@ export function createHealAction(fault: Fault): Action<TimeRange> {
 
 async function recordChange(testbed: Testbed, fault: Fault, timeUs: number, healed: boolean): Promise<TimeRange> {
   const text = faultDefinitions[fault.kind].describe(fault)[healed ? 1 : 0];
+  // Only the check of passive health checking injects a fault during a pause.
+  if (testbed.probes.isPaused) testbed.probes.addTableChange(getDirectors(testbed.lab));
   testbed.record({ kind: 'fault', timeUs, spec: fault.text, text, healed });
   testbed.emit({ type: 'fault', lab: testbed.lab.name, text, timeUs, ...(healed ? { healed } : {}) });
   return { startUs: timeUs, endUs: Math.max(timeUs, await testbed.sync()) };

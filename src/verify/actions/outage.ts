@@ -1,5 +1,6 @@
 import { getAnyService, getRealServerName } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { pinsClientsToDeadServers } from '../../nodes/faults/health-budget.ts';
 import { listDisabledServers } from '../../nodes/faults/server-effects.ts';
@@ -14,7 +15,8 @@ import type { Damage } from '../prediction/damage.ts';
 import { dependsOnUserPrograms, getOutageBudget } from '../prediction/damage.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { getAddedLatencyMs } from '../prediction/phases.ts';
-import { WATCH_MS } from '../prediction/transitions.ts';
+import { getFailureDetectionBudget } from '../prediction/service-budget.ts';
+import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
 import type { ProbeSample } from '../recording/probe-sample.ts';
 import { PROBE_TIMEOUT_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -30,16 +32,19 @@ export const OVERTIME_MS = 5000;
 const UNKNOWN_RECOVERY_MS = 20_000;
 
 /** How long an open connection may stay silent after a short outage, due to retransmission backoff. */
-const HELD_SILENCE_MS = 6000;
+export const HELD_SILENCE_MS = 6000;
 
 /** The longest wait for a UDP flow to be rescheduled. By default, its connection entry lasts for five minutes. */
 const MAX_STREAM_WAIT_MS = 30_000;
 
 /** The end of the period in which a phase permits damage. All requests up to it have been reported. */
-export type OutageEnd = Awaited<ReturnType<Probes['sync']>>;
+export type OutageEnd = Awaited<ReturnType<Probes['sync']>> & {
+  /** When the wait for new connections ended. Held ones were tested afterwards. */
+  readonly waitEndUs?: number;
+};
 
 /** Reads what a series saw from a phase's change up to `endUs`. */
-export function observeOutage(recording: Recording, phase: Phase, damage: Damage, endUs: number) {
+export function observeOutage(recording: Recording, phase: Phase, damage: Damage, endUs: number, waitEndUs = Infinity) {
   const change = readChange(recording, phase);
   const { samples, requests: all } = readSeries(recording, damage, { startUs: recording.stepStartUs, endUs });
   const failbackUs = phase.failovers.map(
@@ -53,7 +58,8 @@ export function observeOutage(recording: Recording, phase: Phase, damage: Damage
       : Math.min(change.value.startUs, phase.heals ? change.startUs : Infinity);
   const { losslessReason } = faultDefinitions[phase.fault.kind];
   const rerouted = losslessReason ? [] : findResetsByRouteChange(recording, damage.service, all);
-  const requests = all.filter((s) => !rerouted.includes(s));
+  // Under an erratic fault, a service that has recovered may lose requests again at any time.
+  const requests = all.filter((s) => !rerouted.includes(s) && (damage.lasting !== 'erratic' || s.end <= waitEndUs));
   // The timers of the backups start at the last advert, however long the command takes to return.
   const lastAdvertUs = phase.failovers.map(
     ({ vrrp, from }) =>
@@ -112,13 +118,14 @@ export function mustRecover({ lasting, budget }: Damage): boolean {
   return lasting === undefined || lasting === 'erratic' || (lasting === 'moving' && budget !== undefined);
 }
 
-/** Returns whether the check waits for a UDP flow to resume. */
-function awaitsStream({ budget, streamBudget }: Damage): boolean {
+/** Returns whether a UDP flow must resume. */
+function awaitsStream({ budget, streamBudget, flow }: Damage): boolean {
+  if (flow === 'survives') return true;
   return streamBudget ? streamBudget.ms <= MAX_STREAM_WAIT_MS : budget !== undefined;
 }
 
 /** Describes why a service does not count as recovered although requests may succeed. */
-export function findObstacle(
+export function explainIncompleteRecovery(
   damage: Damage,
   { deadServers, stream, settledUs }: OutageObservation,
 ): string | undefined {
@@ -132,10 +139,17 @@ export function findObstacle(
 /** Returns when to stop waiting for a series: for its recovery, or to see that its damage lasts. */
 function getDeadlineUs(phase: Phase, damage: Damage, { startUs, settledUs }: OutageObservation): number {
   const { budget, streamBudget, lasting, service } = damage;
-  const predictedMs =
-    lasting === 'down' ? (getOutageBudget(phase, getAnyService(phase.lab, service.name))?.ms ?? 0) : 0;
-  if (!mustRecover(damage)) return Math.max(settledUs, startUs + 1000 * (predictedMs + WATCH_MS));
-  const limitMs = Math.max(budget?.ms ?? 0, streamBudget && awaitsStream(damage) ? streamBudget.ms : 0);
+  if (!mustRecover(damage)) {
+    // A takeover can still end the damage, and the removal of a real server can make it worse.
+    const reduced = getAnyService(phase.lab, service.name);
+    const removal = isVirtualService(reduced) ? getFailureDetectionBudget(phase.lab, reduced, phase.fault) : undefined;
+    const predictedMs = (lasting === 'down' ? getOutageBudget(phase, reduced) : removal)?.ms ?? 0;
+    return Math.max(settledUs, startUs + 1000 * Math.max(predictedMs + WATCH_MS, getTimerCycleMs(phase.lab)));
+  }
+  const limitMs = Math.max(
+    budget?.ms ?? 0,
+    streamBudget && awaitsStream(damage) ? Math.min(streamBudget.ms, MAX_STREAM_WAIT_MS) : 0,
+  );
   const overtimeMs = !budget && dependsOnUserPrograms(phase.lab, service) ? UNKNOWN_RECOVERY_MS : OVERTIME_MS;
   return (
     Math.max(settledUs, startUs + 1000 * limitMs) +
@@ -153,7 +167,7 @@ export function createOutageEndAction(phase: Phase, damages: readonly Damage[]):
       if (!mustRecover(damage)) return lastUs >= deadlineUs || recording.nowUs > deadlineUs + 1000 * OVERTIME_MS;
       return (
         recording.nowUs >= deadlineUs ||
-        (hasRecovered(seen.outage.attempts, seen.settledUs) && !findObstacle(damage, seen))
+        (hasRecovered(seen.outage.attempts, seen.settledUs) && !explainIncompleteRecovery(damage, seen))
       );
     };
     const deadlinesUs = damages.map((damage) =>
@@ -161,6 +175,7 @@ export function createOutageEndAction(phase: Phase, damages: readonly Damage[]):
     );
     const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
     await testbed.waitUntil((recording) => damages.every((damage) => isOver(recording, damage)), timeoutMs);
+    const waitEndUs = testbed.recording.nowUs;
     const { startUs } = readChange(testbed.recording, phase);
     const getTimeoutMs = ({ flow, service }: Damage) => {
       const usualMs = getRequestTimeoutMs(
@@ -175,7 +190,7 @@ export function createOutageEndAction(phase: Phase, damages: readonly Damage[]):
       testbed,
       damages.filter((d) => d.isSelected).map((damage) => ({ ...damage, timeoutMs: getTimeoutMs(damage) })),
     );
-    return testbed.probes.sync();
+    return { ...(await testbed.probes.sync()), waitEndUs };
   };
   return { name: `wait for the end of the outage (${phase.key})`, run };
 }

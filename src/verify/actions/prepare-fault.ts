@@ -20,8 +20,14 @@ import { waitForConnectionSync } from './connection-sync.ts';
 import { waitForKeepalivedStartup, waitForServersListening, waitForSoleMaster } from './readiness.ts';
 
 /** Returns whether a director may have to be made master before a step, which loses requests. */
-export function mayNeedHandOver(lab: Lab, { faults: [fault] }: FaultStep): boolean {
+export function mayNeedHandOver(lab: Lab, step: FaultStep): boolean {
+  const fault = findDirectorFault(lab, step);
   return listMemberInstances(lab, fault).some((vrrp) => getRequiredMaster(vrrp, fault) !== undefined);
+}
+
+/** Returns the first fault of a step that hits a VRRP member, or else its first. */
+function findDirectorFault(lab: Lab, { faults }: FaultStep): Fault {
+  return faults.find((fault) => listMemberInstances(lab, fault).length > 0) ?? faults[0];
 }
 
 function listMemberInstances(lab: Lab, { node }: Fault): readonly VrrpInstance[] {
@@ -29,10 +35,10 @@ function listMemberInstances(lab: Lab, { node }: Fault): readonly VrrpInstance[]
 }
 
 /** Makes a fault have the same effect in every run, by choosing the master where the election does not. */
-export function createHandOverAction({ faults: [fault] }: FaultStep): Action {
+export function createHandOverAction(step: FaultStep): Action {
   return {
     name: 'choose the master',
-    run: (testbed) => handOver(testbed, listMemberInstances(testbed.lab, fault), fault),
+    run: (testbed) => handOver(testbed, findDirectorFault(testbed.lab, step)),
   };
 }
 
@@ -71,9 +77,9 @@ export function createAdvertWaitAction({ lab, fault, failovers }: Phase): Action
 }
 
 /** Waits until the programs of a healed node have started. */
-export function createRestartWaitAction({ lab, fault }: Phase): Action {
+export function createRestartWaitAction({ lab, fault, key }: Phase): Action {
   return {
-    name: 'wait for programs',
+    name: `wait for programs (${key})`,
     run: async (testbed) => {
       await waitForServersListening(
         testbed,
@@ -109,9 +115,9 @@ export function getRequiredMaster(
  * Makes the required directors master by stopping keepalived on their rivals until they take over.
  * @throws ObservationError if that fails, because the fault would then not cause a failover.
  */
-async function handOver(testbed: Testbed, instances: readonly VrrpInstance[], fault: Fault) {
+async function handOver(testbed: Testbed, fault: Fault) {
   const findPending = () =>
-    instances.flatMap((vrrp) => {
+    listMemberInstances(testbed.lab, fault).flatMap((vrrp) => {
       const to = getRequiredMaster(vrrp, fault);
       const masters = getCurrentMasters(testbed.recording, vrrp);
       return to === undefined || masters.join() === to ? [] : { vrrp, to, masters };

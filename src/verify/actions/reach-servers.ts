@@ -110,7 +110,7 @@ export async function recordBaseline(testbed: Testbed, service: Service): Promis
     batches.push(await sendBatch(testbed, service, { count: limitRequestCount(service, BASELINE_REQUESTS) }));
   const responses = batches.flatMap((batch) => batch.requests.filter((r) => r.ok));
   if (responses[0])
-    testbed.record({ kind: 'baseline', timeUs: testbed.recording.nowUs, ...computeBaseline(service, responses) });
+    testbed.record({ kind: 'baseline', timeUs: testbed.recording.nowUs, ...computeBaseline(lab, service, responses) });
 }
 
 export function sendFromNewClients(testbed: Testbed, service: Service, wanted: number): Promise<RequestBatch> {

@@ -100,7 +100,7 @@ export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Pr
 
 /**
  * Waits until the lab has come up, or has settled after a change that it is not tested for: servers, bonds, masters,
- * routes and health checks. The probes then start, and what they see counts from their first responses on.
+ * routes and health checks. It then starts the probes, and waits for their first responses.
  */
 export async function waitForLab(testbed: Testbed): Promise<void> {
   const { lab } = testbed;

@@ -14,7 +14,7 @@ import type { ProbeSeries } from '../analysis/samples.ts';
 import { isHeld, listHeldConnections, readSeries } from '../analysis/samples.ts';
 import type { Transition, TransitionPattern } from '../analysis/transitions.ts';
 import {
-  findLastingChanges,
+  findChangesSince,
   findTrackerEventUs,
   matchesAny,
   readMasterTransitions,
@@ -96,7 +96,7 @@ export async function testHeldConnections(
   const isDecided = (recording: Recording) =>
     held.every((s) => !hasSilent(recording, s) || recording.nowUs > wakeUs + 1000 * s.timeoutMs);
   await testbed.waitUntil(isDecided, Math.max(0, ...held.map(({ timeoutMs }) => timeoutMs)) + SCHEDULING_MARGIN_MS);
-  for (const series of held) testbed.probes.expire(series, series.timeoutMs - SILENCE_MARGIN_MS);
+  for (const series of held) testbed.probes.expire(series, series.timeoutMs - SILENCE_MARGIN_MS, wakeUs);
 }
 
 /** A request can follow the command that asks for it by this much. */
@@ -125,7 +125,7 @@ export function findUnrestored(recording: Recording, phase: Phase): readonly Tra
     ...lab.services.flatMap((s) => (s.suspends ? ({ signal: 'weight', subject: s.name } as const) : [])),
   ];
   return phase.heals && injection
-    ? findLastingChanges(recording, injection.startUs).filter((t) => !matchesAny(t, excused))
+    ? findChangesSince(recording, injection.startUs).filter((t) => !matchesAny(t, excused))
     : [];
 }
 
@@ -201,12 +201,17 @@ async function waitForCheckers(
 
 /**
  * Watches the lab until every health check and tracker has run once since its last change, and has a final result.
- * Transitions that match `ignored` do not count as changes.
+ * Transitions that match `ignored` do not count as changes, and a command that ended at `commandUs` does.
  */
-export async function waitForTimerCycle(testbed: Testbed, ignored: readonly TransitionPattern[] = []): Promise<void> {
+export async function waitForTimerCycle(
+  testbed: Testbed,
+  ignored: readonly TransitionPattern[] = [],
+  commandUs = 0,
+): Promise<void> {
   const { lab, recording } = testbed;
   const faults = recording.faultsAt();
   const changeUs = Math.max(
+    commandUs,
     recording.entries('fault').at(-1)?.timeUs ?? 0,
     recording.entries('window').findLast(({ isUnwatched }) => isUnwatched)?.timeUs ?? 0,
   );

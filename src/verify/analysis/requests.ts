@@ -118,7 +118,7 @@ export function toRequestResult(
   return {
     ...request,
     ok: hasStatus && (hasText || !service?.response?.contains),
-    ...(service?.hasCustomServers && server === '' && { digest }),
+    ...(service?.hasCustomServers && { digest }),
     server: service ? getServerNameByPort(service, server, Number(asked.split(':').at(-1))) : server,
     peerEndpoint: client,
     serverEndpoint: asked,

@@ -27,15 +27,15 @@ export function findBaseline(recording: Recording, { name }: Service): Recording
 }
 
 /** Summarizes the successful requests to a healthy service. */
-export function computeBaseline(service: Service, requests: readonly RequestResult[]) {
+export function computeBaseline(lab: Lab, service: Service, requests: readonly RequestResult[]) {
   const count = <T>(values: readonly T[], value: T) => values.filter((other) => other === value).length;
   const statuses = requests.map((r) => r.status);
   const status = statuses.reduce((a, b) => (count(statuses, b) > count(statuses, a) ? b : a));
-  const allDigests = requests.flatMap(({ digest }) => digest ?? []);
+  const allDigests = requests.flatMap(({ digest, server }) => (isBuiltInServer(lab, server) ? [] : (digest ?? [])));
   const digests = [...new Set(allDigests)];
   // Each server may have a page of its own.
   const isStable = digests.length <= getRealServers(service).length || digests.every((d) => count(allDigests, d) > 1);
-  const servers = [...new Set(requests.flatMap((r) => (r.digest === undefined ? r.server : [])))];
+  const servers = [...new Set(requests.flatMap(({ server }) => server || []))];
   return { service: service.name, status, servers, ...(isStable && { digests }) };
 }
 
@@ -67,7 +67,10 @@ export function describeUnexpectedResponse(
     return `status ${status} from ${server}, which is not one of its servers`;
   const mustBeNamed = getServiceApp(service).identifiesServer || 'servers' in service;
   if (server === '' && mustBeNamed && !getServiceApp(service).oneWay) return `status ${status} from an unknown server`;
-  const digests = baseline && !service.response ? baseline.digests : undefined;
+  // A spare server has no page in the baseline.
+  const isComparable =
+    baseline && (server === '' || (baseline.servers.includes(server) && !isBuiltInServer(recording.lab, server)));
+  const digests = isComparable && !service.response ? baseline.digests : undefined;
   return digest === undefined || (digests?.includes(digest) ?? true)
     ? undefined
     : `status ${status} with other content than at the start`;
@@ -117,4 +120,15 @@ export function describeRequestFailure(
   if (status === 0) return bytes > 0 ? 'incomplete response' : 'no response';
   const lacksText = status === (getExpectedStatus(service) ?? Math.min(status, 499));
   return `status ${status}${server && ` from ${server}`}${lacksText ? ` without "${service.response?.contains}"` : ''}`;
+}
+
+/** The page of lvslab's own server shows the addresses of each connection, so it has no stable digest. */
+function isBuiltInServer({ nodes }: Lab, name: string): boolean {
+  const node = nodes.find((n) => n.name === parseRealServerKey(name).node);
+  return (
+    node !== undefined &&
+    !node.programs &&
+    !node.container &&
+    !Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/'))
+  );
 }

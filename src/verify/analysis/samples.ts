@@ -56,7 +56,7 @@ export function evaluateSample(recording: Recording, service: Service, sample: P
   if (why === 'content') return { ...sample, why: `status ${status} without "${service.response?.contains}"` };
   // Frames of a WebSocket and datagrams of a stream are not whole responses.
   if (!ok || (kind !== 'new' && !server && !(service.hasCustomServers && isHeld(sample)))) return sample;
-  const response = { ...(status && { status }), ...(server ? { server } : digest !== undefined && { digest }) };
+  const response = { ...(status && { status }), ...(server && { server }), ...(digest !== undefined && { digest }) };
   const problem = describeUnexpectedResponse(recording, service, response, at);
   return problem ? { ...sample, ok: false, why: problem } : sample;
 }

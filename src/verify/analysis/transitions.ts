@@ -118,10 +118,10 @@ function diffWeights(
   });
 }
 
-/** While the probes pause, checks change weights themselves. Only the state that they leave behind counts. */
+/** While the probes pause, checks may change a director's weights themselves. Only the state that they leave behind counts. */
 function readWeightTransitions(recording: Recording, director: string, startUs: number): readonly Transition[] {
   const all = recording.entries('table').filter(({ node }) => node === director);
-  const pauses = recording.entries('pause').filter(({ timeUs }) => timeUs > startUs);
+  const pauses = recording.entries('pause').filter((p) => p.timeUs > startUs && p.directors.includes(director));
   const tables = all
     .slice(
       Math.max(
@@ -165,7 +165,7 @@ function readRouteTransitions(recording: Recording, domain: RoutingDomain, start
 }
 
 /** Returns the weights and next hops that are not as they were at an earlier time. */
-export function findLastingChanges(recording: Recording, sinceUs: number): readonly Transition[] {
+export function findChangesSince(recording: Recording, sinceUs: number): readonly Transition[] {
   const { lab, nowUs } = recording;
   return [
     ...getDirectors(lab).flatMap(({ name }) => {

@@ -62,6 +62,7 @@ export class Probes {
   readonly #recorder: Recorder;
   readonly #receipts = new ReceiptTracker();
   readonly #synced = new Map<string, number>();
+  readonly #changedDirectors = new Set<string>();
   #rates: ProbeRates | undefined;
   #pausedSinceUs: number | undefined;
   #syncCount = 0;
@@ -91,8 +92,14 @@ export class Probes {
     const timeUs = await this.#recorder.sync();
     this.#pausedSinceUs = isPaused ? timeUs : undefined;
     this.#sendRates();
-    if (startUs !== undefined) this.#recorder.record({ kind: 'pause', startUs, timeUs });
-    else await this.sync();
+    if (startUs === undefined) await this.sync();
+    else this.#recorder.record({ kind: 'pause', startUs, timeUs, directors: [...this.#changedDirectors] });
+    this.#changedDirectors.clear();
+  }
+
+  /** Declares that a check changes these directors' tables during the current pause. */
+  addTableChange(directors: readonly { readonly name: string }[]): void {
+    for (const { name } of directors) this.#changedDirectors.add(name);
   }
 
   get isPaused(): boolean {
@@ -153,12 +160,12 @@ export class Probes {
   }
 
   /** Gives up on the held connections of a series that have waited this long for a response, and ends its UDP flow. */
-  expire(series: ProbeSeries, silenceMs: number): void {
+  expire(series: ProbeSeries, silenceMs: number, wakeUs: number): void {
     this.#send(series, 'expire', Math.ceil(silenceMs));
     const { nowUs } = this.#recorder.recording;
     for (const session of this.#listSessions(series)) {
       const { kind, n, last } = session;
-      if (last?.ok === false || (last && nowUs - last.end <= 1000 * silenceMs)) continue;
+      if (last?.ok === false || (last && last.end >= wakeUs)) continue;
       this.#recordSession(session, { kind, n, at: last?.end ?? nowUs, end: nowUs, lag: 0, ok: false, why: 'timeout' });
     }
   }
@@ -216,7 +223,7 @@ export class Probes {
   #sendRates(): void {
     const { series = [], urgent = [], addedLatencyMs } = this.#rates ?? {};
     const probed = new Set(this.isPaused ? [] : series.map(({ client, service }) => `${client} ${service.name}`));
-    for (const client of new Set(series.map((s) => s.client))) {
+    for (const client of new Set(listAllSeries(this.#recorder.lab).map((s) => s.client))) {
       const lines = this.#listTargets(client).map((target, i) => {
         const intervalMs = probed.has(`${client} ${target.service.name}`)
           ? getProbeIntervalMs(series, urgent, target)

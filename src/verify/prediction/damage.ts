@@ -145,7 +145,7 @@ function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage 
   const { lab, step, fault } = phase;
   const service = findReducedService(phase, series);
   const outage = getOutageLimit(step, series);
-  const isDeepest = phase.active.length === step.faults.length;
+  const isDeepest = phase.active.length === step.faults.length && fault !== step.interruption?.fault;
   const expectsDown = step.during.some((e) => e.kind === 'unreachable' && e.service === service.name);
   if (isDeepest && (outage === 'until-healed' || expectsDown)) return 'down';
   if (outage === 'partial')

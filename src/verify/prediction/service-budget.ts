@@ -27,7 +27,7 @@ import { addBudgets, createBudget, getAdjacencyBudget, getElectionBudget, getPro
 import { maxRecoveryAfterPartitionMs, mayRunUntilTimeout } from './health-budget.ts';
 
 /** Returns how long an instance that the fault left without a master may take to elect one. */
-function getReelectionBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+function getMasterlessBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
   const serviceInstances = getServiceVrrpInstances(lab, service);
   const [budget] = findMasterlessInstances(lab, fault)
     .filter((v) => serviceInstances.includes(v))
@@ -47,7 +47,7 @@ export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Faul
   const needsAdjacency =
     domain !== undefined && !lab.nodes.some((n) => n.name === fault.node && n.kind === 'realserver');
   const routes = needsAdjacency ? addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)) : undefined;
-  const budgets = [getReelectionBudget(lab, service, fault), getHealthRecoveryBudget(service), routes].flatMap(
+  const budgets = [getMasterlessBudget(lab, service, fault), getHealthRecoveryBudget(service), routes].flatMap(
     (budget) => budget ?? [],
   );
   return budgets.length === 0 ? undefined : budgets.reduce((sum: Budget, next) => addBudgets(sum, next));

@@ -15,6 +15,8 @@ export interface State {
   readonly faults: readonly Fault[];
   /** Whether the lab file still describes the weights and priorities, because no command or reload has changed them. */
   readonly isAsDeclared: boolean;
+  /** Whether every real server that was in service before the step must still be, unless a fault affects it. */
+  readonly keepsServers: boolean;
   /** Ends the sentence of an expectation, such as " while lb1 is killed". Empty for the healthy lab. */
   readonly description: string;
   readonly addedLatencyMs: number;
@@ -25,7 +27,16 @@ export interface State {
 }
 
 export function createHealthyState(lab: Lab, isAsDeclared = true): State {
-  return { lab, faults: [], isAsDeclared, description: '', addedLatencyMs: 0, degraded: [], hasSplitBrain: false };
+  return {
+    lab,
+    faults: [],
+    isAsDeclared,
+    keepsServers: false,
+    description: '',
+    addedLatencyMs: 0,
+    degraded: [],
+    hasSplitBrain: false,
+  };
 }
 
 /** Returns the state after a phase, given the one before its step. */
@@ -33,10 +44,12 @@ export function predictState(initial: State, phase: Phase, damage: readonly Dama
   const faults = phase.active.map(({ fault }) => fault);
   const isCovered = (series: ProbeSeries) => damage.some((d) => isSameSeries(d, series));
   const stopped = faults.flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
+  const keepsServers = !faults.some(({ configFile }) => configFile) && !changesTables(phase);
   return {
     lab: phase.active.reduce(withoutDisabledParts, initial.lab),
     faults,
-    isAsDeclared: initial.isAsDeclared && !faults.some(({ configFile }) => configFile) && !changesTables(phase),
+    isAsDeclared: initial.isAsDeclared && keepsServers,
+    keepsServers,
     description: ` ${describePhase(phase)}`,
     addedLatencyMs: getAddedLatencyMs(phase.active),
     degraded: [

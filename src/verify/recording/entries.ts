@@ -30,8 +30,8 @@ interface EntryFields {
    * come up, or moved a master itself.
    */
   window: { startUs: number; silent: readonly string[]; isUnwatched?: true };
-  /** The probes were paused from `startUs` to `timeUs`, while checks sent their own requests and changed tables. */
-  pause: { startUs: number };
+  /** The probes were paused from `startUs` to `timeUs`, while checks sent their own requests and changed the tables of `directors`. */
+  pause: { startUs: number; directors: readonly string[] };
   /**
    * How a service with custom servers responded in the healthy lab: its status, the servers that named themselves, and
    * the digests of the other responses. Without `digests`, their content varies.

@@ -43,6 +43,7 @@ import {
   hasOutageCheck,
   isLostWhileMoving,
 } from '../checks/availability/outage.ts';
+import { planOtherClientsCheck } from '../checks/availability/reachability.ts';
 import type { Check, Evaluation, Prerequisite, Stage } from '../checks/check.ts';
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { planReloadChecks } from '../checks/configuration/reload.ts';
@@ -198,6 +199,9 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       actions: [createSettleAction(phase), end, createSlowDownAction(lab, plan)],
       checks: [...buildTrackerChecks(phase), ...outages],
     },
+    ...[...new Set(damages.flatMap((d) => (d.lasting === 'pinned' ? d.service : [])))].map((s) =>
+      planOtherClientsCheck(s, state),
+    ),
     ...reload.after,
     { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab, step) : [] },
     ...withProbesPaused(affinity.map(({ after }) => after)),
@@ -209,7 +213,10 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       getPhaseRules(lab, plan, state, (series) =>
         listOutageKeys([...earlier.slice(-1), plan], (d) => isSameSeries(d, series)),
       ),
-      phase.active.flatMap(listLastingTransitions),
+      {
+        ignoredTransitions: phase.active.flatMap(listLastingTransitions),
+        held: damages.filter((d) => d.isSelected && !d.lasting),
+      },
     ),
   ];
   return [

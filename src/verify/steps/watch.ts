@@ -10,9 +10,11 @@ import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
 import { getExpectations } from '../../core/model/step.ts';
 import type { Action } from '../actions/action.ts';
+import { HELD_SILENCE_MS } from '../actions/outage.ts';
 import { createHandOverAction, mayNeedHandOver } from '../actions/prepare-fault.ts';
 import { waitForLab } from '../actions/readiness.ts';
-import { closeWindow, waitForTimerCycle } from '../actions/settle.ts';
+import { closeWindow, testHeldConnections, waitForTimerCycle } from '../actions/settle.ts';
+import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { readSeries } from '../analysis/samples.ts';
 import { formatFirstItems } from '../analysis/tally.ts';
@@ -28,6 +30,7 @@ import { maxFailureDetectionMs } from '../prediction/budget.ts';
 import { explainUnprobedService, listProbeSeries } from '../prediction/probe-series.ts';
 import { createHealthyState } from '../prediction/state.ts';
 import { listExpectedTransitions } from '../prediction/transitions.ts';
+import type { ProbeSample } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 import { planSteadyState } from './steady-state.ts';
 
@@ -40,24 +43,39 @@ export const releaseAction: Action = {
   },
 };
 
-/** Closes a window and checks the invariants in it. With `ignored`, the state must first last for a cycle of its timers. */
-export function planWindowEnd(lab: Lab, rules: WindowRules, ignored?: readonly TransitionPattern[]): Stage {
+/** A state that must last for a cycle of its timers. */
+interface SettledState {
+  /** The transitions that do not restart the cycle. */
+  readonly ignoredTransitions?: readonly TransitionPattern[];
+  /** The series whose held connections must still respond at its end. */
+  readonly held?: readonly ProbeSeries[];
+}
+
+/** Closes a window and checks the invariants in it. */
+export function planWindowEnd(lab: Lab, rules: WindowRules, settled?: SettledState): Stage {
   const cycle: Action = {
     name: 'wait for one cycle of the timers',
-    run: (testbed) => waitForTimerCycle(testbed, ignored),
+    run: async (testbed) => {
+      await waitForTimerCycle(testbed, settled?.ignoredTransitions);
+      const held = (settled?.held ?? []).map((series) => ({
+        ...series,
+        timeoutMs: getRequestTimeoutMs(series.service, HELD_SILENCE_MS),
+      }));
+      if (held[0]) await testHeldConnections(testbed, held);
+    },
   };
   const checks = buildInvariantChecks(lab, rules).map((check) => ({
     ...check,
     evaluate: (recording: Recording) => {
       const result = check.evaluate(recording);
-      if (ignored && result.verdict !== 'failed') recording.result(cycle); // throws if the wait was cut short
+      if (settled && result.verdict !== 'failed') recording.result(cycle); // throws if the wait was cut short
       return result;
     },
   }));
   const close: Action = { name: 'close the window', run: (testbed) => closeWindow(testbed) };
   return {
-    ...(ignored && { waitingFor: 'one cycle of the health checks and trackers' }),
-    actions: [...(ignored ? [cycle] : []), close],
+    ...(settled && { waitingFor: 'one cycle of the health checks and trackers' }),
+    actions: [...(settled ? [cycle] : []), close],
     checks,
   };
 }
@@ -83,7 +101,7 @@ function getCheckGroup({ scenario }: Lab, index: number, forward = false): reado
 
 /** Returns whether `probe: false` applies to a step. On a `run` step, it extends to the checks that await its effect. */
 function optsOut(lab: Lab, step: Step): boolean {
-  if (step.pausesProbe) return true;
+  if (step.isUnprobed) return true;
   const previous = step.kind === 'check' && !isCommand(step) && listEarlierSteps(lab, step).at(-1);
   return previous ? previous.kind === 'check' && optsOut(lab, previous) : false;
 }
@@ -92,10 +110,14 @@ function optsOut(lab: Lab, step: Step): boolean {
 function listAnnouncedTransitions(lab: Lab, index: number): readonly TransitionPattern[] {
   const earlier = getCheckGroup(lab, index);
   const isSettingUp = lab.startsUnconfigured && earlier.length === index + 1;
-  if (earlier[0] && (isSettingUp || earlier.some((step) => step.pausesProbe))) return [{}];
+  if (earlier[0] && (isSettingUp || earlier.some((step) => step.isUnprobed))) return [{}];
   return earlier.some(isCommand)
     ? listExpectedTransitions(lab, [...earlier, ...getCheckGroup(lab, index, true)].flatMap(getExpectations))
     : [];
+}
+
+function permitsAnyChange(lab: Lab, index: number): boolean {
+  return listAnnouncedTransitions(lab, index).some(({ signal }) => !signal);
 }
 
 /** Returns whether the lab file still describes the weights and priorities when a step begins. */
@@ -172,17 +194,18 @@ function getStepRules(lab: Lab, step: Step, index: number): WindowRules {
   const getExcuse: WindowRules['getExcuse'] = (recording, series) => {
     const sinceStep = findIntendedOutage(lab, index - 1, series.service);
     // An `idle` step has its own check of its connections.
-    if (sinceStep === undefined) return ({ kind }) => kind === 'idle' && step.kind === 'idle';
+    const isIdle = ({ kind }: ProbeSample) => kind === 'idle' && step.kind === 'idle';
+    if (sinceStep === undefined) return isIdle;
     const startUs = recording.entries('step').find((entry) => entry.step >= sinceStep)?.timeUs ?? 0;
     const first = readSeries(recording, series, { startUs, endUs: Infinity }).samples.find(({ ok }) => ok);
-    return ({ at }) => !first || at < first.at;
+    return (sample) => !first || sample.at < first.at || isIdle(sample);
   };
   const announced = listAnnouncedTransitions(lab, index);
   return {
     series: listProbeSeries(lab, step).filter(isWatched),
     getExcuse,
     findUnexpected: (_, transitions) => transitions.filter((t) => !matchesAny(t, announced)),
-    permitsAnyChange: announced.some((pattern) => !pattern.signal),
+    permitsAnyChange: permitsAnyChange(lab, index),
     description: '',
     untested: listUntested(lab, step),
   };
@@ -216,7 +239,7 @@ function planUnwatchedWait(lab: Lab, step: Step, index: number): readonly Stage[
     await closeWindow(testbed, true);
   };
   const wait = { waitingFor: 'the lab to come up', actions: [{ name: 'wait for the lab', run }] };
-  const isUnsettled = index === 0 || (step.kind !== 'check' && listAnnouncedTransitions(lab, index - 1).length > 0);
+  const isUnsettled = index === 0 || (step.kind !== 'check' && permitsAnyChange(lab, index - 1));
   const handOver =
     step.kind === 'fault' && mayNeedHandOver(lab, step) ? [{ actions: [createHandOverAction(step)] }, wait] : [];
   return [...(isUnsettled ? [{ ...wait, isFirstRunOnly: true }] : []), ...handOver];
@@ -224,12 +247,15 @@ function planUnwatchedWait(lab: Lab, step: Step, index: number): readonly Stage[
 
 /** Waits until the timers that react to a command have expired. A fault is not delayed: the command may have started traffic for it. */
 function planCommandWait(lab: Lab, index: number): readonly Stage[] {
-  const distance = getCheckGroup(lab, index).findIndex(isCommand);
+  const steps = lab.scenario.slice(0, index + 1);
+  const command = steps.findLastIndex((step) => isCommand(step) || isContract(step) || step.kind === 'fault');
   const next = lab.scenario[index + 1];
-  if (distance < 0 || (next && !isContract(next))) return [];
-  const run: Action['run'] = async ({ recording, signal }) => {
-    const endUs = recording.entries('step').find((entry) => entry.step > index - distance)?.timeUs ?? recording.nowUs;
+  if (!steps.slice(command, command + 1).some(isCommand) || (next && !isContract(next))) return [];
+  const run: Action['run'] = async (testbed) => {
+    const { recording, signal } = testbed;
+    const endUs = recording.entries('step').find((entry) => entry.step > command)?.timeUs ?? recording.nowUs;
     await delay(Math.max(0, maxFailureDetectionMs(lab) - (recording.nowUs - endUs) / 1000), undefined, { signal });
+    await waitForTimerCycle(testbed, [{}], endUs);
   };
   return [{ waitingFor: 'delayed effects of the command', actions: [{ name: 'wait for timers', run }] }];
 }
@@ -266,12 +292,15 @@ export function withClusterChecks(lab: Lab, step: Step, ownStages: readonly Stag
   const end = planWindowEnd(
     lab,
     getStepRules(lab, step, index),
-    isContract(step) && !(next && isContract(next)) ? [] : undefined,
+    isContract(step) && !(next && isContract(next)) ? {} : undefined,
   );
+  const isSettling =
+    next && next.kind !== 'check' && listAnnouncedTransitions(lab, index)[0] && !permitsAnyChange(lab, index);
   const countsTraffic =
     ['persistence', 'arp', 'snat'].includes(step.kind) || (step.kind === 'check' && step.expect.kind === 'output');
   const stages = [
     ...(countsTraffic ? withProbesPaused(ownStages) : ownStages),
+    ...(isSettling ? [{ actions: [{ name: 'wait for the announced transitions', run: waitForLab }] }] : []),
     ...planCommandWait(lab, index),
     ...(remaining[0] ? planFirstSteadyState(lab, remaining, isAsDeclared(lab, step, true)) : []),
     end,

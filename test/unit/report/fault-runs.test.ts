@@ -80,7 +80,7 @@ it('shows a response that differs from the baseline as a failure', () => {
 });
 
 it('shows idle connections among the held ones, and when the probe was paused', () => {
-  const pause = { kind: 'pause', startUs: 150_000, timeUs: 180_000 } as const;
+  const pause = { kind: 'pause', directors: [], startUs: 150_000, timeUs: 180_000 } as const;
   expect(draw([...recordSamples('client', HTTP, '.x', { kind: 'idle' }), pause], [])).toMatchObject({
     probes: [{ heldConnections: { lostIndexes: [1] } }],
     pauses: [{ startMs: 50, endMs: 80 }],

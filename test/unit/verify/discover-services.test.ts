@@ -18,7 +18,7 @@ it.each([
   ['[fd00::100]%eth0:80', VIP6, true],
   ['127.0.0.1:80', VIP, false],
 ])('a socket on %s serves %s: %s', (local, vip, servesVip) =>
-  expect(parseListeners(line('tcp', local), vip)).toEqual([{ protocol: 'tcp', port: 80, servesVip }]),
+  expect(parseListeners(line('tcp', local), vip)).toMatchObject([{ protocol: 'tcp', port: 80, servesVip }]),
 );
 
 it('lists neither routing daemons nor other output', () =>
@@ -27,4 +27,4 @@ it('lists neither routing daemons nor other output', () =>
       [line('tcp', '*:179', 'bgpd'), 'Cannot open netlink socket', line('udp', '*:53', 'named'), ''].join('\n'),
       VIP,
     ),
-  ).toEqual([{ protocol: 'udp', port: 53, servesVip: true }]));
+  ).toMatchObject([{ protocol: 'udp', port: 53, servesVip: true }]));

@@ -104,7 +104,10 @@ describe('health step', () => {
     [2125, 'passed'],
     [2126, 'failed'],
   ])('a return after %d ms has %s', (afterMs, verdict) => {
-    const restart = [actionEntry('heal stop:rs1/nginx', window, 902), actionEntry('wait for programs', null, 1100)];
+    const restart = [
+      actionEntry('heal stop:rs1/nginx', window, 902),
+      actionEntry('wait for programs (heal fault 1)', null, 1100),
+    ];
     expect(
       evaluate('health.restored', stop, ...restart, table(0, 3, 4), table(901, 4), table(1000 + afterMs, 3, 4)),
     ).toMatch(`${verdict}: lb: weight 1 after`);

@@ -140,6 +140,7 @@ describe('cluster.stable', () => {
   const takeover = [...adverts('lb', 0, 1000), ...adverts('lb2', 4500)];
   const pause = (startMs: number, endMs: number): RecordingEntry => ({
     kind: 'pause',
+    directors: ['lb'],
     startUs: 1000 * startMs,
     timeUs: 1000 * endMs,
   });

@@ -9,7 +9,11 @@ import {
   describeRequestFailure,
   describeUnexpectedResponse,
 } from '../../../src/verify/analysis/responses.ts';
-import { buildResponseCheck, planProxiedServersCheck } from '../../../src/verify/checks/availability/reachability.ts';
+import {
+  buildResponseCheck,
+  planOtherClientsCheck,
+  planProxiedServersCheck,
+} from '../../../src/verify/checks/availability/reachability.ts';
 import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { evaluateFirstCheck } from '../../support/check-cases.ts';
@@ -59,7 +63,10 @@ describe('a baseline', () => {
       { status: 200, servers: [], digests: [1, 2] },
     ],
   ])('has %s', (_, keys, requests, expected) =>
-    expect(computeBaseline(getWeb(createLab(keys)), requests)).toEqual({ service: 'web', ...expected }),
+    expect(computeBaseline(createLab(keys), getWeb(createLab(keys)), requests)).toEqual({
+      service: 'web',
+      ...expected,
+    }),
   );
 });
 
@@ -85,6 +92,14 @@ describe('a response', () => {
     ['', [baseline({ servers: ['a'] })], { server: 'lb' }, foreign('lb')],
     ['', [baseline({ servers: ['a'], digests: [] })], { digest: 8 }, 'status 200 with other content than at the start'],
     ['servers: [a]', [baseline({ servers: ['a', 'b'] })], { server: 'b' }, foreign('b')],
+    // lvslab's own page varies with the addresses of the connection.
+    ['', [baseline({ servers: ['a'], digests: [] })], { server: 'a', digest: 8 }, undefined],
+    [
+      '',
+      [baseline({ servers: ['app'], digests: [7] })],
+      { server: 'app', digest: 8 },
+      'status 200 with other content than at the start',
+    ],
     ['servers: [a]', [], {}, 'status 200 from an unknown server'],
   ])('of the service { %s } (%#)', (keys, entries, response, expected) => {
     const lab = createLab(keys);
@@ -160,4 +175,14 @@ describe('a service without a mode', () => {
     const stage = { actions: [send], checks: [buildResponseCheck(getWeb(lab), send, createHealthyState(lab))] };
     expect(evaluateFirstCheck(lab, stage, [[buildServedBatch('--')]], packets).verdict).toBe(verdict);
   });
+});
+
+it.each([
+  [[false, true], 'passed'],
+  [[false, false], 'failed'],
+])('requires a service that pins its clients to serve one of them (%j)', (results, verdict) => {
+  const lab = createLab(`${DR}, scheduler: sh`);
+  const batches = results.map((ok) => buildServedBatch('a', { ok, status: ok ? 200 : 0 }));
+  const stage = planOtherClientsCheck(getWeb(lab), createHealthyState(lab));
+  expect(evaluateFirstCheck(lab, stage, [batches]).verdict).toBe(verdict);
 });

@@ -61,6 +61,9 @@
 #define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
 #define WEBSOCKET_MESSAGE "\x81\x81\0\0\0\0?"
 
+/* Not a failure, unlike the other reasons. */
+static const char FINISHED[] = "finished";
+
 enum kind { NEW, HELD, IDLE, STREAM, DUPLICATE };
 static const char *const kinds[] = {"new", "held", "idle", "stream", "again"};
 
@@ -129,7 +132,7 @@ static long long mono_us(void) { return read_clock_us(CLOCK_MONOTONIC); }
 static int print_sample(const struct target *t, enum kind kind, long long n, long long start_us, long long lag_us, int port, const char *reason, const struct response_summary *response) {
   if (response && (t->status ? response->status != t->status : response->status >= 500)) reason = "status";
   else if (response && !response->has_text) reason = "content";
-  printf("{\"target\":%td,\"kind\":\"%s\",\"n\":%lld,\"at\":%lld,\"end\":%lld,\"lag\":%lld,\"port\":%d,\"ok\":%s", t - targets, kinds[kind], n, start_us, wall_us(), lag_us, port, reason ? "false" : "true");
+  printf("{\"target\":%td,\"kind\":\"%s\",\"n\":%lld,\"at\":%lld,\"end\":%lld,\"lag\":%lld,\"port\":%d,\"ok\":%s", t - targets, kinds[kind], n, start_us, wall_us(), lag_us, port, reason && reason != FINISHED ? "false" : "true");
   if (response) printf(",\"status\":%d,\"server\":\"%s\",\"digest\":%u", response->status, response->server, response->digest);
   if (reason) printf(",\"why\":\"%s\"", reason);
   else if ((kind == HELD || kind == IDLE) && response && response->closes) fputs(",\"why\":\"finished\"", stdout);
@@ -250,6 +253,12 @@ static int receive(struct connection *c) {
   struct response_summary summary;
   ssize_t n = stream_recv(&c->conn, part, sizeof part);
   if (n < 0 && (errno == EAGAIN || errno == EINTR)) return 0;
+  /* While its target is paused, an active connection sends nothing, so a server may close it as idle. */
+  if (n == 0 && c->kind == HELD && c->state == RESTING && c->target->interval_us == 0) {
+    report(c, FINISHED, NULL);
+    close_connection(c);
+    return 0;
+  }
   if (n < 0 || (n == 0 && (c->state != RECEIVING || c->response.len == 0))) {
     end_connection(c, n < 0 ? describe_errno(errno) : "closed");
     return 0;

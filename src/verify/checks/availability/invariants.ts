@@ -1,4 +1,5 @@
-// The two invariants of a whole run. Each is checked window by window, and the windows leave no gaps.
+// The two invariants of a whole run. Each is checked window by window. Only the windows in which lvslab waits for the lab to
+// come up, or moves a master itself, are left out.
 
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';

@@ -11,7 +11,7 @@ import { pluralize } from '../../../core/text/pluralize.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { OutageEnd, OutageObservation } from '../../actions/outage.ts';
-import { findObstacle, mustRecover, OVERTIME_MS, observeOutage } from '../../actions/outage.ts';
+import { explainIncompleteRecovery, mustRecover, OVERTIME_MS, observeOutage } from '../../actions/outage.ts';
 import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
 import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
@@ -52,6 +52,8 @@ import { evaluateDuration, getLossTiming } from '../tolerance.ts';
 /** Requests that fail for this long in a row show that a service is down. */
 const MIN_DOWN_US = 225_000;
 
+/** Up to this interval between requests, an outage is compared with the user's limit as it was measured. */
+const MAX_EXACT_INTERVAL_MS = 100;
 const MAX_CITED_REQUESTS = 20;
 
 /** Returns whether the outage of a series has a check of its own. Otherwise it may lose nothing. */
@@ -80,9 +82,9 @@ export function getOutageCheckKey({ lab, heals, failovers }: Phase, damage: Dama
 export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<OutageEnd>): Check {
   const { service, client, budget } = damage;
   const evaluate = (recording: Recording): Evaluation => {
-    const { timeUs: endUs, silent } = recording.result(end).value;
+    const { timeUs: endUs, waitEndUs, silent } = recording.result(end).value;
     if (silent.includes(client)) throw new ObservationError(`the probe on ${client} ended or hung`);
-    const seen = observeOutage(recording, phase, damage, endUs);
+    const seen = observeOutage(recording, phase, damage, endUs, waitEndUs);
     const { outage, held, stream } = seen;
     if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
     const outcome = evaluateOutage(recording, phase, damage, seen);
@@ -189,7 +191,9 @@ function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen
   const { outage, startUs, settledUs } = seen;
   if (lasting === 'down') return evaluateDown(seen);
   const obstacle =
-    lasting === 'most' ? describeSilencedServer(recording, phase, service, seen) : findObstacle(damage, seen);
+    lasting === 'most'
+      ? describeSilencedServer(recording, phase, service, seen)
+      : explainIncompleteRecovery(damage, seen);
   const value = `${Math.round((100 * outage.lost.length) / outage.attempts.length)}% lost`;
   const recent = outage.attempts.filter((s) => s.at > (outage.attempts.at(-1)?.at ?? 0) - 1000 * WATCH_MS);
   const successCount = recent.filter((s) => s.ok).length;
@@ -333,6 +337,13 @@ function evaluateRecoveredOutage(
   const limit = { nodes, maxMs: budget.ms, errorMs: errorMs + earlyLossMs, exact: budget.exact ?? budget.ms === 0 };
   const duration = evaluateDuration(recording, { ...outage, ...limit });
   const result = { actual, value, metrics: { ...duration.metrics, ...metrics } };
+  const isCoarse = outage.intervalMs > MAX_EXACT_INTERVAL_MS && budget.exact && budget.ms > 0;
+  if (isCoarse && Math.abs(outageMs - budget.ms) < outage.intervalMs)
+    return {
+      ...result,
+      verdict: 'inconclusive',
+      actual: `${actual} is too close to the limit; select fewer services to probe them faster`,
+    };
   if (duration.verdict === 'failed' || (budget.ms === 0 && outage.lost[0])) {
     const timing = findLateLossTiming(recording, damage, outage, budget) ?? duration.timing;
     return { ...result, verdict: 'failed', actual: `${actual} (${tallyFailures(outage.lost)})`, timing };

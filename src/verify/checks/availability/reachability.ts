@@ -1,14 +1,15 @@
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
-import { getNode, getRealServerName } from '../../../core/model/lookup.ts';
+import { getDirectors, getNode, getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
-import type { BlackBoxService, Service, VirtualService } from '../../../core/model/service.ts';
+import type { BlackBoxService, RealServer, Service, VirtualService } from '../../../core/model/service.ts';
 import { isVirtualService } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/list.ts';
 import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
 import { losesQuorum } from '../../../nodes/faults/server-effects.ts';
 import type { Action } from '../../actions/action.ts';
 import { sendFromNewClients } from '../../actions/reach-servers.ts';
-import { createBatchAction, sendBatch } from '../../actions/requests.ts';
+import { createBatchAction, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
+import { countAvailableClients } from '../../analysis/client-addresses.ts';
 import { findUnreachedServers, wasServerReached } from '../../analysis/connection-attribution.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
 import {
@@ -19,10 +20,12 @@ import {
   limitRequestCount,
 } from '../../analysis/requests.ts';
 import { describeRequestFailure, findBaseline, listExpectedServers } from '../../analysis/responses.ts';
+import { listServersInService } from '../../analysis/tables.ts';
 import { formatTally } from '../../analysis/tally.ts';
 import { describeServiceEndpoints, isServiceRequest, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
+import { PROBE_TIMEOUT_MS } from '../../recording/probe-sample.ts';
 import type { ActionRef, Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
@@ -128,8 +131,14 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
     const { lab } = recording;
     const sent = traffic(recording);
     const responses = evaluateResponses(recording, service, sent.batches);
+    const faultUs = recording.entries('fault').find(({ timeUs }) => timeUs >= recording.stepStartUs)?.timeUs ?? 0;
+    const wasInService = (server: RealServer) =>
+      getDirectors(lab).some(({ name }) => listServersInService(recording, service, [name], faultUs).includes(server));
+    const kept = service.realServers.filter((r) => state.keepsServers && !mayBeOut(r.node) && wasInService(r));
     const problems = [
-      ...required.filter((r) => !sent.servers.includes(r)).map((r) => `${getRealServerName(r)} is out of service`),
+      ...[...new Set([...required, ...kept])]
+        .filter((r) => !sent.servers.includes(r))
+        .map((r) => `${getRealServerName(r)} is out of service`),
       ...findUnreachedServers(lab, service, sent).map((r) => `no request reached ${getRealServerName(r)}`),
       ...idle
         .filter((r) => !sent.servers.includes(r) && wasServerReached(lab, service, sent, r))
@@ -196,4 +205,36 @@ export function planClientsCheck(service: Service, [first, ...others]: readonly 
   };
   const expected = `the service responds to every request from ${formatList(others)} as well as ${first}`;
   return [{ actions, checks: [{ id: 'service.clients', subject: service.name, expected, evaluate }] }];
+}
+
+/** A hash gives all of this many clients one of two servers about once in a million runs. */
+const PINNED_CLIENT_COUNT = 20;
+
+/** Checks that a service still serves some client, if the probe's own address may be tied to a failed real server. */
+export function planOtherClientsCheck(service: Service, { description }: State): Stage {
+  const send: Action<Batches> = {
+    name: `find a client that ${service.name} serves`,
+    run: (testbed) =>
+      withExtraClientAddresses(
+        testbed,
+        service,
+        countAvailableClients(testbed.lab, service, PINNED_CLIENT_COUNT),
+        async (sources) => {
+          const batches: RequestBatch[] = [];
+          for (const source of sources)
+            if (!batches.some(isBatchSuccessful))
+              batches.push(
+                await sendBatch(testbed, service, { count: 1, sources: [source], timeoutMs: PROBE_TIMEOUT_MS }),
+              );
+          return batches;
+        },
+      ),
+  };
+  const evaluate = (recording: Recording): Evaluation => {
+    const batches = recording.result(send).value;
+    const { actual } = evaluateResponses(recording, service, batches);
+    return { verdict: passIf(batches.some(isBatchSuccessful)), actual };
+  };
+  const expected = `the service responds to some client addresses${description}`;
+  return { actions: [send], checks: [{ id: 'service.clients', subject: service.name, expected, evaluate }] };
 }
