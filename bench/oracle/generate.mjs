@@ -162,7 +162,9 @@ export function generateCase(seed) {
     rs2: server(2),
     rs3: server(3),
   };
-  if (node) nodes[node].setup = './setup.sh';
+  const script = buildScript?.(SCOPES[scope]);
+  // The host's kernel may lack tc's actions.
+  if (node) Object.assign(nodes[node], { setup: './setup.sh' }, script.includes('tc filter') && { kernel: 'uml' });
   const service = (name) => ({
     ...SERVICES[name],
     mode,
@@ -190,6 +192,5 @@ export function generateCase(seed) {
     limitMs && `limit ${limitMs} ms`,
     defect && `${node} ${defect} (${scope})`,
   ];
-  const script = buildScript?.(SCOPES[scope]);
   return { lab, script, fault, limitMs, description: description.filter(Boolean).join(', ') };
 }
