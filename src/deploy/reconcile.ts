@@ -77,10 +77,14 @@ export function reconcile(
   lab: Lab,
   kernels: ReadonlyMap<string, KernelName>,
   running: LabDeployment,
-  { recreate = false, unfinished = [] }: { readonly recreate?: boolean; readonly unfinished?: UnfinishedNodes } = {},
+  {
+    recreate = false,
+    unfinished = [],
+    kept = [],
+  }: { readonly recreate?: boolean; readonly unfinished?: UnfinishedNodes; readonly kept?: readonly string[] } = {},
 ): DeploymentPlan {
   const reason = getRecreateReason(running, { recreate, unfinished });
-  if (reason === undefined) return planRepair(lab, kernels, running, unfinished);
+  if (reason === undefined) return planRepair(lab, kernels, running, unfinished, kept);
   const names = lab.nodes.map((n) => n.name);
   const stages: (readonly PlanOperation[])[] = [
     ...planRemoval(running.containers, reason),
@@ -96,18 +100,19 @@ export function reconcile(
   return stages.filter((stage) => stage.length > 0);
 }
 
-/** Plans the start of the nodes that a running fabric lacks. */
+/** Plans the start of the nodes that a running fabric lacks, except `kept`, which stay exited. */
 export function planRepair(
   lab: Lab,
   kernels: ReadonlyMap<string, KernelName>,
   running: LabDeployment,
   unfinished: UnfinishedNodes = [],
+  kept: readonly string[] = [],
 ): DeploymentPlan {
   const interrupted = lab.nodes
     .filter((n) => unfinished.includes(n.name) && running.nodes.has(n.name))
     .map((n) => n.name);
   const exited = lab.nodes
-    .filter((n) => running.nodes.get(n.name)?.running === false && !interrupted.includes(n.name))
+    .filter((n) => running.nodes.get(n.name)?.running === false && ![...interrupted, ...kept].includes(n.name))
     .map((n) => n.name);
   const absent = lab.nodes.filter((n) => !running.nodes.has(n.name)).map((n) => n.name);
   const toCreate = [...absent, ...interrupted];

@@ -20,7 +20,7 @@ static int check_response(const char *data, size_t len, int tcp) {
   unsigned short id;
   const char *text;
   size_t text_len;
-  if (dns_answer(data, len, tcp, &id, &text, &text_len) != 1) return 0;
+  if (dns_answer(data, len, tcp, &id, &text, &text_len) <= 0) return 0;
   if (!text) CHECK(text_len == 0);
   else CHECK(text >= data && text + text_len <= data + len);
   if (text_len > 0) CHECK(text[0] == '{' && text[text_len - 1] == '}');

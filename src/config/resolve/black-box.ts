@@ -73,10 +73,10 @@ export function resolveExchange(
   const { name, app } = service;
   const isHttp = speaksHttp(service);
   const rules = [
-    ['request', 'host', request?.host, isHttp, 'HTTP'],
+    ['request', 'host', request?.host, isHttp || app === 'dns', 'HTTP and the app dns'],
     ['request', 'path', request?.path, isHttp, 'HTTP'],
     ['request', 'data', request?.data, app === 'raw', 'the app raw'],
-    ['response', 'status', response?.status, isHttp, 'HTTP'],
+    ['response', 'status', response?.status, isHttp || app === 'dns', 'HTTP and the app dns'],
     ['response', 'contains', response?.contains, !['dns', 'connect', 'syslog'].includes(app), 'responses with text'],
   ] as const;
   for (const [section, key, value, applies, scope] of rules)

@@ -99,8 +99,10 @@ const tunnelSchema = z
 const requestSchema = z
   .strictObject(
     {
-      host: stringSchema('a host name', 'The Host header and TLS server name (default: the VIP)', (v) =>
-        /^[\w.-]{1,253}$/.test(v),
+      host: stringSchema(
+        'a host name',
+        'The Host header and TLS server name (default: the VIP), or the name that the app `dns` resolves',
+        (v) => /^[\w.-]{1,253}$/.test(v),
       ).optional(),
       path: stringSchema('a path that starts with / and has no spaces', 'The path and query (default /)', (v) =>
         /^\/[!-~]{0,1000}$/.test(v),
@@ -116,7 +118,11 @@ const requestSchema = z
 const responseSchema = z
   .strictObject(
     {
-      status: integerSchema('The HTTP status (default: any below 500)', 200, 599).optional(),
+      status: integerSchema(
+        'The HTTP status (default: any below 500). For DNS: 200 with records, 204 without, 403 for REFUSED, 404 for NXDOMAIN',
+        200,
+        599,
+      ).optional(),
       contains: stringSchema('up to 1000 characters', 'Text that the content must include', (v) =>
         /^[^\0]{1,1000}$/.test(v),
       ).optional(),

@@ -36,6 +36,8 @@ export interface Service {
   readonly response?: { readonly status?: number; readonly contains?: string };
   /** How long custom servers took to respond when the test began. */
   readonly latencyMs?: number;
+  /** The size of their largest response at that time. */
+  readonly responseBytes?: number;
 }
 
 /** A service without a forwarding mode: a proxy, NAT rules or a daemon on the directors serves its VIP. */

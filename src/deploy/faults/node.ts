@@ -72,8 +72,12 @@ export async function stopNode(executor: LabExecutor, node: string): Promise<Tim
   return Math.min(...timestampsUs);
 }
 
-/** Restarts and reconnects the nodes that have exited. Returns the time at which they are ready. */
-export async function restartExitedNodes(executor: LabExecutor, bootTimeoutMs: number): Promise<TimestampUs> {
+/** Restarts and reconnects the nodes that have exited, except `kept`. Returns the time at which they are ready. */
+export async function restartExitedNodes(
+  executor: LabExecutor,
+  kept: readonly string[],
+  bootTimeoutMs: number,
+): Promise<TimestampUs> {
   const options = { emit: () => undefined, signal: executor.signal };
   const { running, unfinished, lock } = await acquireLabLock(executor.engine, executor.running.name, {
     ...options,
@@ -81,7 +85,7 @@ export async function restartExitedNodes(executor: LabExecutor, bootTimeoutMs: n
   });
   try {
     const kernels = getRunningKernels(running);
-    const plan = reconcile(executor.lab, kernels, running, { unfinished });
+    const plan = reconcile(executor.lab, kernels, running, { unfinished, kept });
     await lock?.begin(getStartedNodes(plan));
     await new PlanRunner(executor.engine, executor.lab, kernels, running, { ...options, bootTimeoutMs }).run(plan);
     await lock?.commit();

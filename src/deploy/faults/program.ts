@@ -120,10 +120,13 @@ const EARLY_EXIT_MESSAGE = 'the service exited before it was ready';
 export async function restartFaultTarget(
   executor: LabExecutor,
   fault: Fault,
-  _: readonly FaultWithDefinition[],
+  others: readonly FaultWithDefinition[],
   bootTimeoutMs: number,
 ): Promise<TimestampUs> {
-  if (targetsEntireNode(fault)) return restartExitedNodes(executor, bootTimeoutMs);
+  const killed = others
+    .filter((o) => o.definition.getNodeEffect(o.fault) === 'exited' && o.fault.node !== fault.node)
+    .map((o) => o.fault.node);
+  if (targetsEntireNode(fault)) return restartExitedNodes(executor, killed, bootTimeoutMs);
   const start = scriptCommand('restart-program', fault.program ?? '');
   const { startedAtUs, code, stderr } = await executor.tryRunTimed(fault.node, start);
   if (code !== 0 && !stderr.includes(EARLY_EXIT_MESSAGE))

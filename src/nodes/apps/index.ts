@@ -82,7 +82,7 @@ export function speaksHttp(service: Service): boolean {
 /** What clients send to a service of the app `raw`, unless the lab file says otherwise. */
 const DEFAULT_MESSAGE = 'lvslab\n';
 
-/** Returns what clients send: a Host header and path for HTTP, and for other protocols any message. */
+/** Returns what clients send: a Host header and path for HTTP, a name for DNS, and otherwise any message. */
 export function getServiceRequest(service: Service): { host: string; path: string; message: string } {
   const { vip, port, protocol, app, hasCustomServers, request = {} } = service;
   const authority = request.host ? `${request.host}:${port}` : formatEndpoint(vip, port);
@@ -90,7 +90,7 @@ export function getServiceRequest(service: Service): { host: string; path: strin
   return {
     host: port === (app === 'https' ? 443 : 80) ? authority.replace(/:\d+$/, '') : authority,
     path: request.path ?? (hasCustomServers ? '/' : '/json'),
-    message: request.data ?? defaultMessage,
+    message: (app === 'dns' ? request.host : request.data) ?? defaultMessage,
   };
 }
 

@@ -19,7 +19,7 @@ const TRANSFER_LINE = /^(\d+) (\d+) (\d+) ([\d.]+) (\d+) (\S*) (.*)$/gm;
 /** Returns curl's options for one transfer, each with its value. */
 function getTransferOptions(
   service: Service,
-  { port = service.port, path, postBytes, headerBytes, timeoutMs }: CurlOptions,
+  { port = service.port, path, postBytes, timeoutMs }: CurlOptions,
 ): string[] {
   const { scheme = 'http' } = getServiceApp(service);
   const endpoint = formatEndpoint(service.vip, port);
@@ -29,7 +29,6 @@ function getTransferOptions(
     ...(scheme === 'https' ? ['--insecure', '--http1.1'] : []),
     // With this header, curl would abandon an upload when the response comes early.
     ...(postBytes ? [] : ['--header Connection:close']),
-    ...(headerBytes ? [`--header X-Padding:${'x'.repeat(headerBytes)}`] : []),
     ...(service.hasCustomServers ? ['--globoff', '--path-as-is', '--user-agent lvslab'] : []),
     ...(host ? [`--connect-to ::${endpoint}`] : []),
     `--url ${JSON.stringify(`${scheme}://${host ? `${host}:${port}` : endpoint}${path ?? getServiceRequest(service).path}`)}`,
@@ -38,13 +37,14 @@ function getTransferOptions(
 
 /** Builds the command that sends requests from one curl process, up to the first failure. */
 export function buildCurlBatchCommand(service: Service, options: CurlOptions): readonly string[] {
-  const { count, postBytes = 0, path, sources = [] } = options;
+  const { count, postBytes = 0, headerBytes, path, sources = [] } = options;
   const summary = service.hasCustomServers ? `=${service.response?.contains ?? ''}` : '';
   const output = [
     `--write-out "${summary ? '' : END_OF_BODY}${WRITE_OUT}"`,
     ...(summary || path === undefined ? [] : ['--output /dev/null']),
   ];
-  const config = [...getTransferOptions(service, options), ...output].join('\n');
+  const padding = headerBytes ? [`--header X-Padding:${'x'.repeat(headerBytes)}`] : [];
+  const config = [...getTransferOptions(service, options), ...padding, ...output].join('\n');
   return scriptCommand('curl-batch', service.vip, String(count), String(postBytes), summary, config, ...sources);
 }
 
@@ -54,6 +54,7 @@ export function formatCurlCommand(service: Service, options: CurlOptions): strin
     'curl -sS --fail-with-body',
     ...(options.sources ?? []).map((source) => `--interface ${source}`),
     ...(options.postBytes ? ['--data-binary @-'] : []),
+    ...(options.headerBytes ? [`--header X-Padding:$(printf %0${options.headerBytes}d 0)`] : []),
     ...getTransferOptions(service, options),
   ].join(' ');
 }

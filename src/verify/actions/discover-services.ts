@@ -8,8 +8,10 @@ import {
 } from '../../core/model/derived-services.ts';
 import type { App, Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getNodeAddresses, getPrimaryClient } from '../../core/model/lookup.ts';
+import { getAddressFamily, getNodeAddresses, getPrimaryClient, listServices } from '../../core/model/lookup.ts';
 import type { BlackBoxService, Service } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import { pollUntil } from '../../core/util/poll.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -23,9 +25,13 @@ const INFRASTRUCTURE = /"(keepalived|zebra|mgmtd|staticd|ospf6?d|bgpd|bfdd|nodec
 const FIRST_EPHEMERAL_PORT = 32_768;
 /** How long a server may take over its first response. */
 const SLOW_RESPONSE_MS = 10_000;
+/** How much longer than the first one another server may take. */
+const SLOWER_SERVER_MS = 3000;
 /** A shorter latency changes no timeout or number of requests that matters. */
 const MIN_LATENCY_MS = 100;
 
+/** Over TCP, only this port is tried with DNS. Other servers would wait for the rest of the request, or log an error. */
+const DNS_PORT = 53;
 /** The apps to try, each with its timeout. TLS comes before HTTP, because servers answer HTTP on a TLS port with an error page. */
 const CANDIDATES: Readonly<Record<Protocol, readonly (readonly [App, number])[]>> = {
   tcp: [
@@ -52,7 +58,33 @@ export async function discoverServices(executor: LabExecutor, lab = executor.lab
   const observe = <S extends Service>(all: readonly S[]) =>
     Promise.all(all.map((s) => observeService(executor, lab, s).catch((error) => ignoreUnreadable(error, s))));
   const [virtual, others] = await Promise.all([observe(services), blackBoxServices && observe(blackBoxServices)]);
-  return { ...rest, services: virtual, ...(others && { blackBoxServices: others }) };
+  const untestedServices = [
+    ...new Set([...(lab.untestedServices ?? []), ...(await listUndeclaredPorts(executor, lab, vips))]),
+  ];
+  return {
+    ...rest,
+    services: virtual,
+    ...(others && { blackBoxServices: others }),
+    ...(untestedServices[0] && { untestedServices }),
+  };
+}
+
+/** Lists the ports that the directors serve on VRRP addresses beside the declared services, such as `tcp 10.0.0.100:8080`. */
+async function listUndeclaredPorts(
+  executor: LabExecutor,
+  lab: Lab,
+  derivedVips: readonly string[],
+): Promise<readonly string[]> {
+  const vips = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)).filter((vip) => !derivedVips.includes(vip));
+  const lists = (lab.blackBoxServices ? vips : []).map(async (vip) =>
+    (await listServedPorts(executor, lab, vip))
+      .filter(
+        ({ port, protocol }) =>
+          !listServices(lab).some((s) => s.vip === vip && s.port === port && s.protocol === protocol),
+      )
+      .map(({ port, protocol }) => `${protocol} ${formatEndpoint(vip, port)}`),
+  );
+  return (await Promise.all(lists)).flat();
 }
 
 function ignoreUnreadable<T>(error: unknown, fallback: T): T {
@@ -100,27 +132,35 @@ async function observeService<S extends Service>(executor: LabExecutor, lab: Lab
   const { needsDetection, ...detected } = service as BlackBoxService;
   if (!service.hasCustomServers || lab.startsUnconfigured || getServiceApp(service).oneWay) return service;
   const client = getPrimaryClient(lab, service).name;
-  const send = async (app: App, timeoutMs: number) => {
+  const send = async (app: App, timeoutMs: number, count = 1) => {
     const candidate = { ...service, app };
-    return parseRequests(
-      await executor.run(client, buildRequestCommand(candidate, { count: 1, timeoutMs })),
-      candidate,
-    )[0];
+    return parseRequests(await executor.run(client, buildRequestCommand(candidate, { count, timeoutMs })), candidate);
   };
   const wait = { timeoutMs: maxStartupMs(lab, service), intervalMs: 100, signal: executor.signal };
   if (
     service.protocol === 'tcp' &&
-    !(await pollUntil(async () => (await send('connect', 500))?.status || undefined, wait))
+    !(await pollUntil(async () => (await send('connect', 500))[0]?.status || undefined, wait))
   )
     return service;
   const candidates = needsDetection
-    ? CANDIDATES[service.protocol].filter(([app]) => fitsDeclaration(service, app))
+    ? [...(service.port === DNS_PORT ? [['dns', 1000] as const] : []), ...CANDIDATES[service.protocol]].filter(
+        ([app]) => fitsDeclaration(service, app),
+      )
     : [[service.app, SLOW_RESPONSE_MS] as const];
   const detect = async () => {
     for (const [app, timeoutMs] of candidates) {
-      const response = await send(app, timeoutMs);
-      if (response?.status)
-        return { ...detected, app, ...(response.ms >= MIN_LATENCY_MS && { latencyMs: Math.round(response.ms) }) } as S;
+      const [first] = await send(app, timeoutMs);
+      if (!first?.status) continue;
+      // The servers may differ, so each should get a request.
+      const others = await send(
+        app,
+        Math.ceil(2 * first.ms) + SLOWER_SERVER_MS,
+        isVirtualService(service) ? service.realServers.length : 3,
+      );
+      const responses = [first, ...others.filter(({ status }) => status > 0)];
+      const latencyMs = Math.round(Math.max(...responses.map(({ ms }) => ms)));
+      const responseBytes = Math.max(...responses.map(({ bytes }) => bytes));
+      return { ...detected, app, responseBytes, ...(latencyMs >= MIN_LATENCY_MS && { latencyMs }) } as S;
     }
     return undefined;
   };

@@ -15,6 +15,7 @@ import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { getExpectedStatus, getRequestTimeoutMs, parseRequests } from '../analysis/requests.ts';
+import { formatStatus } from '../analysis/responses.ts';
 import { maxStartupMs } from '../prediction/budget.ts';
 import { discoverServices } from './discover-services.ts';
 import { KEEPALIVED_START_TIMEOUT_MS } from './readiness.ts';
@@ -53,19 +54,20 @@ export async function waitForFirstResponses(
   const electedMs = performance.now() + (hasElection ? maxStartupPreemptionMs(lab) : 0);
   const report = (service: Service, code: number, output: string) => {
     const endpoint = formatEndpoint(service.vip, service.port);
+    const at = service.name.startsWith(endpoint) ? '' : ` at ${endpoint}`;
     const [response] = parseRequests(output, service);
     const content =
-      response && speaksHttp(service)
-        ? `status ${response.status}${response.server && ` from ${response.server}`}`
+      response && (speaksHttp(service) || service.app === 'dns')
+        ? `${formatStatus(service, response.status)}${response.server && ` from ${response.server}`}`
         : output.trim().replaceAll('\r', ' / ');
     const problem = response?.status
-      ? `responded at ${endpoint} with ${content}`
-      : `did not respond at ${endpoint} within ${formatMs(maxStartupMs(lab, service))}`;
+      ? `responded${at} with ${content}`
+      : `did not respond${at} within ${formatMs(maxStartupMs(lab, service))}`;
     // A working server of an unknown protocol may ignore the request. `lab test` looks at the packets.
     if (code !== 0 && !('needsDetection' in service && service.app === 'raw')) failed.push(service.name);
     const text =
       code === 0
-        ? `responded at ${endpoint} after ${formatMs(performance.now() - startMs)}: ${content}`
+        ? `responded${at} after ${formatMs(performance.now() - startMs)}: ${content}`
         : `${problem}; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
     emit({ type: 'note', text: `${service.name} ${text}` });
   };

@@ -31,6 +31,9 @@ const REQUESTS_PER_DIRECTOR = 8;
 /** Two full-size TCP segments, and less than the header limit of common HTTP servers. */
 const PADDING_BYTES = 3000;
 
+/** The default EDNS buffer size of BIND, Unbound and dnsmasq. dnsmasq ignores a larger query. */
+const MAX_DNS_DATAGRAM_BYTES = 1232;
+
 /** Large requests in each direction. If one request tests both, `downloads` is empty. */
 export interface LargeTransfer {
   readonly payloadBytes: number;
@@ -55,6 +58,7 @@ export function getLargeRequestBytes(
   const { largeResponseBytes, oneWay } = getServiceApp(service);
   if (service.protocol !== 'udp') return largeResponseBytes ?? (service.protocol === 'tcp' ? PADDING_BYTES : undefined);
   if (service.request?.data !== undefined) return undefined;
+  if (service.app === 'dns' && service.hasCustomServers) return MAX_DNS_DATAGRAM_BYTES;
   const mtu = getSegmentMtu(lab, getEgressSegment(client, service.vip));
   const headerBytes = getAddressFamily(service.vip) === 4 ? 28 : 48;
   // The capture cannot match the fragments of a datagram to its receipt, so it must fit into any tunnel.
@@ -67,6 +71,11 @@ export function getLargeRequestBytes(
   );
 }
 
+/** Returns the options that pad a request to a server without the built-in pages. */
+export function getPaddingOptions(service: Service, bytes: number): RequestOptions {
+  return speaksHttp(service) ? { headerBytes: bytes } : { postBytes: bytes };
+}
+
 /** Downloads and uploads large payloads. curl can exit while an upload is still in its socket, so this waits for it. */
 async function transfer(testbed: Testbed, service: Service, options: RequestOptions): Promise<LargeTransfer> {
   const { lab } = testbed;
@@ -75,22 +84,17 @@ async function transfer(testbed: Testbed, service: Service, options: RequestOpti
   const send = (more: RequestOptions) =>
     sendBatch(testbed, service, { count: countLargeRequests(lab, service), ...options, ...more });
   if (getServiceApp(service).largeResponseBytes === undefined) {
-    // Behind a proxy, the built-in servers still have their large page.
-    const hasLargePage =
-      speaksHttp(service) && !service.request?.path && !!findBaseline(testbed.recording, service)?.servers[0];
-    const downloads = hasLargePage
-      ? [
-          await sendBatch(
-            testbed,
-            { ...service, response: {} },
-            { count: countLargeRequests(lab, service), ...options, path: '/big' },
-          ),
-        ]
-      : [];
+    const { hasLargePage, paddedStatus } = findBaseline(testbed.recording, service) ?? {};
+    const sendExpecting = (status: number | undefined, more: RequestOptions) =>
+      sendBatch(testbed, status ? { ...service, response: { status } } : service, {
+        count: countLargeRequests(lab, service),
+        ...options,
+        ...more,
+      });
     return {
       payloadBytes,
-      downloads,
-      uploads: [await send(speaksHttp(service) ? { headerBytes: payloadBytes } : { postBytes: payloadBytes })],
+      downloads: hasLargePage ? [await sendExpecting(200, { path: '/big' })] : [],
+      uploads: [await sendExpecting(paddedStatus, getPaddingOptions(service, payloadBytes))],
     };
   }
   const downloads = await send({ path: '/big' });

@@ -1,13 +1,10 @@
-import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import { getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
 import type { RealServer, Service, VirtualService } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
 import { formatList } from '../../core/text/list.ts';
 import { clientsToReachAllServers, countAvailableClients, schedulesBySource } from '../analysis/client-addresses.ts';
 import { findUnreachedServers } from '../analysis/connection-attribution.ts';
 import type { RequestBatch } from '../analysis/requests.ts';
-import { getRespondingServers, isBatchSuccessful, limitRequestCount } from '../analysis/requests.ts';
-import { computeBaseline, findBaseline } from '../analysis/responses.ts';
+import { isBatchSuccessful } from '../analysis/requests.ts';
 import { findServerWeight } from '../analysis/tables.ts';
 import { readTraffic } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -91,26 +88,6 @@ export async function forEachMissedServer(
       () => send(description),
     );
   }
-}
-
-/** Enough for a proxy to use a server with 2% of the weight, with a probability of 98%. */
-const BASELINE_REQUESTS = 200;
-
-/** Records how a service with custom servers responds, unless that is known or no request succeeds. */
-export async function recordBaseline(testbed: Testbed, service: Service): Promise<void> {
-  if (!service.hasCustomServers || findBaseline(testbed.recording, service)) return;
-  const { lab } = testbed;
-  const batches: RequestBatch[] = [];
-  for (const { name: client } of listExpectedClients(lab, service))
-    batches.push(await sendBatch(testbed, service, { client }));
-  const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
-  const hasUnusedServer = lab.nodes.some((n) => n.kind !== 'director' && n.serve[0] && !responders.includes(n.name));
-  if (isVirtualService(service)) batches.push(...(await sendToMissedServers(testbed, service, batches)));
-  else if (hasUnusedServer && responders.some(Boolean))
-    batches.push(await sendBatch(testbed, service, { count: limitRequestCount(service, BASELINE_REQUESTS) }));
-  const responses = batches.flatMap((batch) => batch.requests.filter((r) => r.ok));
-  if (responses[0])
-    testbed.record({ kind: 'baseline', timeUs: testbed.recording.nowUs, ...computeBaseline(lab, service, responses) });
 }
 
 export function sendFromNewClients(testbed: Testbed, service: Service, wanted: number): Promise<RequestBatch> {

@@ -219,7 +219,7 @@ export async function waitForTimerCycle(
   const transitions = readTransitions(recording, Math.max(changeUs, windowUs)).filter((t) => !matchesAny(t, ignored));
   const sinceUs = Math.max(changeUs, ...transitions.map(({ timeUs }) => timeUs));
   const getRemainingMs = (checkers: readonly CheckerStatus[]) =>
-    getTimerCycleMs(lab, checkers) - (testbed.recording.nowUs - sinceUs) / 1000;
+    getTimerCycleMs(lab, checkers, faults) - (testbed.recording.nowUs - sinceUs) / 1000;
   // A custom configuration may have slower checks than the lab file says.
   let checkers: readonly CheckerStatus[] = [];
   do {

@@ -80,6 +80,7 @@ export interface RequestBatch extends TimeRange {
 
 const MAX_TIMEOUT_MS = 30_000;
 const MAX_BATCH_MS = 4000;
+const CAPTURED_BYTES_PER_MS = 1000;
 
 const REQUEST_SCHEMA = z.strictObject({
   status: z.int().nonnegative(),
@@ -127,8 +128,8 @@ export function toRequestResult(
 }
 
 /** Returns the status that a response must have. Undefined for any below 500. */
-export function getExpectedStatus({ response, hasCustomServers }: Service): number | undefined {
-  return response?.status ?? (hasCustomServers ? undefined : 200);
+export function getExpectedStatus({ app, request, response, hasCustomServers }: Service): number | undefined {
+  return response?.status ?? (hasCustomServers && !(app === 'dns' && request?.host) ? undefined : 200);
 }
 
 /** Returns the timeout for a service that may be slow, given the one for a service that responds at once. */
@@ -136,9 +137,14 @@ export function getRequestTimeoutMs({ latencyMs = 0 }: Pick<Service, 'latencyMs'
   return Math.min(MAX_TIMEOUT_MS, usualMs + 3 * latencyMs);
 }
 
+/** Returns how far apart requests must be, so that the capture keeps up with a large page. */
+export function minRequestIntervalMs({ responseBytes = 0 }: Service): number {
+  return responseBytes / CAPTURED_BYTES_PER_MS;
+}
+
 /** Returns how many of `count` sequential requests to send, so that a slow service is not kept busy for minutes. */
 export function limitRequestCount(service: Service, count: number): number {
-  const affordable = 2 * Math.floor(MAX_BATCH_MS / (service.latencyMs ?? 0) / 2);
+  const affordable = 2 * Math.floor(MAX_BATCH_MS / Math.max(service.latencyMs ?? 0, minRequestIntervalMs(service)) / 2);
   return Math.min(count, Math.max(affordable, 4, 2 * getRealServers(service).length));
 }
 

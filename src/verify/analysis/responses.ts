@@ -22,6 +22,18 @@ export interface ResponseSummary {
   readonly digest?: number;
 }
 
+/** The statuses that images/node/src/common/dns.h gives to DNS responses. */
+const DNS_STATUSES: Readonly<Record<number, string>> = {
+  200: 'NOERROR',
+  204: 'NODATA',
+  403: 'REFUSED',
+  404: 'NXDOMAIN',
+};
+
+export function formatStatus({ app }: Service, status: number): string {
+  return app === 'dns' ? (DNS_STATUSES[status] ?? 'a DNS error') : `status ${status}`;
+}
+
 export function findBaseline(recording: Recording, { name }: Service): RecordingEntry<'baseline'> | undefined {
   return recording.entries('baseline').find(({ service }) => service === name);
 }
@@ -62,7 +74,7 @@ export function describeUnexpectedResponse(
   if (status === undefined) return undefined;
   const baseline = service.hasCustomServers && findBaseline(recording, service);
   if (baseline && status !== (service.response?.status ?? baseline.status))
-    return `status ${status} instead of ${baseline.status}`;
+    return `${formatStatus(service, status)} instead of ${service.app === 'dns' ? formatStatus(service, baseline.status) : baseline.status}`;
   if (server !== '' && !isExpectedServer(recording, service, parseRealServerKey(server).node, timeUs))
     return `status ${status} from ${server}, which is not one of its servers`;
   const mustBeNamed = getServiceApp(service).identifiesServer || 'servers' in service;
@@ -70,7 +82,7 @@ export function describeUnexpectedResponse(
   // A spare server has no page in the baseline.
   const isComparable =
     baseline && (server === '' || (baseline.servers.includes(server) && !isBuiltInServer(recording.lab, server)));
-  const digests = isComparable && !service.response ? baseline.digests : undefined;
+  const digests = isComparable && !service.response?.contains ? baseline.digests : undefined;
   return digest === undefined || (digests?.includes(digest) ?? true)
     ? undefined
     : `status ${status} with other content than at the start`;
@@ -119,7 +131,7 @@ export function describeRequestFailure(
   if (status === 0 && getServiceApp(service).oneWay) return 'lost';
   if (status === 0) return bytes > 0 ? 'incomplete response' : 'no response';
   const lacksText = status === (getExpectedStatus(service) ?? Math.min(status, 499));
-  return `status ${status}${server && ` from ${server}`}${lacksText ? ` without "${service.response?.contains}"` : ''}`;
+  return `${formatStatus(service, status)}${server && ` from ${server}`}${lacksText ? ` without "${service.response?.contains}"` : ''}`;
 }
 
 /** The page of lvslab's own server shows the addresses of each connection, so it has no stable digest. */

@@ -7,7 +7,7 @@ import type { ProbeSample } from '../recording/probe-sample.ts';
 import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { computeDistribution } from '../results/distribution.ts';
-import { describeUnexpectedResponse } from './responses.ts';
+import { describeUnexpectedResponse, formatStatus } from './responses.ts';
 
 /** What one client's probe reported about one service. */
 export interface ProbeSeries {
@@ -52,10 +52,10 @@ function groupSamples(recording: Recording, startUs: number): ReadonlyMap<string
 /** Marks a sample with an unexpected response as failed. */
 export function evaluateSample(recording: Recording, service: Service, sample: ProbeSample): ProbeSample {
   const { ok, why, status, server, digest, kind, at } = sample;
-  if (why === 'status') return { ...sample, why: `status ${status}` };
+  if (why === 'status') return { ...sample, why: formatStatus(service, status ?? 0) };
   if (why === 'content') return { ...sample, why: `status ${status} without "${service.response?.contains}"` };
   // Frames of a WebSocket and datagrams of a stream are not whole responses.
-  if (!ok || (kind !== 'new' && !server && !(service.hasCustomServers && isHeld(sample)))) return sample;
+  if (!ok || (kind !== 'new' && !server && !service.hasCustomServers)) return sample;
   const response = { ...(status && { status }), ...(server && { server }), ...(digest !== undefined && { digest }) };
   const problem = describeUnexpectedResponse(recording, service, response, at);
   return problem ? { ...sample, ok: false, why: problem } : sample;

@@ -148,7 +148,13 @@ function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage 
   const isDeepest = phase.active.length === step.faults.length && fault !== step.interruption?.fault;
   const expectsDown = step.during.some((e) => e.kind === 'unreachable' && e.service === service.name);
   if (isDeepest && (outage === 'until-healed' || expectsDown)) return 'down';
-  if (outage === 'partial')
+  // Of overlapping faults, those that the cluster is configured to survive do not explain lasting losses.
+  const isSurvivable =
+    !isDeepest &&
+    fault !== step.interruption?.fault &&
+    !!getOutageBudget(phase, service) &&
+    !faultDefinitions[fault.kind].isErratic;
+  if (outage === 'partial' && !(isSurvivable && getNode(lab, fault.node).kind === 'director'))
     return isVirtualService(service) && schedulesBySource(service) && affectsOnlyRealServer(lab, service, fault)
       ? 'pinned'
       : 'some';

@@ -5,20 +5,24 @@ import { MAX_HELD_CONNECTIONS } from '../../core/model/scheduling.ts';
 import type { Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
+import { isSelected } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../nodes/drivers/timeouts.ts';
+import { minRequestIntervalMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 
 /** Time between requests to a service while no transition is pending. */
 const BACKGROUND_INTERVAL_MS = 100;
 
-/** Returns why the probes leave a service out, if they do. A step can insist on one with a low limit by naming it. */
+/** Returns why the probes leave a service out, if they do. A step insists on one with a low connection limit by naming it, or by limiting its damage. */
 export function explainUnprobedService(lab: Lab, service: Service, step?: Step): string | undefined {
   if (getServiceApp(service).oneWay && service.hasCustomServers)
     return 'custom servers do not report which datagrams they receive';
-  if (!isVirtualService(service) || (step && 'services' in step && step.services?.includes(service.name)))
-    return undefined;
+  const isNamed = step && 'services' in step && step.services?.includes(service.name);
+  const isLimited =
+    step?.kind === 'fault' && isSelected(step, service) && (step.outage ?? step.flow ?? step.failback) !== undefined;
+  if (!isVirtualService(service) || isNamed || isLimited) return undefined;
   // Closed connections count towards a limit until they expire.
   const lingering = maxConnectionLingerMs(lab, service) / BACKGROUND_INTERVAL_MS;
   const hasLowLimit = service.realServers.some(
@@ -60,7 +64,10 @@ export function getProbeIntervalMs(
 ): number {
   const own = urgent.filter(({ client }) => client === series.client);
   const index = own.findIndex((other) => isSameSeries(other, series));
-  const { probeIntervalMs: minMs = PROBE_INTERVAL_MS } = getServiceApp(series.service);
+  const minMs = Math.max(
+    getServiceApp(series.service).probeIntervalMs ?? PROBE_INTERVAL_MS,
+    minRequestIntervalMs(series.service),
+  );
   if (index >= 0) return Math.max(minMs, index === 0 ? 0 : PROBE_INTERVAL_MS * (own.length - 1));
   return Math.max(
     minMs,

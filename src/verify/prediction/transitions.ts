@@ -194,19 +194,29 @@ function canFailHealthCheck(lab: Lab, { kind, node, amount = '' }: Fault, { time
   return kind === 'delay' ? MAX_CHECK_ROUND_TRIPS * (parseDuration(amount) ?? 0) >= timeoutMs : kind !== 'duplicate';
 }
 
-/** The health checks of a proxy on the directors are unknown. HAProxy's defaults take this long: inter 2s, fall 3. */
-const PROGRAM_CYCLE_MS = 6000;
+/**
+ * The timers of a proxy on the directors are unknown. By default, HAProxy notices a failed server after 6 s (inter 2s,
+ * fall 3), and nginx tries it again within 11 s (fail_timeout 10s, in whole seconds).
+ */
+const PROXY_CYCLE_MS = { healthy: 6000, withFailedServer: 12_000 };
 
 /**
  * Returns how long a state must last until every health check and tracker has run once in it. A health check that has
  * then begun to fail extends the wait by its retries.
  */
-export function getTimerCycleMs(lab: Lab, checks: readonly (HealthTimers & { readonly pages: number })[] = []): number {
+export function getTimerCycleMs(
+  lab: Lab,
+  checks: readonly (HealthTimers & { readonly pages: number })[] = [],
+  faults: readonly Fault[] = [],
+): number {
+  const hasFailedServer = faults.some(({ node }) => getNode(lab, node).kind !== 'director');
   const declared = lab.services.flatMap(({ health }) =>
     health ? { ...health, pages: countCheckedPages(health) } : [],
   );
   return Math.max(
-    lab.blackBoxServices?.length && getDirectors(lab).some((d) => d.programs) ? PROGRAM_CYCLE_MS : 0,
+    lab.blackBoxServices?.length && getDirectors(lab).some((d) => d.programs)
+      ? PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy']
+      : 0,
     ...[...declared, ...checks].map(({ intervalMs, timeoutMs, pages }) => Math.max(1, pages) * intervalMs + timeoutMs),
     ...lab.vrrp.map(({ trackerDelayMs = 0 }) => trackerDelayMs),
   );

@@ -36,7 +36,17 @@ interface EntryFields {
    * How a service with custom servers responded in the healthy lab: its status, the servers that named themselves, and
    * the digests of the other responses. Without `digests`, their content varies.
    */
-  baseline: { service: string; status: number; servers: readonly string[]; digests?: readonly number[] };
+  baseline: {
+    service: string;
+    status: number;
+    servers: readonly string[];
+    digests?: readonly number[];
+    /** The status for a padded request, which a server may reject. */
+    paddedStatus?: number;
+    /** Whether the large page of the built-in servers can be reached. */
+    hasLargePage?: boolean;
+    certificateProblems?: readonly string[];
+  };
   /** Requests of a load have finished, the last one at `timeUs`. */
   load: LoadBatch;
   /** A director's table, when first read and after each change other than its counters, which happened after `sinceUs`. */

@@ -122,7 +122,7 @@ function planReadyCheck(lab: Lab, step: FaultStep, selected: readonly ProbeSerie
     };
   };
   const requires = services.flatMap((s) => [
-    { id: 'service.responds', subject: s.name },
+    { id: 'service.responds', subject: s.name, mustPass: true } as const,
     ...(isVirtualService(s) ? getHealthPrerequisites(lab, s) : []),
   ]);
   return {

@@ -8,13 +8,15 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
 import type { Action } from '../actions/action.ts';
+import { recordBaseline } from '../actions/baseline.ts';
 import { createCacheFlushAction } from '../actions/neighbours.ts';
-import { recordBaseline, sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
+import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
 import type { RequestBatch } from '../analysis/requests.ts';
 import { readTraffic } from '../analysis/traffic.ts';
 import {
   buildReachabilityCheck,
   buildResponseCheck,
+  planCertificateCheck,
   planClientsCheck,
   planProxiedServersCheck,
 } from '../checks/availability/reachability.ts';
@@ -124,10 +126,11 @@ function planServiceChecks(
   };
   const responds = buildResponseCheck(service, send, state);
   const first = { waitingFor: 'responses', actions: [send], checks: [responds] };
-  const otherClients = planClientsCheck(service, clients);
-  const large = { ...planLargeTransferCheck(lab, service, clients, state), requires: [responds] };
+  const works: Prerequisite = { ...responds, mustPass: true };
+  const otherClients = [...planClientsCheck(service, clients), ...planCertificateCheck(service)];
+  const large = { ...planLargeTransferCheck(lab, service, clients, state), requires: [works] };
   if (!isVirtualService(service))
-    return [first, ...withPrerequisites([responds], [...otherClients, planProxiedServersCheck(service, state)]), large];
+    return [first, ...withPrerequisites([works], [...otherClients, planProxiedServersCheck(service, state)]), large];
   const sendToMissed: typeof send = {
     name: 'send requests to missed servers',
     run: (testbed) => sendToMissedServers(testbed, service, testbed.recording.result(send).value),
@@ -139,7 +142,7 @@ function planServiceChecks(
   return [
     first,
     ...early,
-    ...withPrerequisites([responds], [...otherClients, ...(domain ? [planEcmpCheck(lab, domain, service)] : [])]),
+    ...withPrerequisites([works], [...otherClients, ...(domain ? [planEcmpCheck(lab, domain, service)] : [])]),
     {
       actions: [sendToMissed],
       checks: [...buildModeChecks(lab, service, traffic), buildReachabilityCheck(service, traffic, state)],

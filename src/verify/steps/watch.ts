@@ -2,9 +2,16 @@
 // invariants. Fault steps close their own windows, one for each phase.
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import { listUndeclaredVips } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, listServices } from '../../core/model/lookup.ts';
+import {
+  getAddressFamily,
+  getDirectors,
+  getNodeAddresses,
+  getServiceClients,
+  listServices,
+} from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
@@ -160,7 +167,16 @@ export function listUntested(lab: Lab, step: Step): readonly string[] {
     ...(hasRedundancy && !lab.scenario.some(({ kind }) => kind === 'fault')
       ? ['failovers: the scenario injects no fault']
       : []),
-    ...(lab.untestedServices ?? []).map((entry) => `${entry}: it is listed as untested`),
+    ...(lab.untestedServices ?? []).map((entry) => `${entry}: the lab has no service for it`),
+    ...services.flatMap((s) =>
+      lab.nodes
+        .filter(
+          (n) =>
+            n.kind === 'client' && !listExpectedClients(lab, s).includes(n) && !getServiceClients(lab, s).includes(n),
+        )
+        .filter((n) => getNodeAddresses(n).some((address) => getAddressFamily(address) === getAddressFamily(s.vip)))
+        .map((n) => `${s.name} from ${n.name}: it has no route to ${s.vip}`),
+    ),
     ...listUndeclaredVips(lab)
       .filter((vip) => !services.some((s) => s.vip === vip))
       .map((vip) => `requests to ${vip}: no program on the directors listens there`),

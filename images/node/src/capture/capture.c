@@ -28,9 +28,12 @@
 enum {
   /* Without a snapshot length, every queued frame reserves space for the largest possible frame. */
   SNAPLEN_BYTES = 2048,
-  BUFFER_BYTES = 8 << 20,
+  /* The segments share this much, within the limits for one. The largest buffer holds the download of a few megabytes. */
+  TOTAL_BUFFER_BYTES = 96 << 20,
+  MIN_BUFFER_BYTES = 8 << 20,
+  MAX_BUFFER_BYTES = 32 << 20,
   /* More than a buffer holds. */
-  MAX_QUEUED_FRAMES = BUFFER_BYTES / 512,
+  MAX_QUEUED_FRAMES = MAX_BUFFER_BYTES / 512,
   /* Frames wait in the buffers for this long, unless more than BURST_FRAMES have just arrived. */
   BATCH_MS = 50,
   BURST_FRAMES = 512,
@@ -99,7 +102,8 @@ static pcap_t *open_segment(const char *name, const char *filter) {
   pcap_t *pcap = pcap_create(name, error);
   if (!pcap) die("%s: %s", name, error);
   pcap_set_snaplen(pcap, SNAPLEN_BYTES);
-  pcap_set_buffer_size(pcap, BUFFER_BYTES);
+  int share = TOTAL_BUFFER_BYTES / (int)segment_count;
+  pcap_set_buffer_size(pcap, share < MIN_BUFFER_BYTES ? MIN_BUFFER_BYTES : share > MAX_BUFFER_BYTES ? MAX_BUFFER_BYTES : share);
   pcap_set_promisc(pcap, 1);
   /* Otherwise the kernel keeps the latest frames from us until its own timer expires. */
   pcap_set_immediate_mode(pcap, 1);

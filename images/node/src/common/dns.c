@@ -6,19 +6,21 @@
 
 #define HEADER 12
 
-/* 6server3lab0, type TXT, class IN (RFC 1035 section 4.1.2) */
-static const char QUESTION[] = "\6server\3lab\0\0\20\0\1";
+#define MAX_NAME 253
 
-size_t dns_query(char out[DNS_QUERY_MAX], unsigned short id, int tcp) {
+size_t dns_query(char out[DNS_QUERY_MAX], const char *name, unsigned short id, int tcp) {
   const char header[HEADER] = {(char)(id >> 8), (char)id, 1 /* recursion desired */, 0, 0, 1 /* one question */};
-  size_t question = sizeof QUESTION - 1, len = HEADER + question, offset = 0;
-  if (tcp) {
-    out[offset++] = 0;
-    out[offset++] = (char)len;
+  const char type_and_class[] = {0, 0, *name ? 1 /* A */ : 16 /* TXT */, 0, 1 /* IN */};
+  char *start = out + (tcp ? 2 : 0), *end = (char *)memcpy(start, header, HEADER) + HEADER;
+  if (!*name) name = "server.lab";
+  for (const char *label = name, *stop = name + strnlen(name, MAX_NAME); label < stop; label++) {
+    char *length = end++;
+    while (label < stop && *label != '.') *end++ = *label++;
+    *length = (char)(end - length - 1);
   }
-  memcpy(out + offset, header, HEADER);
-  memcpy(out + offset + HEADER, QUESTION, question);
-  return offset + len;
+  end = (char *)memcpy(end, type_and_class, sizeof type_and_class) + sizeof type_and_class;
+  if (tcp) out[0] = (char)((end - start) >> 8), out[1] = (char)(end - start);
+  return (size_t)(end - out);
 }
 
 void dns_large_query(char *out, size_t size, int tcp) {
@@ -42,14 +44,14 @@ int dns_answer(const char *data, size_t len, int tcp, unsigned short *id, const 
   }
   if (len < HEADER) return -1;
   *id = (unsigned short)(byte[0] << 8 | byte[1]);
-  /* Accept only responses with NOERROR or NXDOMAIN. */
   int code = byte[3] & 15;
-  if (!(byte[2] & 128) || (code != 0 && code != 3)) return -1;
+  int status = code == 0 ? (byte[6] | byte[7] ? 200 : 204) : code == 3 ? 404 : code == 5 ? 403 : 500;
+  if (!(byte[2] & 128)) return -1;
   *text = find_after(data, len, "{\"server\":\"");
   *text_len = 0;
-  if (!*text) return 1;
+  if (!*text) return status;
   *text -= sizeof "{\"server\":\"" - 1;
   const char *end = memchr(*text, '}', len - (size_t)(*text - data));
   if (end) *text_len = (size_t)(end - *text) + 1;
-  return 1;
+  return status;
 }

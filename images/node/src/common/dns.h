@@ -1,13 +1,16 @@
-/* The DNS query that identifies which name server responded: TXT server.lab. */
+/* DNS queries: for an address, or for TXT server.lab, which identifies the name server that responded. */
 #ifndef DNS_H
 #define DNS_H
 
 #include <stddef.h>
 
-#define DNS_QUERY_MAX 64
+#define DNS_QUERY_MAX 288
 
-/* Writes a query (RFC 1035 section 4.1); over TCP its length comes first (section 4.2.2). Returns its length. */
-size_t dns_query(char out[DNS_QUERY_MAX], unsigned short id, int tcp);
+/*
+ * Writes a query (RFC 1035 section 4.1) for the A record of `name`, or for TXT server.lab if that is empty. Over TCP its
+ * length comes first (section 4.2.2). Returns its length.
+ */
+size_t dns_query(char out[DNS_QUERY_MAX], const char *name, unsigned short id, int tcp);
 
 /*
  * Writes a query for TXT large.lab, padded to `size` bytes (RFC 7830), which must be at least DNS_QUERY_MAX. Over TCP,
@@ -16,7 +19,8 @@ size_t dns_query(char out[DNS_QUERY_MAX], unsigned short id, int tcp);
 void dns_large_query(char *out, size_t size, int tcp);
 
 /*
- * Parses a DNS response and extracts its ID and TXT data. Returns 1 if valid, 0 if incomplete, -1 if invalid. The TXT
+ * Parses a DNS response and extracts its ID and TXT data. Returns 0 if it is incomplete, -1 if it is invalid, and otherwise
+ * the nearest HTTP status: 200 with records, 204 without, 403 for REFUSED, 404 for NXDOMAIN, 500 for other errors. The TXT
  * data is optional, because a custom name server does not know the name.
  */
 int dns_answer(const char *data, size_t len, int tcp, unsigned short *id, const char **text, size_t *text_len);

@@ -130,9 +130,14 @@ int summarize_http_response(char *data, size_t len, int ended, const char *text,
     parsed = ended, keeps_alive = 0;
   }
   if (parsed != 1) return ended ? -1 : parsed;
+  /* The text of a page that must not be cached may change at any time, like that of a status page. Its title does not. */
+  int is_dynamic = header_includes(data, header.head, "\r\ncache-control:", "no-cache") || header_includes(data, header.head, "\r\ncache-control:", "no-store");
+  const char *title = is_dynamic ? find_after(body, body_len, "<title>") : NULL;
+  const char *title_end = title ? memchr(title, '<', (size_t)(body + body_len - title)) : NULL;
   const char *location = find_after(data, header.head, "\r\nlocation:");
   unsigned digest = digest_letters(FNV_OFFSET, location, location ? line_length(location, (size_t)(body - location)) : 0);
-  *out = (struct response_summary){header.status, !keeps_alive, memmem(body, body_len, text, strlen(text)) != NULL, digest_letters(digest, body, body_len), ""};
+  digest = title_end ? digest_letters(digest, title, (size_t)(title_end - title)) : digest_letters(digest, body, body_len);
+  *out = (struct response_summary){header.status, !keeps_alive, memmem(body, body_len, text, strlen(text)) != NULL, digest, ""};
   parse_server_name(data, header.head + body_len, out->server);
   return 1;
 }

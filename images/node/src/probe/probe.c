@@ -2,7 +2,7 @@
  * Usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT)...
  *
  * Sends requests to services continuously, as directed by lines on stdin, until stdin ends. See `modes` for MODE. HOST is
- * the Host header. REQUEST is the path for HTTP, and otherwise the message to send, if any. A response must have this
+ * the Host header. REQUEST is the path for HTTP, the name for DNS, or else any message to send. A response must have this
  * STATUS, or any below 500 for 0, and must include TEXT.
  *
  * TARGET is the index of a service among the arguments:
@@ -96,7 +96,7 @@ static struct target {
   const struct mode *mode;
   struct sockaddr_storage address;
   socklen_t address_len;
-  const char *host, *text;
+  const char *host, *text, *name;
   int status;
   struct buf request, keep_alive_request, held_request;
   long long interval_us, connect_us, timeout_us, next_us;
@@ -218,7 +218,7 @@ static void send_request(struct connection *c) {
   else if (errno != EAGAIN) end_connection(c, describe_errno(errno));
 }
 
-/* Parses what a connection has received. Returns 1 for a complete response, 0 if more is needed, -1 if it is invalid. */
+/* Parses what a connection has received. Returns more than 0 for a complete response, 0 if more is needed, -1 if it is invalid. */
 static int parse_response(struct connection *c, int ended, struct response_summary *out) {
   const struct target *t = c->target;
   char *data = c->response.data;
@@ -232,7 +232,7 @@ static int parse_response(struct connection *c, int ended, struct response_summa
     unsigned short id;
     const char *text;
     parse_server_name(data, len, out->server);
-    return dns_answer(data, len, !t->mode->udp, &id, &text, &text_len);
+    return out->status = dns_answer(data, len, !t->mode->udp, &id, &text, &text_len);
   }
   if (get_request(c) == &t->request || get_request(c) == &t->keep_alive_request || t->mode->holding == HOLD_REQUESTS)
     return summarize_http_response(data, len, ended, t->text, out);
@@ -304,7 +304,7 @@ static void send_stream_datagram(struct target *t, long long lag_us) {
     return;
   }
   t->stream[n % MAX_STREAM] = (struct datagram){SENT, n, start_us, lag_us};
-  size_t len = t->mode->protocol == DNS ? dns_query(text, (unsigned short)(n & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", n);
+  size_t len = t->mode->protocol == DNS ? dns_query(text, t->name, (unsigned short)(n & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", n);
   /* An error belongs to an earlier datagram: this one is lost if no response arrives. */
   send(t->stream_fd, text, len, MSG_NOSIGNAL);
 }
@@ -317,7 +317,7 @@ static void receive_stream_response(struct target *t) {
   unsigned short id = 0;
   const char *content;
   size_t content_len;
-  if (size <= 0 || (is_dns && dns_answer(text, (size_t)size, 0, &id, &content, &content_len) < 0)) return;
+  if (size <= 0 || (is_dns && (summary.status = dns_answer(text, (size_t)size, 0, &id, &content, &content_len)) < 0)) return;
   /* An ID has the last 16 bits of the number. */
   long long n = is_dns ? t->stream[id % MAX_STREAM].n : parse_sequence_number(text, (size_t)size);
   struct datagram *d = &t->stream[n % MAX_STREAM];
@@ -436,7 +436,7 @@ static void parse_target(char **args, struct target *t) {
     exit(2);
   }
   char query[DNS_QUERY_MAX];
-  if (mode->protocol == DNS) buf_add(&t->request, query, dns_query(query, 1, !mode->udp));
+  if (mode->protocol == DNS) buf_add(&t->request, query, dns_query(query, t->name = request, 1, !mode->udp));
   if (mode->protocol == RAW && *request) buf_add(&t->request, request, strlen(request));
   if (mode->protocol != HTTP) return;
   write_http_request(&t->request, request, t->host, "Connection: close\r\n");

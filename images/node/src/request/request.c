@@ -18,7 +18,7 @@
  *   -s  source address; repeat to rotate through several
  *   -b  send this many bytes: as a POST, a padded datagram or query, or after the response to -l or -m
  *   -H  the Host header and TLS server name
- *   -m  send this message instead of an HTTP request; any bytes are a response
+ *   -m  send this message instead of an HTTP request; any bytes are a response. With -d, the name to resolve
  *   -x  report whether the response has this text
  *   -c  only connect
  *   -l  read the server's banner line instead of sending an HTTP request
@@ -49,6 +49,7 @@
 #include "../common/stream.h"
 
 #define MAX_RESPONSE (64 << 20)
+#define MAX_ANSWER 4096
 #define MAX_FAILURES 3
 
 struct result {
@@ -100,7 +101,7 @@ static int send_all(struct stream *to_server, const char *payload, size_t size, 
 static int read_dns(size_t received, struct result *r) {
   unsigned short id;
   int parsed = dns_answer(data, received, !datagram, &id, &r->content, &r->content_len);
-  if (parsed > 0) r->status = 200, r->bytes = received;
+  if (parsed > 0) r->status = parsed, r->bytes = received;
   return parsed;
 }
 
@@ -190,7 +191,7 @@ static void request_raw(struct stream *s, struct result *r, double deadline_ms) 
 /* Writes the DNS query or datagram to `data`. Returns its length. */
 static size_t write_message(const char *text) {
   size_t size = post_bytes < DNS_QUERY_MAX ? 0 : post_bytes < MAX_RESPONSE ? (size_t)post_bytes : MAX_RESPONSE;
-  if (dns && size == 0) return dns_query(data, 1, !datagram);
+  if (dns && size == 0) return dns_query(data, message ? message : "", 1, !datagram);
   if (dns) dns_large_query(data, size, !datagram);
   else memcpy(memset(data, ' ', size), text, strlen(text));
   return size > strlen(text) ? size : strlen(text);
@@ -327,7 +328,7 @@ int main(int argc, char **argv) {
     if (r.status == 0) failed++;
     printf("{\"status\":%d,\"port\":%u,\"source\":\"%s\",\"ms\":%.2f,\"bytes\":%zu,\"unsent\":%d,", r.status, port, text, now_ms() - start_ms, r.bytes, r.unsent);
     printf("\"server\":\"%s\",\"digest\":%u,\"hasText\":%s,\"answer\":", r.summary.server, r.summary.digest, r.summary.has_text ? "true" : "false");
-    print_text(r.content, r.content_len);
+    print_text(r.content, r.content_len < MAX_ANSWER ? r.content_len : MAX_ANSWER);
     fputs("}\n", stdout);
     if (!keep_open && !one_port) stream_close(&s);
   }

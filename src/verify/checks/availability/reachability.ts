@@ -7,6 +7,7 @@ import { formatList } from '../../../core/text/list.ts';
 import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
 import { losesQuorum } from '../../../nodes/faults/server-effects.ts';
 import type { Action } from '../../actions/action.ts';
+import { findCertificateProblems } from '../../actions/baseline.ts';
 import { sendFromNewClients } from '../../actions/reach-servers.ts';
 import { createBatchAction, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
 import { countAvailableClients } from '../../analysis/client-addresses.ts';
@@ -23,6 +24,7 @@ import { describeRequestFailure, findBaseline, listExpectedServers } from '../..
 import { listServersInService } from '../../analysis/tables.ts';
 import { formatTally } from '../../analysis/tally.ts';
 import { describeServiceEndpoints, isServiceRequest, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
+import type { Testbed } from '../../collect/testbed.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
 import { PROBE_TIMEOUT_MS } from '../../recording/probe-sample.ts';
@@ -77,13 +79,19 @@ export function buildResponseCheck(service: Service, send: ActionRef<Batches>, {
     if (result.verdict === 'failed' && ignoresRequests(recording, service, batches))
       return {
         verdict: 'inconclusive',
-        actual: `${service.name} accepts requests, but replies in none of the protocols that lvslab tried; declare the service with request.data, or with app: connect`,
+        actual: `${service.name} accepts requests, but replies in none of the protocols that lvslab tried; if it works, declare the service with request.data, or with app: connect`,
         final: true,
       };
     const baseline = findBaseline(recording, service);
     const untested = [
-      ...(baseline && !baseline.digests && !service.response
+      ...(baseline && !baseline.digests && !service.response?.contains
         ? [`the content of ${service.name}, which varies; set response.contains`]
+        : []),
+      ...((baseline?.digests?.length ?? 0) > 1 && !service.response?.contains
+        ? [`which content of ${service.name} is right: its servers differ; set response.contains`]
+        : []),
+      ...(baseline && service.app === 'dns' && !service.request?.host
+        ? [`the records of ${service.name}; set request.host to a name that it must resolve`]
         : []),
       ...(service.app === 'connect' ? [`the responses of ${service.name}: clients only connect`] : []),
     ];
@@ -237,4 +245,21 @@ export function planOtherClientsCheck(service: Service, { description }: State):
   };
   const expected = `the service responds to some client addresses${description}`;
   return { actions: [send], checks: [{ id: 'service.clients', subject: service.name, expected, evaluate }] };
+}
+
+/** Checks that the certificate of a TLS service is as acceptable as it was at the start. Its issuer is not verified. */
+export function planCertificateCheck(service: Service): readonly Stage[] {
+  if (service.app !== 'https' || !service.hasCustomServers) return [];
+  const read = { name: 'read the certificate', run: (testbed: Testbed) => findCertificateProblems(testbed, service) };
+  const evaluate = (recording: Recording): Evaluation => {
+    const known = findBaseline(recording, service)?.certificateProblems ?? [];
+    const problems = recording.result(read).value;
+    return {
+      verdict: passIf(problems.every((problem) => known.includes(problem))),
+      actual: `the certificate ${formatList(problems) || 'is valid'}`,
+      ...(known[0] && { untested: [`the certificate of ${service.name}: it ${formatList(known)} from the start`] }),
+    };
+  };
+  const expected = `the certificate has not expired${service.request?.host ? `, and is valid for ${service.request.host}` : ''}`;
+  return [{ actions: [read], checks: [{ id: 'service.certificate', subject: service.name, expected, evaluate }] }];
 }

@@ -8,6 +8,7 @@ import type { LargeTransfer } from '../../actions/large-transfer.ts';
 import { createAllPathsTransferAction, getLargeRequestBytes } from '../../actions/large-transfer.ts';
 import { describeFrames } from '../../analysis/frames.ts';
 import { explainFailedRequests } from '../../analysis/requests.ts';
+import { formatStatus } from '../../analysis/responses.ts';
 import { formatTally } from '../../analysis/tally.ts';
 import { isTooBig } from '../../analysis/traffic.ts';
 import { findLossyTransfers, findTransfers, isUploadAcknowledged } from '../../analysis/transfers.ts';
@@ -45,10 +46,12 @@ export function evaluateTransfer(recording: Recording, result: ActionResult<Larg
     list.reduce((sum, b) => sum + b.count, 0),
   );
   const statuses = [...downloads, ...uploads].flatMap((b) =>
-    b.requests.flatMap((r) => (!r.ok && r.status > 0 ? `status ${r.status}` : [])),
+    b.requests.flatMap((r) => (!r.ok && r.status > 0 ? formatStatus(service, r.status) : [])),
   );
   const parts = [
-    ...(downloadCount > 0 ? [`${downloaded} of ${downloadCount} responses intact`] : []),
+    ...(downloadCount > 0
+      ? [`${downloaded} of ${downloadCount} ${hasPage ? 'responses' : 'downloads of /big'} intact`]
+      : []),
     `${uploaded} of ${uploadCount} ${hasPage ? 'POSTs intact' : 'large requests succeeded'}`,
     ...(statuses[0] ? [formatTally(statuses)] : []),
   ];

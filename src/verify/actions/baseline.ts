@@ -1,0 +1,70 @@
+import { X509Certificate } from 'node:crypto';
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import { listExpectedClients } from '../../core/model/client-addresses.ts';
+import { getPrimaryClient } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
+import { userShellCommand } from '../../core/util/shell.ts';
+import { speaksHttp } from '../../nodes/apps/index.ts';
+import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
+import { getRequestTimeoutMs, getRespondingServers, limitRequestCount } from '../analysis/requests.ts';
+import { computeBaseline, findBaseline } from '../analysis/responses.ts';
+import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import { formatCurlCommand } from './curl.ts';
+import { getLargeRequestBytes, getPaddingOptions } from './large-transfer.ts';
+import { sendToMissedServers } from './reach-servers.ts';
+import { sendBatch } from './requests.ts';
+
+/** Enough for a proxy to use a server with 2% of the weight, with a probability of 98%. */
+const BASELINE_REQUESTS = 200;
+
+/** Records how a service with custom servers responds, unless that is known or no request succeeds. */
+export async function recordBaseline(testbed: Testbed, service: Service): Promise<void> {
+  if (!service.hasCustomServers || findBaseline(testbed.recording, service)) return;
+  const { lab } = testbed;
+  const batches: RequestBatch[] = [];
+  for (const { name: client } of listExpectedClients(lab, service))
+    batches.push(await sendBatch(testbed, service, { client }));
+  const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
+  const hasUnusedServer = lab.nodes.some((n) => n.kind !== 'director' && n.serve[0] && !responders.includes(n.name));
+  if (isVirtualService(service)) batches.push(...(await sendToMissedServers(testbed, service, batches)));
+  else if (hasUnusedServer && responders.some(Boolean))
+    batches.push(await sendBatch(testbed, service, { count: limitRequestCount(service, BASELINE_REQUESTS) }));
+  const responses = batches.flatMap((batch) => batch.requests.filter((r) => r.ok));
+  if (!responses[0]) return;
+  const baseline = computeBaseline(lab, service, responses);
+  const sendOne = async (options: RequestOptions) =>
+    (await sendBatch(testbed, { ...service, response: {} }, { count: 1, ...options })).requests[0];
+  const payloadBytes = getLargeRequestBytes(lab, service);
+  const padded = payloadBytes && (await sendOne(getPaddingOptions(service, payloadBytes)));
+  // Behind a proxy, the built-in servers still have their large page. Without any response, the path may be at fault.
+  const page =
+    speaksHttp(service) && !service.request?.path && baseline.servers[0] && (await sendOne({ path: '/big' }));
+  testbed.record({
+    kind: 'baseline',
+    timeUs: testbed.recording.nowUs,
+    ...baseline,
+    ...(padded && padded.ok && { paddedStatus: padded.status }),
+    ...(page && { hasLargePage: [0, 200].includes(page.status) }),
+    ...(service.app === 'https' && { certificateProblems: await findCertificateProblems(testbed, service) }),
+  });
+}
+
+/**
+ * Lists why a client that trusts its issuer would still reject a service's certificate.
+ * @throws ObservationError if the service presents none.
+ */
+export async function findCertificateProblems(testbed: Testbed, service: Service): Promise<readonly string[]> {
+  const timeoutMs = getRequestTimeoutMs(service, REQUEST_TIMEOUT_MS);
+  const command = `${formatCurlCommand(service, { count: 1, timeoutMs })} --output /dev/null --write-out '%{certs}'`;
+  const { stdout } = await testbed.tryRun(getPrimaryClient(testbed.lab, service).name, userShellCommand(command));
+  const [pem] = /-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/s.exec(stdout) ?? [];
+  if (!pem) throw new ObservationError(`${service.name} presented no certificate`);
+  const certificate = new X509Certificate(pem);
+  const host = service.request?.host;
+  return [
+    ...(host && !certificate.checkHost(host) ? [`is not valid for ${host}`] : []),
+    ...(1000 * Date.parse(certificate.validTo) < testbed.recording.nowUs ? ['has expired'] : []),
+  ];
+}
