@@ -43,7 +43,7 @@ function findStoppedPrograms({ scenario, vrrp }: Lab, step: Step | undefined): r
 }
 
 /** The settings that injected faults change on purpose. */
-const FAULT_EFFECTS: readonly Cause[] = ['program', 'link', 'firewall'];
+const FAULT_EFFECTS: readonly Cause[] = ['program', 'firewall'];
 
 /** A failed check, with the recording up to its verdict and the state of the nodes. */
 export class Incident {
@@ -108,7 +108,8 @@ export class Incident {
     if (this.#stoppedPrograms.some((p) => p.node === node && text === `${p.program} is stopped`)) return true;
     // A director withdraws its route by removing the VIP.
     if (fault && cause === 'address' && scope) return getRoutingDomains(lab).some((d) => d.members.includes(node));
-    return this.recording.faultsAt().some((f) => f.node === node) && FAULT_EFFECTS.includes(cause);
+    const isFaultEffect = FAULT_EFFECTS.includes(cause) || (cause === 'link' && text.endsWith(' is down'));
+    return isFaultEffect && this.recording.faultsAt().some((f) => f.node === node);
   }
 
   /** Returns whether the scenario has broken something on a node on purpose. */

@@ -89,10 +89,13 @@ function planDetails(lab: Lab, service: VirtualService, { send, batches, traffic
     ...planIsolatedModeChecks(lab, service),
     ...planSchedulerChecks(lab, service),
   ];
-  const errors = buildErrorPacketsCheck(lab, service.name, (recording) => [
-    ...recording.packets({ startUs: recording.result(send).startUs }).filter(isRoutingError),
-    ...traffic(recording).packets,
-  ]);
+  const errors = buildErrorPacketsCheck(lab, service.name, (recording) => {
+    // Routing errors are normal while a lab comes up, unless it then fails. The probes use up their rate limit.
+    const hasFailed = batches(recording).some(({ requests }) => requests.some(({ ok }) => !ok));
+    const readyUs = recording.entries('window').at(-1)?.timeUs ?? recording.result(send).startUs;
+    const startUs = hasFailed ? recording.stepStartUs : readyUs;
+    return [...recording.packets({ startUs }).filter(isRoutingError), ...traffic(recording).packets];
+  });
   return {
     early: early.flatMap((stage) =>
       withPrerequisites(stage.checks?.some(({ id }) => EXPLANATORY_CHECKS.includes(id)) ? [] : [responds], [stage]),
