@@ -939,7 +939,7 @@ describe('a misconfigured scheduler', () => {
   it.each(Object.entries(replacements))(
     'replacing %s with %s fails both the scheduler check and the table check',
     (name, replacement) => {
-      const findResult = (id: string) => checks.find((r) => r.id === id && r.subject === name);
+      const findResult = (id: string) => checks.findLast((r) => r.id === id && r.subject === name);
       expect(findResult('table.scheduler')).toMatchObject({
         verdict: 'failed',
         actual: expect.stringContaining(replacement),
@@ -972,8 +972,8 @@ describe('service.servers', () => {
   }, NEGATIVE_TEST_TIMEOUT_MS);
 
   it.each(stickySchedulers)('detects an unresponsive server with the %s scheduler', (name) => {
-    const findResult = (id: string) => checks.find((r) => r.id === id && r.subject === name);
-    expect(findResult('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1') });
+    const findResult = (id: string) => checks.findLast((r) => r.id === id && r.subject === name);
+    expect(findResult('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('no response') });
   });
   it('detects traffic to a server that should have weight 0', () => {
     const reach = checks.find((r) => r.id === 'service.servers' && r.subject === 'wrr');

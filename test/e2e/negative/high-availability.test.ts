@@ -433,7 +433,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     broken: 'downloads hang because the backup has no connection state',
     diagnosis: { setting: /lvs_sync_daemon/ },
     caughtBy: 'failover.outage',
-    actual: /0 of 8 held connections survived.*first break: timeout/,
+    actual: /0 of 8 held connections survived, 0 of 2 idle/,
     node: 'lb1',
     conf: [/lvs_sync_daemon .*/, ''],
     scenario: [{ fault: { inject: 'kill:lb1', service: 'files', flows: 8, flow: 'survives' } }],

@@ -149,7 +149,7 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
         .map((r) => `${getRealServerName(r)} is out of service`),
       ...findUnreachedServers(lab, service, sent).map((r) => `no request reached ${getRealServerName(r)}`),
       ...idle
-        .filter((r) => !sent.servers.includes(r) && wasServerReached(lab, service, sent, r))
+        .filter((r) => (state.isAsDeclared || !sent.servers.includes(r)) && wasServerReached(lab, service, sent, r))
         .map((r) => `${getRealServerName(r)} received connections`),
     ];
     const batches = sent.batches.map((b) => `${b.description}: ${evaluateResponses(recording, service, [b]).actual}`);
