@@ -128,7 +128,7 @@ describe('collectors', () => {
     withTestbed('dr-one-arm', {}, async (testbed) => {
       const signalCapture = (signal: string) => testbed.runInFabric(['sh', '-c', `kill -${signal} $(pidof capture)`]);
       await signalCapture('STOP');
-      await testbed.run('client', ['ping', '-fqc', '5000', '192.168.100.2']);
+      await testbed.run('client', ['ping', '-fq', '-s', '1400', '-c', '20000', '192.168.100.2']);
       await signalCapture('CONT');
       await testbed.sync();
       expect(() => testbed.recording.packets()).toThrow(/^\d+ packets are missing from the capture of lan$/);

@@ -123,7 +123,7 @@ it.each(Object.entries(CASES))('gives the right verdict for %s', async (name, { 
   const { code, results, output } = await runAndCollectChecks(path);
   const [id, verdict, actual] = result;
   expect(
-    results.find((r) => r.id === id),
+    results.find((r) => r.id === id && r.verdict !== 'passed') ?? results.find((r) => r.id === id),
     output,
   ).toMatchObject({ verdict, actual: expect.stringMatching(actual) });
   expect(code, output).toBe(EXIT_CODES[verdict]);

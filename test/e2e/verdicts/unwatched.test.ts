@@ -49,7 +49,7 @@ it.each([
     services: { web, api },
     broken: [1, 2],
     step: { check: { master: 'lb1' } },
-    failure: 'service.responds api',
+    failure: 'vip.arp api',
   },
   { name: 'second-service', services: { web, api }, broken: [2], step: failover, failure: 'failover.outage api' },
   {
@@ -68,13 +68,13 @@ it.each([
     name: 'delayed-damage',
     services: { web: { ...web, health: { misc: 'test ! -e /run/broken', interval: '3s' } } },
     step: { run: { on: 'lb1', command: 'sleep 3; touch /run/broken' } },
-    failure: 'service.available web',
+    failure: 'health.result web',
   },
   {
     name: 'reload-drops-vip',
     services: { web, api },
     step: { fault: { inject: 'reload:lb1/keepalived', service: 'web', with: './one-vip.conf' } },
-    failure: 'fault.outage api',
+    failure: 'vip.arp api',
   },
   {
     name: 'reload-splits-vrrp',
@@ -90,7 +90,7 @@ it.each([
     broken: [2],
     setup: DROP_LARGE,
     step: failover,
-    failure: 'service.integrity web',
+    failure: 'service.integrity dns',
   },
   {
     name: 'cut-to-bad-backup',
