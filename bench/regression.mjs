@@ -1,9 +1,12 @@
 // Compares the working tree with a commit. Runs each workload on both in turn, and prints the medians and their ratio.
 // CPU time is that of the whole machine, so nothing else should run. Linux only, with a local engine.
 //
-// Usage: node bench/regression.mjs COMMIT [--rounds N] [--only NAME,...] [--labs LAB,...]
+// Usage: node bench/regression.mjs COMMIT [--rounds N] [--only NAME,...] [--labs LAB,...] [--clock CLOCK]
+// The clock applies only to the working tree.
 //   catalogue  the labs that both trees have and that need no DPVS, or those in --labs
 //   single     fnat-keepalived
+//   ospf       fnat-ospf
+//   imported   an imported pair with `delay_loop 6`
 //   services   the contracts of a lab with 300 services
 //   images     building the node image; only with --only, because it removes all of lvslab's images first
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -23,6 +26,7 @@ const { values: options, positionals } = parseArgs({
     rounds: { type: 'string', default: '1' },
     only: { type: 'string', default: 'catalogue,single,services' },
     labs: { type: 'string' },
+    clock: { type: 'string' },
   },
 });
 const [commit] = positionals;
@@ -61,6 +65,33 @@ ${names.map((name) => `  - contract: ${name}`).join('\n')}
   return file;
 }
 
+function writeKeepalivedPair(folder) {
+  const formatServer = (host) =>
+    `  real_server 10.0.0.${host} 80 {\n    TCP_CHECK {\n      connect_timeout 3\n    }\n  }\n`;
+  return [100, 90].map((priority, i) => {
+    const file = join(folder, `lb${i + 1}.conf`);
+    writeFileSync(
+      file,
+      `vrrp_instance VI_1 {
+  interface eth0
+  virtual_router_id 51
+  priority ${priority}
+  virtual_ipaddress {
+    10.0.0.100
+  }
+}
+virtual_server 10.0.0.100 80 {
+  delay_loop 6
+  lb_algo rr
+  lb_kind DR
+  protocol TCP
+${[21, 22].map(formatServer).join('')}}
+`,
+    );
+    return file;
+  });
+}
+
 function readMachineCounters() {
   const stat = readFileSync('/proc/stat', 'utf8');
   const [user, nice, system, , , irq, softirq, steal] = stat.split(/\s+/).slice(1).map(Number);
@@ -80,7 +111,7 @@ function measureFolderMb(folder) {
 /** Runs `lab` in a tree. `buildArgs` gets an empty folder for the report, which is kept if `lab` fails. */
 async function measure(tree, buildArgs) {
   const report = mkdtempSync(join(tmpdir(), 'lvslab-regression-report-'));
-  const args = await buildArgs(report);
+  const args = await buildArgs(report, tree);
   const before = readMachineCounters();
   // With exec, the child is `lab` itself and not a shell around it.
   const lab = $({ cwd: tree, nothrow: true, quiet: true })`exec ${process.execPath} bin/lab ${args}`;
@@ -124,10 +155,30 @@ async function removeImages() {
 function defineWorkloads(trees, folder) {
   const test =
     (...labs) =>
-    (report) => ['test', ...labs, '--report', report];
+    (report, tree) => [
+      'test',
+      ...labs,
+      '--report',
+      report,
+      ...(tree === root && options.clock ? ['--clock', options.clock] : []),
+    ];
   return {
     catalogue: test(...(options.labs?.split(',') ?? listCommonLabs(trees))),
     single: test('fnat-keepalived'),
+    ospf: test('fnat-ospf'),
+    imported: async (report, tree) => {
+      const lab = mkdtempSync(join(folder, 'imported-'));
+      await run(
+        tree,
+        process.execPath,
+        'bin/lab',
+        'import',
+        ...writeKeepalivedPair(folder),
+        '--dir',
+        join(lab, 'pair'),
+      );
+      return test(join(lab, 'pair'))(report, tree);
+    },
     services: test(writeServicesLab(folder)),
     images: async () => {
       await removeImages();

@@ -11,6 +11,8 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'import',
     'edit',
     'load',
+    'virtual-time',
+    'explore',
     'live',
     'ci',
     'many-machines',

@@ -2,6 +2,9 @@
 lab: vrrp-vmac
 source: VIPs under the virtual MAC address of their VRRP instance
 
+# The failback of BASE is a race between the directors, which the one CPU of virtual time always loses (docs/virtual-time.md).
+clock: real
+
 segments:
   lan: [10.20.0.0/24, "2001:db8:20::/64"]
 

@@ -48,6 +48,14 @@ export type Event =
       readonly counts: Counts;
       readonly ms: number;
       readonly interrupted: boolean;
+      readonly virtualTime?: VirtualTime;
+    }
+  | {
+      readonly type: 'progress';
+      readonly lab: string;
+      readonly done: number;
+      readonly total: number;
+      readonly text: string;
     };
 
 type NodeProgress = 'creating' | 'created' | 'starting' | 'booting' | 'ready' | 'failed' | 'removing' | 'removed';
@@ -140,3 +148,9 @@ export function sumCounts(counts: readonly Counts[]): Counts {
 }
 
 export type Counts = Readonly<Record<Verdict, number>>;
+
+/** A run in virtual time: the seed that repeats it, and how much time passed in the lab. */
+export interface VirtualTime {
+  readonly seed: number;
+  readonly ms: number;
+}

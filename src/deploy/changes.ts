@@ -1,7 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { Failure } from '../core/errors/failure.ts';
 import { ObservationError } from '../core/errors/observation-error.ts';
-import { createTimeoutSignal } from '../core/util/timeout-signal.ts';
 import type { AbortableRunner, CommandRunner } from './command-runner.ts';
 import {
   appendToJournal,
@@ -74,13 +73,15 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
     this.#labRemoved = labRemoved;
     setMaxListeners(0, this.#applyAbort.signal, this.#undoAbort.signal);
     const abort = () => {
-      const createTimeoutError = (ms: number) =>
-        new ObservationError(`timed out ${ms / 1000} s after the interruption`);
-      setTimeout(() => this.#applyAbort.abort(createTimeoutError(ABORT_GRACE_MS)), ABORT_GRACE_MS).unref();
-      setTimeout(
-        () => this.#undoAbort.abort(createTimeoutError(ABORT_GRACE_MS + undoTimeoutMs)),
-        ABORT_GRACE_MS + undoTimeoutMs,
-      ).unref();
+      for (const [controller, ms] of [
+        [this.#applyAbort, ABORT_GRACE_MS],
+        [this.#undoAbort, ABORT_GRACE_MS + undoTimeoutMs],
+      ] as const)
+        executor.clock.setTimer(
+          () => controller.abort(new ObservationError(`timed out ${ms / 1000} s after the interruption`)),
+          ms,
+          true,
+        );
     };
     if (executor.signal.aborted) abort();
     else executor.signal.addEventListener('abort', abort, { once: true });
@@ -134,7 +135,7 @@ export class ChangeTracker<Runner extends AbortableRunner<Runner>> {
   ): Promise<R[]> {
     const signal = this.#combineSignals(
       this.#undoAbort.signal,
-      createTimeoutSignal(this.#undoTimeoutMs + extraTimeoutMs),
+      this.#executor.clock.createTimeoutSignal(this.#undoTimeoutMs + extraTimeoutMs),
     );
     const executor = this.#executor.withSignal(signal);
     const undone: { readonly change: JournalEntry; readonly result: R }[] = [];

@@ -1,6 +1,9 @@
+import type { Clock } from '../core/util/clock.ts';
+
 /** Runs commands in a lab, to record and undo temporary changes. */
 export interface CommandRunner {
   readonly signal: AbortSignal;
+  readonly clock: Clock;
   /** Runs a command on a node and returns its output. */
   run(node: string, command: readonly string[]): Promise<string>;
   /** Runs a command in the fabric container, which holds the lab's network segments, and returns its output. */

@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { setTimeout as delay } from 'node:timers/promises';
 import { Failure } from '../core/errors/failure.ts';
 import { unreachable } from '../core/errors/result.ts';
 import type { EventSink } from '../core/events.ts';
@@ -10,7 +9,6 @@ import { collectLabSecrets } from '../core/model/lab-secrets.ts';
 import { getNode } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { mapStrings } from '../core/text/escape.ts';
-import { pollUntil } from '../core/util/poll.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import { getDriver } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
@@ -291,8 +289,8 @@ export class PlanRunner {
       return names.find((name) => containers.some((c) => c.id === this.#getContainerId(name) && !c.running));
     };
     const watch = async (): Promise<never> => {
-      await delay(LIVENESS_INTERVAL_MS, undefined, { signal });
-      const exitedNode = await pollUntil(findExitedNode, {
+      await this.#engine.clock.sleep(LIVENESS_INTERVAL_MS, signal);
+      const exitedNode = await this.#engine.clock.pollUntil(findExitedNode, {
         timeoutMs: this.#bootTimeoutMs,
         intervalMs: LIVENESS_INTERVAL_MS,
         signal,
@@ -348,7 +346,10 @@ export class PlanRunner {
       text = await read();
       return text === previous ? true : undefined;
     };
-    await pollUntil(isStable, { timeoutMs: LOG_SETTLE_TIMEOUT_MS, intervalMs: LOG_POLL_INTERVAL_MS });
+    await this.#engine.clock.pollUntil(isStable, {
+      timeoutMs: LOG_SETTLE_TIMEOUT_MS,
+      intervalMs: LOG_POLL_INTERVAL_MS,
+    });
     return (text ?? '').replaceAll('\r\n', '\n').trimEnd(); // a guest console uses CRLF
   }
 }

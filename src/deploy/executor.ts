@@ -1,7 +1,6 @@
 import { ObservationError } from '../core/errors/observation-error.ts';
 import type { Lab } from '../core/model/lab.ts';
-import { pollUntil } from '../core/util/poll.ts';
-import { shellCommand } from '../core/util/shell.ts';
+import type { Clock } from '../core/util/clock.ts';
 import {
   CommandLimitError,
   type ContainerExecResult,
@@ -42,8 +41,11 @@ export interface LabExecutorOptions {
   readonly isTest?: boolean;
 }
 
-/** Environment variable that identifies commands that modify the lab. It also names their command server lane. */
-const CHANGE_MARKER = 'LAB_CHANGE=1';
+/** Labels the commands that modify the lab. It also names their command server lane. */
+const CHANGE_MARKER = '--lab-change';
+
+/** See images/node/src/nodectl/exec.c. */
+type ExecFlag = '--tether' | '--time' | '--outside';
 
 /** Runs commands in the nodes and the fabric of a running lab. */
 export class LabExecutor implements AbortableRunner<LabExecutor> {
@@ -51,8 +53,8 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   readonly running: RunningLab;
   readonly signal: AbortSignal;
   readonly #options: LabExecutorOptions;
-  /** Arguments prepended to each command to mark it as a change. See `waitForChangeCommands`. */
-  readonly #prefix: readonly string[];
+  /** Whether its commands are marked as changes. See `waitForChangeCommands`. */
+  readonly #makesChanges: boolean;
   readonly #spawned = new Set<ExecStream>();
   #changes: ChangeTracker<LabExecutor> | undefined;
 
@@ -61,13 +63,13 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
     running: RunningLab,
     signal: AbortSignal,
     options: LabExecutorOptions = {},
-    prefix: readonly string[] = [],
+    makesChanges = false,
   ) {
     this.engine = engine;
     this.running = running;
     this.signal = signal;
     this.#options = options;
-    this.#prefix = prefix;
+    this.#makesChanges = makesChanges;
   }
 
   /** The temporary changes that this process makes in the lab and must undo. */
@@ -83,7 +85,11 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
 
   /** Returns an executor for applying changes to the same lab, with a different abort signal. */
   withSignal(signal: AbortSignal): LabExecutor {
-    return new LabExecutor(this.engine, this.running, signal, this.#options, ['env', CHANGE_MARKER]);
+    return new LabExecutor(this.engine, this.running, signal, this.#options, true);
+  }
+
+  get clock(): Clock {
+    return this.engine.clock;
   }
 
   get lab(): Lab {
@@ -103,7 +109,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    */
   async tryRun(node: string, command: readonly string[], input?: Buffer): Promise<ContainerExecResult> {
     // A tethered command would be terminated by the end of its input.
-    const wrapped = input ? ['nodectl', 'exec', '--', ...this.addChangeMarker(command)] : this.#wrapCommand(command);
+    const wrapped = this.wrapCommand(command, input ? [] : ['--tether']);
     return this.#exec(this.getContainerId(node), wrapped, node, input);
   }
 
@@ -120,7 +126,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    */
   async tryRunTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
     return parseTimedResult(
-      await this.#exec(this.getContainerId(node), withTimestamp(this.#wrapCommand(command)), node),
+      await this.#exec(this.getContainerId(node), this.wrapCommand(command, ['--tether', '--time']), node),
     );
   }
 
@@ -136,7 +142,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
       location,
       command,
       parseTimedResult(
-        await this.#exec(this.getContainerId(node), withTimestamp(this.addChangeMarker(command)), location),
+        await this.#exec(this.getContainerId(node), this.wrapCommand(command, ['--outside', '--time']), location),
       ),
     );
   }
@@ -146,7 +152,9 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
     return assertSuccess(
       'fabric',
       command,
-      parseTimedResult(await this.#exec(this.running.fabric.id, withTimestamp(this.#wrapCommand(command)), 'fabric')),
+      parseTimedResult(
+        await this.#exec(this.running.fabric.id, this.wrapCommand(command, ['--tether', '--time']), 'fabric'),
+      ),
     );
   }
 
@@ -155,22 +163,17 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    * @throws ObservationError if the command fails.
    */
   async runInFabric(command: readonly string[]): Promise<string> {
-    const result = await this.#exec(this.running.fabric.id, this.#wrapCommand(command), 'fabric');
+    const result = await this.#exec(this.running.fabric.id, this.wrapCommand(command, ['--tether']), 'fabric');
     return assertSuccess('fabric', command, result).stdout;
   }
 
-  /** Marks a command as a change if this executor was created by `withSignal`. */
-  addChangeMarker(command: readonly string[]): readonly string[] {
-    return [...this.#prefix, ...command];
-  }
-
   get #lane(): string {
-    return this.#prefix.length > 0 ? CHANGE_MARKER : READ_ONLY_LANE;
+    return this.#makesChanges ? CHANGE_MARKER : READ_ONLY_LANE;
   }
 
-  /** Wraps a command so that it runs on the node's kernel (guest or host) and terminates when this process exits. */
-  #wrapCommand(command: readonly string[]): readonly string[] {
-    return ['nodectl', 'exec', '--tether', '--', ...this.addChangeMarker(command)];
+  /** Wraps a command so that it runs on the node's kernel, guest or host. */
+  wrapCommand(command: readonly string[], flags: readonly ExecFlag[]): readonly string[] {
+    return ['nodectl', 'exec', ...flags, ...(this.#makesChanges ? [CHANGE_MARKER] : []), '--', ...command];
   }
 
   async #exec(
@@ -194,12 +197,12 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
 
   /** Returns the engine's wall clock, in microseconds. */
   async nowUs(): Promise<number> {
-    return Number((await this.runInFabric(['date', '+%s%6N'])).trim());
+    return (await this.runTimedInFabric(['true'])).startedAtUs;
   }
 
   /** Starts a background program in a node. It is terminated by `release` or when this process exits. */
   async spawn(node: string, command: readonly string[], { readsInput }: SpawnOptions = {}): Promise<ExecStream> {
-    const wrapped = readsInput ? ['nodectl', 'exec', '--', ...command] : this.#wrapCommand(command);
+    const wrapped = this.wrapCommand(command, readsInput ? [] : ['--tether']);
     const starting = this.engine.execStream(this.getContainerId(node), wrapped, readsInput ? {} : { lane: this.#lane });
     const stream = await raceWithAbort(starting, this.signal).catch((error: unknown) => {
       starting.then((started) => started.stdin.end()).catch(() => undefined);
@@ -214,8 +217,11 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   /** Terminates all spawned programs and waits for them to exit, unless the lab has been removed. */
   async release(): Promise<void> {
     for (const stream of this.#spawned) stream.stdin.end();
-    const allExited = () => (this.#spawned.size === 0 || this.#options.labRemoved?.aborted ? true : undefined);
-    await pollUntil(allExited, { timeoutMs: RELEASE_TIMEOUT_MS, intervalMs: 5 });
+    const { labRemoved } = this.#options;
+    const exits = Promise.allSettled([...this.#spawned].map(({ exit }) => exit));
+    await raceWithAbort(raceWithAbort(exits, this.clock.createTimeoutSignal(RELEASE_TIMEOUT_MS)), labRemoved).catch(
+      () => undefined,
+    );
   }
 
   /**
@@ -228,13 +234,8 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
       const commands = await Promise.all(containers.map((id) => this.engine.listCommands(id)));
       return commands.flat().some((command) => command.includes(CHANGE_MARKER)) ? undefined : true;
     };
-    return (await pollUntil(poll, { timeoutMs, intervalMs: 50, signal: this.signal })) ?? false;
+    return (await this.clock.pollUntil(poll, { timeoutMs, intervalMs: 50, signal: this.signal })) ?? false;
   }
-}
-
-/** Wraps a command so that it first prints a timestamp for `parseTimedResult`. */
-function withTimestamp(command: readonly string[]): readonly string[] {
-  return shellCommand('date +%s%6N; exec "$@"', ...command);
 }
 
 function parseTimedResult(result: ContainerExecResult): TimedExecResult {

@@ -1,10 +1,8 @@
 import { hostname } from 'node:os';
 import { createInterface } from 'node:readline';
-import { setTimeout as delay } from 'node:timers/promises';
 import { Failure } from '../core/errors/failure.ts';
 import type { EventSink } from '../core/events.ts';
 import { scriptCommand } from '../core/util/shell.ts';
-import { createTimeoutSignal } from '../core/util/timeout-signal.ts';
 import type { Engine, ExecStream } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
 import { raceWithAbort } from '../runtime/engine/streams.ts';
@@ -115,16 +113,16 @@ export interface LabLockOptions {
  */
 export async function acquireLabLock(engine: Engine, name: string, options: LabLockOptions): Promise<LockedLabState> {
   const { signal } = options;
-  const deadlineMs = performance.now() + options.timeoutMs;
+  const deadlineMs = engine.clock.nowMs() + options.timeoutMs;
   const reported = new Set<string>();
   const onWait = (holder: string) => {
-    if (performance.now() >= deadlineMs) throw new Failure('lab-starting', { lab: name, holder });
+    if (engine.clock.nowMs() >= deadlineMs) throw new Failure('lab-starting', { lab: name, holder });
     const [identity = holder] = holder.split(', since '); // the fabric label and the lock carry different times for the same process
     if (!reported.has(identity)) options.emit({ type: 'note', text: `${name} is being started by ${holder}; waiting` });
     reported.add(identity);
   };
   let previousState = '';
-  let changedAtMs = performance.now();
+  let changedAtMs = engine.clock.nowMs();
   for (;;) {
     signal?.throwIfAborted();
     const running = await inspectDeployment(engine, name);
@@ -140,12 +138,12 @@ export async function acquireLabLock(engine: Engine, name: string, options: LabL
       continue;
     }
     const state = running.containers.map((c) => `${c.id} ${c.state}`).join();
-    if (state !== previousState) changedAtMs = performance.now();
+    if (state !== previousState) changedAtMs = engine.clock.nowMs();
     previousState = state;
-    if (performance.now() - changedAtMs > ABANDONED_AFTER_MS[getProcessLiveness(running.createdBy ?? '')])
+    if (engine.clock.nowMs() - changedAtMs > ABANDONED_AFTER_MS[getProcessLiveness(running.createdBy ?? '')])
       return { running, unfinished: 'all' };
     onWait(running.createdBy ?? 'another process');
-    await delay(POLL_INTERVAL_MS, undefined, signal ? { signal } : {});
+    await engine.clock.sleep(POLL_INTERVAL_MS, signal);
   }
 }
 
@@ -169,7 +167,7 @@ function parseUnfinishedNodes(text: string): UnfinishedNodes {
   return text === '*' ? 'all' : text.split(' ').filter((n) => n !== '');
 }
 
-/** `deadlineMs` is a `performance.now()` time. `onWait` is called with the current lock holder. */
+/** `deadlineMs` is a time of the engine's clock. `onWait` is called with the current lock holder. */
 interface WaitOptions {
   readonly deadlineMs: number;
   readonly onWait: (holder: string) => void;
@@ -191,7 +189,7 @@ async function waitForLock(
     throw error;
   });
   if (!request) return undefined;
-  const timeout = createTimeoutSignal(Math.max(0, Math.round(deadlineMs - performance.now())));
+  const timeout = engine.clock.createTimeoutSignal(Math.max(0, Math.round(deadlineMs - engine.clock.nowMs())));
   const combinedSignal = signal ? AbortSignal.any([timeout, signal]) : timeout;
   let holder = createdBy ?? 'another process';
   try {

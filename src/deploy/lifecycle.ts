@@ -5,8 +5,6 @@ import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { getFabricPortName } from '../core/model/port-name.ts';
 import { pluralize } from '../core/text/pluralize.ts';
-import { pollUntil } from '../core/util/poll.ts';
-import type { Image } from '../nodes/images/images.ts';
 import { findUnknownPackage } from '../nodes/images/packages.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
@@ -38,7 +36,12 @@ type KernelsByNode = ReadonlyMap<string, KernelName>;
 
 /** Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing. */
 export async function prepareLab(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
-  const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
+  await ensureLabImages(engine, lab, emit);
+  return chooseKernels(engine, lab, (image) => ensureImages(engine, [image], (text) => emit({ type: 'note', text })));
+}
+
+/** Builds the missing images of a lab, other than those of kernels. */
+export async function ensureLabImages(engine: Engine, lab: Lab, emit: EventSink): Promise<void> {
   for (const { name, container } of lab.nodes)
     if (container && 'image' in container && !(await engine.inspectImage(container.image)))
       throw new Failure('no-user-image', {
@@ -46,8 +49,7 @@ export async function prepareLab(engine: Engine, lab: Lab, emit: EventSink): Pro
         image: container.image,
       });
   try {
-    await ensure(getLabImages(lab));
-    return await chooseKernels(engine, lab, (image) => ensure([image]));
+    await ensureImages(engine, getLabImages(lab), (text) => emit({ type: 'note', text }));
   } catch (error) {
     const name = error instanceof Failure ? findUnknownPackage(error.message) : undefined;
     const node = lab.nodes.find(({ packages }) => name !== undefined && packages?.includes(name));
@@ -214,7 +216,7 @@ export async function isBeingTakenDown(
     return ids.map((id) => containers.find((c) => c.id === id)?.state ?? 'removing');
   };
   const waitForRemoval = (ids: readonly string[], timeoutMs: number) =>
-    pollUntil(async () => ((await getStates(ids)).includes('removing') ? true : undefined), {
+    engine.clock.pollUntil(async () => ((await getStates(ids)).includes('removing') ? true : undefined), {
       timeoutMs,
       intervalMs: 50,
     });
@@ -260,16 +262,16 @@ export async function takeDown(engine: Engine, name: string, emit: EventSink, fa
     }
     return containers.length === 0;
   };
-  const empty = await pollUntil(async () => ((await sweep()) ? true : undefined), {
+  const empty = await engine.clock.pollUntil(async () => ((await sweep()) ? true : undefined), {
     timeoutMs: 30_000,
     intervalMs: 20,
   });
   // A busy engine can use up the timeout in one sweep, so check once more whether containers really reappear.
   if (!empty && !(await sweep())) throw new Failure('removal-failed', { lab: name });
   if (isIncomplete) {
-    for (const deadlineMs = performance.now() + LATE_CONTAINER_WINDOW_MS; performance.now() < deadlineMs; ) {
-      await pollUntil(async () => ((await sweep()) ? undefined : true), {
-        timeoutMs: deadlineMs - performance.now(),
+    for (const deadlineMs = engine.clock.nowMs() + LATE_CONTAINER_WINDOW_MS; engine.clock.nowMs() < deadlineMs; ) {
+      await engine.clock.pollUntil(async () => ((await sweep()) ? undefined : true), {
+        timeoutMs: deadlineMs - engine.clock.nowMs(),
         intervalMs: 100,
       });
     }

@@ -1,10 +1,11 @@
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { upgradeReport } from '../core/deprecations.ts';
 import { Failure } from '../core/errors/failure.ts';
 import { countResults } from '../core/events.ts';
 import type { Report } from '../verify/results/report-types.ts';
+import type { Trial } from '../verify/results/trial.ts';
 
 /** How many folder levels to search for reports. */
 export const MAX_REPORT_DEPTH = 4;
@@ -52,6 +53,7 @@ const attemptSchema = z.looseObject({
   source: z.string().default(''),
   started: z.string().default(''),
   ms: z.number().default(0),
+  virtualTime: z.object({ seed: z.number(), ms: z.number() }).optional(),
   interrupted: z.boolean().default(false),
   error: z.string().optional(),
   skipReason: z.string().optional(),
@@ -131,17 +133,44 @@ export function findResultsFiles(folder: string, depth = MAX_REPORT_DEPTH): read
  * @throws Failure if it is invalid.
  */
 export function readReportFile(path: string): readonly Report[] {
+  const value = readJson(path);
+  const parsed = reportFileSchema.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
+  if (parsed.success) return parsed.data;
+  throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --json` or `--report`' });
+}
+
+function readJson(path: string): unknown {
   const stat = statSync(path);
   if (!stat.isFile()) throw new Failure('no-report', { path, reason: 'not a regular file' });
   if (stat.size > MAX_FILE_BYTES)
     throw new Failure('no-report', { path, reason: `the file is larger than ${MAX_FILE_BYTES} bytes` });
-  let value: unknown;
   try {
-    value = JSON.parse(readFileSync(path, 'utf8'));
+    return JSON.parse(readFileSync(path, 'utf8'));
   } catch {
     throw new Failure('no-report', { path, reason: 'not valid JSON' });
   }
-  const parsed = reportFileSchema.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
+}
+
+export const TRIALS_FILE = 'exploration.json';
+const trialsSchema = z.array(
+  z.object({
+    faults: z.array(z.string()),
+    verdict: z.enum(['passed', 'failed', 'inconclusive']),
+    outageMs: z.number().nullable(),
+    finding: z.string(),
+    step: z.string(),
+    folder: z.string(),
+  }),
+);
+
+/**
+ * Reads the results of `lab explore` from a report folder, if it has any.
+ * @throws Failure if they are invalid.
+ */
+export function readTrials(folder: string): readonly Trial[] | undefined {
+  const path = join(folder, TRIALS_FILE);
+  if (!existsSync(path)) return undefined;
+  const parsed = trialsSchema.safeParse(readJson(path));
   if (parsed.success) return parsed.data;
-  throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --json` or `--report`' });
+  throw new Failure('no-report', { path, reason: 'not in the format written by `lab explore`' });
 }

@@ -117,10 +117,14 @@ export function writeLab(
 /** The part of a lab's report that most tests look at. */
 export type TestedLab = Pick<Report, 'lab' | 'error' | 'results' | 'caveats'>;
 
+/** The clock of labs whose subject is not real time. LAB_TEST_CLOCK overrides it, to compare the clocks. */
+export const CLOCK_FLAGS = ['--clock', process.env['LAB_TEST_CLOCK'] ?? 'auto'];
+
 /** Runs `lab test` with these labs and options. The reports are saved in a new subfolder of `folder`. */
 export async function testLabFiles(args: readonly string[], folder: string): Promise<readonly TestedLab[]> {
   const { stdout, stderr } = await runLab([
     'test',
+    ...CLOCK_FLAGS,
     ...args,
     '--json',
     '--report',

@@ -10,7 +10,7 @@ import { renderKeepalivedConf } from '../../src/nodes/keepalived/conf.ts';
 import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
 import { loadSavedRun } from '../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../src/verify/scenario/replay.ts';
-import { type LabFile, runLab, writeLab } from './cli.ts';
+import { CLOCK_FLAGS, type LabFile, runLab, writeLab } from './cli.ts';
 
 /** What a test of a broken lab must report. */
 export interface ExpectedFailure {
@@ -101,7 +101,7 @@ export interface LabTestOutput {
 
 /** Tests a lab once. */
 export async function runAndCollectChecks(path: string, report = `${path}-report`): Promise<LabTestOutput> {
-  const { code, stdout, stderr } = await runLab(['test', path, '--json', '--report', report]);
+  const { code, stdout, stderr } = await runLab(['test', path, ...CLOCK_FLAGS, '--json', '--report', report]);
   const { results = [], diagnoses = [] } = JSON.parse(stdout || '{}') as Partial<LabTestOutput>;
   const lines = results.map(({ verdict, id, subject, actual }) => `${verdict} ${id} ${subject}: ${actual}`);
   return { code, results, diagnoses, report, output: [stderr, ...lines, readLogTails(report)].join('\n') };

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { pollUntil } from '../../src/core/util/poll.ts';
+import { realClock } from '../../src/core/util/clock.ts';
 import { findFreePort } from './port.ts';
 
 /** The Debian package is unpacked here because installing it would start a system service. */
@@ -52,7 +52,7 @@ export async function startRegistry(
   const closed = new Promise<void>((resolve) => child.once('close', () => resolve()));
   const pingScript = `fetch('http://${name}/v2/').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))`;
   const [node = '', ...pingArgs] = wrapInNamespace(process.execPath, '-e', pingScript);
-  const isReady = await pollUntil(() => (spawnSync(node, pingArgs).status === 0 ? true : undefined), {
+  const isReady = await realClock.pollUntil(() => (spawnSync(node, pingArgs).status === 0 ? true : undefined), {
     timeoutMs: 30_000,
     intervalMs: 100,
   });

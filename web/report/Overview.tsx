@@ -34,7 +34,7 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
   );
   return (
     <>
-      {labs.map(({ name, diagnoses }) => (
+      {(data.trials ? [] : labs).map(({ name, diagnoses }) => (
         <Diagnoses
           diagnoses={hasMultipleLabs ? diagnoses.slice(0, 1) : diagnoses}
           lab={hasMultipleLabs ? { name, href: `#${toFragment({ lab: name })}` } : undefined}
@@ -53,6 +53,7 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
         started={startTimes[0] ?? ''}
         durationMs={Math.max(0, ...endTimesMs) - Date.parse(startTimes[0] ?? '')}
       />
+      {data.trials && <Trials trials={data.trials} labs={labs} />}
       {data.truncationNotice !== undefined && <p class="notice">{data.truncationNotice}</p>}
       {hasMultipleLabs && isFiltering(filter) ? (
         <Problems

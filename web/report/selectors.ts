@@ -86,6 +86,10 @@ export function getEnvironmentEntries(labs: readonly LabPage[]): readonly Enviro
   const distinct = (values: readonly string[]) => [...new Set(values.filter((v) => v !== ''))];
   return [
     { label: 'Engine', values: distinct(labs.map((lab) => lab.engine.version)).map((v) => `Docker ${v}`) },
+    {
+      label: 'Clock',
+      values: distinct(labs.map(({ virtualTime }) => (virtualTime ? `virtual, seed ${virtualTime.seed}` : 'real'))),
+    },
     { label: 'Engine kernel', values: distinct(labs.map((lab) => lab.engine.kernel)) },
     {
       label: 'Node kernels',

@@ -28,7 +28,7 @@ if [ -d /lab/files ]; then
 fi
 
 # Load the required kernel modules; the file has one command per line.
-xargs -r -L 1 env < /lab/modules > /dev/null
+while read -r command; do $command; done < /lab/modules > /dev/null
 
 step sysctls
 # Defaults that older kernels may reject.
@@ -36,10 +36,12 @@ step sysctls
 sysctl -q -p /lab/sysctl.conf
 step links
 ip -batch /lab/links.batch
-sysctl -q -p /lab/sysctl-links.conf
+[ ! -s /lab/sysctl-links.conf ] || sysctl -q -p /lab/sysctl-links.conf
 step addresses
 ip -batch /lab/ip.batch
-xargs -r nodectl offload < /lab/offload
+set --
+while read -r device; do set -- "$@" "$device"; done < /lab/offload
+[ $# -eq 0 ] || nodectl offload "$@"
 if [ -s /lab/tc.batch ]; then
   step filters
   tc -batch /lab/tc.batch
@@ -55,7 +57,7 @@ if [ -e /lab/setup.sh ]; then
 fi
 
 # After a restart, timers run before a test can start its own heartbeat here. See src/verify/collect/heartbeat.ts.
-if [ -e /lab/booted ]; then timeout 20 heartbeat 25 100 500 > /run/boot-heartbeat 2>&1 & fi
+if [ -e /lab/booted ] && [ -z "${LAB_VIRTUAL_TIME-}" ]; then timeout 20 heartbeat 25 100 500 > /run/boot-heartbeat 2>&1 & fi
 : > /lab/booted
 
 # Validate all configurations in parallel. Each line holds a program, its file and the command to run.

@@ -5,14 +5,16 @@ set -eu
 command=$1
 shift
 exec 9>> /lab/changes.lock
-flock 9
-touch /lab/changes
-for line; do
-  if [ "$command" = remove ]; then
-    grep -vxFe "$line" /lab/changes > /lab/changes.new || true
-    mv /lab/changes.new /lab/changes
-  else
-    grep -qxFe "$line" /lab/changes || printf '%s\n' "$line" >> /lab/changes
-  fi
-done
-cat /lab/changes
+[ $# -eq 0 ] || flock 9
+: >> /lab/changes
+if [ "$command" = remove ]; then
+  # Each line of the argument is a pattern.
+  (IFS='
+' && grep -vxFe "$*" /lab/changes > /lab/changes.new) || true
+  mv /lab/changes.new /lab/changes
+else
+  for line; do
+    if [ ! -s /lab/changes ] || ! grep -qxFe "$line" /lab/changes; then printf '%s\n' "$line" >> /lab/changes; fi
+  done
+fi
+[ ! -s /lab/changes ] || exec cat /lab/changes

@@ -21,7 +21,7 @@ pack() {
 unpack() {
   paths=$(tar -t -f "$1")
   rm -rf usr/sbin/keepalived opt/keepalived
-  tar -x --no-same-owner -f "$1"
+  tar -x --no-same-owner --touch -f "$1"
   case $paths in *usr/local/lib/*) ldconfig ;; esac
   rm "$1"
 }

@@ -34,7 +34,11 @@ program monitor "$@" monitor/*.c common/address.c common/buf.c common/numbers.c 
 compile "$@" -o "$out/bin/capture" capture/capture.c common/buf.c common/die.c -lpcap
 # LD_PRELOAD libraries for third-party programs. User-Mode Linux is only available on x86-64.
 libraries=frrcaps
-[ "$(uname -m)" != x86_64 ] || libraries="$libraries umlstub umlwake"
+if [ "$(uname -m)" = x86_64 ]; then
+  libraries="$libraries umlstub umlwake"
+  program guest-engine "$@" virtual/guest-engine.c common/buf.c common/die.c
+  compile "$@" -shared -fPIC -Wl,-Bsymbolic-functions -o "$out/lib/umlclock.so" virtual/umlclock.c common/buf.c common/die.c
+fi
 for library in $libraries; do
   compile "$@" -shared -fPIC -o "$out/lib/$library.so" "preload/$library.c"
 done

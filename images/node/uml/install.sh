@@ -69,8 +69,9 @@ if [ -z "$selected" ]; then
   exit 1
 fi
 
-# Keep only the modules needed for networking.
+# Keep only the modules needed for networking, and for the containers of a guest with virtual time.
 cd /uml/usr/lib/uml/modules/*
+mv kernel/fs/overlayfs kernel/
 rm -rf kernel/fs kernel/drivers/md kernel/drivers/block kernel/sound
 find . -name '*.ko' -exec strip --strip-debug {} +
 mkdir -p "$out/usr/bin" "$out/usr/lib/modules" "$out/lab"

@@ -9,6 +9,7 @@ import { doctorCommand } from './commands/doctor.command.ts';
 import { downCommand } from './commands/down.command.ts';
 import { execCommand, interactiveShellCommand } from './commands/exec.command.ts';
 import { explainCommand } from './commands/explain.command.ts';
+import { exploreCommand } from './commands/explore.command.ts';
 import { faultCommand, healCommand } from './commands/fault.command.ts';
 import { graphCommand } from './commands/graph.command.ts';
 import * as images from './commands/images.command.ts';
@@ -56,6 +57,7 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
   faultCommand,
   healCommand,
   measureCommand,
+  exploreCommand,
   loadCommand,
   compareCommand,
   bisectCommand,

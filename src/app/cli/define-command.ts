@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { DRIVERS, KERNEL_CHOICES, PORT_BACKENDS } from '../../core/model/keywords.ts';
+import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PORT_BACKENDS } from '../../core/model/keywords.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { parseShard, type Shard } from '../../report/shards.ts';
 
@@ -169,6 +169,14 @@ export const commonFlags = {
       60_000,
       '60s',
     ),
+  clock: () => ({
+    clock: choiceFlag(
+      '--clock <clock>',
+      'Virtual time skips every wait, and is exact on a busy machine; `auto` uses it for each lab that supports it and gains from it (default: real)',
+      CLOCK_CHOICES,
+    ),
+    seed: countFlag('--seed <n>', 'Repeat the run in virtual time that reported this seed', 2 ** 32),
+  }),
   /** Flags that select the load balancer. */
   driver: () => ({
     driver: choiceFlag('--driver <driver>', 'Load balancer for directors without `driver:`', DRIVERS),

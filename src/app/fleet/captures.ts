@@ -1,8 +1,8 @@
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
+import { realClock } from '../../core/util/clock.ts';
 import { copyRestricted } from '../../core/util/permissions.ts';
-import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
 import { CAPTURES_MOUNT_PATH } from '../../runtime/engine/swarm.ts';
 import { buildStoreEnvironment, type EnvironmentVariables, S3Store } from './s3-store.ts';
 
@@ -92,7 +92,7 @@ export async function saveFullCaptures(
 ): Promise<CaptureSaveResult | undefined> {
   const names = readdirSync(folder).filter((name) => name.endsWith('.pcap'));
   if (names.length === 0) return undefined;
-  const deadline = AbortSignal.any([signal, createTimeoutSignal(timeoutMs)]);
+  const deadline = AbortSignal.any([signal, realClock.createTimeoutSignal(timeoutMs)]);
   try {
     for (const name of names) await destination.save(folder, name, lab, deadline);
     return { text: `full captures of ${lab}: ${destination.describe(lab)}`, failed: false };

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import type { INode } from 'kubernetes-models/v1';
 import { Failure } from '../../core/errors/failure.ts';
-import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
+import { realClock } from '../../core/util/clock.ts';
 
 /**
  * Runs the proxy until this process exits for any reason, which closes the input of `cat`. The proxy is detached so
@@ -155,7 +155,9 @@ export class KubernetesClient {
    */
   async #requestJson<T>(method: string, path: string, body?: object): Promise<T> {
     try {
-      return JSON.parse(await text(await this.#send(method, path, body, createTimeoutSignal(REQUEST_TIMEOUT_MS)))) as T;
+      return JSON.parse(
+        await text(await this.#send(method, path, body, realClock.createTimeoutSignal(REQUEST_TIMEOUT_MS))),
+      ) as T;
     } catch (error) {
       throw error instanceof KubernetesApiError ? error : new KubernetesApiError(0, (error as Error).message);
     }

@@ -1,7 +1,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import { Failure } from '../../core/errors/failure.ts';
-import { DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
+import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
 import { findPushedImages, type PushedImage } from '../../runtime/images/registry.ts';
 import { upgradeFleetKeys } from './legacy-keys.ts';
@@ -30,6 +30,8 @@ const jobOptionsSchema = z.object({
   grep: z.string().exactOptional(),
   /** Skip a lab if the machine that runs it has no build of its driver. */
   skipAbsentDrivers: z.boolean().exactOptional(),
+  clock: z.enum(CLOCK_CHOICES).exactOptional(),
+  seed: z.int().nonnegative().exactOptional(),
 });
 
 const jobSchema = z.object({

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Failure } from '../../core/errors/failure.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { pollUntil } from '../../core/util/poll.ts';
+import { realClock } from '../../core/util/clock.ts';
 import { KubernetesApiError, type KubernetesClient } from './cluster.ts';
 import type { TaskResultCollector } from './collector.ts';
 import { type FleetJob, parseJob } from './job.ts';
@@ -342,7 +342,9 @@ export class KubernetesRun implements FleetRun {
     const listRemaining = async () =>
       (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isPodStranded(p, Date.now()));
     const allDeleted = async () => ((await listRemaining()).length === 0 ? true : undefined);
-    if (await pollUntil(allDeleted, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs }))
+    if (
+      await realClock.pollUntil(allDeleted, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs })
+    )
       return [];
     return (await listRemaining()).map(
       (p) => `${getPodNodeName(p)}: pod ${p.metadata.name} is still running after ${formatMs(CANCEL_TIMEOUT_MS)}`,
@@ -355,7 +357,7 @@ export class KubernetesRun implements FleetRun {
     for (const { pod } of cleanups) await this.#cluster.create('pods', pod);
     const running = async () => (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isPodFinished(p));
     const done = async () => ((await running()).length === 0 ? true : undefined);
-    await pollUntil(done, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs });
+    await realClock.pollUntil(done, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs });
     const failedPods = (await this.#cluster.list<Pod>('pods', this.#label)).filter(
       (p) => p.status.phase !== 'Succeeded',
     );

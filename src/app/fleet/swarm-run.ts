@@ -1,8 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Failure } from '../../core/errors/failure.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { pollUntil } from '../../core/util/poll.ts';
-import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
+import { realClock } from '../../core/util/clock.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
 import {
   CAPTURES_MOUNT_PATH,
@@ -136,7 +135,7 @@ export class SwarmRun implements FleetRun {
     let tasks: readonly SwarmTask[] | undefined;
     let busy: readonly string[] = [];
     try {
-      tasks = await pollUntil(
+      tasks = await realClock.pollUntil(
         async () => {
           signal.throwIfAborted();
           const all = await this.#swarm.listTasks([service]);
@@ -352,7 +351,7 @@ export class SwarmRun implements FleetRun {
     const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
     return [
       ...problems,
-      ...(await this.#runOnEachNode('cleanup', {}, ready, createTimeoutSignal(PREFLIGHT_TIMEOUT_MS))),
+      ...(await this.#runOnEachNode('cleanup', {}, ready, realClock.createTimeoutSignal(PREFLIGHT_TIMEOUT_MS))),
     ];
   }
 
@@ -372,7 +371,7 @@ export class SwarmRun implements FleetRun {
       return nodes.filter((n) => tasks.some((t) => t.node === n.id && !t.isFinished));
     };
     const allStopped = async () => ((await listBusyNodes()).length === 0 ? true : undefined);
-    if (await pollUntil(allStopped, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: POLL_MS })) return [];
+    if (await realClock.pollUntil(allStopped, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: POLL_MS })) return [];
     return (await listBusyNodes()).map(
       (n) => `${n.name}: tasks are still running after ${formatMs(CANCEL_TIMEOUT_MS)}`,
     );

@@ -1,7 +1,7 @@
 /** lvslab as a library: `import { Lab } from 'lvslab'`. */
 
 export { Failure } from '../../core/errors/failure.ts';
-export type { CheckResult, Counts, Diagnosis, Event, Verdict } from '../../core/events.ts';
+export type { CheckResult, Counts, Diagnosis, Event, Verdict, VirtualTime } from '../../core/events.ts';
 export type { Distribution } from '../../verify/results/distribution.ts';
 export { getRunVerdict } from '../../verify/results/history.ts';
 export type { Report, RunVerdict } from '../../verify/results/report-types.ts';
@@ -12,6 +12,7 @@ export type {
   ExecResult,
   OutageOptions,
   OutageResult,
+  RunOptions,
   TestOptions,
   UpOptions,
 } from './options.ts';

@@ -30,6 +30,7 @@ import { buildTcpdumpCommand } from './capture-command.ts';
 import { EventChannel } from './channel.ts';
 import { applyBuildOverrides, loadLab } from './load-lab.ts';
 import { buildMeasurementStep, summarizeMeasurement, validateMeasurement } from './measurement.ts';
+import type { RunOptions } from './options.ts';
 import {
   type Capture,
   type CaptureOptions,
@@ -98,6 +99,21 @@ export class Lab implements AsyncDisposable {
     }
   }
 
+  /**
+   * Starts a lab, runs its scenario and removes it, like `lab test`. Unlike a `Lab` object, this can use virtual time.
+   * Does not throw if checks fail: use `getRunVerdict`.
+   */
+  static async test(lab: string, options: RunOptions & TestOptions = {}): Promise<Report> {
+    applyBuildOverrides(options);
+    return requireTested(await testOnce(loadLabModel(lab, options), lab, options));
+  }
+
+  /** Starts a lab, measures a fault and removes the lab, like `lab measure`. It can use virtual time. */
+  static async outage(lab: string, options: RunOptions & OutageOptions): Promise<OutageResult> {
+    applyBuildOverrides(options);
+    return measureOutage(loadLabModel(lab, options), options, (model) => testOnce(model, lab, options));
+  }
+
   /** Attaches to a running lab. Disposing of the returned object leaves the lab running. */
   static async running(name: string, options: HandleOptions = {}): Promise<Lab> {
     const context = await createContext(options);
@@ -126,10 +142,7 @@ export class Lab implements AsyncDisposable {
    */
   async test(options: TestOptions = {}): Promise<Report> {
     const { lab } = await this.#getRunningLab();
-    const report = await this.#runTest(reloadRunningLab(lab, this.#events.send), options);
-    const failure = findUntestedFailure(report);
-    if (failure) throw failure;
-    return report;
+    return requireTested(await this.#runTest(reloadRunningLab(lab, this.#events.send), options));
   }
 
   /** Injects a fault, such as `kill:lb1`, which stays active until `heal`. Returns the time at which it took effect. */
@@ -160,18 +173,8 @@ export class Lab implements AsyncDisposable {
 
   /** Injects and heals a fault `runs` times, and measures the impact on clients. */
   async outage(options: OutageOptions): Promise<OutageResult> {
-    const spec = { runs: 1, flows: 1, ...options };
-    validateMeasurement(spec);
     const lab = await discoverServices(await this.#createExecutor());
-    const step = buildMeasurementStep(lab, spec);
-    const report = await this.#runTest({ ...lab, scenario: [step] }, options);
-    const { measured, budgetMs, uncertaintyMs } = summarizeMeasurement(lab, step, report);
-    return {
-      report,
-      budgetMs,
-      uncertaintyMs,
-      metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
-    };
+    return measureOutage(lab, options, (model) => this.#runTest(model, options));
   }
 
   /**
@@ -280,4 +283,43 @@ async function createContext({ signal, startTimeoutMs, start, onEvent }: HandleO
     signal: internalSignal,
     bootTimeoutMs: startTimeoutMs ?? start ?? DEFAULT_BOOT_TIMEOUT_MS,
   };
+}
+
+/** @throws Failure if the run verified nothing. */
+function requireTested(report: Report): Report {
+  const failure = findUntestedFailure(report);
+  if (failure) throw failure;
+  return report;
+}
+
+async function measureOutage(
+  lab: LabModel,
+  options: OutageOptions,
+  test: (lab: LabModel) => Promise<Report>,
+): Promise<OutageResult> {
+  const spec = { runs: 1, flows: 1, ...options };
+  validateMeasurement(spec);
+  const step = buildMeasurementStep(lab, spec);
+  const report = await test({ ...lab, scenario: [step] });
+  const { measured, budgetMs, uncertaintyMs } = summarizeMeasurement(lab, step, report);
+  return {
+    report,
+    budgetMs,
+    uncertaintyMs,
+    metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
+  };
+}
+
+async function testOnce(lab: LabModel, argument: string, options: RunOptions & TestOptions): Promise<Report> {
+  const { engine, events, signal, bootTimeoutMs } = await createContext(options);
+  const { report, bail = false, clock, seed } = options;
+  try {
+    const run = { lab, argument, alreadyRunning: false, keep: false, bail, bootTimeoutMs, report, clock, seed };
+    const outcome = await testLab(engine, run, events.send, signal);
+    if (outcome.failure !== undefined) throw outcome.failure;
+    return outcome.report;
+  } finally {
+    events.end();
+    engine.close();
+  }
 }

@@ -51,6 +51,7 @@ export function buildMeasurementStep(lab: Lab, options: MeasurementSpec): Measur
     during: [],
     healed: [],
     repeat: options.runs,
+    sweeps: true,
   };
 }
 

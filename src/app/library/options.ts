@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
 import type { Event } from '../../core/events.ts';
-import type { DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
+import type { ClockChoice, DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
 import type { Distribution } from '../../verify/results/distribution.ts';
 import type { Report } from '../../verify/results/report-types.ts';
 import type { LabOptions } from './load-lab.ts';
@@ -40,6 +40,14 @@ export interface UpOptions {
   readonly startTimeoutMs?: number;
   /** @deprecated Use `startTimeoutMs`. */
   readonly start?: number;
+}
+
+/** Options for the static methods `Lab.test` and `Lab.outage`, whose lab exists only for that run. */
+export interface RunOptions extends UpOptions {
+  /** Overrides the lab file. Defaults to `real`. */
+  readonly clock?: ClockChoice;
+  /** Repeats the run in virtual time whose report has this seed. */
+  readonly seed?: number;
 }
 
 /** Options for `Lab.test`. */

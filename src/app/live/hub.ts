@@ -5,7 +5,7 @@ import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { pollUntil } from '../../core/util/poll.ts';
+import { realClock } from '../../core/util/clock.ts';
 import { describeDeploymentState, listDeployments } from '../../deploy/observe.ts';
 import { PAGE_FILE } from '../../report/page/write.ts';
 import type { ContainerEvent, Engine } from '../../runtime/engine/engine.ts';
@@ -192,9 +192,9 @@ export class UiHub {
     if (lab === undefined) return;
     const hasViewer = () => ([...this.#viewers.values()].includes(lab) ? true : undefined);
     const { signal } = this.#abortController;
-    const keepWatching = await pollUntil(hasViewer, { timeoutMs: LINGER_MS, intervalMs: 250, signal }).catch(
-      () => true,
-    ); // `close` stops the watcher itself
+    const keepWatching = await realClock
+      .pollUntil(hasViewer, { timeoutMs: LINGER_MS, intervalMs: 250, signal })
+      .catch(() => true); // `close` stops the watcher itself
     const watcher = this.#watchers.get(lab);
     if (keepWatching || !watcher) return;
     this.#watchers.delete(lab);

@@ -1,5 +1,5 @@
 import { StringDecoder } from 'node:string_decoder';
-import { pollUntil } from '../../core/util/poll.ts';
+import { realClock } from '../../core/util/clock.ts';
 import { requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { type SignalableExec, startSignalableExec } from '../../runtime/engine/signalable-exec.ts';
@@ -98,7 +98,7 @@ async function resize(run: SignalableExec, { rows, columns }: { rows: number; co
       () => true,
       () => undefined,
     );
-  await pollUntil(tryResize, { timeoutMs: RESIZE_TIMEOUT_MS, intervalMs: 20 });
+  await realClock.pollUntil(tryResize, { timeoutMs: RESIZE_TIMEOUT_MS, intervalMs: 20 });
 }
 
 /** The engine does not signal a command when its terminal closes, so send SIGHUP explicitly. */

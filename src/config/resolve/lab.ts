@@ -100,6 +100,7 @@ export function resolveLab(
     ospf,
     ...(bgp.length > 0 ? { bgp } : {}),
     scenario,
+    ...(raw.clock && { clock: raw.clock }),
     ...resolveCaveats(raw, nodes),
     ...(builds ? { builds } : {}),
     ...(raw.lint_ignore ? { lintSuppressions: resolveLintSuppressions(raw.lint_ignore) } : {}),

@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../core/model/keywords.ts';
+import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../core/model/keywords.ts';
 import { parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { bgpSchema } from './bgp.ts';
 import { buildsSchema } from './builds.ts';
@@ -98,6 +98,10 @@ export const labFileSchema = z
       ),
       source: z.string(expecting('a string')).meta({ description: 'Source of the topology' }).optional(),
       kernel: kernelSchema.optional(),
+      clock: enumSchema(
+        'Clock of `lab test` and `lab measure` (default real). Virtual time skips every wait; `auto` uses it if the lab supports it and gains from it',
+        CLOCK_CHOICES,
+      ).optional(),
       builds: buildsSchema.meta({ description: 'Replacements for the programs bundled in the images' }).optional(),
       needs: kernelRequirementsSchema(
         'Kernel features that every director requires; see the node key of the same name',

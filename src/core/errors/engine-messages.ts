@@ -17,10 +17,39 @@ const getRestartHint = ({ node }: ContainerOwner) =>
   node === undefined ? 'run `lab up` to recreate the lab' : 'run `lab up` to restart it';
 const formatLogsCommand = ({ lab, node }: ContainerOwner) => `\`lab logs ${[lab, node ?? []].flat().join(' ')}\``;
 
+const formatConsole = (text: string) =>
+  text
+    .replace(/(Kernel panic.*)[^]*/, '$1')
+    .trim()
+    .split(/\r?\n/)
+    .slice(-10)
+    .map((line) => line && `\n    ${line}`)
+    .join('');
+
 /** The messages about the machine, its container engine, images and settings. */
 export const ENGINE_FAILURE_MESSAGES = {
   'link-setup-failed': (details: { output: string }) =>
     environmentError(`cannot create the lab's links: ${details.output}`, DOCTOR_HINT),
+  'needs-real-time': (details: { lab: string; reason: string }) =>
+    environmentError(
+      `${details.lab} needs real time: ${details.reason}`,
+      'use `--clock real`, or `--clock auto` to choose for each lab',
+    ),
+  'unhealthy-lab': (details: { lab: string; problem: string }) =>
+    ({ kind: 'failed' as const, message: `${details.lab} fails without any fault: ${details.problem}`, hint: `run \`lab test ${details.lab}\` for a diagnosis` }),
+  'seed-in-real-time': () => usageError('a seed cannot repeat a run in real time', 'use `--clock virtual`'),
+  'virtual-lab-shared': (details: { lab: string }) =>
+    usageError(
+      `a lab in virtual time exists only during its test, so ${details.lab} can neither be running before nor be kept`,
+      `omit --keep, and run \`lab down ${details.lab}\` or test a copy with --name`,
+    ),
+  'guest-exited': (details: { console: string }) =>
+    environmentError(`the guest with virtual time has exited${formatConsole(details.console)}`, 'use `--clock real`'),
+  'guest-stalled': (details: { timeoutMs: number; console: string }) =>
+    environmentError(
+      `the guest with virtual time did not advance by a second in ${details.timeoutMs / 1000} s of real time${formatConsole(details.console)}`,
+      'a program that never sleeps stops the virtual clock; see the logs in the report, or use `--clock real`',
+    ),
   'kernel-not-usable': (details: { node: string; kernel: string; reason: string }) =>
     environmentError(
       `node "${details.node}" needs kernel ${details.kernel}, which does not work on this engine: ${details.reason}`,

@@ -17,6 +17,8 @@ export const LABEL = {
   definition: 'lvslab.definition',
   /** On a helper container whose `definition` replaces that of the fabric: the number of the edit, starting at 1. */
   revision: 'lvslab.revision',
+  /** On the containers of a guest with virtual time: the name of the lab in it. */
+  guest: 'lvslab.guest',
   /** On nodes: the tag of the image. */
   image: 'lvslab.image',
   /** On images: digest of the folder from which it was built. */

@@ -226,3 +226,7 @@ export type ExpectationKind = (typeof EXPECTATION_KINDS)[number];
 /** What happens to established connections during a fault. */
 export const FLOW_OUTCOMES = ['survives', 'breaks'] as const;
 export type FlowOutcome = (typeof FLOW_OUTCOMES)[number];
+
+/** `auto` is `virtual` for a lab that supports it and mostly waits for timers. */
+export const CLOCK_CHOICES = ['real', 'virtual', 'auto'] as const;
+export type ClockChoice = (typeof CLOCK_CHOICES)[number];

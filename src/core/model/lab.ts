@@ -1,6 +1,6 @@
 import type { BgpDomain } from './bgp.ts';
 import type { Caveats } from './caveats.ts';
-import type { DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
+import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
 import type { OspfDomain } from './ospf.ts';
 import type { BlackBoxService, IpvsTimeouts, VirtualService } from './service.ts';
@@ -41,6 +41,8 @@ export interface Lab {
    */
   readonly untestedServices?: readonly string[];
   readonly scenario: readonly Step[];
+  /** The clock of its tests, unless the command line chooses one. Defaults to `real`. */
+  readonly clock?: ClockChoice;
   readonly caveats?: Caveats;
   /** Custom kernel and programs that replace those in the images. */
   readonly builds?: CustomBuilds;

@@ -33,6 +33,8 @@ export interface LabNode {
    * groups.
    */
   readonly carrier: boolean;
+  /** The guest kernel that the node asked for, if it shares the kernel of a lab in virtual time instead. */
+  readonly replacedKernel?: KernelChoice;
   /** Bonds, VLANs, bridges and tunnels, each listed after its lower links. */
   readonly devices: readonly Device[];
   readonly routes: readonly Route[];

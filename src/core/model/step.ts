@@ -60,6 +60,8 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
   readonly during: readonly Expectation[];
   readonly healed: readonly Expectation[];
   readonly repeat: number;
+  /** Whether each repetition strikes at another moment of the timer that detects the fault. */
+  readonly sweeps?: true;
   /** Runs on the first selected service, from before the fault until it has recovered. */
   readonly load?: Load;
   /** The build of keepalived that replaces the one that the fault stops. See `LabNode.builds`. */

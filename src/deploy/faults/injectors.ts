@@ -14,7 +14,6 @@ import type { LabNode } from '../../core/model/node.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
-import { pollUntil } from '../../core/util/poll.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/addresses.ts';
 import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
@@ -28,7 +27,16 @@ import { getFaultFilePath } from '../../nodes/provision/files.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { addServerFilter, removeServerFilter } from './filter.ts';
-import { addBridgeRules, getFabricPorts, getFaultTableName, removeBridgeRules, setLinkState } from './links.ts';
+import {
+  addBridgeRules,
+  buildDropRules,
+  getFabricPorts,
+  getFaultTableName,
+  keepsCarrier,
+  removeBridgeRules,
+  replacesGuestKernel,
+  setLinkState,
+} from './links.ts';
 import { killNode, runEngineFault, stopNode } from './node.ts';
 import { findProgramObstacle, restartFaultTarget, resumeProgram, signalProgram } from './program.ts';
 import { buildPreferenceCommands, buildVipCommands, configureFrr, findRoutingObstacle } from './routing.ts';
@@ -82,11 +90,12 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     heal: resumeProgram,
   },
   pause: {
-    async inject(executor, { node }) {
+    async inject(executor, fault) {
+      const { node } = fault;
       let reason = '';
       // The freezer of cgroup version 1 may fail on busy processes and must be retried (the kernel's
       // freezer-subsystem.rst).
-      const pausedAtUs = await pollUntil(
+      const pausedAtUs = await executor.clock.pollUntil(
         async () => {
           const timeUs = await executor.nowUs();
           try {
@@ -101,10 +110,21 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
         { timeoutMs: FREEZE_TIMEOUT_MS, intervalMs: 20, signal: executor.signal },
       );
       if (pausedAtUs === undefined) throw new ObservationError(`cannot pause ${node}: ${reason}`);
+      // A guest kernel freezes with its node, and reads the adverts that it missed when it resumes. A shared one keeps
+      // receiving them too, but must not forward or reply to ARP.
+      if (replacesGuestKernel(executor, node))
+        await addBridgeRules(
+          executor,
+          fault,
+          [],
+          buildDropRules(executor, { node, segments: executor.lab.segments.map(({ name }) => name) }, 'iifname'),
+        );
       return pausedAtUs;
     },
-    async heal(executor, { node }) {
+    async heal(executor, fault) {
+      const { node } = fault;
       const timeUs = await executor.nowUs();
+      if (replacesGuestKernel(executor, node)) await removeBridgeRules(executor, fault);
       await executor.engine.unpause(executor.getContainerId(node)).catch((error: Error) => {
         if (!/not (paused|running)/.test(error.message)) throw error;
       });
@@ -131,25 +151,21 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     },
   },
   cut: {
-    inject: (executor, f) => setLinkState(executor, f.node, f.segments, 'cut'),
-    heal: (executor, f) => setLinkState(executor, f.node, f.segments, 'restored'),
+    inject: (executor, f) =>
+      keepsCarrier(executor, f.node)
+        ? addBridgeRules(executor, f, buildDropRules(executor, f, 'oifname'), buildDropRules(executor, f, 'iifname'))
+        : setLinkState(executor, f.node, f.segments, 'cut'),
+    heal: (executor, f) =>
+      keepsCarrier(executor, f.node)
+        ? removeBridgeRules(executor, f)
+        : setLinkState(executor, f.node, f.segments, 'restored'),
   },
   mute: {
-    inject: (executor, f) =>
-      addBridgeRules(
-        executor,
-        f,
-        getFabricPorts(executor, f.node, f.segments).map((p) => `iifname "${p}" counter drop`),
-      ),
+    inject: (executor, f) => addBridgeRules(executor, f, buildDropRules(executor, f, 'iifname')),
     heal: removeBridgeRules,
   },
   deaf: {
-    inject: (executor, f) =>
-      addBridgeRules(
-        executor,
-        f,
-        getFabricPorts(executor, f.node, f.segments).map((p) => `oifname "${p}" counter drop`),
-      ),
+    inject: (executor, f) => addBridgeRules(executor, f, buildDropRules(executor, f, 'oifname')),
     heal: removeBridgeRules,
   },
   flap: {
@@ -171,7 +187,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     inject(executor, fault) {
       const segments = executor.lab.segments.map((s) => s.name);
       // Match on the source address, because frames that pass through a netem hop do not arrive on the sender's port.
-      const buildDropRules = (from: string, to: string) =>
+      const buildPairRules = (from: string, to: string) =>
         getFabricPorts(executor, to, segments).flatMap((port) =>
           buildSenderMatches(executor.lab, getNode(executor.lab, from)).map(
             (match) => `${match} oifname "${port}" counter drop`,
@@ -179,7 +195,7 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
         );
       const one = fault.node;
       const other = fault.other ?? '';
-      return addBridgeRules(executor, fault, [...buildDropRules(one, other), ...buildDropRules(other, one)]);
+      return addBridgeRules(executor, fault, [...buildPairRules(one, other), ...buildPairRules(other, one)]);
     },
     heal: removeBridgeRules,
   },
@@ -260,7 +276,13 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       );
       const hasReloaded = async () =>
         (await listReloadMessages(executor, node)).length > initialCount ? true : undefined;
-      if (!(await pollUntil(hasReloaded, { timeoutMs: RELOAD_TIMEOUT_MS, intervalMs: 50, signal: executor.signal })))
+      if (
+        !(await executor.clock.pollUntil(hasReloaded, {
+          timeoutMs: RELOAD_TIMEOUT_MS,
+          intervalMs: 50,
+          signal: executor.signal,
+        }))
+      )
         throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
       return startedAtUs;
     },
@@ -396,5 +418,5 @@ async function isRestoredByVrrp(executor: LabExecutor, fault: Fault): Promise<bo
   const timeoutMs = Math.max(0, ...findReelectingInstances(lab, fault).map((vrrp) => masterDownIntervalMs(vrrp, 1)));
   const findHolder = async () =>
     (await Promise.all(members.map(({ node }) => hasVrrpAddress(executor, node, vip)))).find(Boolean);
-  return (await pollUntil(findHolder, { timeoutMs, intervalMs: 100, signal })) ?? false;
+  return (await executor.clock.pollUntil(findHolder, { timeoutMs, intervalMs: 100, signal })) ?? false;
 }

@@ -4,9 +4,11 @@ import type { Interface } from '../../core/model/node.ts';
 import { getFabricPortName } from '../../core/model/port-name.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { TimestampUs } from '../../nodes/faults/fault.ts';
+import { needsVethInterfaces } from '../../nodes/kernels/guest.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
+import { mayNeedGuestKernel } from '../kernels/choose-kernels.ts';
 import { getRunningKernels } from '../reconcile.ts';
 
 const SET_PORTS_SCRIPT = 'state=$1; shift; for port; do ip link set $port $state; done';
@@ -28,12 +30,16 @@ export async function setLinkState(
     ),
   );
   const nodeEndpoints = endpoints.filter((e) => e.node.name === node);
-  const ports = nodeEndpoints.map((e) => e.port);
-  const { startedAtUs } = await executor.runTimedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
   // On a point-to-point link the peer loses carrier too. On a shared segment, only this port goes down.
   const affectedEndpoints = endpoints.filter(
     (e) => e.node.name === node || endpoints.filter((o) => o.iface.segment === e.iface.segment).length === 2,
   );
+  const ports = affectedEndpoints
+    .filter(
+      ({ node: { name } }) => name === node || (replacesGuestKernel(executor, name) && !keepsCarrier(executor, name)),
+    )
+    .map((e) => e.port);
+  const { startedAtUs } = await executor.runTimedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
   const carrierChanges = await Promise.all(
     affectedEndpoints.map(async (e) => ({
       endpoint: e,
@@ -79,21 +85,28 @@ export function getFaultTableName(fault: Fault): string {
   return `fault_${fault.text.replaceAll(/[^A-Za-z0-9]/g, '_')}`;
 }
 
-/** Adds rules for the frames that the fabric's bridges forward, and verifies them. */
+/**
+ * Adds rules for the frames that the fabric's bridges forward, and verifies them.
+ * @param arrivalLines Rules for frames as they arrive. Captures do not show what these drop.
+ */
 export async function addBridgeRules(
   executor: LabExecutor,
   fault: Fault,
   lines: readonly string[],
+  arrivalLines: readonly string[] = [],
 ): Promise<TimestampUs> {
   const table = getFaultTableName(fault);
+  const formatChain = (hook: string, rules: readonly string[]) =>
+    `table bridge ${table} { chain ${hook} { type filter hook ${hook} priority 0; ${rules.map((rule) => `${rule}; `).join('')}}; }`;
   const nft = [
     `table bridge ${table}`,
     `delete table bridge ${table}`,
-    `table bridge ${table} { chain forward { type filter hook forward priority 0; ${lines.join('; ')}; }; }`,
+    formatChain('forward', lines),
+    formatChain('prerouting', arrivalLines),
   ].join('\n');
   const { startedAtUs } = await executor.runTimedInFabric(shellCommand('printf %s "$1" | nft -f -', nft));
   const output = await executor.runInFabric(['nft', 'list', 'table', 'bridge', table]);
-  if ((output.match(/counter/g) ?? []).length !== lines.length)
+  if ((output.match(/counter/g) ?? []).length !== lines.length + arrivalLines.length)
     throw new ObservationError(`the nftables rules for ${fault.text} are missing from the fabric`);
   return startedAtUs;
 }
@@ -105,4 +118,19 @@ export async function removeBridgeRules(executor: LabExecutor, fault: Fault): Pr
       shellCommand('nft delete table bridge $1 2>/dev/null || true', getFaultTableName(fault)),
     )
   ).startedAtUs;
+}
+
+/** Returns the nftables rules that drop the frames from a node (`iifname`) or to it. */
+export function buildDropRules(executor: LabExecutor, { node, segments }: Pick<Fault, 'node' | 'segments'>, match: 'iifname' | 'oifname'): readonly string[] {
+  return getFabricPorts(executor, node, segments).map((port) => `${match} "${port}" counter drop`);
+}
+
+/** Returns whether a node shares the host's kernel only because that has what it needs. It must behave as in a guest. */
+export function replacesGuestKernel({ lab, running }: LabExecutor, node: string): boolean {
+  return getRunningKernels(running).get(node) === HOST_KERNEL && mayNeedGuestKernel(lab, getNode(lab, node));
+}
+
+/** Returns whether a node must not notice that its port is down, which its veth interface would. */
+export function keepsCarrier(executor: LabExecutor, node: string): boolean {
+  return replacesGuestKernel(executor, node) && !needsVethInterfaces(getNode(executor.lab, node));
 }

@@ -1,6 +1,5 @@
 import { getNode } from '../../core/model/lookup.ts';
 import { getFabricPortName } from '../../core/model/port-name.ts';
-import { pollUntil } from '../../core/util/poll.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { TimestampUs } from '../../nodes/faults/fault.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
@@ -36,12 +35,12 @@ export async function killNode(executor: LabExecutor, node: string): Promise<Tim
   if (!(await executor.engine.isRunning(container))) throw new ObservationError(`${node} is not running`);
   const beforeUs = await executor.nowUs();
   await disconnectUserContainer(executor, node);
-  const command = shellCommand('date +%s%6N; kill -s TERM 1');
-  const { stdout } = await executor.engine.exec(container, executor.addChangeMarker(command), {
+  const command = executor.wrapCommand(shellCommand('kill -s TERM 1'), ['--outside', '--time']);
+  const { stdout } = await executor.engine.exec(container, command, {
     signal: executor.signal,
   });
   const waitForExit = () =>
-    pollUntil(async () => ((await executor.engine.isRunning(container)) ? undefined : true), {
+    executor.clock.pollUntil(async () => ((await executor.engine.isRunning(container)) ? undefined : true), {
       timeoutMs: EXIT_TIMEOUT_MS,
       intervalMs: 20,
       signal: executor.signal,

@@ -1,6 +1,5 @@
 import type { Fault } from '../../core/model/fault.ts';
 import { getNode } from '../../core/model/lookup.ts';
-import { pollUntil } from '../../core/util/poll.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
 import { describeFaultTarget, KERNEL_PROGRAM, targetsEntireNode } from '../../nodes/faults/targets.ts';
@@ -85,7 +84,13 @@ export async function signalProgram(
     else problem = action === 'hang' ? undefined : await describeOtherListeners(executor, fault, []);
     return problem === undefined || undefined;
   };
-  if (!(await pollUntil(hasTakenEffect, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 20, signal: executor.signal })))
+  if (
+    !(await executor.clock.pollUntil(hasTakenEffect, {
+      timeoutMs: SIGNAL_TIMEOUT_MS,
+      intervalMs: 20,
+      signal: executor.signal,
+    }))
+  )
     throw new ObservationError(`${fault.text} had no effect: ${problem}`);
   return stopped?.startedAtUs ?? signalledAtUs;
 }

@@ -1,5 +1,4 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { LabExecutor } from '../executor.ts';
@@ -12,7 +11,11 @@ import { healFault, listActiveFaults, reinjectFaults } from './active.ts';
 export async function startLab(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
   const up = await bringUp(engine, lab, options);
   if (up.outcome !== 'completed') return up;
-  const executor = new LabExecutor(engine, up.running, options.signal ?? createTimeoutSignal(options.bootTimeoutMs));
+  const executor = new LabExecutor(
+    engine,
+    up.running,
+    options.signal ?? engine.clock.createTimeoutSignal(options.bootTimeoutMs),
+  );
   for (const fault of await listActiveFaults(executor)) {
     if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'exited') continue;
     await healFault(executor, fault, options.bootTimeoutMs);

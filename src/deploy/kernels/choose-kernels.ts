@@ -27,7 +27,12 @@ import { getImageWithKernel, probeKernel } from './probe.ts';
 
 /** Thrown when this engine has no kernel or driver that can run a lab, so the lab cannot be tested. */
 export class UnsupportedLabError extends Failure<
-  'kernel-not-usable' | 'no-usable-kernel' | 'no-driver' | 'custom-build-unavailable' | 'kernel-feature-unavailable'
+  | 'kernel-not-usable'
+  | 'no-usable-kernel'
+  | 'no-driver'
+  | 'custom-build-unavailable'
+  | 'kernel-feature-unavailable'
+  | 'needs-real-time'
 > {}
 
 /** Builds an image if the engine does not have it. */
@@ -317,4 +322,9 @@ async function findUsableKernel(
     reasons: rejections,
     wanted: [target.capabilityProbe.requirementHint],
   });
+}
+
+/** Returns whether a node gets a guest kernel on a host that lacks what it needs, or has asked for one. */
+export function mayNeedGuestKernel(lab: Lab, node: LabNode): boolean {
+  return node.replacedKernel !== undefined || getProbeTarget(lab, node) !== undefined;
 }

@@ -4,7 +4,7 @@ import { Failure } from '../../core/errors/failure.ts';
 import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import type { Report } from '../../verify/results/report-types.ts';
 import { compareStrings, findInvalidLabNames, getReportSubfolder } from '../merge.ts';
-import { findResultsFiles, readReportFile } from '../read.ts';
+import { findResultsFiles, readReportFile, readTrials } from '../read.ts';
 import type { PageData } from './data.ts';
 import { buildLabPage, type PageLimits } from './lab-page.ts';
 
@@ -38,7 +38,8 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
     };
   });
   const sorted = distinct.sort((a, b) => compareStrings(a.name, b.name));
-  return mapStrings({ generatedAt, labs: sorted }, escapeUnprintable);
+  const trials = readTrials(folder);
+  return mapStrings({ generatedAt, labs: sorted, ...(trials && { trials }) }, escapeUnprintable);
 }
 
 /** Finds all reports below a folder, each with the folder that contains its evidence. */

@@ -1,13 +1,16 @@
-import type { Counts, Diagnosis, Verdict } from '../../core/events.ts';
+import type { Counts, Diagnosis, Verdict, VirtualTime } from '../../core/events.ts';
 import type { CaveatList } from '../../core/model/caveats.ts';
 import type { LoadSecond } from '../../core/model/load.ts';
 import type { RunVerdict } from '../../verify/results/report-types.ts';
+import type { Trial } from '../../verify/results/trial.ts';
 
 /** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
 export interface PageData {
   /** ISO 8601 timestamp. */
   readonly generatedAt: string;
   readonly labs: readonly LabPage[];
+  /** Set if `lab explore` ran the labs. */
+  readonly trials?: readonly Trial[];
   /** Explains what was omitted to keep the page small, if anything. */
   readonly truncationNotice?: string;
 }
@@ -32,6 +35,7 @@ export interface LabPage {
   /** Describes the lab's result history. Only set if the result changed between runs. */
   readonly flaky?: string;
   readonly engine: { readonly version: string; readonly kernel: string };
+  readonly virtualTime?: VirtualTime;
   readonly nodes: readonly NodeEnvironment[];
   readonly software: readonly string[];
   readonly earlierAttempts: readonly string[];

@@ -73,6 +73,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     counts: report.counts,
     ...(report.history?.flaky ? { flaky: describeFlakiness(report.history) } : {}),
     engine: { version: report.engine.version, kernel: report.engine.kernel },
+    ...(report.virtualTime && { virtualTime: report.virtualTime }),
     nodes: report.nodes,
     software: report.software,
     earlierAttempts: report.retryReasons,

@@ -48,6 +48,7 @@ interface Row {
 }
 
 const REFRESH_MS = 100;
+const BAR_WIDTH = 30;
 
 /** `timeoutMs` is 0 for a check that does not poll. */
 interface RunningCheck {
@@ -67,6 +68,7 @@ class LiveDisplay implements Display {
   readonly #rows = new Map<string, Row>();
   readonly #checks: RunningCheck[] = [];
   #waiting: { text: string; startedAtMs: number } | undefined;
+  #progress: { readonly done: number; readonly total: number } | undefined;
   readonly #liveArea: ReturnType<typeof createLogUpdate>;
   #timer: NodeJS.Timeout | undefined;
 
@@ -87,6 +89,7 @@ class LiveDisplay implements Display {
     if (event.type === 'node') this.#updateRow(event.node, event.state, event.detail);
     if (event.type === 'wait') this.#waiting = { text: event.text, startedAtMs: performance.now() };
     if (event.type === 'check' || event.type === 'summary') this.#waiting = undefined;
+    if (event.type === 'progress') this.#progress = event.done < event.total ? event : undefined;
     this.#trackChecks(event);
     if (event.type === 'lab') {
       for (const [name, row] of this.#rows) this.#stream.write(`${this.#formatRow(name, row)}\n`);
@@ -151,6 +154,11 @@ class LiveDisplay implements Display {
       lines.push(
         `  · ${text.slice(0, this.#textWidth)} ${this.#style.dim(`${formatMs(performance.now() - startedAtMs)}${limit}`)}`,
       );
+    }
+    if (this.#progress) {
+      const { done, total } = this.#progress;
+      const filled = Math.round((BAR_WIDTH * done) / total);
+      lines.push(`${'█'.repeat(filled)}${this.#style.dim('░'.repeat(BAR_WIDTH - filled))} ${done}/${total}`);
     }
     const maxLines = Math.max(1, (this.#stream.rows || 24) - 2);
     const block =

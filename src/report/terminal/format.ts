@@ -250,8 +250,10 @@ function formatEvent(event: Event, style: Style): readonly string[] {
       return formatCheckDetails(event.result, style);
     case 'summary':
       return [
-        `${style.bold(event.lab)}: ${formatCounts(event.counts)}${event.interrupted ? ', interrupted' : ''} in ${formatMs(event.ms)}`,
+        `${style.bold(event.lab)}: ${formatCounts(event.counts)}${event.interrupted ? ', interrupted' : ''} in ${formatMs(event.ms)}${event.virtualTime ? ` (${formatMs(event.virtualTime.ms)} of virtual time, seed ${event.virtualTime.seed})` : ''}`,
       ];
+    case 'progress':
+      return event.done > 0 ? [`[${event.done}/${event.total}] ${event.text}`] : [];
     default:
       return unreachable(event);
   }

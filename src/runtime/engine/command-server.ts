@@ -1,5 +1,5 @@
 import { PassThrough, type Readable } from 'node:stream';
-import { Notifier } from '../../core/util/notifier.ts';
+import { Notifier, realClock } from '../../core/util/clock.ts';
 import type { ExecStream } from './engine.ts';
 
 /** A running command and its output streams. Its stdin stays open until `release` is called. */
@@ -62,7 +62,7 @@ export class CommandServer {
   readonly #stream: ExecStream;
   readonly #running = new Map<number, RunningCommand>();
   /** The greeting of a server that answers pings has the number 1. In a lab started by lvslab 0.3, it has 0. */
-  readonly #pings = { sent: 1, answered: 0, notifier: new Notifier() };
+  readonly #pings = { sent: 1, answered: 0, notifier: new Notifier(realClock) };
   #idleTimer: NodeJS.Timeout | undefined;
   #lastCommandId = 0;
   #closed = false;

@@ -1,7 +1,7 @@
 import { type IncomingMessage, request } from 'node:http';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
+import { realClock } from '../../core/util/clock.ts';
 import { resolveEngineEndpoint } from './endpoint.ts';
 import { getContainerName, unpackLab } from './labels.ts';
 
@@ -44,7 +44,7 @@ function parseDefinition(definition: string): readonly Lab[] {
 
 function fetchContainerList(): Promise<string> {
   const filters = encodeURIComponent(JSON.stringify({ label: [LABEL.definition] }));
-  const signal = createTimeoutSignal(Number(process.env['LAB_COMPLETION_MS']) || DEFAULT_TIMEOUT_MS);
+  const signal = realClock.createTimeoutSignal(Number(process.env['LAB_COMPLETION_MS']) || DEFAULT_TIMEOUT_MS);
   return new Promise((resolve, reject) => {
     const httpRequest = request(
       { ...getConnectionOptions(), path: `/containers/json?filters=${filters}`, signal },

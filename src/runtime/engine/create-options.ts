@@ -53,6 +53,8 @@ export function buildCreateOptions(spec: ContainerSpec, { podman, remapsUsers, a
     HostConfig: {
       ...(runtime === undefined ? {} : { Runtime: runtime }),
       NetworkMode: spec.network === undefined ? 'none' : `container:${spec.network}`,
+      ...(spec.pidNamespace === undefined ? {} : { PidMode: `container:${spec.pidNamespace}` }),
+      ...(spec.isTemporary && { AutoRemove: true }),
       CapDrop: ['ALL'],
       CapAdd: [...needs.capabilities, ...(useHostUserns ? ['DAC_OVERRIDE'] : [])],
       ...(useHostUserns ? { UsernsMode: 'host' } : {}),

@@ -8,6 +8,7 @@ import type { ContainerOwner } from '../../core/errors/engine-messages.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import type { ContainerRequirements, ImageDetails } from '../../core/model/container.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
+import { realClock } from '../../core/util/clock.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { buildCreateOptions, type EngineTraits } from './create-options.ts';
 import { DockerStore } from './docker-store.ts';
@@ -21,6 +22,7 @@ import type {
   EngineInfo,
   ExecOptions,
   ExecStream,
+  LogOptions,
   StreamOptions,
 } from './engine.ts';
 import { hasHttpStatus, toEngineError } from './engine-error.ts';
@@ -93,6 +95,7 @@ class DockerEngine implements Engine {
   readonly #execs: ExecRunner;
   readonly #tunnel: SshTunnel | undefined;
   #traits: EngineTraits | undefined;
+  readonly clock = realClock;
   readonly store: DockerStore;
   readonly swarm: Swarm;
   readonly address: string;
@@ -274,10 +277,7 @@ class DockerEngine implements Engine {
     return this.#execs.stream(id, command, options);
   }
 
-  async logs(
-    id: string,
-    options: { follow: boolean; tail?: number; timestamps: boolean; signal?: AbortSignal },
-  ): Promise<Readable> {
+  async logs(id: string, options: LogOptions): Promise<Readable> {
     const common = {
       stdout: true,
       stderr: true,

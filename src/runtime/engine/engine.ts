@@ -1,6 +1,7 @@
 import type { Readable, Writable } from 'node:stream';
 import { Failure } from '../../core/errors/failure.ts';
 import type { ContainerRequirements, ImageInspector } from '../../core/model/container.ts';
+import type { Clock } from '../../core/util/clock.ts';
 import type { ImageStore } from './image-store.ts';
 import type { Swarm } from './swarm.ts';
 
@@ -18,6 +19,10 @@ export interface ContainerSpec {
   readonly sharedVolume?: string;
   /** ID of a container whose volume is mounted read-only at the same path. */
   readonly volumesFrom?: string;
+  /** ID of the container whose PID namespace to share, if any. */
+  readonly pidNamespace?: string | undefined;
+  /** Whether the engine removes the container when it exits. */
+  readonly isTemporary?: boolean;
 }
 
 /** A container in the engine's list. */
@@ -56,6 +61,14 @@ export interface StreamOptions {
   readonly env?: readonly string[];
   /** See `ExecOptions.lane`. Only for commands that need no terminal, environment or input. */
   readonly lane?: string;
+}
+
+export interface LogOptions {
+  readonly follow: boolean;
+  /** How many of the existing lines to include. Defaults to all. */
+  readonly tail?: number;
+  readonly timestamps: boolean;
+  readonly signal?: AbortSignal;
 }
 
 export interface ContainerExecResult {
@@ -107,9 +120,11 @@ export class CommandLimitError extends Failure<'command-limit-exceeded'> {
   }
 }
 
-/** The container engine operations that lvslab uses. Implemented in docker.ts. */
+/** The container engine operations that lvslab uses. Implemented in docker.ts, and for virtual time in ../virtual. */
 export interface Engine extends ImageInspector {
   readonly address: string;
+  /** The time in its containers. */
+  readonly clock: Clock;
   readonly store: ImageStore;
   readonly swarm: Swarm;
   info(): Promise<EngineInfo>;
@@ -143,10 +158,7 @@ export interface Engine extends ImageInspector {
   exec(id: string, command: readonly string[], options?: ExecOptions): Promise<ContainerExecResult>;
   execStream(id: string, command: readonly string[], options?: StreamOptions): Promise<ExecStream>;
   /** Streams the container's log. With `follow`, the stream stays open until the container exits. */
-  logs(
-    id: string,
-    options: { follow: boolean; tail?: number; timestamps: boolean; signal?: AbortSignal },
-  ): Promise<Readable>;
+  logs(id: string, options: LogOptions): Promise<Readable>;
   /** Runs a command in a new container and removes the container. */
   runOnce(
     image: string,

@@ -3,16 +3,11 @@ import { addAbortSignal, PassThrough, Writable } from 'node:stream';
 import { debuglog } from 'node:util';
 import type Docker from 'dockerode';
 import { Failure } from '../../core/errors/failure.ts';
+import { realClock } from '../../core/util/clock.ts';
 import { type CommandHandle, CommandServer, fitsInFrame } from './command-server.ts';
-import {
-  CommandLimitError,
-  type ContainerExecResult,
-  type ExecOptions,
-  type ExecStream,
-  type StreamOptions,
-} from './engine.ts';
+import type { ContainerExecResult, ExecOptions, ExecStream, StreamOptions } from './engine.ts';
 import { hasHttpStatus } from './engine-error.ts';
-import { raceWithAbort, readStreamText } from './streams.ts';
+import { runToCompletion } from './streams.ts';
 
 /** Runs an API call and translates engine errors into Failures, naming the container if one is given. */
 type ApiCaller = <T>(work: () => Promise<T>, container?: string) => Promise<T>;
@@ -66,59 +61,13 @@ export class ExecRunner {
     ];
   }
 
-  async exec(id: string, command: readonly string[], options: ExecOptions): Promise<ContainerExecResult> {
-    const { timeoutMs } = options;
-    if (timeoutMs === undefined) return this.#exec(id, command, options);
-    const timeout = new AbortController();
-    const timer = setTimeout(
-      () => timeout.abort(new CommandLimitError(`timed out after ${timeoutMs / 1000} s`)),
-      timeoutMs,
+  exec(id: string, command: readonly string[], options: ExecOptions): Promise<ContainerExecResult> {
+    const { lane, input } = options;
+    return runToCompletion(
+      () => this.stream(id, command, input === undefined && lane !== undefined ? { lane } : {}),
+      realClock,
+      options,
     );
-    const signal = options.signal ? AbortSignal.any([options.signal, timeout.signal]) : timeout.signal;
-    try {
-      return await this.#exec(id, command, { ...options, signal });
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-
-  async #exec(id: string, command: readonly string[], options: ExecOptions): Promise<ContainerExecResult> {
-    options.signal?.throwIfAborted();
-    const starting = this.#start(id, command, options);
-    const run = await raceWithAbort(starting, options.signal).catch((error: unknown) => {
-      starting.then((started) => started.release()).catch(() => undefined);
-      throw error;
-    });
-    const abort = () => {
-      run.release();
-      run.stdout.destroy();
-      run.stderr.destroy();
-    };
-    options.signal?.addEventListener('abort', abort, { once: true });
-    try {
-      const [stdout, stderr] = await Promise.all([
-        readStreamText(run.stdout, options.onLine),
-        readStreamText(run.stderr),
-      ]);
-      return { code: await raceWithAbort(run.exit, options.signal), stdout, stderr };
-    } catch (error) {
-      options.signal?.throwIfAborted();
-      throw error;
-    } finally {
-      options.signal?.removeEventListener('abort', abort);
-      run.release();
-    }
-  }
-
-  /** Starts a command, using the command server if a lane is given. */
-  async #start(id: string, command: readonly string[], { lane, input }: ExecOptions): Promise<CommandHandle> {
-    const { stdin, stdout, stderr, exit } = await this.stream(
-      id,
-      command,
-      input === undefined && lane !== undefined ? { lane } : {},
-    );
-    if (input !== undefined) stdin.end(input);
-    return { stdout, stderr, exit, release: () => stdin.end() };
   }
 
   /** Returns a ready command server, or undefined if the container is not running or its image has none. */

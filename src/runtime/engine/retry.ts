@@ -1,5 +1,5 @@
 import { Failure } from '../../core/errors/failure.ts';
-import { pollUntil } from '../../core/util/poll.ts';
+import { realClock } from '../../core/util/clock.ts';
 
 const ENGINE_RESTART_TIMEOUT_MS = 60_000;
 
@@ -12,7 +12,7 @@ export async function retryWhileEngineDown(
   timeoutMs = ENGINE_RESTART_TIMEOUT_MS,
 ): Promise<void> {
   let lastError: unknown;
-  const done = await pollUntil(
+  const done = await realClock.pollUntil(
     () =>
       work().then(
         () => true,

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
-import { pollUntil } from '../../core/util/poll.ts';
+import { realClock } from '../../core/util/clock.ts';
 
 /** Long enough for the user to type a password. */
 const CONNECT_TIMEOUT_MS = 60_000;
@@ -61,10 +61,13 @@ export class SshTunnel {
       rmSync(this.socket, { force: true });
     });
     child.stdin.on('error', () => undefined); // handled by the `close` listener
-    const isConnected = await pollUntil(() => (hasExited || existsSync(this.socket) ? !hasExited : undefined), {
-      timeoutMs: CONNECT_TIMEOUT_MS,
-      intervalMs: 20,
-    });
+    const isConnected = await realClock.pollUntil(
+      () => (hasExited || existsSync(this.socket) ? !hasExited : undefined),
+      {
+        timeoutMs: CONNECT_TIMEOUT_MS,
+        intervalMs: 20,
+      },
+    );
     if (isConnected) {
       child.unref();
       (child.stdin as unknown as { unref(): void }).unref();

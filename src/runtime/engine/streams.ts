@@ -1,4 +1,6 @@
 import type { Readable } from 'node:stream';
+import type { Clock } from '../../core/util/clock.ts';
+import type { ContainerExecResult, ExecOptions, ExecStream } from './engine.ts';
 import { CommandLimitError, type Engine } from './engine.ts';
 import { forEachLine } from './line-reader.ts';
 
@@ -9,6 +11,7 @@ import { forEachLine } from './line-reader.ts';
 export async function raceWithAbort<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (!signal) return work;
   work.catch(() => undefined);
+  signal.throwIfAborted();
   let abort = () => {};
   const aborted = new Promise<never>((_, reject) => {
     abort = () => reject(signal.reason as Error);
@@ -63,4 +66,39 @@ export function splitLogFrames(data: Buffer): Buffer[] {
     offset += 8 + length;
   }
   return payloads;
+}
+
+/**
+ * Starts a command, and returns its output when it has exited. Closes its stdin if it is abandoned.
+ * @throws CommandLimitError if it times out or prints too much.
+ */
+export async function runToCompletion(
+  start: () => Promise<ExecStream>,
+  clock: Clock,
+  { input, onLine, timeoutMs, signal: outer }: ExecOptions,
+): Promise<ContainerExecResult> {
+  outer?.throwIfAborted();
+  const timeout = new AbortController();
+  const cancelTimer =
+    timeoutMs === undefined
+      ? undefined
+      : clock.setTimer(() => timeout.abort(new CommandLimitError(`timed out after ${timeoutMs / 1000} s`)), timeoutMs);
+  const starting = start();
+  const read = async () => {
+    const { stdin, stdout, stderr, exit } = await starting;
+    if (input !== undefined) stdin.end(input);
+    const [output, errors] = await Promise.all([readStreamText(stdout, onLine), readStreamText(stderr)]);
+    return { code: await exit, stdout: output, stderr: errors };
+  };
+  try {
+    return await raceWithAbort(raceWithAbort(read(), timeout.signal), outer);
+  } finally {
+    cancelTimer?.();
+    const release = ({ stdin, stdout, stderr }: ExecStream) => {
+      if (!stdin.writableEnded) stdin.end();
+      stdout.destroy();
+      stderr.destroy();
+    };
+    starting.then(release, () => undefined);
+  }
 }

@@ -2,8 +2,7 @@ import { Failure } from '../../core/errors/failure.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { encodePcap, encodePcapRecords, type Frame, PcapReader } from '../../core/net/pcap.ts';
-import { Notifier } from '../../core/util/notifier.ts';
-import { pollUntil } from '../../core/util/poll.ts';
+import { type Clock, Notifier } from '../../core/util/clock.ts';
 import type { Engine, ExecStream } from '../engine/engine.ts';
 
 /** Receives raw pcap data as it arrives, so that it can be saved as evidence. */
@@ -59,15 +58,16 @@ export class PacketCapture extends PacketStore {
   readonly #gaps: CaptureGap[] = [];
   /** The program writes one sync record at startup, and one for each request. */
   readonly #syncs = { expected: 1, received: 0, timeUs: 0 };
-  readonly #progress = new Notifier();
+  readonly #progress: Notifier;
   #messages = '';
   #hasExited = false;
   /** Why the capture can no longer be complete. */
   #error: string | undefined;
 
-  constructor(program: ExecStream, segments: readonly string[], sink: PcapSink, maxPackets: number) {
+  constructor(program: ExecStream, clock: Clock, segments: readonly string[], sink: PcapSink, maxPackets: number) {
     super();
     this.#program = program;
+    this.#progress = new Notifier(clock);
     this.#segments = segments.map((name) => ({ name, frameCount: 0, dropCount: 0, unsaved: [] }));
     this.#maxPackets = maxPackets;
     for (const name of segments) sink(name, encodePcap([]));
@@ -164,8 +164,9 @@ export class PacketCapture extends PacketStore {
    */
   async close(labRemoved?: AbortSignal): Promise<number> {
     this.#program.stdin.end();
-    const hasExited = () => this.#hasExited || labRemoved?.aborted || undefined;
-    await pollUntil(hasExited, { timeoutMs: CAPTURE_TIMEOUT_MS, intervalMs: 5 });
+    await this.#progress
+      .waitUntil(() => this.#hasExited, { timeoutMs: CAPTURE_TIMEOUT_MS, signal: labRemoved })
+      .catch(() => undefined);
     return this.#segments.reduce((sum, { dropCount }) => sum + dropCount, 0);
   }
 }
@@ -197,7 +198,7 @@ export async function startPacketCapture(
   { signal, labRemoved, filter = '', maxPackets = MAX_BUFFERED_PACKETS }: PacketCaptureOptions = {},
 ): Promise<PacketCapture> {
   const program = await engine.execStream(fabric, [PROGRAM, filter, ...segments]);
-  const capture = new PacketCapture(program, segments, sink, maxPackets);
+  const capture = new PacketCapture(program, engine.clock, segments, sink, maxPackets);
   await capture.waitUntilStarted(signal).catch(async (error: unknown) => {
     await capture.close(labRemoved);
     throw error;

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
+import { existsSync, readFileSync } from 'node:fs';
 import { pack } from 'tar-stream';
 import { Failure } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -104,7 +104,7 @@ export async function packFiles(files: Readonly<Record<string, NodeFile>>): Prom
     const custom = typeof file === 'string' ? undefined : file;
     const defaultMode = path.endsWith('.sh') ? 0o755 : 0o644;
     const mode = custom ? custom.mode | OWNER_READ : defaultMode;
-    tar.entry({ name: path.slice(1), mode }, custom ? await readUserFile(custom) : String(file));
+    tar.entry({ name: path.slice(1), mode }, custom ? readUserFile(custom) : String(file));
   }
   tar.finalize();
   const chunks: Buffer[] = [];
@@ -113,9 +113,10 @@ export async function packFiles(files: Readonly<Record<string, NodeFile>>): Prom
 }
 
 /** @throws Failure if an external file is not what it was when the lab file was read. */
-async function readUserFile({ base64, external }: UserFile): Promise<Buffer> {
+function readUserFile({ base64, external }: UserFile): Buffer {
   if (!external) return Buffer.from(base64, 'base64');
-  const bytes = await readFile(external.path).catch(() => undefined);
+  // Virtual time would pass during an asynchronous read.
+  const bytes = existsSync(external.path) && readFileSync(external.path);
   if (!bytes || createHash('sha256').update(bytes).digest('hex') !== external.sha256)
     throw new Failure('external-file-changed', { path: external.path });
   return bytes;

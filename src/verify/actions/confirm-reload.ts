@@ -2,7 +2,6 @@ import { type ConfiguredTable, parseConfiguredTable } from '../../config/keepali
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
-import { pollUntil } from '../../core/util/poll.ts';
 import { createReloadFailure } from '../../deploy/edit/apply-edit.ts';
 import { sortBackupsFirst } from '../../deploy/edit/plan-edit.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
@@ -91,9 +90,12 @@ async function watchNextLoad(executor: LabExecutor, name: string): Promise<() =>
   const readNext = async () => (await readLoads())[length];
   const readIfComplete = () => readNext().then((load) => (load?.complete ? load : undefined));
   return async () => {
-    const load = await pollUntil(readNext, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 20, signal });
+    const load = await executor.clock.pollUntil(readNext, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 20, signal });
     if (!load || load.complete) return load;
-    return (await pollUntil(readIfComplete, { timeoutMs: CONFIG_LOAD_TIMEOUT_MS, intervalMs: 20, signal })) ?? load;
+    return (
+      (await executor.clock.pollUntil(readIfComplete, { timeoutMs: CONFIG_LOAD_TIMEOUT_MS, intervalMs: 20, signal })) ??
+      load
+    );
   };
 }
 
@@ -126,7 +128,7 @@ async function waitForTable(
     differences = status.includes(' running ') ? table : ['it is not running'];
     return differences.length === 0 || undefined;
   };
-  await pollUntil(isApplied, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 50, signal: executor.signal });
+  await executor.clock.pollUntil(isApplied, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 50, signal: executor.signal });
   return differences;
 }
 

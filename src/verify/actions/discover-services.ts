@@ -12,7 +12,6 @@ import { getAddressFamily, getNodeAddresses, getPrimaryClient, listServices } fr
 import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { pollUntil } from '../../core/util/poll.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { parseRequests } from '../analysis/requests.ts';
@@ -139,7 +138,7 @@ async function observeService<S extends Service>(executor: LabExecutor, lab: Lab
   const wait = { timeoutMs: maxStartupMs(lab, service), intervalMs: 100, signal: executor.signal };
   if (
     service.protocol === 'tcp' &&
-    !(await pollUntil(async () => (await send('connect', 500))[0]?.status || undefined, wait))
+    !(await executor.clock.pollUntil(async () => (await send('connect', 500))[0]?.status || undefined, wait))
   )
     return service;
   const candidates = needsDetection
@@ -165,7 +164,8 @@ async function observeService<S extends Service>(executor: LabExecutor, lab: Lab
     return undefined;
   };
   // The first attempt can meet an election. Over UDP, nothing else shows that the VIP is up.
-  const result = (await detect()) ?? (await (service.protocol === 'udp' ? pollUntil(detect, wait) : detect()));
+  const result =
+    (await detect()) ?? (await (service.protocol === 'udp' ? executor.clock.pollUntil(detect, wait) : detect()));
   return (
     result ?? (needsDetection && !service.request && !service.response?.status ? { ...service, app: 'raw' } : service)
   );

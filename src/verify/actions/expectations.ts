@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { ok } from '../../core/errors/result.ts';
 import { findRoutingDomain, getNode, getRealServerName } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -39,10 +38,9 @@ export function createPollAction<T>(
       if (previous) {
         const remainingMs = timeoutMs - (recording.nowUs - recording.stageStartUs) / 1000;
         const dueMs = intervalMs - (recording.nowUs - previous.endUs) / 1000;
-        await delay(
+        await testbed.clock.sleep(
           Math.max(0, Math.min(dueMs, durationMs || dueMs, remainingMs > 0 ? remainingMs / 2 : durationMs)),
-          undefined,
-          { signal },
+          signal,
         );
       }
       return poll(testbed);

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPreferredMasters, getPrimaryClient, listServices, requireDefined } from '../../core/model/lookup.ts';
@@ -6,7 +5,6 @@ import type { Service } from '../../core/model/service.ts';
 import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { pollUntil } from '../../core/util/poll.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -40,7 +38,7 @@ export async function waitForFirstResponses(
   signal: AbortSignal,
   hasElection = true,
 ): Promise<readonly string[]> {
-  const startMs = performance.now();
+  const startMs = engine.clock.nowMs();
   const lab = await discoverServices(new LabExecutor(engine, running, signal));
   const failed: string[] = [];
   const services = listServices(lab).filter((s) => !getServiceApp(s).oneWay);
@@ -49,9 +47,9 @@ export async function waitForFirstResponses(
   for (const { id } of [...new Set(members)].flatMap((name) => running.nodes.get(name) ?? [])) {
     const findStartupEnd = async () =>
       findStartupEndIndex((await readContainerLog(engine, id, { timestamps: false })).split(/\r?\n/));
-    await pollUntil(findStartupEnd, { timeoutMs: KEEPALIVED_START_TIMEOUT_MS, intervalMs: 100, signal });
+    await engine.clock.pollUntil(findStartupEnd, { timeoutMs: KEEPALIVED_START_TIMEOUT_MS, intervalMs: 100, signal });
   }
-  const electedMs = performance.now() + (hasElection ? maxStartupPreemptionMs(lab) : 0);
+  const electedMs = engine.clock.nowMs() + (hasElection ? maxStartupPreemptionMs(lab) : 0);
   const report = (service: Service, code: number, output: string) => {
     const endpoint = formatEndpoint(service.vip, service.port);
     const at = service.name.startsWith(endpoint) ? '' : ` at ${endpoint}`;
@@ -67,7 +65,7 @@ export async function waitForFirstResponses(
     if (code !== 0 && !('needsDetection' in service && service.app === 'raw')) failed.push(service.name);
     const text =
       code === 0
-        ? `responded${at} after ${formatMs(performance.now() - startMs)}: ${content}`
+        ? `responded${at} after ${formatMs(engine.clock.nowMs() - startMs)}: ${content}`
         : `${problem}; run \`lab inspect ${lab.name}\` or \`lab logs ${lab.name}\` for details`;
     emit({ type: 'note', text: `${service.name} ${text}` });
   };
@@ -98,7 +96,7 @@ export async function waitForFirstResponses(
   const firstBatchSize = services.length > MAX_CONCURRENT_BEFORE_ELECTION ? 1 : 0;
   await pollServices(services.slice(0, firstBatchSize));
   await pollServices(services.slice(firstBatchSize));
-  await delay(Math.max(0, electedMs - performance.now()), undefined, { signal });
+  await engine.clock.sleep(Math.max(0, electedMs - engine.clock.nowMs()), signal);
   return failed;
 }
 

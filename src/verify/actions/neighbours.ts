@@ -1,10 +1,17 @@
-import { getEgressLinkOrFirst } from '../../core/model/lookup.ts';
+import {
+  getAddressFamily,
+  getEgressLinkOrFirst,
+  getNode,
+  getNodeAddresses,
+  getRoutingDomains,
+  listServices,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { pollUntil } from '../../core/util/poll.ts';
-import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
+import { NODE_SCRIPTS_FOLDER, scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/addresses.ts';
 import { getMaster } from '../analysis/directors.ts';
+import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
 import { waitForSoleMaster } from './readiness.ts';
 
@@ -40,18 +47,46 @@ export function createAddressWaitAction(vrrp: VrrpInstance, address: string): Ac
       await waitForSoleMaster(testbed, vrrp);
       const admin = testbed.getAdmin(getMaster(testbed.recording, vrrp).name);
       const poll = async () => includesAddress(await admin.listAddresses(), address) || undefined;
-      return pollUntil(poll, { timeoutMs: ADDRESS_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
+      return testbed.clock.pollUntil(poll, { timeoutMs: ADDRESS_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
     },
   };
 }
 
 /** Empties the neighbour and path MTU caches of nodes, which can hide that an address or an ICMP error no longer arrives. */
 export function createCacheFlushAction(nodes: readonly string[]): Action {
-  const command = shellCommand(
-    'printf "%s\\n" "neigh flush all" "route flush cache" | ip -force -batch -; ip -6 route flush cache',
-  );
-  return {
-    name: 'flush caches',
-    run: async (testbed) => void (await Promise.all(nodes.map((node) => testbed.run(node, command)))),
+  const run = async (testbed: Testbed) => {
+    const { lab } = testbed;
+    const floating = [
+      ...listServices(lab).map((s) => s.vip),
+      ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)),
+    ];
+    const flush = (node: string) => {
+      const families = new Set([4, ...[...getNodeAddresses(getNode(lab, node)), ...floating].map(getAddressFamily)]);
+      // ECMP skips a next hop while its neighbour is being resolved, which would move connections to another director
+      // (nexthop_is_good_nh in net/ipv4/nexthop.c).
+      const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(node));
+      return [...families].map((family) => {
+        if (!isRouter)
+          return testbed.run(node, [
+            'ip',
+            `-${family}`,
+            '-force',
+            '-batch',
+            `${NODE_SCRIPTS_FOLDER}/flush-caches.batch`,
+          ]);
+        const lines = floating.filter((a) => getAddressFamily(a) === family).map((a) => `neigh flush to ${a}`);
+        return testbed.run(
+          node,
+          shellCommand(
+            'family=$1; shift; printf "%s\\n" "$@" | ip -$family -force -batch -',
+            String(family),
+            ...lines,
+            'route flush cache',
+          ),
+        );
+      });
+    };
+    await Promise.all(nodes.flatMap(flush));
   };
+  return { name: 'flush caches', run };
 }

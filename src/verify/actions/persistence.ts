@@ -5,19 +5,31 @@ import { belongsToService, findTableEntry } from '../../nodes/drivers/table-entr
 import type { VrrpFailover } from '../../nodes/faults/failovers.ts';
 import { getActiveDirector } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import type { Action } from './action.ts';
 import { waitForBackupConnections } from './connection-sync.ts';
 import { sendBatch, sendFromClients } from './requests.ts';
 
-const POLL_INTERVAL_MS = 100;
+const MAX_POLL_INTERVAL_MS = 1000;
 
-/** Counts the persistence templates of a service on its active director. */
-export function createTemplateCountAction(service: VirtualService) {
+async function countTemplates(testbed: Testbed, service: VirtualService): Promise<number> {
+  const director = getActiveDirector(testbed.recording, service).name;
+  const tableService = findTableEntry(testbed.recording.table(director), service)?.service ?? service;
+  return (await testbed.getAdmin(director).listTemplates()).filter((t) => belongsToService(t, tableService)).length;
+}
+
+/** Counts the persistence templates of a service on its active director, more often as their timeout nears. */
+export function createTemplateCountAction(
+  service: VirtualService,
+): Action<{ readonly startUs: number; readonly count: number }> {
+  const { timeoutMs = 0 } = service.persistence ?? {};
   const run = async (testbed: Testbed) => {
-    const director = getActiveDirector(testbed.recording, service).name;
-    const tableService = findTableEntry(testbed.recording.table(director), service)?.service ?? service;
-    return (await testbed.getAdmin(director).listTemplates()).filter((t) => belongsToService(t, tableService)).length;
+    const { nowUs, stageStartUs } = testbed.recording;
+    const remainingMs = timeoutMs - (nowUs - stageStartUs) / 1000;
+    await testbed.sleep(Math.max(remainingMs / 4, Math.min(timeoutMs / 100, MAX_POLL_INTERVAL_MS)));
+    const startUs = await testbed.sync();
+    return { startUs, count: await countTemplates(testbed, service) };
   };
-  return { name: 'count persistence templates', repeatMs: POLL_INTERVAL_MS, run };
+  return { name: 'count persistence templates', repeatMs: 0, run };
 }
 
 /**
@@ -29,9 +41,11 @@ export function createNewTemplateAction(service: VirtualService, persistenceMs: 
     const drivers = getLabDrivers(testbed.lab);
     const lifetimeMs = persistenceMs + Math.max(...drivers.map((d) => d.templateExtensionMs));
     const timeoutMs = lifetimeMs + 2 * Math.max(...drivers.map((d) => d.maxExpiryDelayMs(lifetimeMs)));
-    const hasExpired = async () => (await createTemplateCountAction(service).run(testbed)) === 0;
-    if (!(await testbed.poll(hasExpired, timeoutMs, POLL_INTERVAL_MS)))
-      throw new ObservationError('the director still has a persistence template for an earlier client');
+    for (const deadlineMs = testbed.clock.nowMs() + timeoutMs; (await countTemplates(testbed, service)) > 0; ) {
+      if (testbed.clock.nowMs() > deadlineMs)
+        throw new ObservationError('the director still has a persistence template for an earlier client');
+      await testbed.sleep(persistenceMs / 20);
+    }
     return sendBatch(testbed, service, { count });
   };
   return { name: 'create a persistence template', run };

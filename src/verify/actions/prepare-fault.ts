@@ -70,8 +70,9 @@ export function createAdvertWaitAction({ lab, fault, failovers }: Phase): Action
     name: 'wait for an advert',
     run: async (testbed) => {
       const startUs = testbed.recording.nowUs;
-      if (vrrp)
-        await testbed.waitUntil((recording) => readAdverts(recording, vrrp, startUs).length > 0, vrrp.advertIntervalMs);
+      const hasAdvert = async () =>
+        !vrrp || (await testbed.sync().then(() => readAdverts(testbed.recording, vrrp, startUs).length > 0));
+      await testbed.poll(hasAdvert, vrrp?.advertIntervalMs ?? 0, 50);
     },
   };
 }

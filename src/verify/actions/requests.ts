@@ -129,9 +129,9 @@ function findActiveDirectorNames(recording: Recording, service: Service): readon
 }
 
 const ADD_ADDRESSES_SCRIPT =
-  'prefix=$1 device=$2 flag=$3; shift 3; for a; do ip addr add $a/$prefix dev $device $flag; done';
+  'prefix=$1 device=$2 flag=$3; shift 3; printf "addr add %s/$prefix dev $device $flag\\n" "$@" | ip -batch -';
 const REMOVE_ADDRESSES_SCRIPT =
-  'prefix=$1 device=$2; shift 3; for a; do ip addr del $a/$prefix dev $device 2> /dev/null || true; done';
+  'prefix=$1 device=$2; shift 3; printf "addr del %s/$prefix dev $device\\n" "$@" | ip -force -batch - 2> /dev/null || true';
 
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
 export function withExtraClientAddresses<T>(

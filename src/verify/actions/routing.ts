@@ -48,7 +48,9 @@ export function hasPendingLsas(neighbours: string): boolean {
 async function waitForLsaExchange(testbed: Testbed, domain: RoutingDomain, timeoutMs: number): Promise<void> {
   if (isBgp(domain) || domain.family !== 4 || !keepsDefaultOspfTimers(domain.throttleMs)) return;
   const read = (node: string) => testbed.run(node, ['vtysh', '-c', 'show ip ospf neighbor']);
-  await testbed.poll(async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas), timeoutMs, 500);
+  // Starting vtysh takes a guest as long as several seconds of waiting do.
+  const intervalMs = testbed.clock.isVirtual ? 2500 : 500;
+  await testbed.poll(async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas), timeoutMs, intervalMs);
 }
 
 /**

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getNodeAddresses, getRoutingDomains } from '../../core/model/lookup.ts';
@@ -195,7 +194,7 @@ async function waitForCheckers(
     const checkers = states.flatMap((state) => state.checkers ?? []).filter((c) => !addresses.includes(c.realServer));
     const open = checkers.filter(({ state }) => state === 'pending' || state === 'retrying');
     if ((await testbed.sync()) >= startUs + 1000 * Math.max(0, ...open.map(maxFirstResultMs))) return checkers;
-    await delay(CHECKER_POLL_MS, undefined, { signal: testbed.signal });
+    await testbed.clock.sleep(CHECKER_POLL_MS, testbed.signal);
   }
 }
 
@@ -223,7 +222,7 @@ export async function waitForTimerCycle(
   // A custom configuration may have slower checks than the lab file says.
   let checkers: readonly CheckerStatus[] = [];
   do {
-    await delay(Math.max(0, getRemainingMs(checkers)), undefined, { signal: testbed.signal });
+    await testbed.sleep(getRemainingMs(checkers));
     checkers = await waitForCheckers(testbed, lab.services, faults);
   } while (getRemainingMs(checkers) > 0);
   for (const vrrp of lab.vrrp.filter((v) => v.trackerDelayMs !== undefined)) {

@@ -24,7 +24,7 @@ export function createMonitors(recorder: Recorder) {
   const domains = getRoutingDomains(lab);
   const routes = [...new Set(domains.flatMap((domain) => domain.routers))].map((node) => {
     const vips = new Set(domains.flatMap((d) => (d.routers.includes(node) ? getDomainVips(lab, d) : [])));
-    return createMonitor(recorder, 'route', node, ['monitor', '20', '60000', 'routes'], (text, time) => {
+    return createMonitor(recorder, 'route', node, ['monitor', '1000', '60000', 'routes'], (text, time) => {
       const hops = text.split('\n').map((line) => line.split(' '));
       return [...vips].map((destination) => {
         const nextHops = hops.flatMap(([to, gateway = '']) => (to === destination ? [gateway] : [])).sort();
@@ -71,6 +71,7 @@ function createMonitor(
   timeoutMs?: number,
 ) {
   let refresh = async (_inFull: boolean) => {};
+  let write = (_text: string) => {};
   const open = async (ended: AbortSignal, onExit: () => void) => {
     const starting = recorder.engine.execStream(recorder.getContainerId(node), ['nodectl', 'exec', '--', ...command]);
     const { stdin, stdout, stderr } = await raceWithAbort(starting, recorder.signal);
@@ -106,9 +107,10 @@ function createMonitor(
     stderr.resume();
     stdin.on('error', onExit);
     ended.addEventListener('abort', () => stdin.end());
+    write = (input) => ended.aborted || stdin.write(input);
     refresh = async (inFull) => {
       if (ended.aborted) return;
-      stdin.write(inFull || !known ? '!' : '?');
+      write(inFull || !known ? '!' : '?');
       const request = ++requests.sent;
       // A load balancer that is known to hang must not hold up the checks of other nodes.
       const isDone = () => requests.served >= request || ended.aborted || (!known && request > 1);
@@ -122,5 +124,6 @@ function createMonitor(
     isPrompt: true,
     /** Waits for a new reading. `inFull` includes the details that DPVS only lists once per second. */
     refresh: (inFull: boolean) => refresh(inFull),
+    setMinInterval: (intervalMs: number) => write(`${Math.round(intervalMs)}\n`),
   };
 }

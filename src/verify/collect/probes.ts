@@ -5,7 +5,7 @@ import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts'
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { getProbeIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';
 import type { ProbeSample } from '../recording/probe-sample.ts';
-import { PROBE_TIMEOUT_MS, parseProbeSample } from '../recording/probe-sample.ts';
+import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, parseProbeSample } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Recorder } from './recorder.ts';
 
@@ -65,6 +65,7 @@ export class Probes {
   readonly #changedDirectors = new Set<string>();
   #rates: ProbeRates | undefined;
   #pausedSinceUs: number | undefined;
+  #minIntervalMs = 0;
   #syncCount = 0;
   #sessions: Session[] = [];
   #sessionCount = 0;
@@ -82,6 +83,13 @@ export class Probes {
         .filter((c) => !down.includes(c))
         .map((client) => this.#start(client)),
     );
+    this.#sendRates();
+  }
+
+  /** Limits the rate of every series, or with 0 lifts that limit. */
+  setMinInterval(intervalMs: number): void {
+    if (Math.max(intervalMs, this.#minIntervalMs) <= PROBE_INTERVAL_MS) return;
+    this.#minIntervalMs = intervalMs;
     this.#sendRates();
   }
 
@@ -226,7 +234,7 @@ export class Probes {
     for (const client of new Set(listAllSeries(this.#recorder.lab).map((s) => s.client))) {
       const lines = this.#listTargets(client).map((target, i) => {
         const intervalMs = probed.has(`${client} ${target.service.name}`)
-          ? getProbeIntervalMs(series, urgent, target)
+          ? Math.max(this.#minIntervalMs, getProbeIntervalMs(series, urgent, target))
           : 0;
         return formatRateCommand(i, target.service, intervalMs, addedLatencyMs);
       });

@@ -1,8 +1,7 @@
 import type { Readable } from 'node:stream';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
-import { Notifier } from '../../core/util/notifier.ts';
-import { pollUntil } from '../../core/util/poll.ts';
+import { Notifier } from '../../core/util/clock.ts';
 import type { SpawnOptions } from '../../deploy/executor.ts';
 import { LabExecutor, type LabExecutorOptions } from '../../deploy/executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -33,7 +32,7 @@ export class Recorder extends LabExecutor {
   /** Why packets are missing from the recording, if the last `sync` failed. */
   captureError: string | undefined;
   readonly #capture: PacketCapture;
-  readonly #collectorActivity = new Notifier();
+  readonly #collectorActivity = new Notifier(this.clock);
   readonly #log = new EntryLog();
   readonly #stage = { startUs: 0, timeUs: 0 };
   readonly #collectors = new Map<string, AbortController>();
@@ -161,7 +160,7 @@ export class Recorder extends LabExecutor {
   /** Polls until a condition is true. Returns false on timeout. */
   async poll(condition: () => boolean | Promise<boolean>, timeoutMs: number, intervalMs: number): Promise<boolean> {
     const options = { timeoutMs, intervalMs, signal: this.signal };
-    return (await pollUntil(async () => (await condition()) || undefined, options)) ?? false;
+    return (await this.clock.pollUntil(async () => (await condition()) || undefined, options)) ?? false;
   }
 
   /** Waits for a condition that only changes when a collector prints or ends. Returns false on timeout. */

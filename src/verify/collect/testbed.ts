@@ -15,6 +15,17 @@ import { Recorder, type RecorderOptions } from './recorder.ts';
 /** Above this number of services, reading the whole table for each one would dominate the run time. */
 const MANY_SERVICES = 20;
 
+/** How often each probe and monitor looks at a lab during a wait of any length. */
+const MAX_READINGS_PER_SLEEP = 300;
+
+/**
+ * Returns when to look at the recording again, in a wait that has lasted this long. That affects when the wait ends, but not
+ * what is measured. Most waits end at once, and a long one can afford to end late.
+ */
+export function getEvaluationDelayMs(elapsedMs: number): number {
+  return Math.max(10, Math.min(elapsedMs, 200), elapsedMs / 16);
+}
+
 interface TestbedOptions extends RecorderOptions {
   readonly emit: EventSink;
   /** Time allowed for restarted nodes to boot. */
@@ -27,7 +38,9 @@ export class Testbed extends Recorder {
   readonly bootTimeoutMs: number;
   readonly probes = new Probes(this);
   readonly #logs = this.lab.nodes.map(({ name }) => createLogCollector(this, name));
-  readonly #heartbeats = this.lab.nodes.map(({ name }) => createHeartbeatCollector(this, name));
+  readonly #heartbeats = (this.clock.isVirtual ? [] : this.lab.nodes).map(({ name }) =>
+    createHeartbeatCollector(this, name),
+  );
   readonly #monitors = createMonitors(this);
   #refreshesMonitors = true;
 
@@ -60,7 +73,23 @@ export class Testbed extends Recorder {
     };
     const isConfirmed = () => this.refresh().then(isMet);
     if (await isConfirmed()) return true;
-    return this.poll(async () => (await this.advance().then(isMet)) && isConfirmed(), timeoutMs, 50);
+    const startMs = this.clock.nowMs();
+    for (let elapsedMs = 0; elapsedMs < timeoutMs; elapsedMs = this.clock.nowMs() - startMs) {
+      await this.clock.sleep(Math.min(getEvaluationDelayMs(elapsedMs), timeoutMs - elapsedMs), this.signal);
+      if ((await this.advance().then(isMet)) && (await isConfirmed())) return true;
+    }
+    return false;
+  }
+
+  /** Lets time pass in which nothing is expected to change. The probes and monitors slow down if that is long. */
+  async sleep(durationMs: number): Promise<void> {
+    const intervalMs = durationMs / MAX_READINGS_PER_SLEEP;
+    const setMinInterval = (ms: number) => {
+      for (const collector of [this.probes, ...this.#monitors]) collector.setMinInterval(ms);
+    };
+    setMinInterval(intervalMs);
+    await this.clock.sleep(durationMs, this.signal);
+    setMinInterval(0);
   }
 
   override async beginStep(step: number): Promise<void> {

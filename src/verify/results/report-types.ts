@@ -1,5 +1,5 @@
 import type { FailureCategory } from '../../core/errors/failure-kinds.ts';
-import type { CheckResult, Counts, Diagnosis, Verdict } from '../../core/events.ts';
+import type { CheckResult, Counts, Diagnosis, Verdict, VirtualTime } from '../../core/events.ts';
 import type { Caveats } from '../../core/model/caveats.ts';
 
 /** The machine-readable result of a test run (results.json). */
@@ -9,6 +9,8 @@ export interface Report {
   readonly source: string;
   readonly started: string;
   readonly ms: number;
+  /** Absent if the lab ran in real time. */
+  readonly virtualTime?: VirtualTime;
   /** Whether the run was interrupted before the scenario finished. */
   readonly interrupted: boolean;
   /** Why the run ended early, if it was not interrupted. */

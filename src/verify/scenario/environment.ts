@@ -4,7 +4,6 @@ import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { createTimeoutSignal } from '../../core/util/timeout-signal.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { probeKernel } from '../../deploy/kernels/probe.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -61,7 +60,7 @@ export async function describeEnvironment(
 
 /** Describes the load balancer on each director that responds. */
 async function describeDrivers(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
-  const executor = new LabExecutor(engine, running, createTimeoutSignal(DRIVER_INFO_TIMEOUT_MS));
+  const executor = new LabExecutor(engine, running, engine.clock.createTimeoutSignal(DRIVER_INFO_TIMEOUT_MS));
   const described = await Promise.all(
     getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
       const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);

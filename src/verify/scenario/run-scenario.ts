@@ -1,16 +1,16 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Action } from '../actions/action.ts';
 import { describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import { getEvaluationDelayMs } from '../collect/testbed.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
 import { needsSnapshot, snapshotNodesAction } from './snapshot-nodes.ts';
 
-/** How often undecided checks are evaluated. This affects when a stage ends, but not what is measured. */
-const EVALUATION_INTERVAL_MS = 100;
+/** The shortest time between two runs of a repeated action. */
+const MIN_REPEAT_MS = 100;
 
 /**
  * Runs a scenario step by step. Appends to `results` as it goes, so that they survive an interrupt. With `bail`, stops
@@ -60,7 +60,6 @@ async function runStage(
     !final &&
     testbed.recording.nowUs < waitStartUs + 1000 * (checks[i]?.waitMs ?? 0);
   const repeated = actions.filter((action) => action.repeatMs !== undefined);
-  const intervalMs = Math.max(EVALUATION_INTERVAL_MS, ...repeated.map((action) => action.repeatMs ?? 0));
   const evaluate = () => evaluateStage(checks, testbed.recording, prior, testbed.captureError);
   let outcomes: readonly Outcome[];
   for (let isCurrent = true; ; ) {
@@ -77,7 +76,8 @@ async function runStage(
       await testbed.refresh();
       continue;
     }
-    await delay(intervalMs, undefined, { signal });
+    const delayMs = repeated[0] ? MIN_REPEAT_MS : getEvaluationDelayMs((testbed.recording.nowUs - waitStartUs) / 1000);
+    await testbed.clock.sleep(Math.max(delayMs, ...repeated.map((action) => action.repeatMs ?? 0)), signal);
     for (const action of repeated) await runAction(testbed, action);
     await testbed.advance();
   }

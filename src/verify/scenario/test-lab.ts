@@ -9,7 +9,6 @@ import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { createRedactingSink } from '../../core/net/pcap.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
-import { pollUntil } from '../../core/util/poll.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { undoLeftoverChanges } from '../../deploy/faults/heal.ts';
@@ -19,11 +18,13 @@ import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycl
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { acquireTestLock } from '../../deploy/test-lock.ts';
+import { startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { EngineError } from '../../runtime/engine/engine-error.ts';
 import { retryWhileEngineDown } from '../../runtime/engine/retry.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
+import type { VirtualEngine } from '../../runtime/virtual/virtual-engine.ts';
 import { discoverServices } from '../actions/discover-services.ts';
 import { Testbed } from '../collect/testbed.ts';
 import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
@@ -35,11 +36,13 @@ import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts
 import { formatJunit } from '../results/report.ts';
 import type { Report } from '../results/report-types.ts';
 import { redactLab, SAVED_LAB_FILE } from '../results/saved-lab.ts';
+import type { ClockOptions } from './choose-clock.ts';
+import { createSeed, suggestVirtualTime, usesVirtualTime } from './choose-clock.ts';
 import { describeEnvironment } from './environment.ts';
 import { runScenario, skipScenario } from './run-scenario.ts';
 
 /** A lab to be tested. */
-export interface TestRun {
+export interface TestRun extends ClockOptions {
   /** The lab with the scenario to run. */
   readonly lab: Lab;
   /** The lab as given on the command line. */
@@ -81,14 +84,18 @@ const TESTED_LAB_CPU_WEIGHT = 16;
 
 /** Starts a lab if needed, runs its scenario and writes the report. Cleans up what it started even on failure. */
 export async function testLab(
-  engine: Engine,
+  host: Engine,
   run: TestRun,
   emit: EventSink,
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
   const { alreadyRunning, skipReason } = run;
-  let { lab } = run;
+  const isVirtual = await usesVirtualTime(host, run.lab, run, alreadyRunning || run.keep);
+  const seed = run.seed ?? createSeed();
+  let lab = isVirtual ? withSharedKernel(run.lab) : run.lab;
+  let engine = host;
+  let virtual: VirtualEngine | undefined;
   const redactor = collectLabSecrets(lab);
   const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
   let failure: unknown;
@@ -121,6 +128,8 @@ export async function testLab(
   await attempt(async () => {
     if (run.cellFailure) throw run.cellFailure;
     if (skipReason !== undefined) return;
+    if (isVirtual)
+      engine = virtual = await startLabGuest(host, run.lab, record, { seed, timeoutMs: run.bootTimeoutMs });
     while (!releaseLock || !running) {
       if (alreadyRunning && !running) running = await requireRunningLab(engine, lab.name);
       else {
@@ -172,6 +181,7 @@ export async function testLab(
     started,
     ms: 0,
     interrupted,
+    ...(virtual && { virtualTime: { seed, ms: virtual.clock.nowMs() } }),
     ...(skipReason === undefined ? {} : { skipReason }),
     engine: { version: '', apiVersion: '', kernel: '', address: engine.address },
     nodes: [],
@@ -189,7 +199,7 @@ export async function testLab(
     await attempt(() => saveLogs(engine, evidence, observed.nodes));
     // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
     if (running && failure instanceof EngineError)
-      await pollUntil(() => (labRemoved.signal.aborted ? true : undefined), {
+      await engine.clock.pollUntil(() => (labRemoved.signal.aborted ? true : undefined), {
         timeoutMs: TEARDOWN_TIMEOUT_MS,
         intervalMs: 20,
       });
@@ -198,8 +208,13 @@ export async function testLab(
   });
   fabricWatch.abort();
   if (labRemoved.signal.aborted) failure = labRemoved.signal.reason;
+  if (virtual?.guest.ended.aborted) {
+    failure = virtual.guest.ended.reason;
+    evidence.write('guest.log', virtual.guest.console);
+  }
   await attempt(async () => {
-    if (createdFabricId !== undefined && !run.keep)
+    if (virtual) await virtual.shutDown();
+    else if (createdFabricId !== undefined && !run.keep)
       await retryWhileEngineDown(() => takeDown(engine, lab.name, record, createdFabricId));
   });
   releaseLock?.(); // after teardown, so that the next test does not get a lab that is being removed
@@ -227,7 +242,10 @@ export async function testLab(
       run: run.previousReports.length + 1,
       history: buildRunHistory([...run.previousReports, report]),
     };
-  record({ type: 'summary', lab: lab.name, counts: report.counts, ms: report.ms, interrupted });
+  const { counts, ms, virtualTime } = report;
+  record({ type: 'summary', lab: lab.name, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
+  const suggestion = alreadyRunning || run.keep ? undefined : suggestVirtualTime(run.lab, run, report);
+  if (suggestion) record({ type: 'note', text: suggestion });
   evidence.write('results.json', toPrintableJson(report, 2));
   evidence.write('junit.xml', formatJunit([report]));
   record({ type: 'note', text: `report: ${evidence.folder}` });

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices, requireDefined } from '../../core/model/lookup.ts';
@@ -28,6 +27,7 @@ import {
   holdConnectionsOpen,
   readChange,
 } from '../actions/settle.ts';
+import { createSweepAction, findDetectionTimer } from '../actions/sweep.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { formatFirstItems } from '../analysis/tally.ts';
 import type { Transition } from '../analysis/transitions.ts';
@@ -63,7 +63,12 @@ import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
 import { isSameSeries, listProbeSeries } from '../prediction/probe-series.ts';
 import type { State } from '../prediction/state.ts';
 import { createHealthyState, predictState } from '../prediction/state.ts';
-import { listLastingTransitions, listPermittedTransitions, predictServerRemovals } from '../prediction/transitions.ts';
+import {
+  listLastingTransitions,
+  listPermittedTransitions,
+  predictServerRemovals,
+  WATCH_MS,
+} from '../prediction/transitions.ts';
 import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
 import type { Recording } from '../recording/recording.ts';
 import { planSteadyState } from './steady-state.ts';
@@ -256,10 +261,21 @@ function describeWait({ fault, heals, failovers }: Phase): string {
 function planChange(phase: Phase): readonly Action[] {
   const { heals, interrupted, step } = phase;
   const change = createChangeAction(phase);
-  if (heals) return [createAdvertWaitAction(phase), change, createRestartWaitAction(phase)];
+  const delaysMs = phase.failovers.flatMap(({ failsBack, vrrp }) => (failsBack ? vrrp.preemptDelayMs : []));
+  const preemptDelay: Action = {
+    name: 'wait for most of preempt_delay',
+    run: (testbed) => testbed.sleep(Math.min(...delaysMs) - WATCH_MS),
+  };
+  if (heals)
+    return [
+      createAdvertWaitAction(phase),
+      change,
+      createRestartWaitAction(phase),
+      ...(delaysMs[0] ? [preemptDelay] : []),
+    ];
   const pause: Action = {
     name: 'wait to interrupt the recovery',
-    run: ({ signal }) => delay(step.interruption?.afterMs, undefined, { signal }),
+    run: ({ clock, signal }) => clock.sleep(step.interruption?.afterMs ?? 0, signal),
   };
   if (interrupted) return [createChangeAction(interrupted), pause, change];
   const sync = createSyncAction(phase);
@@ -267,7 +283,8 @@ function planChange(phase: Phase): readonly Action[] {
     testbed.recording.result(sync); // throws if the fault would miss the master
     return change.run(testbed);
   };
-  return [sync, { ...change, run }];
+  const timer = step.sweeps && findDetectionTimer(phase.lab, step);
+  return [sync, ...(timer ? [createSweepAction(step, timer)] : []), { ...change, run }];
 }
 
 /** More series than this hold connections only if the step says what must happen to them. */

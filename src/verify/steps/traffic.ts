@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRealServers } from '../../core/model/service.ts';
 import type { ServiceSelection, StepOf } from '../../core/model/step.ts';
@@ -44,9 +43,9 @@ export const loadStepHandler: StepHandler<StepOf<'load'>> = {
     const { start, stop } = planLoad(series.service, series.client, step.load);
     const wait: Action = {
       name: 'wait for the end of the load',
-      run: async ({ probes, signal }) => {
+      run: async ({ probes, clock, signal }) => {
         await probes.setRates({ series: listProbeSeries(lab, step), urgent: [series] });
-        await delay(step.durationMs, undefined, { signal });
+        await clock.sleep(step.durationMs, signal);
       },
     };
     const stages = [start, { waitingFor: 'the end of the load', actions: [wait] }, stop, { actions: [releaseAction] }];
@@ -74,7 +73,7 @@ export const idleStepHandler: StepHandler<StepOf<'idle'>> = {
           testbed,
           selected.map((series) => ({ ...series, active: 0, idle: count(series) })),
         );
-        await delay(step.durationMs, undefined, { signal: testbed.signal });
+        await testbed.sleep(step.durationMs);
         await testHeldConnections(
           testbed,
           selected.map((series) => ({ ...series, timeoutMs: getRequestTimeoutMs(series.service, WATCH_MS) })),

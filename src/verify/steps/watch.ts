@@ -1,7 +1,6 @@
 // Adds what every step shares: the wait for the lab, the steady state of services that no step has checked, and the
 // invariants. Fault steps close their own windows, one for each phase.
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import { listUndeclaredVips } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -270,7 +269,7 @@ function planCommandWait(lab: Lab, index: number): readonly Stage[] {
   const run: Action['run'] = async (testbed) => {
     const { recording, signal } = testbed;
     const endUs = recording.entries('step').find((entry) => entry.step > command)?.timeUs ?? recording.nowUs;
-    await delay(Math.max(0, maxFailureDetectionMs(lab) - (recording.nowUs - endUs) / 1000), undefined, { signal });
+    await testbed.clock.sleep(Math.max(0, maxFailureDetectionMs(lab) - (recording.nowUs - endUs) / 1000), signal);
     await waitForTimerCycle(testbed, [{}], endUs);
   };
   return [{ waitingFor: 'delayed effects of the command', actions: [{ name: 'wait for timers', run }] }];

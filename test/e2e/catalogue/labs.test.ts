@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { describeAbsentDriver } from '../../../src/nodes/drivers/index.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
-import { runLab } from '../../support/cli.ts';
+import { CLOCK_FLAGS, runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 interface Report {
@@ -22,7 +22,7 @@ let reports: Report[] = [];
 let outcome: { code: number | null; stderr: string };
 
 beforeAll(async () => {
-  const { code, stdout, stderr } = await runLab(['test', '--all', '--json', '--report', folder]);
+  const { code, stdout, stderr } = await runLab(['test', '--all', ...CLOCK_FLAGS, '--json', '--report', folder]);
   outcome = { code, stderr };
   reports = JSON.parse(stdout || '[]') as Report[];
 }, 2_400_000);

@@ -1,9 +1,10 @@
 /** Runs `lab task` the way a batch scheduler does, and builds a report from its output. */
+
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parseJob } from '../../../src/app/fleet/job.ts';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import type { Report } from '../../../src/verify/results/report-types.ts';
 import { runLab, runLabOk, spawnLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
@@ -67,7 +68,7 @@ it('a task removes its lab on SIGTERM, and `lab task cleanup` cleans up after SI
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     const { child, done } = spawnLab(['task'], { env });
     const hasContainers = async () => ((await listJobContainers(id)).length > 1 ? true : undefined);
-    expect(await pollUntil(hasContainers, { timeoutMs: 60_000, intervalMs: 50 })).toBe(true);
+    expect(await realClock.pollUntil(hasContainers, { timeoutMs: 60_000, intervalMs: 50 })).toBe(true);
     child.kill(signal);
     const { code, stdout } = await done;
     if (signal === 'SIGKILL') expect((await listJobContainers(id)).length).toBeGreaterThan(1);

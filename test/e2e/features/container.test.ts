@@ -1,11 +1,12 @@
 /** Runs `lab` in a container through docker-compose.yml, the setup for users without Node. */
+
 import { execFile } from 'node:child_process';
 import { chownSync, cpSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { BASE_TAG } from '../../../src/nodes/images/images.ts';
 import { readFnatLabFile, writeLab } from '../../support/cli.ts';
 import { docker, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
@@ -104,7 +105,7 @@ describe.skipIf(composeCommand === undefined || !host.startsWith('unix://') || p
 
     it('serves the live page on the loopback address', async () => {
       await compose('up', '-d', 'ui');
-      const served = await pollUntil(async () => ((await getHttpStatus(port)) === 200 ? true : undefined), {
+      const served = await realClock.pollUntil(async () => ((await getHttpStatus(port)) === 200 ? true : undefined), {
         timeoutMs: 30_000,
         intervalMs: 100,
       });

@@ -2,13 +2,14 @@
  * Runs labs on a real Kubernetes cluster started on this host, first with one machine and then with two. Pods pull
  * their images from a local registry.
  */
+
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { BASE_TAG, CLI_IMAGE, getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
@@ -75,7 +76,7 @@ async function startCluster(): Promise<void> {
   writeFileSync(join(folder, 'kubectl'), kubectl);
   chmodSync(join(folder, 'kubectl'), 0o755);
   const hasKubeconfig = () => (existsSync(join(clusterDir, 'kubeconfig')) ? true : undefined);
-  if (!(await pollUntil(hasKubeconfig, { timeoutMs: 120_000, intervalMs: 200 })))
+  if (!(await realClock.pollUntil(hasKubeconfig, { timeoutMs: 120_000, intervalMs: 200 })))
     throw new Error(
       `the cluster did not start: ${readFileSync(join(clusterDir, 'machine1/apiserver.log'), 'utf8').slice(-2000)}`,
     );
@@ -111,7 +112,7 @@ const listJobContainers = async () => (await listLabContainerNames()).filter((na
 /** Waits until a job has created a lab on the Kubernetes node's engine. */
 async function waitForJobLab(): Promise<void> {
   const hasLab = async () => ((await listJobContainers()).length > 0 ? true : undefined);
-  expect(await pollUntil(hasLab, { timeoutMs: 120_000, intervalMs: 200 }), 'a lab on the node').toBe(true);
+  expect(await realClock.pollUntil(hasLab, { timeoutMs: 120_000, intervalMs: 200 }), 'a lab on the node').toBe(true);
 }
 const kubectl = (...args: string[]) => execFileSync(join(folder, 'kubectl'), args, { encoding: 'utf8', stdio: 'pipe' });
 const listResources = () => kubectl('get', 'pods,jobs,secrets', '-o', 'name');
@@ -119,7 +120,10 @@ const listResources = () => kubectl('get', 'pods,jobs,secrets', '-o', 'name');
 /** Waits until the output of `kubectl` matches the pattern. */
 async function waitForKubectlOutput(pattern: RegExp, ...args: string[]): Promise<void> {
   const matches = async () => (pattern.test(kubectl(...args)) ? true : undefined);
-  expect(await pollUntil(matches, { timeoutMs: 120_000, intervalMs: 200 }), `${args.join(' ')}: ${pattern}`).toBe(true);
+  expect(
+    await realClock.pollUntil(matches, { timeoutMs: 120_000, intervalMs: 200 }),
+    `${args.join(' ')}: ${pattern}`,
+  ).toBe(true);
 }
 
 describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason ? ` (${skipReason})` : ''}`, () => {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { NODE_IMAGE_PROGRAMS } from '../../../src/config/import/health.ts';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { READ_ONLY_LANE } from '../../../src/runtime/engine/engine.ts';
 import {
@@ -177,7 +177,7 @@ describe('commands that share an exec lane', () => {
     const tethered = ['nodectl', 'exec', '--tether', '--', 'sleep', '1000'];
     const run = engine.exec(id, tethered, { ...options, signal: controller.signal });
     const listRunningCommands = () => engine.listCommands(id);
-    await pollUntil(async () => ((await listRunningCommands()).length > 0 ? true : undefined), {
+    await realClock.pollUntil(async () => ((await listRunningCommands()).length > 0 ? true : undefined), {
       timeoutMs: 5000,
       intervalMs: 20,
     });
@@ -185,7 +185,7 @@ describe('commands that share an exec lane', () => {
     controller.abort(new Error('enough'));
     await expect(run).rejects.toThrow('enough');
     expect(
-      await pollUntil(async () => ((await listRunningCommands()).length === 0 ? true : undefined), {
+      await realClock.pollUntil(async () => ((await listRunningCommands()).length === 0 ? true : undefined), {
         timeoutMs: 5000,
         intervalMs: 20,
       }),

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { runLab, writeLab } from '../../support/cli.ts';
 import { docker, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
@@ -43,7 +43,7 @@ beforeAll(async () => {
   mkdirSync(meta, { recursive: true });
   writeFileSync(join(meta, 'meta.json'), JSON.stringify({ Endpoints: { docker: { Host: `ssh://root@${address}` } } }));
   const isReachable = async () => ((await runLab(['ls'], { env: getEnv() })).code === 0 ? true : undefined);
-  expect(await pollUntil(isReachable, { timeoutMs: 60_000, intervalMs: 200 })).toBe(true);
+  expect(await realClock.pollUntil(isReachable, { timeoutMs: 60_000, intervalMs: 200 })).toBe(true);
 });
 afterAll(() => docker.getContainer(id).remove({ force: true, v: true }));
 

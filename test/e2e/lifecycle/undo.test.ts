@@ -4,7 +4,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { readLab } from '../../../src/config/read.ts';
 import type { EventSink } from '../../../src/core/events.ts';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { testLab } from '../../../src/verify/scenario/test-lab.ts';
 import {
@@ -73,13 +73,13 @@ async function expectCleanAfterInterrupt(
   else await runLabOk(['heal', name]);
   expect((await runLabOk(['fault', name])).stdout).toBe('no active faults\n');
   const isIdle = async () => ((await listRunningCommands(name)).length === 0 ? true : undefined);
-  if (!(await pollUntil(isIdle, { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: 50 })))
+  if (!(await realClock.pollUntil(isIdle, { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: 50 })))
     expect(await listRunningCommands(name)).toEqual([]);
 }
 
 /** Returns a pattern for a command that changes the lab and contains `fragment`. */
 function matchChange(fragment: string): RegExp {
-  return new RegExp(`LAB_CHANGE=1.*${fragment}`);
+  return new RegExp(`--lab-change.*${fragment}`);
 }
 const REQUEST_COMMAND = /curl-batch\.sh | request /;
 /** Printed once a fault is active. From then on the CLI only reads streams, so it may start no further command. */
@@ -182,7 +182,7 @@ describe('a fault', () => {
         const journalEntry = new RegExp(`journal.sh add .*${fault.replaceAll('/', '\\\\?/')}`);
         await expectCleanAfterInterrupt(NAME, ['measure', NAME, '--fault', fault, '--runs', '1'], signal, [
           journalEntry,
-          / date | request |LAB_CHANGE/,
+          / --time | request |--lab-change/,
         ]);
       }
       await runLabOk(['test', NAME, '--retries', '2']);

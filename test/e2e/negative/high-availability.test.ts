@@ -419,6 +419,15 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 },
   },
   {
+    lab: 'dr-bgp',
+    broken: 'the switch hashes on the destination address only',
+    diagnosis: { setting: /fib_multipath_hash_fields/ },
+    caughtBy: 'bgp.spread',
+    actual: /^lb\d ×\d+$/,
+    node: 'switch',
+    sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 },
+  },
+  {
     lab: 'vrrp',
     broken: 'clients must keep their real servers but no sync daemon is running',
     diagnosis: { setting: /lvs_sync_daemon/ },

@@ -15,7 +15,7 @@ const IPVS_TESTS: readonly NegativeTest[] = [
     diagnosis: { node: 'lb1', setting: /tc filter.*drop/ },
     caughtBy: 'return.nexthops',
     actual: /198\.51\.100\.7 to lb2/,
-    alsoFails: ['bgp.nexthops', 'bgp.spread'],
+    alsoFails: ['bgp.nexthops'],
     scenario: [{ fault: { inject: 'withdraw:lb1', during: [runOn('lb1', DROP_BGP)] } }, { contract: 'web' }],
   },
   {
@@ -24,7 +24,7 @@ const IPVS_TESTS: readonly NegativeTest[] = [
     diagnosis: { node: 'lb', setting: /outage: until-healed/ },
     caughtBy: 'heal.table',
     actual: /lb_algo sh instead of rr/,
-    alsoFails: ['fault.unreachable', 'cluster.stable'],
+    alsoFails: ['fault.unreachable'],
     scenario: [
       {
         fault: {

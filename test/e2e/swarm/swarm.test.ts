@@ -2,6 +2,7 @@
  * Runs labs on a swarm of three local engines, each with its own network, host name and images. One engine is killed in
  * the middle of a job.
  */
+
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,7 @@ import { finished } from 'node:stream/promises';
 import Docker from 'dockerode';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { CLI_IMAGE, getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
@@ -56,7 +57,7 @@ async function waitForValue<T>(
   getValue: () => Promise<T | undefined>,
   timeoutMs = 60_000,
 ): Promise<T> {
-  const value = await pollUntil(() => getValue().catch(() => undefined), { timeoutMs, intervalMs: 200 });
+  const value = await realClock.pollUntil(() => getValue().catch(() => undefined), { timeoutMs, intervalMs: 200 });
   if (value === undefined) throw new Error(`timed out after ${timeoutMs} ms waiting for ${description}`);
   return value;
 }

@@ -43,7 +43,7 @@ it('fails on a truncated body, with a curl command that reproduces it', options,
   onTestFinished(async () => {
     await runLabOk(['down', file.lab]);
   });
-  await runLabOk(['up', path]);
+  expect(await runLab(['up', path])).toMatchObject({ code: 1 });
   const { stdout } = await runLab(['test', path, '--json', '--report', `${path}-report`]);
   const { results } = JSON.parse(stdout) as { results: CheckResult[] };
   const responds = results.find((r) => r.id === 'service.responds');

@@ -1,4 +1,5 @@
 /** Tests uploading full captures to an S3-compatible store: URLs, error handling and a real server. */
+
 import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
@@ -13,7 +14,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { getCaptureDestination, saveFullCaptures } from '../../../src/app/fleet/captures.ts';
 import { buildStoreEnvironment, S3Store } from '../../../src/app/fleet/s3-store.ts';
 import { Failure } from '../../../src/core/errors/failure.ts';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { installFromConda } from '../../support/conda.ts';
 import { findFreePort } from '../../support/port.ts';
 
@@ -199,7 +200,7 @@ it('uploads captures intact to MinIO and gives a hint for each error', async ({ 
         (r) => r.ok || undefined,
         () => undefined,
       );
-    expect(await pollUntil(ready, { timeoutMs: 30_000, intervalMs: 50 })).toBe(true);
+    expect(await realClock.pollUntil(ready, { timeoutMs: 30_000, intervalMs: 50 })).toBe(true);
     const client = new AwsClient({
       accessKeyId: CREDENTIALS.AWS_ACCESS_KEY_ID,
       secretAccessKey: CREDENTIALS.AWS_SECRET_ACCESS_KEY,

@@ -1,4 +1,5 @@
 /** Tests fleet jobs against a fake Kubernetes cluster. The Docker test suite covers a real one. */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +11,7 @@ import { buildIndexedJob, getIndexedJobTasks, type IndexedJob } from '../../../s
 import { KubernetesRun } from '../../../src/app/fleet/kubernetes-run.ts';
 import { isPodStranded, type Pod, parseJobIndexes } from '../../../src/app/fleet/pods.ts';
 import { createTaskMessageWriter, type TaskMessage } from '../../../src/app/fleet/protocol.ts';
-import { pollUntil } from '../../../src/core/util/poll.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { createPlaceholderReport } from '../../../src/report/merge.ts';
 
 const TASK_STATUS = { name: 'task', image: 'lab', imageID: '', ready: false, restartCount: 0 };
@@ -241,7 +242,7 @@ describe('a task on Kubernetes', () => {
     const secondPodName = 'lvslab-abc23-1-1';
     const milestones = new Set<string>();
     const waitForMilestone = (milestone: string) =>
-      pollUntil(() => (milestones.has(milestone) ? true : undefined), { timeoutMs: 10_000, intervalMs: 1 });
+      realClock.pollUntil(() => (milestones.has(milestone) ? true : undefined), { timeoutMs: 10_000, intervalMs: 1 });
     const follow: KubernetesClient['followLogs'] = async (pod, ...rest) => {
       await waitForMilestone(pod === secondPodName ? 'two is lost' : 'two has its verdict');
       await cluster.followLogs(pod, ...rest);

@@ -2,6 +2,7 @@ import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { LiveProbe } from '../../../src/app/live/probe.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import type { LabExecutor } from '../../../src/deploy/executor.ts';
 import { discoverServices } from '../../../src/verify/actions/discover-services.ts';
 import { fnatLab, labFromYaml, proxyPairLab } from '../../support/lab-fixtures.ts';
@@ -44,6 +45,7 @@ beforeEach(async () => {
   executor = {
     spawn,
     lab,
+    clock: realClock,
     engine: { listCommands: async () => [] },
     running: { nodes, fabric: { id: 'x' } },
   } as unknown as LabExecutor;

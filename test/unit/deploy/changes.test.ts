@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Failure } from '../../../src/core/errors/failure.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { createCommandChange, createUndoFailure } from '../../../src/deploy/changes.ts';
 import { LabExecutor, type LabExecutorOptions } from '../../../src/deploy/executor.ts';
 import { readJournal, serializeJournalEntry } from '../../../src/deploy/journal.ts';
@@ -33,7 +34,7 @@ function createFixture(options: LabExecutorOptions = {}) {
     fabric: { id: 'fabric' },
     nodes: new Map([['n', { id: 'node' }]]),
   } as unknown as RunningLab;
-  const executor = new LabExecutor({ exec } as unknown as Engine, running, run.signal, options);
+  const executor = new LabExecutor({ exec, clock: realClock } as unknown as Engine, running, run.signal, options);
   return { journal, done, broken, run, hand: executor };
 }
 

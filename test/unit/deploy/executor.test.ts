@@ -9,9 +9,10 @@ import type { Engine } from '../../../src/runtime/engine/engine.ts';
 function slowEngine(delayMs: number): Engine {
   const exec = async (_container: string, command: readonly string[]) => {
     await delay(delayMs);
-    const [program = '', ...args] = command.filter((arg) => !['nodectl', 'exec', '--tether', '--'].includes(arg));
+    const [program = '', ...args] = command.slice(command.indexOf('--') + 1);
+    const time = command.includes('--time') ? `${1000 * Date.now()}\n` : '';
     const { status, stdout, stderr } = spawnSync(program, args, { encoding: 'utf8' });
-    return { code: status, stdout, stderr };
+    return { code: status, stdout: `${time}${stdout}`, stderr };
   };
   return { exec } as unknown as Engine;
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Fault } from '../../../src/core/model/fault.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { type LabExecutor, ObservationError } from '../../../src/deploy/executor.ts';
 import { faultInjectors } from '../../../src/deploy/faults/injectors.ts';
 import { toEngineError } from '../../../src/runtime/engine/engine-error.ts';
@@ -11,6 +12,7 @@ function createFailingExecutor(status: number, message: string): LabExecutor {
   };
   return {
     engine: { pause: throwEngineError, limitCpu: throwEngineError },
+    clock: realClock,
     getContainerId: () => 'c2',
     nowUs: async () => 1,
     signal: new AbortController().signal,

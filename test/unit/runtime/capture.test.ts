@@ -1,6 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { encodePcap, encodePcapRecords, type Frame, PcapReader } from '../../../src/core/net/pcap.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { startPacketCapture } from '../../../src/runtime/fabric/capture.ts';
 
@@ -24,7 +25,7 @@ const burst = (startUs: number, count: number) =>
 async function openFakeCapture() {
   const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
   const exit = new Promise((resolve) => stdin.resume().once('close', resolve));
-  const engine = { execStream: async () => ({ stdin, stdout, stderr, exit }) } as unknown as Engine;
+  const engine = { clock: realClock, execStream: async () => ({ stdin, stdout, stderr, exit }) } as unknown as Engine;
   const saved: Record<string, Buffer[]> = { wan: [], lan: [] };
   stdout.write(encodePcap([syncRecord(1)]));
   const capture = await startPacketCapture(
@@ -72,6 +73,7 @@ describe('packet capture', () => {
   it("reports the engine's error when a capture cannot start", async () => {
     const reason = 'OCI runtime exec failed: cannot exec in a stopped container';
     const engine = {
+      clock: realClock,
       execStream: async () => {
         const stdout = new PassThrough();
         stdout.end(reason);

@@ -6,6 +6,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
 import { Redactor } from '../../../src/core/text/secrets.ts';
+import { realClock } from '../../../src/core/util/clock.ts';
 import { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { Evidence } from '../../../src/verify/results/evidence.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
@@ -19,6 +20,7 @@ async function startCollectors({ kernel = 'qemu', pressure = 0 } = {}) {
   const node = { table: formatTable(1), log: formatLogLine(1, 'booted') };
   const streams = new Map<string, PassThrough>();
   const engine = {
+    clock: realClock,
     exec: async () => ({ code: 0, stdout: `some avg10=90.00 avg60=${pressure} avg300=90.00\n` }),
     logs: async (_: string, { follow }: { follow: boolean }) => {
       const stream = new PassThrough();

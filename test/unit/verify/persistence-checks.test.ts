@@ -57,10 +57,12 @@ it.each([
   [3407, undefined, 'failed: still present after 3.41 s'],
 ])('a template present at %s ms and absent at %s ms is %s', (presentMs, absentMs, expected) => {
   const lastConnectionMs = 90;
+  const countEntry = (count: number, timeMs: number) =>
+    actionEntry(getAction(2), { startUs: 1000 * timeMs, count }, timeMs);
   const entries = [
     actionEntry(getAction(1), buildServedBatch('aa')),
-    ...(presentMs ? [actionEntry(getAction(2), 1, lastConnectionMs + presentMs)] : []),
-    ...(absentMs ? [actionEntry(getAction(2), 0, lastConnectionMs + absentMs)] : []),
+    ...(presentMs ? [countEntry(1, lastConnectionMs + presentMs)] : []),
+    ...(absentMs ? [countEntry(0, lastConnectionMs + absentMs)] : []),
   ];
   const packets = [
     tcpPacket(10),

@@ -36,6 +36,7 @@ async function run(stages: Stage[], { captureError = '', steps = 1, bail = false
   const testbed = {
     lab: { ...lab, nodes: [], scenario: Array(steps).fill(lab.scenario[0]) },
     captureError,
+    clock: { sleep: vi.fn() },
     get recording() {
       return buildRecording(lab, { entries, nowMs });
     },

@@ -12,7 +12,7 @@
 
 #include <fcntl.h>
 #include <netinet/in.h>
-#include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -20,16 +20,15 @@
  * Returns the node's next port, across all its programs; 0, which lets the kernel choose, if it cannot be determined.
  */
 static unsigned short next_port(void) {
-  unsigned short port = 0;
-  int fd = open(PORTS_FILE, O_RDWR | O_CREAT | O_CLOEXEC, 0666);
-  if (fd < 0) return 0;
-  if (flock(fd, LOCK_EX) == 0) {
-    if (pread(fd, &port, sizeof port, 0) != sizeof port || port < FIRST_PORT || port >= LAST_PORT) port = FIRST_PORT;
-    else port++;
-    if (pwrite(fd, &port, sizeof port, 0) != sizeof port) port = 0;
+  static _Atomic unsigned *count = MAP_FAILED;
+  if (count == MAP_FAILED) {
+    int fd = open(PORTS_FILE, O_RDWR | O_CREAT | O_CLOEXEC, 0666);
+    if (fd < 0) return 0;
+    if (ftruncate(fd, sizeof *count) == 0) count = mmap(NULL, sizeof *count, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    close(fd);
   }
-  close(fd);
-  return port;
+  if (count == MAP_FAILED) return 0;
+  return (unsigned short)(FIRST_PORT + (*count)++ % (LAST_PORT - FIRST_PORT + 1));
 }
 
 /* Binds a socket to an address (with its family set, otherwise empty for any) and the next unused port. */

@@ -257,11 +257,12 @@ int may_ipvs_have_changed(void) {
   static struct buf last;
   struct buf text = {0}, current = {0};
   char chunk[65536];
-  ssize_t n;
+  ssize_t n = 0;
   if (fd < 0) fd = open("/proc/net/ip_vs", O_RDONLY | O_CLOEXEC);
   /* Every query would make the kernel look for the missing module. */
   if (fd < 0 && errno == ENOENT) return 0;
-  while ((n = pread(fd, chunk, sizeof chunk, (off_t)text.len)) > 0) buf_add(&text, chunk, (size_t)n);
+  /* The kernel fills a page with whole lines, so a much shorter read is the last. */
+  for (int has_more = 1; has_more && (n = pread(fd, chunk, sizeof chunk, (off_t)text.len)) > 0; has_more = n > 2048) buf_add(&text, chunk, (size_t)n);
   for (char *line = text.data, *end; line && (end = memchr(line, '\n', text.len - (size_t)(line - text.data))); line = end + 1) {
     size_t len = (size_t)(end - line);
     buf_add(&current, line, line[0] == ' ' ? length_without_counters(line, len) : len);

@@ -6,7 +6,10 @@
  * form polls COMMAND, and prints the output of the shell script SCRIPT instead. Either fails if silent for TIMEOUT_MS.
  * Changes that /proc/net/ip_vs does not show take up to FULL_READING_US.
  *
- * Each byte on stdin requests an immediate reading; `!` prints it even if nothing has changed. Exits when stdin closes.
+ * The kernel announces changes of routes, so those are read at once.
+ *
+ * Each `?` on stdin requests an immediate reading, and `!` one that is printed even if nothing has changed. A line with a
+ * number sets a lower bound for INTERVAL_MS. Exits when stdin closes.
  * Every report ends with this line and an empty one:
  *   @ printed|unchanged|failed SINCE_US TIME_US REQUESTS
  * A change happened between the wall-clock times SINCE_US and TIME_US. REQUESTS counts the requests served so far.
@@ -17,6 +20,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -25,7 +29,7 @@
 #include "../common/numbers.h"
 #include "monitor.h"
 
-enum { MAX_ARGUMENT_MS = 86400000, MAX_OUTPUT_BYTES = 8 << 20, IDLE_FACTOR = 4, FULL_READING_US = 500000 };
+enum { MAX_ARGUMENT_MS = 86400000, MAX_OUTPUT_BYTES = 8 << 20, IDLE_FACTOR = 4, FULL_READING_US = 500000, MAX_NOTIFICATION_DELAY_US = 20000 };
 
 static long long now_us(void) {
   struct timespec t;
@@ -68,12 +72,25 @@ int main(int argc, char **argv) {
   long long beat_us = 1000 * require_int_argument("BEAT_MS", argv[2], 1, MAX_ARGUMENT_MS);
   long long timeout_ms = has_command ? require_int_argument("TIMEOUT_MS", argv[3], 1, MAX_ARGUMENT_MS) : 0;
   int (*read_kernel)(struct snapshot *) = strcmp(argv[3], "ipvs") == 0 ? read_ipvs : read_routes;
-  long long since_us = now_us(), polled_us = since_us, printed_us = 0, requests = 0, cost_ms = 0, pause_ms = 0;
+  long long since_us = now_us(), polled_us = since_us, printed_us = 0, requests = 0, cost_ms = 0, pause_ms = 0, min_pause_ms = 0, number = 0;
+  struct pollfd inputs[] = {{0, POLLIN, 0}, {!has_command && read_kernel == read_routes ? watch_routes() : -1, POLLIN, 0}};
   struct buf last = {0};
   for (int had_failed = 0;;) {
     char input[256];
-    ssize_t requested = 0;
-    if (wait_for_input(0, pause_ms) && (requested = read(0, input, sizeof input)) <= 0) return 0;
+    ssize_t length = 0, requested = 0;
+    poll(inputs, 2, (int)(pause_ms > 0 && pause_ms < min_pause_ms ? min_pause_ms : pause_ms));
+    if (inputs[1].revents) {
+      /* The change has just happened, unless the machine is too busy to run this program. */
+      long long earliest_us = now_us() - MAX_NOTIFICATION_DELAY_US;
+      if (earliest_us > since_us) since_us = earliest_us;
+      while (recv(inputs[1].fd, input, sizeof input, MSG_DONTWAIT) > 0) {}
+    }
+    if (inputs[0].revents && (length = read(0, input, sizeof input)) <= 0) return 0;
+    for (char *c = input; c < input + length; c++) {
+      if (*c == '\n') min_pause_ms = number, number = 0;
+      else if (*c >= '0' && *c <= '9') number = (10 * number + *c - '0') % MAX_ARGUMENT_MS;
+      else requested++;
+    }
     requests += requested;
 
     struct snapshot s = {0};
@@ -91,7 +108,7 @@ int main(int argc, char **argv) {
     int changed = s.config.len != last.len || (last.len > 0 && memcmp(s.config.data, last.data, last.len) != 0);
     /* The change came between the two readings. */
     if (changed && uses_proc && !has_proc_changed && !had_failed && may_ipvs_have_changed()) since_us = start_us;
-    int print = !failed && (changed || had_failed || start_us - printed_us >= beat_us || memchr(input, '!', (size_t)requested));
+    int print = !failed && (changed || had_failed || start_us - printed_us >= beat_us || memchr(input, '!', (size_t)length));
     if (print && has_command) failed = read_command((char *[]){"sh", "-c", argv[4], NULL}, timeout_ms, &s.all);
     if (failed) s.all.len = 0;
     if (print || requested || failed != had_failed) {

@@ -13,9 +13,12 @@ struct snapshot {
 int read_ipvs(struct snapshot *to);
 int read_routes(struct snapshot *to);
 
+/* Returns a socket that receives a message whenever the routes may have changed. */
+int watch_routes(void);
+
 /*
  * Returns whether /proc/net/ip_vs differs from the previous call, other than in counters. It lacks thresholds, tunnels,
- * timeouts and scheduler flags, but takes two system calls instead of three per service, and a guest's are expensive.
+ * timeouts and scheduler flags, but takes one system call instead of three per service, and a guest's are expensive.
  */
 int may_ipvs_have_changed(void);
 

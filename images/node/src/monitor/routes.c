@@ -7,6 +7,7 @@
 #include <linux/rtnetlink.h>
 #include <sys/socket.h>
 
+#include "../common/die.h"
 #include "monitor.h"
 
 static struct rtattr *find_attribute(struct rtattr *a, size_t size, int type) {
@@ -48,4 +49,12 @@ int read_routes(struct snapshot *to) {
       print_route(&to->all, NLMSG_DATA(n), RTM_PAYLOAD(n));
     }
   return -1;
+}
+
+/* The kernel marks the next hops on a link as dead, and changes the members of a group, without a message about the route. */
+int watch_routes(void) {
+  unsigned groups = RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV4_ROUTE | RTMGRP_IPV6_ROUTE | 1u << (RTNLGRP_NEXTHOP - 1);
+  int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
+  if (bind(fd, (struct sockaddr *)&(struct sockaddr_nl){.nl_family = AF_NETLINK, .nl_groups = groups}, sizeof(struct sockaddr_nl)) < 0) die("cannot watch the routes");
+  return fd;
 }

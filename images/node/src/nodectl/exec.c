@@ -1,7 +1,13 @@
 /*
- * nodectl exec [--tether] -- CMD: runs CMD in the kernel that hosts the node's network stack. If the node has a guest
+ * nodectl exec [OPTION...] -- CMD: runs CMD in the kernel that hosts the node's network stack. If the node has a guest
  * kernel, its agent runs the command, and streams, terminal, signals and exit code are relayed over the management
  * link.
+ *
+ *   --tether    terminates CMD when stdin closes
+ *   --time      first prints the wall-clock time in microseconds
+ *   --outside   runs CMD in the container, even if the node has a guest kernel
+ *
+ * Other options only label the command. src/runtime/virtual/virtual-engine.ts does the same without this program.
  */
 #define _GNU_SOURCE
 #include "nodectl.h"
@@ -21,6 +27,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <termios.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "frames.h"
@@ -209,12 +216,18 @@ int signal_main(int argc, char **argv) {
 }
 
 int exec_main(int argc, char **argv) {
-  int tether = argc > 0 && strcmp(argv[0], "--tether") == 0;
-  argc -= tether;
-  argv += tether;
-  if (argc > 0 && strcmp(argv[0], "--") == 0) argc--, argv++;
-  if (argc < 1) die("usage: nodectl exec [--tether] -- CMD...");
-  if (access(LAB_GUEST, F_OK) == 0) return run_in_guest(tether, argv);
+  int tether = 0, outside = 0;
+  struct timespec now;
+  for (; argc > 0 && strncmp(argv[0], "--", 2) == 0; argc--, argv++) {
+    tether |= strcmp(argv[0], "--tether") == 0;
+    outside |= strcmp(argv[0], "--outside") == 0;
+    if (strcmp(argv[0], "--time") == 0 && clock_gettime(CLOCK_REALTIME, &now) == 0) dprintf(1, "%lld\n", now.tv_sec * 1000000LL + now.tv_nsec / 1000);
+    if (strcmp(argv[0], "--") != 0) continue;
+    argc--, argv++;
+    break;
+  }
+  if (argc < 1) die("usage: nodectl exec [--tether] [--time] [--outside] -- CMD...");
+  if (!outside && access(LAB_GUEST, F_OK) == 0) return run_in_guest(tether, argv);
   if (tether) return run_tethered(argv);
   exec_or_exit(argv);
 }

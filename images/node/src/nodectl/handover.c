@@ -53,7 +53,7 @@ static int unpack(int connection, long long left) {
   pid_t pid = fork();
   if (pid < 0) die("fork: %s", strerror(errno));
   if (pid == 0) {
-    char *argv[] = {"tar", "--no-same-owner", "-xf", "-", "-C", "/", NULL};
+    char *argv[] = {"tar", "--no-same-owner", "--touch", "-xf", "-", "-C", "/", NULL};
     dup2(in[0], 0);
     exec_or_exit(argv);
   }

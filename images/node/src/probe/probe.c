@@ -344,9 +344,7 @@ static long long expire_stream_datagrams(struct target *t, long long now_us) {
   for (struct connection *c = connections; c < connections + used_slots; c++) \
     if (c->conn.fd >= 0 && c->target == (t) && c->kind != NEW)
 
-static void send_due_requests(struct target *t) {
-  long long lag_us = mono_us() - t->next_us;
-  if (t->interval_us == 0 || lag_us < 0) return;
+static void send_due_requests(struct target *t, long long lag_us) {
   open_connection(t, NEW, lag_us);
   if (t->is_streaming) send_stream_datagram(t, lag_us);
   /* The connections take turns, so that their requests are spread over the interval. */
@@ -467,9 +465,12 @@ int main(int argc, char **argv) {
   for (long long oldest_us = LLONG_MAX;;) {
     /* Without a request that can time out, only the schedule or a command ends the wait. */
     long long wait_us = oldest_us == LLONG_MAX ? 3600000000LL : 25000;
+    /* In a guest kernel, reading a clock is an expensive system call. */
+    long long time_us = mono_us();
     for (struct target *t = targets; t < targets + target_count; t++) {
-      send_due_requests(t);
-      if (t->interval_us > 0 && t->next_us - mono_us() < wait_us) wait_us = t->next_us - mono_us();
+      if (t->interval_us == 0) continue;
+      if (time_us >= t->next_us) send_due_requests(t, time_us - t->next_us), time_us = mono_us();
+      if (t->next_us - time_us < wait_us) wait_us = t->next_us - time_us;
     }
     int slots = used_slots;
     for (int i = 0; i < slots; i++) polls[i] = (struct pollfd){connections[i].conn.fd, connections[i].state <= SENDING ? connections[i].conn.poll_events : POLLIN, 0};

@@ -7,7 +7,7 @@ import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { VrrpPacket } from '../../../core/net/packet.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
-import { pollUntil } from '../../../core/util/poll.ts';
+import { realClock } from '../../../core/util/clock.ts';
 import { type DeploymentProblem, findDeploymentProblems, formatUpCommand } from '../../../deploy/diagnose.ts';
 import { LabExecutor, ObservationError } from '../../../deploy/executor.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/journal.ts';
@@ -189,7 +189,7 @@ async function detectVrrpMasters(
       return sources.some((mac, i) => sources.indexOf(mac) !== i);
     };
     const timeoutMs = 2 * Math.max(...lab.vrrp.map((v) => v.advertIntervalMs)) + ADVERT_MARGIN_MS;
-    await pollUntil(() => (lab.vrrp.every(hasRepeatedSender) ? true : undefined), {
+    await realClock.pollUntil(() => (lab.vrrp.every(hasRepeatedSender) ? true : undefined), {
       timeoutMs,
       intervalMs: 20,
       signal,

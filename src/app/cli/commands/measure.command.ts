@@ -26,6 +26,7 @@ export const measureCommand = defineCommand({
     clients: stringListFlag('--clients <client...>', 'Clients that probe the service (default: the first)', 'client'),
     flows: countFlag('--flows <n>', 'Number of connections each client keeps open').withDefault(1),
     ...commonFlags.lab(),
+    ...commonFlags.clock(),
     allowOutside: commonFlags.allowOutside(),
     json: commonFlags.json(),
     timeout: commonFlags.timeout(),

@@ -1,6 +1,7 @@
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
+import { findDetectionTimer } from '../../../verify/actions/sweep.ts';
 import { PROBE_INTERVAL_MS } from '../../../verify/recording/probe-sample.ts';
 import { buildHistogram, type Distribution } from '../../../verify/results/distribution.ts';
 import type { MetricDistribution } from '../../../verify/results/outage-statistics.ts';
@@ -31,7 +32,10 @@ export async function runMeasure(argument: string, options: MeasureOptions): Pro
         services: [service],
         clients,
       } = step;
-      const json = { lab: lab.name, fault: fault.text, service, clients, ...rest, counts: report.counts, metrics };
+      const timer = findDetectionTimer(lab, step);
+      const sweep = timer && { timer: timer.name, intervalMs: timer.intervalMs };
+      const { counts, virtualTime } = report;
+      const json = { lab: lab.name, fault: fault.text, service, clients, ...rest, sweep, virtualTime, counts, metrics };
       return { json, text: formatMeasurement(json, measured) };
     };
     return { scenario: [step], summarize };
@@ -47,6 +51,7 @@ function formatMeasurement(
     budgetMs: number | undefined;
     uncertaintyMs: number;
     unrecovered: number;
+    sweep: { timer: string; intervalMs: number } | undefined;
   },
   measured: readonly MetricDistribution[],
 ): string {
@@ -69,6 +74,11 @@ function formatMeasurement(
     ...(summary.unrecovered > 0
       ? [
           `the service did not recover in ${summary.unrecovered} of ${observations} measurements, which the outage statistics exclude`,
+        ]
+      : []),
+    ...(summary.sweep && outage && runs > 1
+      ? [
+          `best case ${formatMs(outage.distribution.min)}, worst case ${formatMs(outage.distribution.max)}, with the fault swept across the ${summary.sweep.timer} of ${formatMs(summary.sweep.intervalMs)}`,
         ]
       : []),
     `accuracy ± ${formatMs(summary.uncertaintyMs)} (${PROBE_INTERVAL_MS} ms probe interval plus the probe's longest delay)`,

@@ -14,10 +14,10 @@ import { applyBuildOverrides, type LabOptions } from '../../library/load-lab.ts'
 import { withReportFolder } from '../report-folder.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
 import { withSession } from '../session.ts';
-import { findLab, type TestCommandOptions } from './test-options.ts';
+import { findLab, getRunSettings, type TestCommandOptions } from './test-options.ts';
 
 export interface MeasurementOptions
-  extends Pick<TestCommandOptions, 'json' | 'report' | 'keep' | 'timeout'>,
+  extends Pick<TestCommandOptions, 'json' | 'report' | 'keep' | 'timeout' | 'clock' | 'seed'>,
     LabOptions {}
 
 /** Steps that replace a lab's scenario, and how to present their results. */
@@ -43,9 +43,7 @@ export async function runMeasurement(
       lab: { ...lab, scenario },
       argument,
       alreadyRunning,
-      bail: false,
-      keep: options.keep ?? false,
-      bootTimeoutMs: options.timeout,
+      ...getRunSettings(options),
     };
     const { report, failure } = await withReportFolder(options.report, emit, (folder) =>
       testLab(engine, { ...run, report: folder.report }, emit, signal),

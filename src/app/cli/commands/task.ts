@@ -140,7 +140,7 @@ async function testTaskLab(
   send: SendMessage,
 ): Promise<TestOutcome> {
   const { argument, name: originalName, cell, ...options } = attempt.task;
-  const { timeoutMs, retries = 0, bail = false, grep, skipAbsentDrivers } = job.options;
+  const { timeoutMs, retries = 0, bail = false, grep, skipAbsentDrivers, clock, seed } = job.options;
   applyBuildOverrides(options);
   const emit = (event: Event) =>
     send({
@@ -158,7 +158,7 @@ async function testTaskLab(
   const skipReason = skipAbsentDrivers ? describeAbsentDriver(lab) : undefined;
   if (skipReason === undefined) await ensureImages(engine, getPrerequisiteImages(lab), note);
   const run = { lab, alreadyRunning, argument, report: attempt.report, keep: false, bail, bootTimeoutMs: timeoutMs };
-  const result = await testUntilConclusive(engine, { ...run, skipReason }, retries, emit, signal);
+  const result = await testUntilConclusive(engine, { ...run, skipReason, clock, seed }, retries, emit, signal);
   return { ...result, report: { ...result.report, lab: originalName, ...(cell === undefined ? {} : { cell }) } };
 }
 

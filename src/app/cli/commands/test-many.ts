@@ -22,6 +22,7 @@ import type { CommandSession } from '../session.ts';
 import {
   createStopCondition,
   getRepeatPolicy,
+  getRunSettings,
   resolveLabToTest,
   skipsAbsentDrivers,
   type TestCommandOptions,
@@ -182,9 +183,7 @@ export async function testAll(
           waitUntilAlone: alone,
           compressEvidence: true,
           report: options.report === undefined ? undefined : prepareOutputPath(join(options.report, run.lab.name)),
-          keep: options.keep ?? false,
-          bail: options.bail ?? false,
-          bootTimeoutMs: options.timeout,
+          ...getRunSettings(options),
         },
         getRepeatPolicy(options),
         // The final summary lists skipped labs.

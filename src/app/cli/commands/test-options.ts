@@ -7,6 +7,7 @@ import { LabExecutor } from '../../../deploy/executor.ts';
 import { listNodesStoppedByTest } from '../../../deploy/faults/heal.ts';
 import { acquireLabLock } from '../../../deploy/lab-lock.ts';
 import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
+import type { ClockOptions } from '../../../verify/scenario/choose-clock.ts';
 import { grepLab } from '../../../verify/scenario/grep.ts';
 import { hasRunFailed, type RepeatOptions, type StopCondition } from '../../../verify/scenario/repeat.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
@@ -16,7 +17,7 @@ import type { TestSelection, TestTarget } from '../select.ts';
 import type { CommandSession } from '../session.ts';
 import type { RemoteTarget, TASK_ENGINES } from './remote-targets.ts';
 
-export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSelection {
+export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSelection, ClockOptions {
   readonly driver?: DriverChoice;
   readonly json?: boolean;
   /** Show the details of passed checks. */
@@ -57,6 +58,11 @@ export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSele
   readonly untilFailure?: boolean;
   /** Start no more runs after any failure. */
   readonly failFast?: boolean;
+}
+
+/** Returns the settings that apply to each lab's test. */
+export function getRunSettings({ keep = false, bail = false, timeout, clock, seed }: TestCommandOptions) {
+  return { keep, bail, bootTimeoutMs: timeout, clock, seed };
 }
 
 export function getRepeatPolicy({

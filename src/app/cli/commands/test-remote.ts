@@ -261,13 +261,16 @@ function buildJob(labs: readonly TestTarget[], options: TestCommandOptions): Fle
       return { argument, ...identity, ...overrides };
     }),
   );
-  const { timeout, retries, bail, grep } = options;
+  const { timeout, retries, bail, grep, clock, seed } = options;
   const skipAbsentDrivers = skipsAbsentDrivers(options) || undefined;
   return {
     version: 1,
     id: generateJobId(),
     tasks: sortTasksLongestFirst(tasks, loadLabDurations(options.durations)),
-    options: { timeoutMs: timeout, ...omitUndefined({ retries, bail, grep: grep?.source, skipAbsentDrivers }) },
+    options: {
+      timeoutMs: timeout,
+      ...omitUndefined({ retries, bail, clock, seed, grep: grep?.source, skipAbsentDrivers }),
+    },
     ...(registry === undefined ? {} : { registry, pushed: readPushedDigests() }),
   };
 }

@@ -6,7 +6,7 @@ import { findLabFile } from '../../../config/read.ts';
 import { Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getExpectations } from '../../../core/model/step.ts';
-import { pollUntil } from '../../../core/util/poll.ts';
+import { realClock } from '../../../core/util/clock.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { getFaultFiles } from '../../../nodes/provision/files.ts';
 import { waitForFirstResponses } from '../../../verify/actions/first-response.ts';
@@ -106,9 +106,8 @@ function watchFiles(times: ReadonlyMap<string, number>, stop: AbortSignal) {
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const abort = () => controller.abort(INTERRUPTED);
   const hasChanged = () => !isDeepStrictEqual(readChangeTimes([...times.keys()]), times) || undefined;
-  const done = pollUntil(hasChanged, { timeoutMs: Infinity, intervalMs: POLL_INTERVAL_MS, signal: stop }).then(
-    abort,
-    abort,
-  );
+  const done = realClock
+    .pollUntil(hasChanged, { timeoutMs: Infinity, intervalMs: POLL_INTERVAL_MS, signal: stop })
+    .then(abort, abort);
   return { signal: controller.signal, done };
 }

@@ -39,6 +39,7 @@ export const testCommand = defineCommand({
       'Load balancer for directors without `driver:`; `both` tests each lab with every driver that supports it',
       DRIVER_CHOICES,
     ),
+    ...commonFlags.clock(),
     allowOutside: commonFlags.allowOutside(),
     json: commonFlags.json(),
     verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each check that a failure blocked'),

@@ -23,7 +23,13 @@ import { findPreviousFailures, listAllLabs, selectTestTargets, type TestTarget }
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { MODES_BY_FLAG, toFlagName } from './remote-targets.ts';
 import { testMultipleLabs } from './test-many.ts';
-import { createStopCondition, getRepeatPolicy, resolveLabToTest, type TestCommandOptions } from './test-options.ts';
+import {
+  createStopCondition,
+  getRepeatPolicy,
+  getRunSettings,
+  resolveLabToTest,
+  type TestCommandOptions,
+} from './test-options.ts';
 import { watchLab } from './test-watch.ts';
 
 /**
@@ -151,9 +157,7 @@ async function testSingleLab(
       ...(await resolveLabToTest(session, target, options)),
       argument: target.argument,
       report: options.report,
-      keep: options.keep ?? false,
-      bail: options.bail ?? false,
-      bootTimeoutMs: options.timeout,
+      ...getRunSettings(options),
     },
     getRepeatPolicy(options),
     emit,

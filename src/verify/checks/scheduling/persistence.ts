@@ -95,9 +95,9 @@ function evaluateExpiry(
   if (startUs === undefined) throw new ObservationError("the client's connections were not captured");
   const action = createTemplateCountAction(service);
   const latest = recording.result(action);
-  const presentUs = recording.results(action).findLast(({ value }) => value > 0)?.startUs ?? startUs;
+  const presentUs = recording.results(action).findLast(({ value }) => value.count > 0)?.value.startUs ?? startUs;
   const bounds = { startUs, nodes: batch.directors, maxMs };
-  if (latest.value > 0) {
+  if (latest.value.count > 0) {
     const age = evaluateDuration(recording, { ...bounds, endUs: presentUs });
     const actual = `still present after ${age.value}`;
     return age.verdict === 'failed' ? { ...age, actual } : { verdict: 'inconclusive', actual };

@@ -1,0 +1,156 @@
+/*
+ * Preloaded into User-Mode Linux, this gives it a virtual clock that skips idle time. The kernel reads the time with
+ * clock_gettime, arms one timer with timer_settime, and idles in poll on a signalfd (Linux 7.2, arch/um/os-Linux/time.c).
+ * Its own time-travel mode is not part of Debian's build.
+ *
+ * LAB_DATE is the Unix time at boot. LAB_SEED determines the kernel's entropy, all of which comes from getrandom.
+ */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <linux/futex.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/personality.h>
+#include <sys/random.h>
+#include <sys/signalfd.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "../common/buf.h"
+#include "link.h"
+
+#define SECOND_NS 1000000000LL
+/* Work must take time, or a loop that waits for the clock would never end. */
+#define CLOCK_READING_NS 4096
+#define SYSTEM_CALL_NS 1024
+/* The CPU time after which a kernel that makes no calls is taken to be waiting for the timer. */
+#define SPIN_NS (SECOND_NS / 20)
+
+/* Use aliases, because glibc declares syscall() as variadic and the array of poll() as write-only. */
+long intercept_syscall(long number, long a, long b, long c, long d, long e, long f) __asm__("syscall");
+int intercept_poll(struct pollfd *fds, nfds_t count, int timeout_ms) __asm__("poll");
+
+static long (*next_syscall)(long, ...);
+static _Atomic int64_t now_ns = SECOND_NS, due_ns, period_ns;
+static int64_t epoch_ns;
+static uint64_t random_state;
+static pid_t kernel_pid;
+static int idle_fd = -1;
+static struct buf output;
+
+static int64_t to_ns(struct timespec t) { return t.tv_sec * SECOND_NS + t.tv_nsec; }
+
+static void advance_to(int64_t time_ns) {
+  now_ns = time_ns;
+  if (due_ns == 0 || time_ns < due_ns) return;
+  due_ns = period_ns ? due_ns + period_ns : 0;
+  next_syscall(SYS_tkill, kernel_pid, SIGALRM);
+}
+
+/* Some loops in the kernel wait for a tick without reading the clock. */
+static void *end_spins(void *unused) {
+  for (int64_t seen_ns = 0, since_ns = 0;; usleep(SPIN_NS / 1000)) {
+    struct timespec cpu;
+    next_syscall(SYS_clock_gettime, CLOCK_PROCESS_CPUTIME_ID, &cpu);
+    if (seen_ns != now_ns) seen_ns = now_ns, since_ns = to_ns(cpu);
+    else if (due_ns && to_ns(cpu) - since_ns > SPIN_NS) advance_to(due_ns);
+  }
+  return unused;
+}
+
+static long long read_setting(const char *name) {
+  const char *text = getenv(name);
+  return text ? atoll(text) : 0;
+}
+
+__attribute__((constructor)) static void start_clock(void) {
+  sigset_t all, previous;
+  pthread_t thread;
+  next_syscall = (long (*)(long, ...))dlsym(RTLD_NEXT, "syscall");
+  kernel_pid = getpid();
+  epoch_ns = SECOND_NS * read_setting("LAB_DATE") - now_ns;
+  random_state = (uint64_t)read_setting("LAB_SEED");
+  sigfillset(&all);
+  sigprocmask(SIG_BLOCK, &all, &previous);
+  pthread_create(&thread, NULL, end_spins, NULL);
+  sigprocmask(SIG_SETMASK, &previous, NULL);
+}
+
+/* With seccomp=on, the kernel resumes a process after each system call and page fault by waking a futex. */
+long intercept_syscall(long number, long a, long b, long c, long d, long e, long f) {
+  if (number == SYS_futex && b == FUTEX_WAKE) advance_to(now_ns + SYSTEM_CALL_NS);
+  return next_syscall(number, a, b, c, d, e, f);
+}
+
+int clock_gettime(clockid_t clock, struct timespec *t) {
+  advance_to(now_ns + CLOCK_READING_NS);
+  int64_t time_ns = now_ns + (clock == CLOCK_REALTIME ? epoch_ns : 0);
+  *t = (struct timespec){time_ns / SECOND_NS, time_ns % SECOND_NS};
+  return 0;
+}
+
+int timer_settime(timer_t timer, int flags, const struct itimerspec *value, struct itimerspec *previous) {
+  (void)timer, (void)flags, (void)previous;
+  period_ns = to_ns(value->it_interval);
+  due_ns = to_ns(value->it_value) ? now_ns + to_ns(value->it_value) : 0;
+  return 0;
+}
+
+int signalfd(int fd, const sigset_t *signals, int flags) { return idle_fd = (int)next_syscall(SYS_signalfd4, fd, signals, _NSIG / 8, flags); }
+
+int intercept_poll(struct pollfd *fds, nfds_t count, int timeout_ms) {
+  if (due_ns == 0 || count != 1 || fds->fd != idle_fd) return (int)next_syscall(SYS_poll, fds, count, timeout_ms);
+  advance_to(due_ns);
+  fds->revents = POLLIN;
+  return 1;
+}
+
+/* The timer fires only while the kernel runs, so there is no process to interrupt. */
+int kill(pid_t pid, int signal) { return signal == SIGALRM ? 0 : (int)next_syscall(SYS_kill, pid, signal); }
+
+/* If this succeeded, the kernel would execute itself again, without this library. */
+int personality(unsigned long persona) {
+  (void)persona;
+  errno = EPERM;
+  return -1;
+}
+
+/* Knuth's MMIX generator. A lab has no secrets to protect. */
+ssize_t getrandom(void *buffer, size_t length, unsigned flags) {
+  (void)flags;
+  for (size_t i = 0; i < length; i++) ((uint8_t *)buffer)[i] = (uint8_t)((random_state = random_state * 6364136223846793005ULL + 1442695040888963407ULL) >> 56);
+  return (ssize_t)length;
+}
+
+/* Transfers exactly `length` bytes, so that timing does not depend on how they arrive. Ends the guest if the link is closed. */
+static void transfer(int fd, void *data, size_t length) {
+  for (char *cursor = data; length > 0;) {
+    ssize_t n = fd == LINK_INPUT_FD ? read(fd, cursor, length) : write(fd, cursor, length);
+    if (n == 0 || (n < 0 && errno != EINTR)) _exit(0);
+    if (n > 0) cursor += n, length -= (size_t)n;
+  }
+}
+
+ssize_t pwrite64(int fd, const void *data, size_t length, off64_t offset) {
+  if (offset < LINK_OFFSET) return next_syscall(SYS_pwrite64, fd, data, length, offset);
+  buf_add(&output, data, length);
+  return (ssize_t)length;
+}
+
+ssize_t pread64(int fd, void *data, size_t length, off64_t offset) {
+  static uint32_t remaining;
+  struct link_page *page = data;
+  if (offset < LINK_OFFSET || length != sizeof *page) return next_syscall(SYS_pread64, fd, data, length, offset);
+  transfer(LINK_OUTPUT_FD, output.data, output.len);
+  buf_drop(&output, output.len);
+  if (remaining == 0) transfer(LINK_INPUT_FD, &remaining, sizeof remaining);
+  page->time_ns = now_ns + epoch_ns;
+  page->length = remaining < sizeof page->data ? remaining : sizeof page->data;
+  page->is_last = (remaining -= page->length) == 0;
+  transfer(LINK_INPUT_FD, page->data, page->length);
+  return (ssize_t)length;
+}

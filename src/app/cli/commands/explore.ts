@@ -1,0 +1,129 @@
+import { print } from '../../../report/terminal/print.ts';
+import type { Report } from '../../../verify/results/report-types.ts';
+import { join } from 'node:path';
+import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import type { Step } from '../../../core/model/step.ts';
+import { formatColumns } from '../../../core/text/columns.ts';
+import { escapeUnprintable, toPrintableJson } from '../../../core/text/escape.ts';
+import { pluralize } from '../../../core/text/pluralize.ts';
+import { prepareOutputPath } from '../../../core/util/safe-files.ts';
+import { UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
+import { ensureLabImages } from '../../../deploy/lifecycle.ts';
+import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
+import { TRIALS_FILE } from '../../../report/read.ts';
+import { printJson } from '../../../report/terminal/print.ts';
+import { writeSummaryFile } from '../../../report/write-summary.ts';
+import type { Trial } from '../../../verify/results/trial.ts';
+import { describeImpact } from '../../../verify/results/trial.ts';
+import { createSeed, usesVirtualTime } from '../../../verify/scenario/choose-clock.ts';
+import type { Exploration } from '../../../verify/scenario/explore.ts';
+import { explore } from '../../../verify/scenario/explore.ts';
+import { testLab } from '../../../verify/scenario/test-lab.ts';
+import type { LabOptions } from '../../library/load-lab.ts';
+import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { withReportFolder } from '../report-folder.ts';
+import { tryWriteHtmlReport } from '../report-page.ts';
+import { INTERRUPTED, withSession } from '../session.ts';
+import type { TestCommandOptions } from './test-options.ts';
+import { getRunSettings } from './test-options.ts';
+
+export interface ExploreOptions
+  extends Pick<TestCommandOptions, 'json' | 'report' | 'timeout' | 'clock' | 'seed' | 'jobs'>,
+    LabOptions {
+  readonly budget: number;
+  readonly pairs: boolean;
+}
+
+/** Longer findings are cut in the table. The report has them in full. */
+const MAX_FINDING_CHARS = 110;
+
+/** `lab explore`: tests a lab against every single fault and some pairs, without its scenario. */
+export async function runExplore(argument: string, options: ExploreOptions): Promise<number> {
+  applyBuildOverrides(options);
+  const lab = { ...loadLab(argument, options), scenario: [] };
+  const seed = options.seed ?? createSeed();
+  return withSession(options.json ? { quiet: true } : {}, async ({ engine, emit, signal }) => {
+    await ensureLabImages(engine, lab, emit);
+    const capacity = await measureCapacity(engine, options.jobs);
+    const clock = options.clock ?? lab.clock ?? 'auto';
+    const exploration = await withReportFolder(options.report, emit, async ({ report: root }) => {
+      const runStep = async (step: Step, index: number) => {
+        const copy = { ...lab, name: `${lab.name}-${index}`, scenario: [step] };
+        const isVirtual = await usesVirtualTime(engine, copy, { clock }, false);
+        const run = {
+          ...getRunSettings({ ...options, clock: isVirtual ? 'virtual' : 'real' }),
+          seed: isVirtual ? seed : undefined,
+          lab: copy,
+          argument,
+          alreadyRunning: false,
+          compressEvidence: true,
+          report: prepareOutputPath(join(root, copy.name)),
+        };
+        const { report, failure } = await testLab(engine, run, () => undefined, signal);
+        // An error that concerns the lab or the machine would end every other run too.
+        if (failure && !report.results.some(({ id }) => id === 'fault.ready')) throw failure;
+        if (failure instanceof UnsupportedLabError || signal.aborted) throw failure ?? INTERRUPTED;
+        requireHealthyStart(report);
+        return { report, folder: copy.name };
+      };
+      const result = await explore(lab, {
+        runStep,
+        forEach: (items, work) => runWithinCapacity(items, () => estimateResourceDemand(lab), capacity, work, signal),
+        pairsBudgetMs: options.pairs ? options.budget : 0,
+        seed,
+        emit,
+      });
+      signal.throwIfAborted();
+      writeSummaryFile(root, TRIALS_FILE, toPrintableJson(result.trials, 2));
+      const pageError = tryWriteHtmlReport(options.report, emit);
+      emit({ type: 'note', text: pageError ?? `report: ${root}` });
+      return result;
+    });
+    if (options.json) printJson({ lab: lab.name, seed, ...exploration });
+    else print(formatExploration(lab, seed, exploration));
+    const verdicts = exploration.trials.map(({ verdict }) => verdict);
+    if (verdicts.includes('failed')) return EXIT_CODES.failed;
+    return verdicts.includes('inconclusive') ? EXIT_CODES.environment : EXIT_CODES.ok;
+  });
+}
+
+/** @throws Failure if a check failed before the fault, because every fault would then seem to cause that. */
+function requireHealthyStart({ file, results }: Report): void {
+  const beforeFault = results.slice(
+    0,
+    results.findIndex(({ id }) => id === 'fault.ready'),
+  );
+  const failed = beforeFault.find(({ verdict }) => verdict === 'failed');
+  if (failed)
+    throw new Failure('unhealthy-lab', { lab: file, problem: `${failed.id} ${failed.subject}: ${failed.actual}` });
+}
+
+function formatExploration(lab: Lab, seed: number, { trials, untriedPairs }: Exploration): string {
+  const isSingle = ({ faults }: Trial) => faults.length === 1;
+  const failed = trials.filter(({ verdict }) => verdict === 'failed');
+  const pointsOfFailure = trials.filter((trial) => isSingle(trial) && trial.outageMs === null);
+  const rows = trials.map((trial) => [
+    trial.faults.join(' + '),
+    describeImpact(trial),
+    trial.verdict,
+    escapeUnprintable(
+      trial.finding.length > MAX_FINDING_CHARS ? `${trial.finding.slice(0, MAX_FINDING_CHARS)}…` : trial.finding,
+    ),
+  ]);
+  const singleCount = trials.filter(isSingle).length;
+  return [
+    formatColumns([['FAULT', 'OUTAGE', 'VERDICT', 'FINDING'], ...rows]),
+    '',
+    ...(failed[0]
+      ? [
+          'To repeat the failures, add these steps to the lab file:',
+          'scenario:',
+          ...failed.map(({ step }) => `  ${step}`),
+          '',
+        ]
+      : []),
+    `${lab.name}: ${pluralize(singleCount, 'single fault')} and ${trials.length - singleCount} of ${pluralize(trials.length - singleCount + untriedPairs, 'pair')}, seed ${seed}`,
+    `${failed.length} failed; ${pluralize(pointsOfFailure.length, 'single fault')} caused a lasting outage`,
+  ].join('\n');
+}

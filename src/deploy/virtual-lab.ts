@@ -1,0 +1,83 @@
+import type { EventSink } from '../core/events.ts';
+import type { OptionalKernelFeature } from '../core/model/keywords.ts';
+import type { Lab } from '../core/model/lab.ts';
+import type { LabNode } from '../core/model/node.ts';
+import type { Step } from '../core/model/step.ts';
+import { listStepFaults } from '../core/model/step.ts';
+import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
+import { KERNEL_PROGRAM } from '../nodes/faults/targets.ts';
+import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
+import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
+import { getKernelRequirements } from '../nodes/provision/kernel-requirements.ts';
+import type { Engine } from '../runtime/engine/engine.ts';
+import type { GuestOptions } from '../runtime/virtual/virtual-engine.ts';
+import { startVirtualEngine, type VirtualEngine } from '../runtime/virtual/virtual-engine.ts';
+import { getLabImages, UnsupportedLabError } from './kernels/choose-kernels.ts';
+import { ensureLabImages } from './lifecycle.ts';
+
+/** The kernel features that the guest lacks. */
+const MISSING_FEATURES: readonly OptionalKernelFeature[] = ['netfilter', 'processes', 'twos'];
+/** The guest's memory is allocated on demand. */
+const GUEST_MEMORY_MB = { base: 512, perNode: 128 };
+
+/** Returns why a lab cannot be tested in virtual time. Undefined if it can. */
+export function explainRealTimeNeed(lab: Lab): string | undefined {
+  return [...lab.nodes.map((node) => explainNode(lab, node)), ...lab.scenario.map(explainStep)].find(Boolean);
+}
+
+function explainNode(lab: Lab, node: LabNode): string | undefined {
+  if (node.container) return `${node.name} runs in a container of yours`;
+  if ((node.driver && !getDriver(node).supportsGuestKernels) || requiredHugePagesMb(node))
+    return `${node.name} runs ${node.driver}, which never sleeps`;
+  if (node.kernel === CUSTOMIZABLE_KERNEL) return `${node.name} has a kernel of its own (${node.kernel})`;
+  const missing = getKernelRequirements(lab, node).find(({ need }) => MISSING_FEATURES.includes(need));
+  return missing && `${node.name} needs the kernel feature ${missing.need}, because ${missing.reason}`;
+}
+
+function explainStep(step: Step): string | undefined {
+  if ('load' in step && step.load) return 'a step sends load, and work takes almost no virtual time';
+  const faults = step.kind === 'fault' ? listStepFaults(step) : [];
+  const starve = faults.find(({ kind }) => kind === 'starve');
+  if (starve) return `${starve.text} limits CPU time, and work takes almost no virtual time`;
+  const kernel = faults.find(({ program }) => program === KERNEL_PROGRAM);
+  return kernel && `${kernel.text} needs a node with a kernel of its own`;
+}
+
+/** Returns the lab as it runs in virtual time, where the guest is the host of every node. */
+export function withSharedKernel(lab: Lab): Lab {
+  const share = (node: LabNode): LabNode => ({
+    ...node,
+    kernel: HOST_KERNEL,
+    ...(!['auto', HOST_KERNEL].includes(node.kernel) && { replacedKernel: node.kernel }),
+  });
+  return { ...lab, nodes: lab.nodes.map(share) };
+}
+
+/**
+ * Boots a guest with virtual time that has the images of a lab, which it builds if necessary.
+ * @throws UnsupportedLabError if the lab or the engine needs real time.
+ */
+export async function startLabGuest(
+  engine: Engine,
+  lab: Lab,
+  emit: EventSink,
+  options: Pick<GuestOptions, 'seed' | 'timeoutMs'>,
+): Promise<VirtualEngine> {
+  const reason = explainRealTimeNeed(lab) ?? (await explainEngineLimit(engine));
+  if (reason) throw new UnsupportedLabError('needs-real-time', { lab: lab.name, reason });
+  await ensureLabImages(engine, lab, emit);
+  const base = getImageTag(NODE_IMAGE);
+  const others = new Set(
+    getLabImages(lab)
+      .map(getImageTag)
+      .filter((tag) => tag !== base),
+  );
+  const memoryMb = GUEST_MEMORY_MB.base + GUEST_MEMORY_MB.perNode * lab.nodes.length;
+  return startVirtualEngine(engine, { ...options, name: lab.name, images: [base, ...others], memoryMb });
+}
+
+/** Returns why an engine cannot run a guest with virtual time. Undefined if it can. */
+export async function explainEngineLimit(engine: Engine): Promise<string | undefined> {
+  const { arch } = await engine.info();
+  return arch === 'amd64' ? undefined : `User-Mode Linux does not run on ${arch}`;
+}

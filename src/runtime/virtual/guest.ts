@@ -1,0 +1,178 @@
+import { PassThrough, Writable } from 'node:stream';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { Failure } from '../../core/errors/failure.ts';
+import { realClock } from '../../core/util/clock.ts';
+import type { ExecStream } from '../engine/engine.ts';
+import { raceWithAbort } from '../engine/streams.ts';
+import { VirtualClock } from './virtual-clock.ts';
+
+/** The types of frames. See images/node/src/virtual/guest-engine.c. */
+type RequestType = 'S' | 'X' | 'I' | 'K' | 'F' | 'R';
+
+interface Frame {
+  readonly timeUs: number;
+  readonly type: string;
+  readonly job: number;
+  readonly argument: number;
+  readonly data: Buffer;
+}
+
+/** A container's first process, or a command. */
+export interface Job extends ExecStream {
+  readonly id: number;
+}
+
+const HEADER_BYTES = 24;
+/** The longest turn. It is what the wall-clock limit applies to. */
+const MAX_TURN_MS = 1000;
+const MAX_CONSOLE_CHARS = 65_536;
+const EXIT_KILLED = 137;
+
+function encodeFrame({ timeUs, type, job, argument, data }: Frame): Buffer {
+  const header = Buffer.alloc(HEADER_BYTES);
+  header.writeBigInt64LE(BigInt(timeUs));
+  for (const [i, value] of [type.charCodeAt(0), job, argument, data.length].entries())
+    header.writeUInt32LE(value, 8 + 4 * i);
+  return Buffer.concat([header, data]);
+}
+
+/** Yields the frames of each turn. The last one has the time at which it ended. */
+async function* readTurns(stream: AsyncIterable<Buffer>): AsyncGenerator<readonly Frame[]> {
+  let pending: Buffer = Buffer.alloc(0);
+  const frames: Frame[] = [];
+  for await (const chunk of stream) {
+    pending = Buffer.concat([pending, chunk]);
+    while (pending.length >= HEADER_BYTES && pending.length >= HEADER_BYTES + pending.readUInt32LE(20)) {
+      const data = pending.subarray(HEADER_BYTES, HEADER_BYTES + pending.readUInt32LE(20));
+      const type = String.fromCharCode(pending.readUInt32LE(8));
+      frames.push({
+        timeUs: Number(pending.readBigInt64LE()),
+        type,
+        job: pending.readUInt32LE(12),
+        argument: pending.readUInt32LE(16),
+        data,
+      });
+      pending = pending.subarray(HEADER_BYTES + data.length);
+      if (type === 'T') yield frames.splice(0);
+    }
+  }
+}
+
+/**
+ * A guest kernel with virtual time, which runs in lock step with this process: only when no code is left to run here, and
+ * only until the next timer of its clock or until a job has something to report.
+ */
+export class Guest {
+  readonly clock = new VirtualClock();
+  /** The guest's wall clock at the event that is being handled. */
+  eventTimeUs = 0;
+  /** What the kernel has printed last. */
+  console = '';
+  readonly #link: ExecStream;
+  readonly #requests: Buffer[] = [];
+  readonly #jobs = new Map<number, (frame: Pick<Frame, 'type' | 'argument' | 'data'>) => void>();
+  readonly #holds = new Set<Promise<unknown>>();
+  readonly #ended = new AbortController();
+  #lastJob = 0;
+
+  /** @param timeoutMs How much real time the boot, or a second of virtual time, may take. */
+  constructor(link: ExecStream, timeoutMs: number) {
+    this.#link = link;
+    link.stdin.on('error', () => undefined); // its output ends too
+    link.stderr.on('data', (chunk: Buffer) => {
+      this.console = `${this.console}${chunk}`.slice(-MAX_CONSOLE_CHARS);
+    });
+    this.#takeTurns(timeoutMs).catch((error: unknown) => this.#end(error));
+  }
+
+  /** Aborted with a Failure if the guest exits or stops making progress. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  /** Stops the clock until real input or output is done. */
+  hold<T>(work: Promise<T>): Promise<T> {
+    const held: Promise<unknown> = work.catch(() => undefined).then(() => this.#holds.delete(held));
+    this.#holds.add(held);
+    return work;
+  }
+
+  send(type: RequestType, job: number, argument = 0, data: Buffer = Buffer.alloc(0), timeUs = 0): void {
+    if (['I', 'K', 'F'].includes(type) && !this.#jobs.has(job)) return;
+    this.#requests.push(encodeFrame({ timeUs, type, job, argument, data }));
+  }
+
+  /** Starts a container, or a command in the container that has this job. */
+  startJob(words: readonly string[], container?: Job): Job {
+    this.ended.throwIfAborted();
+    const id = ++this.#lastJob;
+    const [stdout, stderr] = [new PassThrough(), new PassThrough()];
+    const stdin = new Writable({
+      write: (chunk: Buffer, _, done) => {
+        if (chunk.length > 0) this.send('I', id, 0, chunk);
+        done();
+      },
+      final: (done) => {
+        this.send('I', id);
+        done();
+      },
+    });
+    const exit = new Promise<number>((resolve) => {
+      this.#jobs.set(id, ({ type, argument, data }) => {
+        if (type !== 'Q') return void (type === 'O' ? stdout : stderr).write(data);
+        this.#jobs.delete(id);
+        stdout.end();
+        stderr.end();
+        resolve(argument);
+      });
+    });
+    this.send(container ? 'X' : 'S', id, container?.id, Buffer.from(words.map((word) => `${word}\0`).join('')));
+    return { id, stdin, stdout, stderr, exit, resize: () => Promise.resolve() };
+  }
+
+  close(): void {
+    this.#end(new Failure('guest-exited', { console: '' }));
+  }
+
+  async #takeTurns(timeoutMs: number): Promise<void> {
+    const turns = readTurns(this.#link.stdout);
+    let originUs: number | undefined;
+    while (!this.ended.aborted) {
+      const cancelLimit = realClock.setTimer(
+        () => this.#end(new Failure('guest-stalled', { timeoutMs, console: this.console })),
+        timeoutMs,
+      );
+      const { done, value: frames } = await raceWithAbort(turns.next(), this.ended).finally(cancelLimit);
+      if (done) throw new Failure('guest-exited', { console: this.console });
+      for (const frame of frames) {
+        this.eventTimeUs = frame.timeUs;
+        this.#jobs.get(frame.job)?.(frame);
+      }
+      originUs ??= this.eventTimeUs;
+      this.clock.setTime((this.eventTimeUs - originUs) / 1000);
+      await this.#runUntilIdle();
+      const untilMs = Math.min(this.clock.nextDueMs, this.clock.nowMs() + MAX_TURN_MS);
+      this.send('R', 0, 0, undefined, originUs + Math.ceil(1000 * untilMs) + 1);
+      const message = Buffer.concat([Buffer.alloc(4), ...this.#requests.splice(0)]);
+      message.writeUInt32LE(message.length - 4);
+      this.#link.stdin.write(message);
+    }
+  }
+
+  async #runUntilIdle(): Promise<void> {
+    for (;;) {
+      await yieldToEventLoop();
+      if (this.#holds.size > 0) await Promise.all(this.#holds);
+      else if (!this.clock.runDueTimer()) return;
+    }
+  }
+
+  /** Ends all jobs. Time then passes without the guest, so that no wait lasts forever. */
+  #end(reason: unknown): void {
+    if (this.ended.aborted) return;
+    this.#ended.abort(reason);
+    this.#link.stdin.end();
+    for (const handle of this.#jobs.values()) handle({ type: 'Q', argument: EXIT_KILLED, data: Buffer.alloc(0) });
+    this.clock.skipAhead();
+  }
+}

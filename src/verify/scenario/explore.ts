@@ -1,0 +1,147 @@
+import type { Report } from '../results/report-types.ts';
+import { createHash } from 'node:crypto';
+import { stringify } from 'yaml';
+import type { EventSink } from '../../core/events.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { FaultStep } from '../../core/model/step.ts';
+import { realClock } from '../../core/util/clock.ts';
+import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
+import { parseFault } from '../../nodes/faults/parse.ts';
+import { describeFaultTarget } from '../../nodes/faults/targets.ts';
+import { listDisconnectedSeries } from '../prediction/paths.ts';
+import { getRunVerdict } from '../results/history.ts';
+import type { Trial } from '../results/trial.ts';
+import { compareTrials, describeImpact } from '../results/trial.ts';
+
+export interface ExplorationOptions {
+  /** Tests the lab with this step as its scenario. `index` counts the runs, from 1. */
+  readonly runStep: (step: FaultStep, index: number) => Promise<{ readonly report: Report; readonly folder: string }>;
+  /** Runs `work` on the items, as many at a time as the machine allows. */
+  readonly forEach: <T>(items: readonly T[], work: (item: T) => Promise<void>) => Promise<unknown>;
+  /** How long new pairs of faults may be started, in real time. */
+  readonly pairsBudgetMs: number;
+  /** Decides the order of the pairs. */
+  readonly seed: number;
+  readonly emit: EventSink;
+}
+
+export interface Exploration {
+  /** Single points of failure first. */
+  readonly trials: readonly Trial[];
+  /** How many pairs the time did not allow. */
+  readonly untriedPairs: number;
+}
+
+/** Returns every way to lose one node, link or program other than a client's: killed, hung or cut. */
+export function listSingleFaults(lab: Lab): readonly Fault[] {
+  return lab.nodes
+    .filter(({ kind }) => kind !== 'client')
+    .flatMap((node) => [
+      `kill:${node.name}`,
+      `pause:${node.name}`,
+      ...new Set(node.interfaces.map(({ segment }) => `cut:${node.name}@${segment}`)),
+      ...listNodePrograms(lab, node).flatMap((name) => [`kill:${node.name}/${name}`, `hang:${node.name}/${name}`]),
+    ])
+    .flatMap((text) => {
+      const parsed = parseFault(text, lab);
+      return parsed.ok ? [parsed.value] : [];
+    });
+}
+
+/**
+ * Returns the pairs of these faults that hit two nodes and leave a path, in an order that depends only on the seed. Both
+ * faults of a pair pass alone, so a failing pair cannot be shrunk any further.
+ */
+export function listFaultPairs(
+  lab: Lab,
+  harmless: readonly Fault[],
+  seed: number,
+): readonly (readonly [Fault, Fault])[] {
+  return harmless
+    .flatMap((first) => harmless.filter(({ node }) => node !== first.node).map((second) => [first, second] as const))
+    .filter((pair) => listDisconnectedSeries(lab, pair).length === 0)
+    .map((pair) => ({
+      pair,
+      key: createHash('sha256').update(`${seed} ${pair[0].text} ${pair[1].text}`).digest('hex'),
+    }))
+    .sort((a, b) => a.key.localeCompare(b.key, 'en'))
+    .map(({ pair }) => pair);
+}
+
+/** Tests every single fault in a lab of its own, and then pairs of those that the cluster survives. */
+export async function explore(lab: Lab, options: ExplorationOptions): Promise<Exploration> {
+  const { forEach, emit, pairsBudgetMs, seed } = options;
+  const trials: Trial[] = [];
+  let runCount = 0;
+  const runStep = (step: FaultStep) => options.runStep(step, ++runCount);
+  const tryAll = async (candidates: readonly FaultStep['faults'][], deadlineMs = Infinity) => {
+    const [before, total] = [trials.length, candidates.length];
+    emit({ type: 'progress', lab: lab.name, done: 0, total, text: '' });
+    await forEach(candidates, async (faults) => {
+      if (realClock.nowMs() >= deadlineMs) return;
+      const trial = await runTrial(lab, faults, runStep);
+      const text = `${trial.faults.join(' + ')}: ${trial.verdict}, outage ${describeImpact(trial)}`;
+      emit({ type: 'progress', lab: lab.name, done: trials.push(trial) - before, total, text });
+    });
+    return total - (trials.length - before);
+  };
+  const singles = listSingleFaults(lab);
+  await tryAll(singles.map((fault) => [fault]));
+  const harmless = singles.filter(({ text }) =>
+    trials.some(({ faults, verdict, outageMs }) => faults[0] === text && verdict === 'passed' && outageMs !== null),
+  );
+  const untriedPairs = await tryAll(listFaultPairs(lab, harmless, seed), realClock.nowMs() + pairsBudgetMs);
+  return { trials: trials.sort(compareTrials), untriedPairs };
+}
+
+async function runTrial(
+  lab: Lab,
+  faults: FaultStep['faults'],
+  runStep: (step: FaultStep) => ReturnType<ExplorationOptions['runStep']>,
+): Promise<Trial> {
+  const run = async (limits: Pick<FaultStep, 'services' | 'clients' | 'outage'>) => {
+    const step = {
+      kind: 'fault',
+      faults,
+      flows: 1,
+      expectsSameServer: false,
+      during: [],
+      healed: [],
+      repeat: 1,
+    } as const;
+    const { report, folder } = await runStep({ ...step, ...limits });
+    const texts = faults.map(({ text }) => text);
+    const fault = { inject: texts[1] ? texts : texts[0], ...limits };
+    const yaml = stringify(fault, { collectionStyle: 'flow', lineWidth: 0 }).trim();
+    return { report, trial: { faults: texts, ...summarizeTrial(report), step: `- fault: ${yaml}`, folder } };
+  };
+  const disconnected = listDisconnectedSeries(lab, faults);
+  if (disconnected.length === 0) return (await run({})).trial;
+  const { report, trial } = await run({
+    services: [...new Set(disconnected.map(({ service }) => service.name))],
+    clients: [...new Set(disconnected.map(({ client }) => client))],
+    outage: 'until-healed',
+  });
+  // The node works without this program, so the usual limits apply.
+  if (report.results.some(({ id, verdict }) => id === 'fault.unreachable' && verdict === 'failed'))
+    return (await run({})).trial;
+  return {
+    ...trial,
+    finding: trial.finding || `no path is left: nothing can take the place of ${describeFaultTarget(faults[0])}`,
+  };
+}
+
+/** Returns the verdict of a run, its longest outage, and its first problem. */
+export function summarizeTrial(report: Report): Pick<Trial, 'verdict' | 'outageMs' | 'finding'> {
+  const runVerdict = getRunVerdict(report);
+  const verdict = runVerdict === 'passed' || runVerdict === 'failed' ? runVerdict : 'inconclusive';
+  const outages = report.results.filter(({ id, metrics }) => metrics && /\.(outage|impact|unreachable)$/.test(id));
+  const lasting = outages.find(({ metrics }) => metrics?.['outageMs'] === undefined);
+  const problem = [lasting, ...report.results].find((result) => result?.verdict === verdict && verdict !== 'passed');
+  return {
+    verdict,
+    outageMs: lasting ? null : Math.max(0, ...outages.map(({ metrics }) => metrics?.['outageMs'] ?? 0)),
+    finding: problem ? `${problem.id} ${problem.subject}: ${problem.actual}` : (report.error ?? ''),
+  };
+}
