@@ -112,6 +112,7 @@ export class VirtualEngine implements Engine {
   readonly #images: readonly string[];
   readonly #removeGuest: () => Promise<void>;
   readonly #containers = new Map<string, GuestContainer>();
+  readonly #imageDetails = new Map<string, Promise<ImageDetails | undefined>>();
   #createdCount = 0;
   #info: Promise<EngineInfo> | undefined;
 
@@ -146,7 +147,10 @@ export class VirtualEngine implements Engine {
   }
 
   inspectImage(reference: string): Promise<ImageDetails | undefined> {
-    return this.guest.hold(this.#host.inspectImage(reference));
+    // With one request for each container, they would start in the order of the responses, which no seed repeats.
+    const details = this.#imageDetails.get(reference) ?? this.guest.hold(this.#host.inspectImage(reference));
+    this.#imageDetails.set(reference, details);
+    return details;
   }
 
   async list(label: string): Promise<readonly Container[]> {

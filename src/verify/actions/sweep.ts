@@ -57,7 +57,7 @@ export function createSweepAction(step: FaultStep, { intervalMs, isTick }: Detec
     const offsetMs = intervalMs * (MARGIN + ((1 - 2 * MARGIN) * repetition) / Math.max(1, step.repeat - 1));
     const startUs = await testbed.sync();
     const findTick = () => recording.packets({ startUs }).find(isTick);
-    await testbed.waitUntil(() => findTick() !== undefined, 2 * intervalMs);
+    await testbed.poll(async () => testbed.sync().then(() => findTick() !== undefined), 2 * intervalMs, intervalMs / 2);
     const tick = findTick();
     if (!tick) throw new ObservationError('the fault cannot be timed, because no advert or health check was captured');
     const elapsedMs = ((await testbed.sync()) - tick.timeUs) / 1000;

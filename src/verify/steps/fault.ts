@@ -279,12 +279,14 @@ function planChange(phase: Phase): readonly Action[] {
   };
   if (interrupted) return [createChangeAction(interrupted), pause, change];
   const sync = createSyncAction(phase);
+  const timer = step.sweeps && findDetectionTimer(phase.lab, step);
+  const preparations = [sync, ...(timer ? [createSweepAction(step, timer)] : [])];
   const run: typeof change.run = (testbed) => {
-    testbed.recording.result(sync); // throws if the fault would miss the master
+    // This throws if the fault would miss the master, or its moment.
+    for (const action of preparations) testbed.recording.result(action);
     return change.run(testbed);
   };
-  const timer = step.sweeps && findDetectionTimer(phase.lab, step);
-  return [sync, ...(timer ? [createSweepAction(step, timer)] : []), { ...change, run }];
+  return [...preparations, { ...change, run }];
 }
 
 /** More series than this hold connections only if the step says what must happen to them. */

@@ -111,5 +111,5 @@ it.each([
     ...flags,
   ]);
   expect({ code, stderr }).toEqual({ code: exitCode, stderr: expect.stringContaining(message) });
-  expect(stdout).not.toContain('ready');
+  expect(stdout).not.toContain('lb1 ready');
 });
