@@ -30,7 +30,7 @@ it('repeats a run from its seed', async () => {
     '--report',
     join(folder, 'second'),
   ]);
-  const describe = ({ results }: Report) => results.map(({ id, verdict, actual }) => `${verdict} ${id}: ${actual}`);
+  const describe = ({ results }: Report) => results.map(({ id, verdict, value }) => `${verdict} ${id}: ${value}`);
   expect(getRunVerdict(first)).toBe('passed');
   expect(describe(JSON.parse(stdout) as Report)).toEqual(describe(first));
   expect(await listGuests('seed')).toEqual([]);

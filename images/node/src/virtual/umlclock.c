@@ -27,8 +27,8 @@
 /* Work must take time, or a loop that waits for the clock would never end. */
 #define CLOCK_READING_NS 4096
 #define SYSTEM_CALL_NS 1024
-/* The CPU time after which a kernel that makes no calls is taken to be waiting for the timer. */
-#define SPIN_NS (SECOND_NS / 20)
+/* The CPU time after which a kernel that makes no calls is taken to be waiting for the timer. No seed repeats that. */
+#define SPIN_NS SECOND_NS
 
 /* Use aliases, because glibc declares syscall() as variadic and the array of poll() as write-only. */
 long intercept_syscall(long number, long a, long b, long c, long d, long e, long f) __asm__("syscall");
@@ -53,7 +53,7 @@ static void advance_to(int64_t time_ns) {
 
 /* Some loops in the kernel wait for a tick without reading the clock. */
 static void *end_spins(void *unused) {
-  for (int64_t seen_ns = 0, since_ns = 0;; usleep(SPIN_NS / 1000)) {
+  for (int64_t seen_ns = 0, since_ns = 0;; usleep(100000)) {
     struct timespec cpu;
     next_syscall(SYS_clock_gettime, CLOCK_PROCESS_CPUTIME_ID, &cpu);
     if (seen_ns != now_ns) seen_ns = now_ns, since_ns = to_ns(cpu);
