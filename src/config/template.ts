@@ -178,6 +178,7 @@ class TemplateBuilder {
         '- check: { master: lb2 }',
         '- contract: out',
         '- run: { on: lb1, command: svc start keepalived }',
+        '- check: { master: lb1 }',
       ];
     return this.#directors.length > 1
       ? ['- fault: kill:lb1']

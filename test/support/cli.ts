@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
 import { parse, stringify } from 'yaml';
 import type { Report } from '../../src/verify/results/report-types.ts';
 
@@ -122,14 +122,9 @@ export const CLOCK_FLAGS = ['--clock', process.env['LAB_TEST_CLOCK'] ?? 'auto'];
 
 /** Runs `lab test` with these labs and options. The reports are saved in a new subfolder of `folder`. */
 export async function testLabFiles(args: readonly string[], folder: string): Promise<readonly TestedLab[]> {
-  const { stdout, stderr } = await runLab([
-    'test',
-    ...CLOCK_FLAGS,
-    ...args,
-    '--json',
-    '--report',
-    mkdtempSync(join(folder, 'report-')),
-  ]);
+  const report = mkdtempSync(join(folder, 'report-'));
+  const { stdout, stderr } = await runLab(['test', ...CLOCK_FLAGS, ...args, '--json', '--report', report]);
+  keepReport(report, basename(report));
   if (stdout === '') throw new Error(stderr);
   return [JSON.parse(stdout) as TestedLab | TestedLab[]].flat();
 }
@@ -139,4 +134,13 @@ export function listProblems(report: TestedLab | undefined): readonly string[] {
   if (!report?.results.some(({ verdict }) => verdict === 'passed')) return [report?.error ?? 'no check passed'];
   const problems = report.results.filter(({ verdict }) => verdict !== 'passed' && verdict !== 'measured');
   return [...(report.error ? [report.error] : []), ...problems.map((r) => `${r.id} ${r.subject}: ${r.actual}`)];
+}
+
+/** With LAB_RECORD=DIR, copies a report to DIR/`name`. */
+export function keepReport(report: string, name: string, expected?: object): void {
+  const recordFolder = process.env['LAB_RECORD'];
+  if (!recordFolder || !existsSync(report)) return;
+  rmSync(join(recordFolder, name), { recursive: true, force: true });
+  cpSync(report, join(recordFolder, name), { recursive: true });
+  if (expected) writeFileSync(join(recordFolder, name, 'expected.json'), JSON.stringify(expected));
 }

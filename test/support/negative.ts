@@ -1,4 +1,4 @@
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -10,7 +10,7 @@ import { renderKeepalivedConf } from '../../src/nodes/keepalived/conf.ts';
 import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
 import { loadSavedRun } from '../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../src/verify/scenario/replay.ts';
-import { CLOCK_FLAGS, type LabFile, runLab, writeLab } from './cli.ts';
+import { CLOCK_FLAGS, keepReport, type LabFile, runLab, writeLab } from './cli.ts';
 
 /** What a test of a broken lab must report. */
 export interface ExpectedFailure {
@@ -113,15 +113,6 @@ function readLogTails(report: string): string {
   return files
     .map((f) => [f, ...readFileSync(join(report, f), 'utf8').trimEnd().split('\n').slice(-LOG_TAIL_LINES)].join('\n'))
     .join('\n');
-}
-
-/** With LAB_RECORD=DIR, copies a report to DIR/`name`. */
-export function keepReport(report: string, name: string, expected?: object): void {
-  const recordFolder = process.env['LAB_RECORD'];
-  if (!recordFolder || !existsSync(report)) return;
-  rmSync(join(recordFolder, name), { recursive: true, force: true });
-  cpSync(report, join(recordFolder, name), { recursive: true });
-  if (expected) writeFileSync(join(recordFolder, name, 'expected.json'), JSON.stringify(expected));
 }
 
 /** Asserts the verdicts and the diagnosis, live and in a replay. Keeps the report as `name`. */

@@ -1,9 +1,10 @@
 /** Turns the reports of real runs into the small recordings that test/unit/verify/replay.test.ts evaluates. */
+
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import type { CheckResult } from '../../src/core/events.ts';
+import type { CheckResult, Verdict } from '../../src/core/events.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
 import { PacketStore } from '../../src/core/net/packet-store.ts';
 import { encodePcap, PcapReader } from '../../src/core/net/pcap.ts';
@@ -31,6 +32,11 @@ export function formatResults(results: readonly CheckResult[]): string {
 /** Names what a result is an example of, such as `vrrp.master failed`. */
 export function toExample({ id, verdict }: Pick<CheckResult, 'id' | 'verdict'>): string {
   return `${id} ${verdict}`;
+}
+
+/** A fault that proves nothing says nothing about the cluster, so its checks are inconclusive instead of failing. */
+export function getWorstVerdict(id: string): Verdict {
+  return ['fault.ready', 'fault.effect'].includes(id) ? 'inconclusive' : 'failed';
 }
 
 /** One step of a run. `stepUs` is its start. */
@@ -85,7 +91,9 @@ function listCandidates(folder: string): readonly Candidate[] {
   const saved = readReports(folder)[0]?.results ?? [];
   if (located.some(({ result }, i) => result.verdict !== 'blocked' && result.verdict !== saved[i]?.verdict))
     throw new Error('the replay differs from the saved verdicts');
-  const decided = located.filter(({ result }) => ['passed', 'failed', 'measured'].includes(result.verdict));
+  const decided = located.filter(({ result: { id, verdict } }) =>
+    ['passed', 'measured', getWorstVerdict(id)].includes(verdict),
+  );
   return groupBy(decided, (check) => check.stepUs).map((checks) => {
     const { stepUs, checkpoint } = checks.at(-1) as LocatedResult;
     const examples = [...new Set(checks.map(({ result }) => toExample(result)))];

@@ -34,6 +34,8 @@ function listPossibleServers(lab: Lab, service: Service): readonly string[] {
   if (isVirtualService(service)) return service.realServers.filter((r) => r.weight > 0).map((r) => r.node);
   return (
     lab.blackBoxServices?.find(({ name }) => name === service.name)?.servers ??
-    lab.nodes.filter(({ kind }) => kind === 'realserver').map(({ name }) => name)
+    lab.nodes
+      .filter(({ kind, serve }) => kind === 'realserver' || (kind === 'host' && serve[0]))
+      .map(({ name }) => name)
   );
 }

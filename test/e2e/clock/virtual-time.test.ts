@@ -30,7 +30,8 @@ it('repeats a run from its seed', async () => {
     '--report',
     join(folder, 'second'),
   ]);
-  const describe = ({ results }: Report) => results.map(({ id, verdict, value }) => `${verdict} ${id}: ${value}`);
+  const describe = ({ results }: Report) =>
+    results.map(({ id, verdict, metrics }) => `${verdict} ${id}: ${metrics?.['outageMs']?.toFixed(0)}`);
   expect(getRunVerdict(first)).toBe('passed');
   expect(describe(JSON.parse(stdout) as Report)).toEqual(describe(first));
   expect(await listGuests('seed')).toEqual([]);

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
-import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import { keepReport, type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { keepReport, type ReportedCheck } from '../../support/negative.ts';
+import type { ReportedCheck } from '../../support/negative.ts';
 
 /** Set if no DPVS build is available. */
 const skipReason = drivers.dpvs.checkBuild();

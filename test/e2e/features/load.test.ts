@@ -4,9 +4,9 @@ import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
-import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import { keepReport, type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { keepReport, runAndCollectChecks } from '../../support/negative.ts';
+import { runAndCollectChecks } from '../../support/negative.ts';
 
 const LAB = 'load';
 const folder = setUpLabSuite(LAB, (lab) => lab === LAB);

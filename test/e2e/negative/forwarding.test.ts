@@ -5,11 +5,10 @@ import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
-import { type LabFile, runLab, writeLab } from '../../support/cli.ts';
+import { keepReport, type LabFile, runLab, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import {
   defineNegativeTests,
-  keepReport,
   NEGATIVE_TEST_TIMEOUT_MS,
   type NegativeTest,
   type ReportedCheck,
@@ -973,7 +972,10 @@ describe('service.servers', () => {
 
   it.each(stickySchedulers)('detects an unresponsive server with the %s scheduler', (name) => {
     const findResult = (id: string) => checks.findLast((r) => r.id === id && r.subject === name);
-    expect(findResult('service.servers')).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('no response') });
+    expect(findResult('service.servers')).toMatchObject({
+      verdict: 'failed',
+      actual: expect.stringContaining('no response'),
+    });
   });
   it('detects traffic to a server that should have weight 0', () => {
     const reach = checks.find((r) => r.id === 'service.servers' && r.subject === 'wrr');

@@ -2,8 +2,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { keepReport } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { keepReport, NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks } from '../../support/negative.ts';
+import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks } from '../../support/negative.ts';
 
 const FIXTURES = 'test/fixtures/verdicts';
 
@@ -26,6 +27,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'failback-breaks-flows': [1, /^failed return.outage web: .* 0 of 2 idle connections survived/m, /takes the VIP back/],
   'failback-ignores-limit': [1, /^failed return.outage web: outage \d+\.\d+ s/m],
   'fault-without-effect': [3, /^inconclusive fault.effect stop:lb1\/proxy: .* still listens on tcp:80/m],
+  'fault-without-service': [3, /^inconclusive fault.ready .*no service of 10.30.0.100/m],
   'idle-connection': [1, /^passed service.idle web.*^failed service.idle web: 0 of 4 idle/ms, /idle for 4.00 s/],
   'killed-keepalived-keeps-vip': [1, /^failed vip.arp web: lb\d and lb\d replied/m],
   'large-page': [0, /^passed failover.outage web/m],

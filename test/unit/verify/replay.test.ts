@@ -6,7 +6,7 @@ import type { CheckResult } from '../../../src/core/events.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { getCatalogueLab, getSavedRun } from '../../support/loaded-once.ts';
-import { formatResults, RECORDINGS_FOLDER, RESULTS_FILE, toExample } from '../../support/recorded.ts';
+import { formatResults, getWorstVerdict, RECORDINGS_FOLDER, RESULTS_FILE, toExample } from '../../support/recorded.ts';
 
 const folders = readdirSync(RECORDINGS_FOLDER).map((name) => join(RECORDINGS_FOLDER, name));
 
@@ -30,7 +30,9 @@ describe('recordings of real runs', () => {
     const examples = new Set(results.map(toExample));
     // This check has no limit, so its best result is a measurement.
     if (examples.has('fault.impact measured')) examples.add('fault.impact passed');
-    const required = new Set([...declared, ...results].flatMap(({ id }) => [`${id} passed`, `${id} failed`]));
+    const required = new Set(
+      [...declared, ...results].flatMap(({ id }) => [`${id} passed`, `${id} ${getWorstVerdict(id)}`]),
+    );
     expect([...required].filter((example) => !examples.has(example)).sort()).toEqual([]);
   });
 });
