@@ -156,7 +156,7 @@ const trialsSchema = z.array(
   z.object({
     faults: z.array(z.string()),
     verdict: z.enum(['passed', 'failed', 'inconclusive']),
-    outageMs: z.number().nullable(),
+    outage: z.union([z.number(), z.enum(['until-healed', 'unknown'])]),
     finding: z.string(),
     step: z.string(),
     folder: z.string(),

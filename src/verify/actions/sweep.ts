@@ -3,6 +3,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
   getDirectors,
+  getHealthCheckPort,
   getLinks,
   getNode,
   getPreferredMasters,
@@ -40,12 +41,18 @@ export function findDetectionTimer(lab: Lab, step: FaultStep): DetectionTimer | 
   const health = removal?.service.health;
   if (!removal || !health) return undefined;
   const { service, server } = removal;
+  const port = getHealthCheckPort(health, server);
+  // Each checker has its own rhythm, and the capture cannot tell those of one port apart.
+  const checkers = lab.services.flatMap(({ health: other, realServers }) =>
+    realServers.filter((r) => other && r.address === server.address && getHealthCheckPort(other, r) === port),
+  );
+  if (checkers.length > 1 || !['tcp', 'ssl', 'http', 'smtp'].includes(health.probe.kind)) return undefined;
   const vrrp = findVrrpInstanceByAddress(lab, service.vip);
   const director = getNode(lab, (vrrp && getPreferredMasters(vrrp)[0]?.node) ?? getDirectors(lab)[0]?.name ?? '');
   // Requests of clients come from their own addresses, or from LIPs.
   const sources = getLinks(director).flatMap((link) => link.addresses.map(({ address }) => address));
   const isTick = (p: Packet) =>
-    'src' in p && sources.includes(p.src) && p.dst === server.address && (p.kind !== 'tcp' || p.syn);
+    p.kind === 'tcp' && p.syn && sources.includes(p.src) && p.dst === server.address && p.dstPort === port;
   return { name: 'health check interval', intervalMs: health.intervalMs, isTick };
 }
 

@@ -5,6 +5,7 @@ import type { RunningLab } from '../../deploy/lab-state.ts';
 import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import { WATCH_MS } from '../prediction/transitions.ts';
 import type { Recording } from '../recording/recording.ts';
 import { createHeartbeatCollector } from './heartbeat.ts';
 import { createLogCollector } from './logs.ts';
@@ -15,7 +16,8 @@ import { Recorder, type RecorderOptions } from './recorder.ts';
 /** Above this number of services, reading the whole table for each one would dominate the run time. */
 const MANY_SERVICES = 20;
 
-/** How often each probe and monitor looks at a lab during a wait of any length. */
+const MAX_WATCHED_SLEEP_MS = 30_000;
+/** How often each probe and monitor looks at a lab during a longer wait. */
 const MAX_READINGS_PER_SLEEP = 300;
 
 /**
@@ -81,15 +83,22 @@ export class Testbed extends Recorder {
     return false;
   }
 
-  /** Lets time pass in which nothing is expected to change. The probes and monitors slow down if that is long. */
+  /**
+   * Lets time pass in which nothing is expected to change. In virtual time, where every reading costs real time, the probes
+   * and monitors slow down if that is long. The verdict then says what they may have missed.
+   */
   async sleep(durationMs: number): Promise<void> {
+    if (!this.clock.isVirtual || durationMs <= MAX_WATCHED_SLEEP_MS) return this.clock.sleep(durationMs, this.signal);
     const intervalMs = durationMs / MAX_READINGS_PER_SLEEP;
     const setMinInterval = (ms: number) => {
       for (const collector of [this.probes, ...this.#monitors]) collector.setMinInterval(ms);
     };
+    // Whatever began the wait may still have effects.
+    await this.clock.sleep(WATCH_MS, this.signal);
     setMinInterval(intervalMs);
-    await this.clock.sleep(durationMs, this.signal);
+    await this.clock.sleep(durationMs - WATCH_MS, this.signal);
     setMinInterval(0);
+    this.record({ kind: 'slowdown', timeUs: await this.sync(), durationMs, intervalMs });
   }
 
   override async beginStep(step: number): Promise<void> {

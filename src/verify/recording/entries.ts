@@ -32,6 +32,8 @@ interface EntryFields {
   window: { startUs: number; silent: readonly string[]; isUnwatched?: true };
   /** The probes were paused from `startUs` to `timeUs`, while checks sent their own requests and changed the tables of `directors`. */
   pause: { startUs: number; directors: readonly string[] };
+  /** In the wait that ended at `timeUs`, the probes and monitors looked at the lab only at this interval. */
+  slowdown: { durationMs: number; intervalMs: number };
   /**
    * How a service with custom servers responded in the healthy lab: its status, the servers that named themselves, and
    * the digests of the other responses. Without `digests`, their content varies.

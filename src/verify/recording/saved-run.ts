@@ -33,6 +33,7 @@ const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
   fault: { spec: text.default(''), text, healed: z.boolean() },
   window: { startUs: number, silent: z.array(text) },
   pause: { startUs: number, directors: z.array(text) },
+  slowdown: { durationMs: number, intervalMs: number },
   baseline: { service: text, status: number, servers: z.array(text), digests: z.array(number).optional() },
   collector: { name: text, node: text, state: text },
   sample: { service: text, node: text, sample: z.looseObject({ at: number, end: number, ok: z.boolean() }) },

@@ -4,8 +4,8 @@ import { formatMs } from '../../core/net/duration.ts';
 export interface Trial {
   readonly faults: readonly string[];
   readonly verdict: 'passed' | 'failed' | 'inconclusive';
-  /** The longest outage of any client and service. Null if one lasted until the faults were healed. */
-  readonly outageMs: number | null;
+  /** The longest outage of any client and service, in milliseconds. */
+  readonly outage: number | 'until-healed' | 'unknown';
   /** What went wrong, or why the outage is no failure. Empty if there is nothing to say. */
   readonly finding: string;
   /** The scenario step that repeats it, in YAML. */
@@ -14,17 +14,17 @@ export interface Trial {
   readonly folder: string;
 }
 
-export function describeImpact({ outageMs }: Trial): string {
-  if (outageMs === null) return 'until healed';
-  return outageMs > 0 ? formatMs(outageMs) : 'none';
+export function describeImpact({ outage }: Trial): string {
+  if (typeof outage === 'string') return outage.replace('-', ' ');
+  return outage > 0 ? formatMs(outage) : 'none';
 }
 
 /** Orders trials: single points of failure, other failures, unknown results, then by the length of the outage. */
 export function compareTrials(a: Trial, b: Trial): number {
-  const rank = ({ verdict, outageMs, faults }: Trial) => [
-    -Number(outageMs === null && faults.length === 1),
+  const rank = ({ verdict, outage, faults }: Trial) => [
+    -Number(outage === 'until-healed' && faults.length === 1),
     ['failed', 'inconclusive', 'passed'].indexOf(verdict),
-    -(outageMs ?? Number.MAX_SAFE_INTEGER),
+    typeof outage === 'number' ? -outage : Number.MIN_SAFE_INTEGER,
   ];
   const others = rank(b);
   return (

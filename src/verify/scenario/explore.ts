@@ -1,4 +1,3 @@
-import type { Report } from '../results/report-types.ts';
 import { createHash } from 'node:crypto';
 import { stringify } from 'yaml';
 import type { EventSink } from '../../core/events.ts';
@@ -9,8 +8,9 @@ import { realClock } from '../../core/util/clock.ts';
 import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { describeFaultTarget } from '../../nodes/faults/targets.ts';
-import { listDisconnectedSeries } from '../prediction/paths.ts';
+import { listDisconnectedClients } from '../prediction/paths.ts';
 import { getRunVerdict } from '../results/history.ts';
+import type { Report } from '../results/report-types.ts';
 import type { Trial } from '../results/trial.ts';
 import { compareTrials, describeImpact } from '../results/trial.ts';
 
@@ -60,7 +60,7 @@ export function listFaultPairs(
 ): readonly (readonly [Fault, Fault])[] {
   return harmless
     .flatMap((first) => harmless.filter(({ node }) => node !== first.node).map((second) => [first, second] as const))
-    .filter((pair) => listDisconnectedSeries(lab, pair).length === 0)
+    .filter((pair) => listDisconnectedClients(lab, pair).length === 0)
     .map((pair) => ({
       pair,
       key: createHash('sha256').update(`${seed} ${pair[0].text} ${pair[1].text}`).digest('hex'),
@@ -89,7 +89,9 @@ export async function explore(lab: Lab, options: ExplorationOptions): Promise<Ex
   const singles = listSingleFaults(lab);
   await tryAll(singles.map((fault) => [fault]));
   const harmless = singles.filter(({ text }) =>
-    trials.some(({ faults, verdict, outageMs }) => faults[0] === text && verdict === 'passed' && outageMs !== null),
+    trials.some(
+      ({ faults, verdict, outage }) => faults[0] === text && verdict === 'passed' && outage !== 'until-healed',
+    ),
   );
   const untriedPairs = await tryAll(listFaultPairs(lab, harmless, seed), realClock.nowMs() + pairsBudgetMs);
   return { trials: trials.sort(compareTrials), untriedPairs };
@@ -116,10 +118,11 @@ async function runTrial(
     const yaml = stringify(fault, { collectionStyle: 'flow', lineWidth: 0 }).trim();
     return { report, trial: { faults: texts, ...summarizeTrial(report), step: `- fault: ${yaml}`, folder } };
   };
-  const disconnected = listDisconnectedSeries(lab, faults);
+  const disconnected = listDisconnectedClients(lab, faults);
   if (disconnected.length === 0) return (await run({})).trial;
+  const services = [...new Set(disconnected.flatMap(({ service }) => service?.name ?? []))];
   const { report, trial } = await run({
-    services: [...new Set(disconnected.map(({ service }) => service.name))],
+    ...(services[0] && { services }),
     clients: [...new Set(disconnected.map(({ client }) => client))],
     outage: 'until-healed',
   });
@@ -133,15 +136,18 @@ async function runTrial(
 }
 
 /** Returns the verdict of a run, its longest outage, and its first problem. */
-export function summarizeTrial(report: Report): Pick<Trial, 'verdict' | 'outageMs' | 'finding'> {
+function summarizeTrial(report: Report): Pick<Trial, 'verdict' | 'outage' | 'finding'> {
   const runVerdict = getRunVerdict(report);
   const verdict = runVerdict === 'passed' || runVerdict === 'failed' ? runVerdict : 'inconclusive';
-  const outages = report.results.filter(({ id, metrics }) => metrics && /\.(outage|impact|unreachable)$/.test(id));
-  const lasting = outages.find(({ metrics }) => metrics?.['outageMs'] === undefined);
+  const outages = report.results.filter(({ id }) => /\.(outage|impact|unreachable)$/.test(id));
+  const unmeasured = outages.filter(({ metrics }) => metrics?.['outageMs'] === undefined);
+  const lasting = unmeasured.find((r) => r.verdict !== 'inconclusive' && r.metrics?.['lost']);
   const problem = [lasting, ...report.results].find((result) => result?.verdict === verdict && verdict !== 'passed');
+  const longestMs = Math.max(...outages.map(({ metrics }) => metrics?.['outageMs'] ?? 0));
+  const measured = outages[0] && !unmeasured[0] ? longestMs : 'unknown';
   return {
     verdict,
-    outageMs: lasting ? null : Math.max(0, ...outages.map(({ metrics }) => metrics?.['outageMs'] ?? 0)),
+    outage: lasting ? 'until-healed' : measured,
     finding: problem ? `${problem.id} ${problem.subject}: ${problem.actual}` : (report.error ?? ''),
   };
 }

@@ -51,6 +51,7 @@ import { buildTableChecks } from '../checks/configuration/table.ts';
 import { planUpgrade } from '../checks/configuration/upgrade.ts';
 import { getHealthPrerequisites } from '../checks/health/health-results.ts';
 import { buildHealthTimingCheck } from '../checks/health/health-timing.ts';
+import { minPreemptionMs } from '../checks/redundancy/takeover.ts';
 import { buildTrackerChecks, buildTransitionChecks, describeSuccessors } from '../checks/redundancy/transitions.ts';
 import { planAffinityCheck } from '../checks/scheduling/client-affinity.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -261,17 +262,18 @@ function describeWait({ fault, heals, failovers }: Phase): string {
 function planChange(phase: Phase): readonly Action[] {
   const { heals, interrupted, step } = phase;
   const change = createChangeAction(phase);
-  const delaysMs = phase.failovers.flatMap(({ failsBack, vrrp }) => (failsBack ? vrrp.preemptDelayMs : []));
+  const delaysMs = phase.failovers.filter(({ failsBack }) => failsBack).map(minPreemptionMs);
+  const waitMs = delaysMs.length > 0 ? Math.min(...delaysMs) - 2 * WATCH_MS : 0;
   const preemptDelay: Action = {
     name: 'wait for most of preempt_delay',
-    run: (testbed) => testbed.sleep(Math.min(...delaysMs) - WATCH_MS),
+    run: (testbed) => testbed.sleep(waitMs),
   };
   if (heals)
     return [
       createAdvertWaitAction(phase),
       change,
       createRestartWaitAction(phase),
-      ...(delaysMs[0] ? [preemptDelay] : []),
+      ...(waitMs > 0 ? [preemptDelay] : []),
     ];
   const pause: Action = {
     name: 'wait to interrupt the recovery',

@@ -29,12 +29,16 @@ it.each([
     expect(code, stderr).toBe(1);
     const { trials } = JSON.parse(stdout) as Exploration;
     const find = (text: string) => trials.find(({ faults }) => faults.join() === text);
-    expect(find(fault)).toMatchObject({ verdict: 'failed', outageMs: null, step: `- fault: { inject: ${fault} }` });
-    expect(find('kill:lb1')).toMatchObject({ verdict: 'passed', outageMs: expect.any(Number) });
-    expect(find('kill:lb2')).toMatchObject({ verdict: 'passed', outageMs: 0 });
+    expect(find(fault)).toMatchObject({
+      verdict: 'failed',
+      outage: 'until-healed',
+      step: `- fault: { inject: ${fault} }`,
+    });
+    expect(find('kill:lb1')).toMatchObject({ verdict: 'passed', outage: expect.any(Number) });
+    expect(find('kill:lb2')).toMatchObject({ verdict: 'passed', outage: 0 });
     expect(find('kill:rs1')).toMatchObject({
       verdict: 'passed',
-      outageMs: null,
+      outage: 'until-healed',
       finding: expect.stringMatching(/^no path/),
     });
     expect(readFileSync(join(report, 'report.html'), 'utf8')).toContain('<html');

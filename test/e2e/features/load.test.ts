@@ -63,20 +63,20 @@ it('reports the rate and latency of a load', async () => {
 
 it('fails if the VIP turns into a black hole, for which wrk itself reports no error', async () => {
   const file = writeLoadLab([DROP_UNDER_LOAD, { load: { service: 'web', duration: '7s' } }]);
-  const { outcome, output } = await testLab('load-black-hole', file, 'load.requests', 'load.outage');
+  const { outcome, output } = await testLab('load-black-hole', file, 'load.requests', 'service.responds');
   expect(outcome, output).toEqual([
     1,
     expect.stringMatching(/^failed: .*no response ×8/),
-    expect.stringMatching(/^failed/),
+    expect.stringMatching(/^failed/m),
   ]);
 });
 
-it('counts the connections that a failover breaks, and leaves the verdict to the outage checks', async () => {
+it('counts the connections that a failover breaks, and permits them during its outage', async () => {
   const file = writeLoadLab([{ fault: { inject: 'kill:lb1', load: true } }]);
   const { outcome, output } = await testLab('load-failover', file, 'load.requests', 'failover.outage');
   expect(outcome, output).toEqual([
     0,
-    expect.stringMatching(/^measured: .*connection failed/),
+    expect.stringMatching(/^passed: .*connection failed/),
     expect.stringMatching(/^passed/),
   ]);
 });

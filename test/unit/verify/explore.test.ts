@@ -4,7 +4,7 @@ import { type CheckResult, countResults } from '../../../src/core/events.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import type { FaultStep } from '../../../src/core/model/step.ts';
 import { parseFaultOrThrow } from '../../../src/nodes/faults/enumerate.ts';
-import { listDisconnectedSeries } from '../../../src/verify/prediction/paths.ts';
+import { listDisconnectedClients } from '../../../src/verify/prediction/paths.ts';
 import type { Report } from '../../../src/verify/results/report-types.ts';
 import { explore, listFaultPairs, listSingleFaults } from '../../../src/verify/scenario/explore.ts';
 
@@ -26,7 +26,7 @@ it.each([
 ])('%s with %j is disconnected: %s', (name, texts, expected) => {
   const lab = load(name);
   const faults = texts.map((text) => parseFaultOrThrow(lab, text));
-  expect(listDisconnectedSeries(lab, faults).length > 0).toBe(expected);
+  expect(listDisconnectedClients(lab, faults).length > 0).toBe(expected);
 });
 
 describe('explore', () => {
@@ -51,8 +51,10 @@ describe('explore', () => {
   it('pairs only faults that pass alone, and lists lasting outages first', async () => {
     const runStep = async ({ faults }: FaultStep) => {
       const isDown = ['hang:rs2/nginx', 'kill:lb1,kill:rs1'].includes(faults.map(({ text }) => text).join());
-      const outcome = isDown ? { verdict: 'failed', metrics: {} } : { verdict: 'passed', metrics: { outageMs: 5 } };
-      const results = [{ id: 'fault.outage', subject: 'web', actual: 'down', ...outcome }] as CheckResult[];
+      const outcome = isDown
+        ? { verdict: 'failed', metrics: { lost: 9 } }
+        : { verdict: 'passed', metrics: { outageMs: 5 } };
+      const results = [{ id: 'fault.outage', subject: 'web', actual: 'down', ...outcome }] as unknown as CheckResult[];
       return { report: { results: results as Report['results'], counts: countResults(results) } as Report, folder: '' };
     };
     const { trials, untriedPairs } = await explore(lab, {
@@ -70,4 +72,19 @@ describe('explore', () => {
     expect(trials.filter(({ faults }) => faults.includes('hang:rs2/nginx'))).toHaveLength(1);
     expect(untriedPairs).toBe(0);
   });
+});
+
+it('expects a sorry server to take the place of the last real server', () => {
+  const lab = load('dr-one-arm');
+  const faults = ['kill:rs1'].map((text) => parseFaultOrThrow(lab, text));
+  const withSorry = (hasSorry: boolean): Lab => ({
+    ...lab,
+    services: lab.services.map(({ realServers: [first, second], ...service }) => ({
+      ...service,
+      realServers: first ? [first] : [],
+      ...(hasSorry && second && { sorry: second }),
+    })),
+  });
+  expect(listDisconnectedClients(withSorry(false), faults)).toHaveLength(1);
+  expect(listDisconnectedClients(withSorry(true), faults)).toEqual([]);
 });

@@ -23,7 +23,7 @@ export const exploreCommand = defineCommand({
     pairs: negatedFlag('--no-pairs', 'Try only single faults'),
     clock: choiceFlag(
       '--clock <clock>',
-      'The clock of every run; `auto` is virtual time if the lab supports it (default: auto)',
+      'The clock of every run; `auto` is virtual time if the lab supports it and gains from it (default: auto)',
       CLOCK_CHOICES,
     ),
     seed: countFlag('--seed <n>', 'Repeat the exploration that reported this seed', 2 ** 32),

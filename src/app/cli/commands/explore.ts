@@ -1,5 +1,3 @@
-import { print } from '../../../report/terminal/print.ts';
-import type { Report } from '../../../verify/results/report-types.ts';
 import { join } from 'node:path';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
@@ -8,12 +6,12 @@ import { formatColumns } from '../../../core/text/columns.ts';
 import { escapeUnprintable, toPrintableJson } from '../../../core/text/escape.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
-import { UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { ensureLabImages } from '../../../deploy/lifecycle.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
 import { TRIALS_FILE } from '../../../report/read.ts';
-import { printJson } from '../../../report/terminal/print.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
 import { writeSummaryFile } from '../../../report/write-summary.ts';
+import type { Report } from '../../../verify/results/report-types.ts';
 import type { Trial } from '../../../verify/results/trial.ts';
 import { describeImpact } from '../../../verify/results/trial.ts';
 import { createSeed, usesVirtualTime } from '../../../verify/scenario/choose-clock.ts';
@@ -24,7 +22,7 @@ import type { LabOptions } from '../../library/load-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { withReportFolder } from '../report-folder.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
-import { INTERRUPTED, withSession } from '../session.ts';
+import { withSession } from '../session.ts';
 import type { TestCommandOptions } from './test-options.ts';
 import { getRunSettings } from './test-options.ts';
 
@@ -48,6 +46,7 @@ export async function runExplore(argument: string, options: ExploreOptions): Pro
     const capacity = await measureCapacity(engine, options.jobs);
     const clock = options.clock ?? lab.clock ?? 'auto';
     const exploration = await withReportFolder(options.report, emit, async ({ report: root }) => {
+      let hasStartedWell = false;
       const runStep = async (step: Step, index: number) => {
         const copy = { ...lab, name: `${lab.name}-${index}`, scenario: [step] };
         const isVirtual = await usesVirtualTime(engine, copy, { clock }, false);
@@ -61,10 +60,11 @@ export async function runExplore(argument: string, options: ExploreOptions): Pro
           report: prepareOutputPath(join(root, copy.name)),
         };
         const { report, failure } = await testLab(engine, run, () => undefined, signal);
-        // An error that concerns the lab or the machine would end every other run too.
-        if (failure && !report.results.some(({ id }) => id === 'fault.ready')) throw failure;
-        if (failure instanceof UnsupportedLabError || signal.aborted) throw failure ?? INTERRUPTED;
-        requireHealthyStart(report);
+        // Until one run has started well, a problem before the fault is that of the lab or the machine, and concerns all.
+        const isReady = report.results.some(({ id, verdict }) => id === 'fault.ready' && verdict !== 'skipped');
+        const problem = isReady ? findStartFailure(report) : failure;
+        if (problem && !hasStartedWell) throw problem;
+        hasStartedWell = true;
         return { report, folder: copy.name };
       };
       const result = await explore(lab, {
@@ -74,7 +74,6 @@ export async function runExplore(argument: string, options: ExploreOptions): Pro
         seed,
         emit,
       });
-      signal.throwIfAborted();
       writeSummaryFile(root, TRIALS_FILE, toPrintableJson(result.trials, 2));
       const pageError = tryWriteHtmlReport(options.report, emit);
       emit({ type: 'note', text: pageError ?? `report: ${root}` });
@@ -82,27 +81,29 @@ export async function runExplore(argument: string, options: ExploreOptions): Pro
     });
     if (options.json) printJson({ lab: lab.name, seed, ...exploration });
     else print(formatExploration(lab, seed, exploration));
+    signal.throwIfAborted();
     const verdicts = exploration.trials.map(({ verdict }) => verdict);
     if (verdicts.includes('failed')) return EXIT_CODES.failed;
     return verdicts.includes('inconclusive') ? EXIT_CODES.environment : EXIT_CODES.ok;
   });
 }
 
-/** @throws Failure if a check failed before the fault, because every fault would then seem to cause that. */
-function requireHealthyStart({ file, results }: Report): void {
+/** Returns an error if a check failed before the fault, because the fault would seem to cause that. */
+function findStartFailure({ file, results }: Report): Failure | undefined {
   const beforeFault = results.slice(
     0,
     results.findIndex(({ id }) => id === 'fault.ready'),
   );
   const failed = beforeFault.find(({ verdict }) => verdict === 'failed');
-  if (failed)
-    throw new Failure('unhealthy-lab', { lab: file, problem: `${failed.id} ${failed.subject}: ${failed.actual}` });
+  return (
+    failed && new Failure('unhealthy-lab', { lab: file, problem: `${failed.id} ${failed.subject}: ${failed.actual}` })
+  );
 }
 
 function formatExploration(lab: Lab, seed: number, { trials, untriedPairs }: Exploration): string {
   const isSingle = ({ faults }: Trial) => faults.length === 1;
   const failed = trials.filter(({ verdict }) => verdict === 'failed');
-  const pointsOfFailure = trials.filter((trial) => isSingle(trial) && trial.outageMs === null);
+  const pointsOfFailure = trials.filter((trial) => isSingle(trial) && trial.outage === 'until-healed');
   const rows = trials.map((trial) => [
     trial.faults.join(' + '),
     describeImpact(trial),

@@ -1,3 +1,4 @@
+import type { VirtualTime } from '../../../core/events.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
@@ -52,6 +53,7 @@ function formatMeasurement(
     uncertaintyMs: number;
     unrecovered: number;
     sweep: { timer: string; intervalMs: number } | undefined;
+    virtualTime: VirtualTime | undefined;
   },
   measured: readonly MetricDistribution[],
 ): string {
@@ -76,7 +78,8 @@ function formatMeasurement(
           `the service did not recover in ${summary.unrecovered} of ${observations} measurements, which the outage statistics exclude`,
         ]
       : []),
-    ...(summary.sweep && outage && runs > 1
+    // In real time, a fault can come too late for its moment.
+    ...(summary.sweep && summary.virtualTime && outage && runs > 1
       ? [
           `best case ${formatMs(outage.distribution.min)}, worst case ${formatMs(outage.distribution.max)}, with the fault swept across the ${summary.sweep.timer} of ${formatMs(summary.sweep.intervalMs)}`,
         ]

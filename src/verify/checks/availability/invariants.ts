@@ -108,7 +108,7 @@ const MAX_LISTED = 6;
 /** Checks that no master, weight or next hop changes, except as predicted. */
 function buildStabilityCheck(
   lab: Lab,
-  { findUnexpected, permitsAnyChange, description, untested }: WindowRules,
+  { findUnexpected, permitsAnyChange, description, untested: omitted }: WindowRules,
 ): Check {
   const evaluate = (recording: Recording): Evaluation => {
     const { startUs } = readWindow(recording);
@@ -122,6 +122,16 @@ function buildStabilityCheck(
         ? t
         : `${t.text}, ${formatMs(Math.max(0, t.timeUs - recording.stepStartUs) / 1000)} into the step`;
     const [first] = unexpected;
+    const untested = [
+      ...omitted,
+      ...recording
+        .entries('slowdown')
+        .filter(({ timeUs }) => timeUs > startUs)
+        .map(
+          (s) =>
+            `outages and weight changes shorter than ${formatMs(s.intervalMs)}, during a wait of ${formatMs(s.durationMs)} in virtual time`,
+        ),
+    ];
     return {
       verdict: passIf(!first),
       actual: first

@@ -102,7 +102,7 @@ export function buildFailbackCheck(fault: Fault, failover: VrrpFailover): Check 
  * Returns how long a restarted director must wait before preempting. Adverts restart its master down timer until
  * preempt_delay expires. That delay binds neither the address owner nor a sync group.
  */
-function minPreemptionMs({ vrrp, from, restarts }: VrrpFailover): number {
+export function minPreemptionMs({ vrrp, from, restarts }: VrrpFailover): number {
   const { priority } = getVrrpMember(vrrp, from.name);
   if (!restarts || priority === VRRP_OWNER_PRIORITY) return 0;
   if (vrrp.preemptDelayMs === 0 || vrrp.sync !== undefined) return vrrp.startupDelayMs;
