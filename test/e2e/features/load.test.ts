@@ -94,7 +94,7 @@ it('fails if the load still gets errors after a failover, although the probe has
   const { outcome, output } = await testLab('load-lasting-errors', file, 'load.requests', 'return.outage');
   expect(outcome, output).toEqual([
     1,
-    expect.stringMatching(/^failed: the errors continue .*status 503/),
+    expect.stringMatching(/^failed: [\d,]+ errors outside the outage .*status 503/),
     expect.stringMatching(/^passed/),
   ]);
 });
