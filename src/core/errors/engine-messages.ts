@@ -35,8 +35,11 @@ export const ENGINE_FAILURE_MESSAGES = {
       `${details.lab} needs real time: ${details.reason}`,
       'use `--clock real`, or `--clock auto` to choose for each lab',
     ),
-  'unhealthy-lab': (details: { lab: string; problem: string }) =>
-    ({ kind: 'failed' as const, message: `${details.lab} fails without any fault: ${details.problem}`, hint: `run \`lab test ${details.lab}\` for a diagnosis` }),
+  'unhealthy-lab': (details: { lab: string; problem: string }) => ({
+    kind: 'failed' as const,
+    message: `${details.lab} fails without any fault: ${details.problem}`,
+    hint: `run \`lab test ${details.lab}\` for a diagnosis`,
+  }),
   'seed-in-real-time': () => usageError('a seed cannot repeat a run in real time', 'use `--clock virtual`'),
   'virtual-lab-shared': (details: { lab: string }) =>
     usageError(

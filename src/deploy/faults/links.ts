@@ -121,7 +121,11 @@ export async function removeBridgeRules(executor: LabExecutor, fault: Fault): Pr
 }
 
 /** Returns the nftables rules that drop the frames from a node (`iifname`) or to it. */
-export function buildDropRules(executor: LabExecutor, { node, segments }: Pick<Fault, 'node' | 'segments'>, match: 'iifname' | 'oifname'): readonly string[] {
+export function buildDropRules(
+  executor: LabExecutor,
+  { node, segments }: Pick<Fault, 'node' | 'segments'>,
+  match: 'iifname' | 'oifname',
+): readonly string[] {
   return getFabricPorts(executor, node, segments).map((port) => `${match} "${port}" counter drop`);
 }
 

@@ -141,7 +141,8 @@ export function verifyWiring(nodes: readonly LabNode[], json: string): readonly 
       if (!link) return [`${endpoint} is not connected`];
       if (link.master !== iface.segment)
         return [`${endpoint} is connected to ${link.master ?? 'nothing'}, not to ${iface.segment}`];
-      if (!link.flags.includes('LOWER_UP'))
+      // What a setup script does to an interface is for the checks to judge, whichever kernel the node has.
+      if (!link.flags.includes('LOWER_UP') && !node.setup)
         return [`${endpoint} is connected to ${iface.segment}, but the interface is down`];
       return [];
     }),

@@ -50,7 +50,11 @@ async function waitForLsaExchange(testbed: Testbed, domain: RoutingDomain, timeo
   const read = (node: string) => testbed.run(node, ['vtysh', '-c', 'show ip ospf neighbor']);
   // Starting vtysh takes a guest as long as several seconds of waiting do.
   const intervalMs = testbed.clock.isVirtual ? 2500 : 500;
-  await testbed.poll(async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas), timeoutMs, intervalMs);
+  await testbed.poll(
+    async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas),
+    timeoutMs,
+    intervalMs,
+  );
 }
 
 /**

@@ -17,8 +17,8 @@ import { Recorder, type RecorderOptions } from './recorder.ts';
 const MANY_SERVICES = 20;
 
 const MAX_WATCHED_SLEEP_MS = 30_000;
-/** How often each probe and monitor looks at a lab during a longer wait. */
-const MAX_READINGS_PER_SLEEP = 300;
+/** How often each probe and monitor looks at a lab during a longer wait, but at least once in `WATCH_MS`. */
+const READINGS_PER_SLEEP = 300;
 
 /**
  * Returns when to look at the recording again, in a wait that has lasted this long. That affects when the wait ends, but not
@@ -89,7 +89,7 @@ export class Testbed extends Recorder {
    */
   async sleep(durationMs: number): Promise<void> {
     if (!this.clock.isVirtual || durationMs <= MAX_WATCHED_SLEEP_MS) return this.clock.sleep(durationMs, this.signal);
-    const intervalMs = durationMs / MAX_READINGS_PER_SLEEP;
+    const intervalMs = Math.min(durationMs / READINGS_PER_SLEEP, WATCH_MS);
     const setMinInterval = (ms: number) => {
       for (const collector of [this.probes, ...this.#monitors]) collector.setMinInterval(ms);
     };

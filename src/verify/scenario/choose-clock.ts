@@ -1,10 +1,10 @@
-import type { Report } from '../results/report-types.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
 import { explainEngineLimit, explainRealTimeNeed } from '../../deploy/virtual-lab.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import type { Report } from '../results/report-types.ts';
 
 /** The options of a test that decide its clock. */
 export interface ClockOptions {

@@ -263,7 +263,9 @@ function planChange(phase: Phase): readonly Action[] {
   const { heals, interrupted, step } = phase;
   const change = createChangeAction(phase);
   const delaysMs = phase.failovers.filter(({ failsBack }) => failsBack).map(minPreemptionMs);
-  const waitMs = delaysMs.length > 0 ? Math.min(...delaysMs) - 2 * WATCH_MS : 0;
+  // A limit in the lab file must be measured exactly, so the probes may not slow down.
+  const hasLimit = (step.failback?.outage ?? step.outage) !== undefined;
+  const waitMs = delaysMs.length > 0 && !hasLimit ? Math.min(...delaysMs) - 2 * WATCH_MS : 0;
   const preemptDelay: Action = {
     name: 'wait for most of preempt_delay',
     run: (testbed) => testbed.sleep(waitMs),
