@@ -19,7 +19,7 @@ const formatLogsCommand = ({ lab, node }: ContainerOwner) => `\`lab logs ${[lab,
 
 const formatConsole = (text: string) =>
   text
-    .replace(/(Kernel panic.*)[^]*/, '$1')
+    .replace(/(Kernel panic[^\r\n]*).*/s, '$1')
     .trim()
     .split(/\r?\n/)
     .slice(-10)

@@ -45,7 +45,7 @@ export async function recordBaseline(testbed: Testbed, service: Service): Promis
     kind: 'baseline',
     timeUs: testbed.recording.nowUs,
     ...baseline,
-    ...(padded && padded.ok && { paddedStatus: padded.status }),
+    ...(padded?.ok && { paddedStatus: padded.status }),
     ...(page && { hasLargePage: [0, 200].includes(page.status) }),
     ...(service.app === 'https' && { certificateProblems: await findCertificateProblems(testbed, service) }),
   });

@@ -21,7 +21,7 @@ const IPVS_TESTS: readonly NegativeTest[] = [
   {
     lab: 'reload',
     broken: 'a reload is expected to cause an outage, and the scheduler changes afterwards',
-    diagnosis: { node: 'lb', setting: /outage: until-healed/ },
+    diagnosis: { node: 'lb', setting: /does not keep web down/ },
     caughtBy: 'heal.table',
     actual: /lb_algo sh instead of rr/,
     alsoFails: ['fault.unreachable'],
