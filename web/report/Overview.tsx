@@ -17,6 +17,7 @@ import {
   getOutageRows,
   searchChecks,
 } from './selectors.ts';
+import { Trials } from './Trials.tsx';
 
 const MAX_SEARCH_RESULTS = 50;
 

@@ -1,5 +1,6 @@
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { withDerivedServices } from '../../core/model/derived-services.ts';
+import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
@@ -9,7 +10,6 @@ import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
-import { KERNEL_PROGRAM } from '../../nodes/faults/targets.ts';
 import { explainIrreplaceableNode, markCustomServers } from '../containers.ts';
 import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
 import { validateSchema } from '../load.ts';

@@ -25,3 +25,6 @@ export interface Fault {
   /** A replacement configuration file, provided by the scenario step. */
   readonly configFile?: UserFile;
 }
+
+/** The program name that refers to a node's guest kernel, which runs as a process in its container. */
+export const KERNEL_PROGRAM = 'kernel';

@@ -1,4 +1,5 @@
 import type { Fault, FaultKind } from '../../core/model/fault.ts';
+import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -21,7 +22,7 @@ import { getDriver } from '../../nodes/drivers/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findReelectingInstances } from '../../nodes/faults/effects.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
-import { getAnnouncingDomains, getDeletedVip, KERNEL_PROGRAM } from '../../nodes/faults/targets.ts';
+import { getAnnouncingDomains, getDeletedVip } from '../../nodes/faults/targets.ts';
 import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../nodes/keepalived/conf.ts';
 import { getFaultFilePath } from '../../nodes/provision/files.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';

@@ -1,3 +1,4 @@
+import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import { getNode, getPreferredMasters, getService } from '../../core/model/lookup.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
@@ -14,13 +15,7 @@ import {
   getReelectionBudget,
 } from './effects.ts';
 import type { FaultDefinition, FaultParameter } from './fault.ts';
-import {
-  describeFaultLinks,
-  describeFaultTarget,
-  getDeletedVip,
-  KERNEL_PROGRAM,
-  targetsEntireNode,
-} from './targets.ts';
+import { describeFaultLinks, describeFaultTarget, getDeletedVip, targetsEntireNode } from './targets.ts';
 
 /** The predictions for a fault that causes no failover, and whose effect no configured timer bounds. */
 const DEFAULTS = {

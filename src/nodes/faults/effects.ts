@@ -1,6 +1,7 @@
 import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
+import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -22,7 +23,7 @@ import { getRoutingDaemon } from '../frr/domain.ts';
 import { KEEPALIVED } from '../keepalived/conf.ts';
 import { getNodeDataPlane, getTargetedDataPlane } from './data-plane.ts';
 import type { AdvertEffect, RoutingEffect } from './fault.ts';
-import { getDeletedVip, KERNEL_PROGRAM, targetsEntireNode } from './targets.ts';
+import { getDeletedVip, targetsEntireNode } from './targets.ts';
 
 /**
  * Returns the effect of a blocked link on an instance's adverts. Backups only take over if adverts stop for every

@@ -1,5 +1,6 @@
 import { Failure } from '../../core/errors/failure.ts';
 import type { Fault, FaultKind } from '../../core/model/fault.ts';
+import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -8,7 +9,6 @@ import { didYouMean } from '../../core/text/suggest.ts';
 import { buildNodeConfig } from '../provision/build-node-config.ts';
 import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
 import { parseFault } from './parse.ts';
-import { KERNEL_PROGRAM } from './targets.ts';
 
 /** Returns the programs that the lab starts on a node. */
 export function listNodePrograms(lab: Lab, node: LabNode): readonly string[] {

@@ -1,10 +1,10 @@
 import type { Fault } from '../../core/model/fault.ts';
+import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getEgressLinkOrFirst, getLinkSegment, getNode } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../apps/index.ts';
 import { faultDefinitions } from './definitions.ts';
-import { KERNEL_PROGRAM } from './targets.ts';
 
 /** Returns the program that serves a service on one of its real servers, if the node's supervisor runs it. */
 export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualService, node: string): string | undefined {

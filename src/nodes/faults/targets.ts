@@ -1,11 +1,9 @@
 import type { RoutingDomain } from '../../core/model/bgp.ts';
 import type { Fault } from '../../core/model/fault.ts';
+import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
-
-/** The program name that refers to a node's guest kernel, which runs as a process in its container. */
-export const KERNEL_PROGRAM = 'kernel';
 
 /** Creates a fault that stops a program gracefully. */
 export function createStopFault(node: string, program: string): Fault {

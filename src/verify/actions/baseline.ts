@@ -37,7 +37,7 @@ export async function recordBaseline(testbed: Testbed, service: Service): Promis
   const sendOne = async (options: RequestOptions) =>
     (await sendBatch(testbed, { ...service, response: {} }, { count: 1, ...options })).requests[0];
   const payloadBytes = getLargeRequestBytes(lab, service);
-  const padded = payloadBytes && (await sendOne(getPaddingOptions(service, payloadBytes)));
+  const padded = payloadBytes ? await sendOne(getPaddingOptions(service, payloadBytes)) : undefined;
   // Behind a proxy, the built-in servers still have their large page. Without any response, the path may be at fault.
   const page =
     speaksHttp(service) && !service.request?.path && baseline.servers[0] && (await sendOne({ path: '/big' }));

@@ -24,7 +24,6 @@ import { describeRequestFailure, findBaseline, listExpectedServers } from '../..
 import { listServersInService } from '../../analysis/tables.ts';
 import { formatTally } from '../../analysis/tally.ts';
 import { describeServiceEndpoints, isServiceRequest, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
-import type { Testbed } from '../../collect/testbed.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
 import { PROBE_TIMEOUT_MS } from '../../recording/probe-sample.ts';
@@ -250,7 +249,10 @@ export function planOtherClientsCheck(service: Service, { description }: State):
 /** Checks that the certificate of a TLS service is as acceptable as it was at the start. Its issuer is not verified. */
 export function planCertificateCheck(service: Service): readonly Stage[] {
   if (service.app !== 'https' || !service.hasCustomServers) return [];
-  const read = { name: 'read the certificate', run: (testbed: Testbed) => findCertificateProblems(testbed, service) };
+  const read: Action<readonly string[]> = {
+    name: 'read the certificate',
+    run: (testbed) => findCertificateProblems(testbed, service),
+  };
   const evaluate = (recording: Recording): Evaluation => {
     const known = findBaseline(recording, service)?.certificateProblems ?? [];
     const problems = recording.result(read).value;
