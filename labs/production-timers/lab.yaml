@@ -22,6 +22,8 @@ vrrp:
   pair: { on: lan, id: 30, advert: 1s, preempt: 300s, priorities: { lb1: 100, lb2: 90 }, addresses: [web] }
 
 scenario:
+  - contract: web
+  - contract: shop
   # IPVS forgets an established connection after 900 s without traffic
   - idle: { service: web, for: 890s, flow: survives }
   - idle: { service: web, for: 970s, flow: breaks }
