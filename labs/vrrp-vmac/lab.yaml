@@ -2,9 +2,6 @@
 lab: vrrp-vmac
 source: VIPs under the virtual MAC address of their VRRP instance
 
-# The failback of BASE is a race between the directors, which the one CPU of virtual time always loses (docs/virtual-time.md).
-clock: real
-
 segments:
   lan: [10.20.0.0/24, "2001:db8:20::/64"]
 
@@ -23,14 +20,15 @@ services:
 vrrp:
   # every master uses 00:00:5e:00:01:01 for the VIP and for adverts
   OWN:    { on: lan, id: 1, version: 3, advert: 200ms, priorities: { lb1: 100, lb2: 80 }, addresses: [own], vmac: true }
-  # the VIP uses the virtual MAC address; adverts use the interface's address
-  BASE:   { on: lan, id: 2, version: 3, advert: 200ms, priorities: { lb1: 100, lb2: 80 }, addresses: [base], vmac: xmit_base }
+  # the VIP uses the virtual MAC address; adverts use the interface's address. See the README for why it does not preempt
+  BASE:   { on: lan, id: 2, version: 3, advert: 200ms, priorities: { lb1: 100, lb2: 80 }, addresses: [base], vmac: xmit_base, preempt: false }
   # 00:00:5e:00:02:03
-  SIX:    { on: lan, id: 3, version: 3, advert: 200ms, priorities: { lb1: 100, lb2: 80 }, addresses: [six], vmac: true }
+  SIX:    { on: lan, id: 3, version: 3, advert: 200ms, priorities: { lb1: 100, lb2: 80 }, addresses: [six], vmac: true, preempt: false }
 
 scenario:
   - contract: own
   - contract: base
   - contract: six
   - fault: { inject: kill:lb1, service: own }
-  - fault: { inject: partition:lb1+lb2, service: own }
+  # the switch sends each request to the director that last used the virtual MAC address
+  - fault: { inject: partition:lb1+lb2, outage: partial }
