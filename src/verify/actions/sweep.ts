@@ -59,11 +59,10 @@ export function findDetectionTimer(lab: Lab, step: FaultStep): DetectionTimer | 
 /** Waits for this repetition's moment of the timer: from just after a tick in the first, to just before one in the last. */
 export function createSweepAction(step: FaultStep, { intervalMs, isTick }: DetectionTimer): Action {
   const run = async (testbed: Testbed) => {
-    const { recording } = testbed;
-    const repetition = recording.entries('step').length - 1;
+    const repetition = testbed.recording.entries('step').length - 1;
     const offsetMs = intervalMs * (MARGIN + ((1 - 2 * MARGIN) * repetition) / Math.max(1, step.repeat - 1));
     const startUs = await testbed.sync();
-    const findTick = () => recording.packets({ startUs }).find(isTick);
+    const findTick = () => testbed.recording.packets({ startUs }).find(isTick);
     await testbed.poll(async () => testbed.sync().then(() => findTick() !== undefined), 2 * intervalMs, intervalMs / 2);
     const tick = findTick();
     if (!tick) throw new ObservationError('the fault cannot be timed, because no advert or health check was captured');
