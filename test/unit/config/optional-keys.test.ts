@@ -449,6 +449,7 @@ const SHOWS_CASES: Readonly<Record<string, string>> = {
 const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   source: ['lab', '', 'source: here\n'],
   kernel: ['lab', '', 'kernel: host\n'],
+  clock: ['lab', '', 'clock: virtual\n'],
   untested: ['lab', '', 'untested: [fwm 9]\n'],
   'nodes.*.kernel': ['rs', '', ', kernel: uml'],
   builds: ['lab', '', 'builds: { frr: ./frr }\n'],
