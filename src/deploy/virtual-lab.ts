@@ -4,7 +4,7 @@ import type { OptionalKernelFeature } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { Step } from '../core/model/step.ts';
-import { listStepFaults } from '../core/model/step.ts';
+import { getExpectations, listStepFaults } from '../core/model/step.ts';
 import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
@@ -30,6 +30,15 @@ function explainNode(lab: Lab, node: LabNode): string | undefined {
   if ((node.driver && !getDriver(node).supportsGuestKernels) || requiredHugePagesMb(node))
     return `${node.name} runs ${node.driver}, which never sleeps`;
   if (node.kernel === CUSTOMIZABLE_KERNEL) return `${node.name} has a kernel of its own (${node.kernel})`;
+  // On the host's kernel, these commands work without being declared. In the guest, their rules would be missing.
+  const commands = [
+    Buffer.from(node.setup?.base64 ?? '', 'base64').toString(),
+    ...lab.scenario
+      .flatMap(getExpectations)
+      .flatMap((e) => (e.kind === 'run' && e.run.node === node.name ? e.run.command : [])),
+  ];
+  const firewall = /^[^#\n]*?\b(ip6?tables|nft)\b/m.exec(commands.join('\n'))?.[1];
+  if (firewall) return `${node.name} calls ${firewall}, which the kernel of virtual time does not support`;
   const missing = getKernelRequirements(lab, node).find(({ need }) => MISSING_FEATURES.includes(need));
   return missing && `${node.name} needs the kernel feature ${missing.need}, because ${missing.reason}`;
 }

@@ -230,6 +230,7 @@ function explainLostRequest(incident: Incident, hop: RequestHop, balancer: strin
         ...incident.findSuspects([to], 'duplicate-address'),
         ...explainElection(incident),
         ...stale,
+        ...incident.findSuspects([to], 'link'),
       ];
     const entry = service?.entry;
     const tableProblems = explainTable(incident, [to]);

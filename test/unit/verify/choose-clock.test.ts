@@ -50,3 +50,10 @@ it('suggests virtual time after a long or stalled run, unless a clock was chosen
   expect(suggestVirtualTime(lab, {}, report(5000))).toBeUndefined();
   expect(suggestVirtualTime(lab, { clock: 'real' }, report(30_000))).toBeUndefined();
 });
+
+it('needs real time for firewall rules on any node', () => {
+  const lab = load('fnat-keepalived');
+  const setup = { base64: Buffer.from('iptables -A INPUT -j DROP || true').toString('base64') };
+  const nodes = lab.nodes.map((node) => (node.name === 'rs1' ? { ...node, setup } : node));
+  expect(explainRealTimeNeed({ ...lab, nodes } as Lab)).toMatch(/^rs1 calls iptables/);
+});
