@@ -4,10 +4,8 @@ import { LiveProbe } from '../../../src/app/live/probe.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import type { LabExecutor } from '../../../src/deploy/executor.ts';
-import { discoverServices } from '../../../src/verify/actions/discover-services.ts';
+import * as discovery from '../../../src/verify/actions/discover-services.ts';
 import { fnatLab, labFromYaml, proxyPairLab } from '../../support/lab-fixtures.ts';
-
-vi.mock('../../../src/verify/actions/discover-services.ts');
 
 let processes: { readonly command: readonly string[]; readonly stdout: PassThrough; input: string; ended: boolean }[];
 let executor: LabExecutor;
@@ -118,6 +116,8 @@ it('stops all processes, including one that is still starting', async () => {
 });
 
 describe('a black-box service', () => {
+  // Test files share their modules, so `vi.mock` would miss those that another file has loaded.
+  afterEach(() => vi.restoreAllMocks());
   const declared = proxyPairLab('services: { web: { vip: 10.20.0.10, port: 443 } }');
   const detected: Lab = {
     ...declared,
@@ -130,16 +130,18 @@ describe('a black-box service', () => {
   };
 
   it('is probed once its protocol is detected, which does not delay the poll', async () => {
-    vi.mocked(discoverServices).mockReturnValue(new Promise((resolve) => setTimeout(resolve, 500, detected)));
+    vi.spyOn(discovery, 'discoverServices').mockReturnValue(
+      new Promise((resolve) => setTimeout(resolve, 500, detected)),
+    );
     expect([await poll(), probe.status]).toEqual([[], 'detecting the services']);
     await advanceTime(500);
     expect(onDiscovery).toHaveBeenCalledOnce();
     expect(await poll()).toEqual(['https 10.20.0.10 443']);
-    expect(discoverServices).toHaveBeenCalledOnce();
+    expect(discovery.discoverServices).toHaveBeenCalledOnce();
   });
 
   it('is detected again if it was down at first', async () => {
-    vi.mocked(discoverServices)
+    vi.spyOn(discovery, 'discoverServices')
       .mockRejectedValueOnce(new Error())
       .mockResolvedValueOnce(declared)
       .mockResolvedValue(detected);

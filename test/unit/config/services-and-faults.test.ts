@@ -51,7 +51,10 @@ describe('a service', () => {
     ],
     ['port: 81, request: { path: up }', 'expected a path that starts with / and has no spaces'],
     ['port: 81, request: { host: "a b" }', 'expected a host name'],
-    ['port: 81, app: banner, request: { host: a }', '"host" applies only to HTTP and the app dns, but "proxy" runs banner over tcp'],
+    [
+      'port: 81, app: banner, request: { host: a }',
+      '"host" applies only to HTTP and the app dns, but "proxy" runs banner over tcp',
+    ],
     ['port: 81, app: http, request: { data: a }', '"data" applies only to the app raw'],
     ['port: 81, protocol: udp, response: { status: 200 }', '"status" applies only to HTTP'],
     ['port: 81, app: connect, response: { contains: a }', '"contains" applies only to responses with text'],
