@@ -7,8 +7,8 @@ segments:
 
 nodes:
   client: { kind: client,     lan: [10.20.0.48, "2001:db8:20::48"] }
-  lb1:    { kind: director,   lan: [10.20.0.11, "2001:db8:20::11"] }
-  lb2:    { kind: director,   lan: [10.20.0.12, "2001:db8:20::12"] }
+  lb1:    { kind: director,   lan: [10.20.0.11, "2001:db8:20::11"], sysctls: &silent { net.ipv6.conf.default.router_solicitations: 0 } }
+  lb2:    { kind: director,   lan: [10.20.0.12, "2001:db8:20::12"], sysctls: *silent }
   rs1:    { kind: realserver, lan: [10.20.0.2, "2001:db8:20::2"] }
   rs2:    { kind: realserver, lan: [10.20.0.3, "2001:db8:20::3"] }
 
