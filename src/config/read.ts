@@ -1,11 +1,16 @@
 import { createHash } from 'node:crypto';
-import { realpathSync } from 'node:fs';
+import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
 import { Failure } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { ensureFolder } from '../core/util/safe-files.ts';
+import { getStateFolder } from '../core/util/state-folder.ts';
+import { deriveLab, derivesFromFiles } from './derive/derive.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import { BUNDLED_LABS_FOLDER, getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
+import { isBalancerConfig } from './import/formats.ts';
+import { IMPORT_LIMITS } from './keepalived/limits.ts';
 import { LAB_FILE_LIMITS } from './limits.ts';
 import { type LabOverrides, resolveLab } from './resolve/lab.ts';
 import type { ReferencedFileReader } from './resolve/resolver.ts';
@@ -76,6 +81,8 @@ export function readLab(file: string, options: ReadOptions = {}): Result<Lab, re
 export interface LabFile {
   readonly lab: Lab;
   readonly source: LabSource;
+  /** Where keepalived or ipvsadm reads the directors' files otherwise than their author may expect. */
+  readonly remarks: readonly string[];
   /** The base folder for relative paths in the file. */
   readonly folder: string;
 }
@@ -91,11 +98,50 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   if (!content.ok) return fail([{ file: displayPath, message: `the lab file ${content.error}` }]);
   const source = parseLabSource(displayPath, content.value.bytes);
   if (!source.ok) return source;
-  const lab = resolveLab(source.value, createFileReader(folder, rootDir), {
+  const readFile = createFileReader(folder, rootDir);
+  const overrides: LabOverrides = {
     ...options,
     findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
-  });
-  return lab.ok ? ok({ lab: lab.value, source: source.value, folder }) : lab;
+  };
+  if (derivesFromFiles(source.value.value)) {
+    const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
+    const derived = deriveLab(source.value, readFile, overrides, { locate, allowOutside: !rootDir });
+    return derived.ok ? ok({ ...derived.value, source: source.value, folder }) : derived;
+  }
+  const lab = resolveLab(source.value, readFile, overrides);
+  return lab.ok ? ok({ lab: lab.value, remarks: [], source: source.value, folder }) : lab;
+}
+
+/**
+ * Returns the path of a director's configuration file if the lab may read it. It may be outside the lab's folder only if it
+ * configures a load balancer, and is under the working directory or was given to the import of this lab.
+ */
+function locateConfig(path: string, labFile: string, rootDir: string | undefined): Result<string, string> {
+  const read = (root: string | undefined) => readFileSafely(path, { rootDir: root, maxBytes: IMPORT_LIMITS.bytes });
+  const inside = read(rootDir);
+  if (inside.ok) return ok(path);
+  const outside = [realpathSync('.'), ...listImportedFolders(labFile)].map(read).find((result) => result.ok);
+  return outside?.ok && isBalancerConfig(outside.value.bytes.toString()) ? ok(path) : inside;
+}
+
+function getImportRecord(labFile: string): string {
+  return join(
+    getStateFolder(),
+    'imports',
+    createHash('sha256').update(realpathSync(labFile)).digest('hex').slice(0, 32),
+  );
+}
+
+function listImportedFolders(labFile: string): readonly string[] {
+  const record = getImportRecord(labFile);
+  return isFile(record) ? readFileSync(record, 'utf8').split('\n') : [];
+}
+
+/** Records that the user has given these files to a lab, so that it may read them wherever they are. */
+export function recordImport(labFile: string, files: readonly string[]): void {
+  const record = getImportRecord(labFile);
+  ensureFolder(dirname(record), 0o700);
+  writeFileSync(record, files.map((path) => dirname(realpathSync(path))).join('\n'));
 }
 
 /** Creates a reader for the files that a lab references, which keeps track of their total size. */

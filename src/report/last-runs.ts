@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { ensureFolder } from '../core/util/safe-files.ts';
+import { getStateFolder } from '../core/util/state-folder.ts';
 import { buildRunHistory } from '../verify/results/history.ts';
 import type { Report } from '../verify/results/report-types.ts';
 
@@ -18,11 +18,6 @@ export interface LastRun {
   /** The command-line argument that selected it. */
   readonly argument: string;
   readonly passed: boolean;
-}
-
-/** Returns the folder for data that outlives a command, under $XDG_STATE_HOME or ~/.local/state. */
-export function getStateFolder(): string {
-  return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'lvslab');
 }
 
 /** The file stores each lab's latest outcome per working directory. */

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, w
 import { join, resolve } from 'node:path';
 import { PRIVATE_MODES } from '../core/util/permissions.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
-import { getStateFolder } from './last-runs.ts';
+import { getStateFolder } from '../core/util/state-folder.ts';
 
 /** Limits for the reports of runs without `--report`. The newest one is kept whatever its size. */
 export const MAX_SAVED_REPORTS = 20;

@@ -51,6 +51,12 @@ if [ -e /lab/environment ]; then
   while IFS= read -r variable; do export "${variable?}"; done < /lab/environment
 fi
 
+# The users, folders and certificates that the user's files refer to.
+if [ -e /lab/prepare.sh ]; then
+  step prerequisites
+  sh -eu /lab/prepare.sh
+fi
+
 if [ -e /lab/setup.sh ]; then
   step "$(cat /lab/setup.name)"
   bash -Eeu "$lib/setup.sh" /lab/setup.sh

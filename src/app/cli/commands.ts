@@ -27,7 +27,7 @@ import { taskCommand } from './commands/task.command.ts';
 import { testCommand } from './commands/test.command.ts';
 import { uiCommand, watchCommand } from './commands/ui.command.ts';
 import { upCommand } from './commands/up.command.ts';
-import { validateCommand } from './commands/validate.command.ts';
+import { lintCommand, validateCommand } from './commands/validate.command.ts';
 import type { CliCommand } from './define-command.ts';
 
 /** Commands with a common prefix, such as `lab images`. */
@@ -68,6 +68,7 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
     commands: [report.reportMergeCommand, report.reportOpenCommand, report.reportReplayCommand],
   },
   validateCommand,
+  lintCommand,
   initCommand,
   importCommand,
   schemaCommand,

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { withContainers } from '../../config/containers.ts';
+import { withScriptObservation } from '../../config/derive/scenario.ts';
 import { listLabNames } from '../../config/discovery.ts';
 import { findLabFile } from '../../config/read.ts';
 import { Failure } from '../../core/errors/failure.ts';
@@ -40,8 +41,12 @@ export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadO
   return lab;
 }
 
-/** Adds the containers and labels that a user of the library attached to a running lab. Its file does not have them. */
-export function withAttachments(lab: Lab, { nodes, labels }: Lab): Lab {
+/** Adds what a running lab has but its file does not: containers and labels from the library, and what its scripts need. */
+export function withAttachments(loaded: Lab, { nodes, labels, scriptObservation }: Lab): Lab {
+  const lab =
+    scriptObservation && loaded.scripts && !loaded.scriptObservation
+      ? withScriptObservation(loaded, scriptObservation)
+      : loaded;
   const attached = nodes.filter(({ name }) => lab.nodes.some((node) => node.name === name));
   const containers = attached.flatMap((n) => (n.container && 'id' in n.container ? [[n.name, n.container.id]] : []));
   return { ...withContainers(lab, Object.fromEntries(containers)), ...(labels && { labels }) };

@@ -11,6 +11,7 @@ import { acquireLabLock, type LockedLabState } from '../../deploy/lab-lock.ts';
 import type { LabDeployment, RunningLab } from '../../deploy/lab-state.ts';
 import { createTakenDownFailure, type DeployOptions, type LabUpResult, prepareLab } from '../../deploy/lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
+import { observeScripts } from '../../deploy/scripts/observe.ts';
 import { acquireTestLock } from '../../deploy/test-lock.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
@@ -43,7 +44,8 @@ export async function withRunningOverrides(
  * Starts a lab, or applies the differences if it is running.
  * @throws Failure if the edit is invalid or the lab has active faults. The running lab is then as it was before.
  */
-export async function startOrUpdateLab(engine: Engine, lab: Lab, options: UpdateOptions): Promise<LabUpdateResult> {
+export async function startOrUpdateLab(engine: Engine, loaded: Lab, options: UpdateOptions): Promise<LabUpdateResult> {
+  const lab = await observeScripts(engine, loaded, options);
   const edit = await findEdit(engine, lab, options);
   const updated =
     edit &&

@@ -2,7 +2,7 @@ import { modes } from '../../core/modes/index.ts';
 import { type Address, formatAddress, subnetContains } from '../../core/net/cidr.ts';
 import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { type FirewallMark, markAnyAddress } from '../keepalived/marks.ts';
-import { describeVirtualServer } from './input.ts';
+import { describeVirtualServer } from './cluster.ts';
 import { guessSubnet } from './segments.ts';
 
 /** 192.0.2.0 and 2001:db8::, which are reserved for documentation (RFC 5737, RFC 3849). */

@@ -14,11 +14,13 @@ const PRIORITY_STEP = 10;
 /**
  * Derives the keepalived.conf of each other director from the only one given: one for each unicast peer, or one backup.
  * They differ in their own addresses, their LIPs and a lower priority, so that the given configuration is the master's.
+ * @param counterparts For each peer that is a node already, its address for each of the given director's.
  */
 export function derivePeerConfigs(
   tree: readonly ConfigStatement[],
   config: DirectorConfig,
   machines: readonly MachineFacts[],
+  counterparts: readonly ReadonlyMap<string, string>[] = [],
 ): readonly string[] {
   const { instances, services } = config;
   const floating = instances.flatMap((i) => i.vips.map((v) => v.address.text));
@@ -26,27 +28,31 @@ export function derivePeerConfigs(
   const isRouted = services.some((s) => !floating.includes(s.vip.text) && !isVipUnmanaged(config, s));
   const unicastCount = Math.max(0, ...instances.map((instance) => listOtherPeers(instance).length));
   const addresses = new AddressPlan(tree, machines, config.lips);
-  return Array.from({ length: unicastCount || Number(instances.length > 0 && !isRouted) }, (_, index) =>
-    renderStatements(
-      tree.flatMap((original) => {
-        const statement = replaceSnatAddressesInCommands(original, config, index, addresses);
-        const [keyword, name] = statement.tokens;
-        const instance = keyword === 'vrrp_instance' ? instances.find((i) => i.name === name) : undefined;
-        if (keyword === 'local_address_group') return replaceLips(statement, index, addresses);
-        if (keyword === 'virtual_server') return replaceOwnAddresses(statement, config, index, addresses);
-        if (!instance) return keyword === 'static_ipaddress' ? [] : statement;
-        const priority = Math.max(1, instance.priority - (index + 1) * getPriorityStep(instance, config));
-        // keepalived ignores these two with state MASTER, so they must not take effect on the backup either.
-        const omitted = ['state', 'priority', ...(instance.startsAsMaster ? ['nopreempt', 'preempt_delay'] : [])];
-        const block = (statement.block ?? [])
-          .filter(({ tokens: [first = ''] }) => !omitted.includes(first))
-          .map((line) => swapAddresses(line, instance, index, addresses));
-        return {
-          ...statement,
-          block: [...block, { ...statement, tokens: ['priority', `${priority}`], block: undefined }],
-        };
-      }),
-    ),
+  for (const [index, pairs] of counterparts.entries())
+    for (const [own, peer] of pairs) addresses.assign(own, index, peer);
+  return Array.from(
+    { length: counterparts.length || unicastCount || Number(instances.length > 0 && !isRouted) },
+    (_, index) =>
+      renderStatements(
+        tree.flatMap((original) => {
+          const statement = replaceSnatAddressesInCommands(original, config, index, addresses);
+          const [keyword, name] = statement.tokens;
+          const instance = keyword === 'vrrp_instance' ? instances.find((i) => i.name === name) : undefined;
+          if (keyword === 'local_address_group') return replaceLips(statement, index, addresses);
+          if (keyword === 'virtual_server') return replaceOwnAddresses(statement, config, index, addresses);
+          if (!instance) return keyword === 'static_ipaddress' ? [] : statement;
+          const priority = Math.max(1, instance.priority - (index + 1) * getPriorityStep(instance, config));
+          // keepalived ignores these two with state MASTER, so they must not take effect on the backup either.
+          const omitted = ['state', 'priority', ...(instance.startsAsMaster ? ['nopreempt', 'preempt_delay'] : [])];
+          const block = (statement.block ?? [])
+            .filter(({ tokens: [first = ''] }) => !omitted.includes(first))
+            .map((line) => swapAddresses(line, instance, index, addresses));
+          return {
+            ...statement,
+            block: [...block, { ...statement, tokens: ['priority', `${priority}`], block: undefined }],
+          };
+        }),
+      ),
   );
 }
 
@@ -168,15 +174,17 @@ class AddressPlan {
 
   /** Returns an unused address in the same /24 as `address`; the same one for the same arguments. */
   findNeighbour({ value, family, text }: Address, index: number): string {
-    const key = `${text} ${index}`;
     const candidates = Array.from(
       { length: 254 },
       (_, i) => (value & ~255n) + (((value & 255n) + BigInt(i)) % 254n) + 1n,
     );
     const free = candidates.map((candidate) => formatAddress(candidate, family)).find((t) => !this.#used.has(t));
-    const chosen = this.#chosen.get(key) ?? free ?? text;
+    return this.assign(text, index, this.#chosen.get(`${text} ${index}`) ?? free ?? text);
+  }
+
+  assign(own: string, index: number, chosen: string): string {
     this.#used.add(chosen);
-    this.#chosen.set(key, chosen);
+    this.#chosen.set(`${own} ${index}`, chosen);
     return chosen;
   }
 

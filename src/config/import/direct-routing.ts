@@ -1,15 +1,16 @@
 // The lab gives a director any link and address that DR needs. It must not where the facts show that they are missing.
+
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
 import { type Address, subnetContains } from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
+import type { Cluster } from './cluster.ts';
 import type { ImportedDirector } from './directors.ts';
 import { type MachineFacts, parseRouteDestination } from './facts.ts';
 import { listServers } from './infer-servers.ts';
-import type { ImportInput } from './input.ts';
 
 /** Adds an error for each DR service that cannot work on the machine of a director. */
-export function reportBrokenDirectRouting({ directors }: ImportInput, notes: ImportNotes): void {
+export function reportBrokenDirectRouting({ directors }: Cluster, notes: ImportNotes): void {
   for (const director of directors)
     for (const service of director.config.services) {
       const [problem] = listServers(service)

@@ -3,19 +3,28 @@ import type { DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from '..
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import { findFreeDirectorName } from '../keepalived/hosts.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
+import type { PreprocessedConfig } from '../keepalived/preprocessor.ts';
+import type { ProxyConfig } from '../proxy/proxy-config.ts';
 import type { MachineFacts } from './facts.ts';
 import { findLocalServers, type LocalServer } from './local-servers.ts';
 
-/** A director in the imported lab. */
-export interface ImportedDirector {
-  readonly name: string;
+/** The files of a director. */
+export interface DirectorSource {
   readonly config: DirectorConfig;
+  /** Its keepalived.conf with the included files, if it has one. */
+  readonly conf: PreprocessedConfig | undefined;
+  readonly proxy?: ProxyConfig | undefined;
   /** The name in `@` conditionals, if it cannot be the node's name. */
   readonly configId: string | undefined;
   /** The `NAME=VALUE` pairs that its configuration uses. */
   readonly environment: readonly string[];
   /** Set if its configuration was derived from that of the first director. */
   readonly derived: boolean;
+}
+
+/** A director in the imported lab. */
+export interface ImportedDirector extends DirectorSource {
+  readonly name: string;
   readonly machine: MachineFacts | undefined;
   /** The director's addresses and their devices, inferred from its configuration or those of its peers. */
   readonly knownAddresses: readonly { readonly address: Address; readonly dev: string }[];
@@ -82,7 +91,7 @@ function isSameInstance(a: VrrpInstanceConfig, b: VrrpInstanceConfig): boolean {
 
 /** Names the directors of the lab, and finds their addresses and machines. */
 export function buildImportedDirectors(
-  sources: readonly Pick<ImportedDirector, 'config' | 'configId' | 'environment' | 'derived'>[],
+  sources: readonly DirectorSource[],
   machines: readonly MachineFacts[],
 ): readonly ImportedDirector[] {
   const configs = sources.map((source) => source.config);
@@ -100,10 +109,12 @@ export function buildImportedDirectors(
       .filter(({ address }) => !isLoopback(address)),
   ]);
   const unmatchedMachines = [...machines];
-  return sources.map(({ config, configId, environment, derived }, i): ImportedDirector => {
+  return sources.map((source, i): ImportedDirector => {
+    const { config, configId, derived } = source;
     const name = assignName(config, i);
     const knownAddresses = addressesByDirector[i] ?? [];
     const machine =
+      unmatchedMachines.find((m) => m.name === config.host) ??
       unmatchedMachines.find((m) =>
         m.addresses.some((a) => knownAddresses.some((o) => o.address.text === a.address.text)),
       ) ??
@@ -115,16 +126,7 @@ export function buildImportedDirectors(
         : undefined);
     if (machine) unmatchedMachines.splice(unmatchedMachines.indexOf(machine), 1);
     const addresses = [...knownAddresses, ...(machine?.addresses ?? [])].map((a) => a.address);
-    const resolvedConfig = resolveLoopbackServers(config, addresses);
-    return {
-      name,
-      config: resolvedConfig,
-      configId,
-      environment,
-      derived,
-      machine,
-      knownAddresses,
-    };
+    return { ...source, name, config: resolveLoopbackServers(config, addresses), machine, knownAddresses };
   });
 }
 

@@ -1,7 +1,10 @@
+import { isHaproxyConfig } from '../proxy/haproxy.ts';
+import { isNginxConfig } from '../proxy/nginx.ts';
+import type { ProxyProgram } from '../proxy/proxy-config.ts';
+import { containsIpvsadmRules } from './read-rules.ts';
+
 const FOREIGN_FORMATS: readonly (readonly [description: string, pattern: RegExp])[] = [
   ['an ldirectord.cf', /^virtual6?[ \t]*=/m],
-  ['an HAProxy configuration', /^(frontend|backend|listen)[ \t]+\S+[^{;\n]*$/m],
-  ['an nginx configuration', /^[ \t]*(http|events|stream|upstream[ \t]+\S+)[ \t]*\{/m],
   ['a Piranha lvs.cf', /^(serial_no|primary)[ \t]*=/m],
   ['a YAML document', /^(apiVersion|kind):[ \t]/m],
 ];
@@ -13,6 +16,21 @@ export function describeForeignFormat(text: string): string | undefined {
   const [description] = FOREIGN_FORMATS.find(([, pattern]) => pattern.test(text)) ?? [];
   return (
     description &&
-    `this is ${description}; lab import reads keepalived.conf files and ipvsadm rules. To add other software to the lab afterwards, see \`lab docs import\``
+    `this is ${description}; lvslab reads keepalived.conf, haproxy.cfg, nginx.conf and ipvsadm rules. To add other software to a lab, see \`lab docs import\``
   );
+}
+
+export function detectProxyProgram(text: string): ProxyProgram | undefined {
+  if (isKeepalivedConfig(text)) return undefined;
+  if (isHaproxyConfig(text)) return 'haproxy';
+  return isNginxConfig(text) ? 'nginx' : undefined;
+}
+
+function isKeepalivedConfig(text: string): boolean {
+  return /^[^#!\n]*\b(vrrp_instance|virtual_server|global_defs)\b/m.test(text);
+}
+
+/** Returns whether a text is the configuration of a load balancer. */
+export function isBalancerConfig(text: string): boolean {
+  return isKeepalivedConfig(text) || containsIpvsadmRules(text) || detectProxyProgram(text) !== undefined;
 }

@@ -16,6 +16,7 @@ type PartialServer = InferredServer & { readonly assignments: AddressAssignment[
 /** Returns the node of each real and sorry server, by address. Addresses of one machine, or of a director, share a node. */
 export function inferServers(
   services: readonly VirtualServerConfig[],
+  backends: readonly Address[],
   machines: readonly MachineFacts[],
   segments: readonly InferredSegment[],
   directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
@@ -31,19 +32,20 @@ export function inferServers(
     if (director === undefined) nodes.push(server);
     return server;
   };
-  const add = (address: Address, mode: Mode, prefix: string) => {
+  const add = (address: Address, mode: Mode | undefined, prefix: string) => {
     const { addresses = [] } = machines.find((machine) => includes(machine.addresses, address)) ?? {};
     const server =
       servers.get(address.text) ??
       nodes.find(({ assignments }) => assignments.some((a) => includes(addresses, a.address))) ??
       createServer(address, prefix);
     if (!includes(server.assignments, address)) server.assignments.push(...locateAddress(segments, address));
-    server.modes.add(mode);
+    if (mode) server.modes.add(mode);
     servers.set(address.text, server);
   };
   for (const { realServers } of services) for (const { address, mode } of realServers) add(address, mode, 'rs');
   for (const { sorry, mode } of services)
     if (sorry && !isLoopback(sorry.address) && !servers.has(sorry.address.text)) add(sorry.address, mode, 'sorry');
+  for (const address of backends) add(address, undefined, 'rs');
   return servers;
 }
 

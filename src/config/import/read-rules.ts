@@ -109,7 +109,10 @@ export function readIpvsadmRules(
 ): DirectorConfig {
   const rules = parseRules(file, text);
   const needsDpvs = rules.some((rule) => usesDpvsOption(rule.options) || parseDpipCommand(rule.text));
-  const isRun = needsDpvs && isShellScript(text);
+  // A transcript runs without its prompts and output. The output of ipvsadm-save has no commands.
+  const commands = rules.flatMap((rule) => (/^(\S*\/)?(ipvsadm|dpip) /.test(rule.text) ? `${rule.text}\n` : []));
+  const script = needsDpvs && (isShellScript(text) ? text : commands.join(''));
+  const isRun = Boolean(script);
   const table = new Map<string, TableEntry>();
   // An init script removes the table again in its `stop` branch.
   const hasStopBranch = /^\s*(function\s+)?["']?\w*stop\w*["']?\s*[(){|]/m.test(text);
@@ -153,7 +156,9 @@ export function readIpvsadmRules(
     programs: [],
     users: [],
     mailServer: undefined,
-    driver: isRun ? CUSTOM_BUILD_DRIVER : undefined,
+    bfdSessions: [],
+    script: script || undefined,
+    driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };
 }
 

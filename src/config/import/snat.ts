@@ -2,7 +2,6 @@ import { type Address, formatAddress, type Subnet, subnetContains, toNetwork } f
 import type { AddressRange, ConfiguredAddress, DirectorConfig, SnatConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getPortDevice, toPortAddress } from '../keepalived/read-dpvs.ts';
-import type { AddressAllocator } from './address-allocator.ts';
 
 /** An SNAT rule of the lab, with the two hosts that test it. */
 export interface InferredSnatRule {
@@ -74,7 +73,7 @@ export function coversSnatRule(outer: InferredSnatRule, inner: InferredSnatRule)
 export function inferSnatRules(
   configs: readonly (SnatConfig & { readonly director: string })[],
   findSubnet: (address: Address) => Subnet | undefined,
-  allocator: AddressAllocator,
+  findAddress: (subnet: Subnet, range: AddressRange | undefined, side: SnatSide) => Address | undefined,
   notes: ImportNotes,
 ): readonly InferredSnatRule[] {
   const getKey = ({ source, destination, iif, oif, to }: SnatConfig) =>
@@ -84,7 +83,7 @@ export function inferSnatRules(
     const subnet = findSubnet(sample);
     const isInRange = ({ value }: Address) => range && range.first.value <= value && value <= range.last.value;
     // The hosts of earlier rules may have filled a small range.
-    return (subnet && allocator.allocate(subnet, range)) ?? rules.map((rule) => rule[side]).find(isInRange);
+    return (subnet && findAddress(subnet, range, side)) ?? rules.map((rule) => rule[side]).find(isInRange);
   };
   for (const config of configs) {
     const group = configs.filter((other) => getKey(other) === getKey(config));

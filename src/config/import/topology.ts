@@ -1,14 +1,15 @@
 import type { Mode } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway, requiresSharedLink } from '../../core/modes/index.ts';
-import { type Address, isLoopback, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
+import { type Address, isLoopback, parseAddress, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { AddressAllocator } from './address-allocator.ts';
 import { addClientSegment } from './client-segment.ts';
+import type { NamedVirtualServer } from './cluster.ts';
 import type { ImportedDirector } from './directors.ts';
 import { type InferredServer, inferServers, listServers } from './infer-servers.ts';
-import type { ImportInput, NamedVirtualServer } from './input.ts';
+import type { ImportInput } from './read-input.ts';
 import {
   type AddressAssignment,
   findInferredSegment,
@@ -40,7 +41,10 @@ export interface InferredTopology {
   readonly backendRouters: readonly BackendRouter[];
   /** One behind the router, or one on each segment of the directors if there are no services. */
   readonly clients: readonly { readonly name: string; readonly assignments: readonly AddressAssignment[] }[];
+  /** The real servers, sorry servers and backends of proxies, by address. */
   readonly servers: ReadonlyMap<string, InferredServer>;
+  /** The host names of backends, by the address that the lab gives them. */
+  readonly hostnames: ReadonlyMap<string, string>;
   readonly lips: ReadonlyMap<string, readonly Address[]>;
   readonly snat: readonly InferredSnatRule[];
 }
@@ -72,13 +76,25 @@ class TopologyBuilder {
     this.#vips = [
       ...input.sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
       ...input.services.map((s) => s.config.vip),
+      // A proxy without VRRP is reached at the director's own addresses.
+      ...input.directors.flatMap(({ proxy, config }) =>
+        proxy && !config.instances[0] ? config.staticAddresses.map((a) => a.address) : [],
+      ),
     ];
   }
 
   build(notes: ImportNotes): InferredTopology {
     const { directors, sharedInstances, machines, services } = this.#input;
     const serverAddresses = services.flatMap(({ config }) => listServers(config).map(({ address }) => address));
+    const hosts = [
+      ...new Set(directors.flatMap(({ proxy }) => proxy?.backends.flatMap((b) => b.servers.map((s) => s.host)) ?? [])),
+    ];
+    const backends = hosts
+      .flatMap((host) => parseAddress(host) ?? [])
+      .filter((address) => !isLoopback(address) && !this.#vips.some(({ text }) => text === address.text));
     this.#allocator.reserve([
+      ...backends,
+      ...directors.flatMap(({ config }) => config.bfdSessions.map(({ peer }) => peer)),
       ...this.#vips,
       ...serverAddresses,
       ...directors.flatMap((p) => [
@@ -102,6 +118,13 @@ class TopologyBuilder {
     const knownSegments = [...this.#segments];
     this.#placeServers();
     for (const segment of this.#segments.filter((s) => !knownSegments.includes(s))) this.#reportAssumedLink(segment);
+    for (const address of backends)
+      if (!findInferredSegment(this.#segments, address))
+        this.#guessSubnet(
+          this.#segments.find((s) => s.subnets.length === 0) ?? this.#addSegment(directors),
+          address,
+          'the backend',
+        );
     for (const segment of this.#segments.filter((seg) => seg.subnets.length === 0)) {
       const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#segments);
       segment.subnets.push(subnet);
@@ -117,7 +140,19 @@ class TopologyBuilder {
         ? addClientSegment(this.#segments, this.#services)
         : { client: this.#placeOnLinkClients(), gateway: [] };
     nameSegments(this.#segments, this.#services.length === 0 ? this.#vips : this.#services.map((s) => s.vip));
-    const servers = inferServers(this.#services, machines, this.#segments, directorAddresses);
+    const [near] = [...backends, ...this.#vips].flatMap((address) => locateAddress(this.#segments, address));
+    const named = hosts
+      .filter((host) => !parseAddress(host) && host !== 'localhost')
+      .flatMap((host) =>
+        (near ? this.#allocate(near.segment, near.subnet) : []).map(({ address }) => ({ host, address })),
+      );
+    const servers = inferServers(
+      this.#services,
+      [...backends, ...named.map(({ address }) => address)],
+      machines,
+      this.#segments,
+      directorAddresses,
+    );
     const others = [
       ...router,
       ...gateway,
@@ -138,11 +173,12 @@ class TopologyBuilder {
         .filter((assignments) => assignments.length > 0)
         .map((assignments, i) => ({ name: i === 0 ? 'client' : `client${i + 1}`, assignments })),
       servers,
+      hostnames: new Map(named.map(({ host, address }) => [address.text, host])),
       lips: this.#assignLips(directorAddresses),
       snat: inferSnatRules(
         directors.flatMap(({ name, config }) => config.snat.map((rule) => ({ ...rule, director: name }))),
         (address) => locateAddress(this.#segments, address)[0]?.subnet,
-        this.#allocator,
+        (subnet, range) => this.#allocator.allocate(subnet, range),
         notes,
       ),
     };
@@ -288,7 +324,14 @@ class TopologyBuilder {
         );
         // The director needs an address on this subnet to reach the probing client.
         const hasProbeAddress = this.#services.length === 0 && this.#vips.some((vip) => subnetContains(subnet, vip));
-        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && director.config.snat.length === 0) continue;
+        if (
+          hasAddressOnSegment &&
+          !hasRealServers &&
+          !hasProbeAddress &&
+          !director.proxy &&
+          director.config.snat.length === 0
+        )
+          continue;
         const address = this.#allocator.allocate(subnet);
         const absent = director.machine?.addresses.some((a) => a.address.family === family) === true;
         if (address) assignments.push({ segment, subnet, address, isGuessed: true, isAbsentOnMachine: absent });

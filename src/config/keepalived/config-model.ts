@@ -40,6 +40,14 @@ export interface DirectorConfig {
     readonly group: string | undefined;
   }[];
   readonly mailServer: MailServerConfig | undefined;
+  /** The BFD sessions, with the settings that their peer must match. */
+  readonly bfdSessions: readonly {
+    readonly peer: Address;
+    readonly source: Address | undefined;
+    readonly isMultihop: boolean;
+  }[];
+  /** The commands that configure DPVS, if the file is a script or a transcript. */
+  readonly script?: string | undefined;
   /** The driver that this configuration requires. Undefined if kernel LVS accepts it. */
   readonly driver: DriverName | undefined;
 }
@@ -222,6 +230,11 @@ export interface CheckerUrl {
   readonly path: string;
   /** The Host header, if it is not the real server's address. */
   readonly host: string | undefined;
+  /** The expected status, unless 200 is accepted. */
+  readonly status?: number | undefined;
+  /** The MD5 of the expected content, and a regular expression that it must match. */
+  readonly digest?: string | undefined;
+  readonly regex?: string | undefined;
 }
 
 /** A health check of a real server. */

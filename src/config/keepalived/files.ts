@@ -1,5 +1,5 @@
 import { readdirSync, realpathSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
+import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { readFileSafely } from '../safe-read.ts';
@@ -65,7 +65,10 @@ export function createNodeFileSource(
           ([originalPath]) =>
             originalPath === path || (dirname(originalPath) === dirname(path) && pattern?.test(basename(originalPath))),
         )
-        .map(([originalPath, file]) => ({ originalPath, localPath: join(folder, file.path) }));
+        .map(([originalPath, file]) => ({
+          originalPath,
+          localPath: isAbsolute(file.path) ? file.path : join(folder, file.path),
+        }));
     },
     read: ({ originalPath }) => {
       const file = Object.hasOwn(nodeFiles, originalPath) ? nodeFiles[originalPath] : undefined;
@@ -99,7 +102,7 @@ function rewordOutsideError(reason: string): string {
 }
 
 /** Expands wildcards in the last path component, in shell order. */
-function expandGlob(path: string): readonly string[] {
+export function expandGlob(path: string): readonly string[] {
   const folder = dirname(path);
   const name = basename(path);
   if (!/[*?[{]/.test(name)) return exists(path) ? [path] : [];

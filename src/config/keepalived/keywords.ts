@@ -72,10 +72,10 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
   ...CHECKERS,
   the_configuration: {
     imported: splitKeywords(
-      'global_defs vrrp_instance vrrp_script vrrp_sync_group virtual_server virtual_server_group static_ipaddress vrrp_track_process track_file vrrp_track_file net_namespace',
+      'global_defs vrrp_instance vrrp_script vrrp_sync_group virtual_server virtual_server_group static_ipaddress vrrp_track_process track_file vrrp_track_file net_namespace bfd_instance',
     ),
     ignored: splitKeywords('SSL garp_group interface_up_down_delays linkbeat_interfaces child_wait_time'),
-    unverified: splitKeywords(`static_routes static_rules bfd_instance track_group
+    unverified: splitKeywords(`static_routes static_rules track_group
       net_namespace_ipvs namespace_with_ipsets use_pid_dir instance linkbeat_use_polling`),
   },
   global_defs: {

@@ -1,10 +1,12 @@
-import { DiagnosticCollector } from '../diagnostic.ts';
+import { Redactor } from '../../core/text/secrets.ts';
+import type { Diagnostic } from '../diagnostic.ts';
+import { DiagnosticCollector, redactDiagnostic } from '../diagnostic.ts';
 import { type ConfigLocation, toDisplayPath } from './source-location.ts';
 
 /** A note on a part of the configuration. */
 export interface ImportWarning {
-  /** The lab leaves it `untested`, has `replaced` it with a stand-in, or only has a `remark` on how it is read. */
-  readonly kind: 'untested' | 'replaced' | 'remark';
+  /** The lab leaves it `untested`, has `replaced` it with a stand-in, has `assumed` something about it, or only has a `remark` on how it is read. */
+  readonly kind: 'untested' | 'replaced' | 'assumed' | 'remark';
   readonly location: ConfigLocation | undefined;
   readonly text: string;
 }
@@ -65,8 +67,13 @@ export class ImportNotes {
   }
 
   /** Records something that a stand-in replaces. */
-  replace(location: ConfigLocation, text: string): void {
+  replace(location: ConfigLocation | undefined, text: string): void {
     this.add({ kind: 'replaced', location, text });
+  }
+
+  /** Records something that the lab assumes about the user's machines. */
+  assume(location: ConfigLocation | undefined, text: string): void {
+    this.add({ kind: 'assumed', location, text });
   }
 
   /** Records how keepalived or ipvsadm reads a line, where that may be unexpected. */
@@ -80,14 +87,27 @@ export class ImportNotes {
     this.rejectedKeywords.push({ reason, location, text });
   }
 
-  /** Returns the warnings, sorted by file and line. */
+  /** Returns the errors, without the secrets of the files. */
+  listErrors(): readonly Diagnostic[] {
+    const redactor = new Redactor().scan([...this.inputs.values()]);
+    return this.diagnostics.list().map((diagnostic) => redactDiagnostic(diagnostic, redactor));
+  }
+
+  /** Returns the warnings, sorted by file and line, and without the secrets of the files. */
   getWarnings(): readonly ImportWarning[] {
+    const redactor = new Redactor().scan([...this.inputs.values()]);
     const files = [...new Set([...this.#warnings.values()].map((l) => l.location?.file))];
     const rank = ({ location }: ImportWarning) => [files.indexOf(location?.file), location?.line ?? 0] as const;
-    return [...this.#warnings.values()].sort((a, b) => {
-      const [fileA, lineA] = rank(a);
-      const [fileB, lineB] = rank(b);
-      return fileA - fileB || lineA - lineB;
-    });
+    return [...this.#warnings.values()]
+      .map((note) => ({ ...note, text: redactor.redact(note.text) }))
+      .sort((a, b) => {
+        const [fileA, lineA] = rank(a);
+        const [fileB, lineB] = rank(b);
+        return fileA - fileB || lineA - lineB;
+      });
   }
+}
+
+export function formatImportWarning({ location, text }: ImportWarning): string {
+  return location ? `${formatConfigLocation(location)} ${text}` : text;
 }

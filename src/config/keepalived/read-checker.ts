@@ -1,9 +1,10 @@
-import type { CheckerConfig, CheckerKind, CheckerUrl, ImportBlocker } from './config-model.ts';
+import type { CheckerConfig, CheckerKind, CheckerUrl } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ImportNotes } from './notes.ts';
 import {
   findLastStatement,
   findStatements,
+  flattenTree,
   isKeywordEnabled,
   readDurationArgMs,
   readNumberArg,
@@ -20,11 +21,12 @@ const KINDS: Readonly<Record<string, CheckerKind>> = {
   UDP_CHECK: 'udp',
   PING_CHECK: 'ping',
   SMTP_CHECK: 'smtp',
+  // Like a ping, it only shows that the host is up.
+  BFD_CHECK: 'ping',
 };
 /** Checkers that the lab's servers cannot pass, with the reason. */
 const UNSUPPORTED_CHECKERS: Readonly<Record<string, string>> = {
   FILE_CHECK: 'a lab file cannot describe the contents of the tracked file',
-  BFD_CHECK: 'lab servers do not support BFD',
 };
 
 /** Default retry counts that differ from 1 (keepalived.conf(5)). */
@@ -85,7 +87,6 @@ function readChecker(
   const fixedRetryDelayMs = isWeb(kind) ? 3000 : 1000;
   const defaultRetryDelayMs = kind === 'dns' ? intervalMs : fixedRetryDelayMs;
   const urls = findStatements(block, 'url');
-  const requirements = urls.flatMap(({ block: url = [] }) => url.flatMap(readContentRequirement));
   const text = unsupportedReason ?? findImportBlocker(block, defaults.addresses);
   return {
     kind,
@@ -106,8 +107,10 @@ function readChecker(
     pages: isWeb(kind) ? readUrls(urls, readStringArg(block, 'virtualhost') ?? defaults.host) : [],
     type: (readStringArg(block, 'type') ?? 'SOA').toUpperCase(),
     dynamic: isKeywordEnabled(block, 'misc_dynamic'),
-    contentRequirements: requirements.map((requirement) => requirement.line),
-    importBlocker: text === undefined ? requirements[0] : { location: statement.location, text },
+    contentRequirements: findStatements(flattenTree(urls), 'digest', 'regex', 'regex_no_match', 'status_code')
+      .filter(({ tokens: [keyword, ...values] }) => keyword !== 'status_code' || !values.some(includesOk))
+      .map(({ tokens }) => tokens.join(' ')),
+    importBlocker: text === undefined ? undefined : { location: statement.location, text },
   };
 }
 
@@ -123,10 +126,16 @@ function readTarget(kind: CheckerKind, block: readonly ConfigStatement[]): strin
 
 /** Reads the URLs of an HTTP or SSL check. `host` is the default virtual host. */
 function readUrls(urls: readonly ConfigStatement[], host: string | undefined): readonly CheckerUrl[] {
-  const pages = urls.map(({ block = [] }) => ({
-    path: readStringArg(block, 'path') ?? '/',
-    host: readStringArg(block, 'virtualhost') ?? host,
-  }));
+  const pages = urls.map(({ block = [] }) => {
+    const codes = findStatements(block, 'status_code').flatMap(({ tokens }) => tokens.slice(1));
+    return {
+      path: readStringArg(block, 'path') ?? '/',
+      host: readStringArg(block, 'virtualhost') ?? host,
+      status: codes.some(includesOk) ? undefined : Number.parseInt(codes[0] ?? '', 10) || undefined,
+      digest: readStringArg(block, 'digest'),
+      regex: findLastStatement(block, 'regex_no_match') ? undefined : readStringArg(block, 'regex'),
+    };
+  });
   return pages.length > 0 ? pages : [{ path: '/', host }];
 }
 
@@ -138,17 +147,6 @@ function findImportBlocker(block: readonly ConfigStatement[], addresses: readonl
   if (findLastStatement(block, 'require_reply', 'payload'))
     return "it expects a specific reply, which the lab's servers do not send";
   return undefined;
-}
-
-/** Reads a statement of a `url` block, if only the production servers can meet it. */
-function readContentRequirement({ tokens, location }: ConfigStatement): readonly (ImportBlocker & { line: string })[] {
-  const [keyword = '', ...values] = tokens;
-  const explain = (text: string) => [{ location, text, line: tokens.join(' ') }];
-  if (keyword === 'digest') return explain('it expects the digest of a page that only the production servers have');
-  if (keyword.startsWith('regex')) return explain('it searches a page that only the production servers have');
-  if (keyword === 'status_code' && values.length > 0 && !values.some(includesOk))
-    return explain(`it expects status ${values.join(' ')}, but the lab's servers return 200`);
-  return [];
 }
 
 function includesOk(code: string): boolean {

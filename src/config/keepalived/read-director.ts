@@ -3,13 +3,22 @@ import { drivers } from '../../nodes/drivers/index.ts';
 import type { DirectorConfig, MailServerConfig, ReferencedProgram } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { FirewallMark } from './marks.ts';
-import type { ImportNotes } from './notes.ts';
+import { ImportNotes } from './notes.ts';
 import type { PreprocessedConfig } from './preprocessor.ts';
 import { readDpvsNetwork } from './read-dpvs.ts';
 import { findReferencedMarks, readVirtualServers } from './read-service.ts';
 import { readTrackers } from './read-trackers.ts';
 import { readSyncGroups, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
-import { findLastStatement, findStatements, getCommandProgram, readAddressBlock, stripShell } from './statements.ts';
+import {
+  findLastStatement,
+  findStatements,
+  flattenTree,
+  getCommandProgram,
+  isKeywordEnabled,
+  readAddressBlock,
+  readStringArg,
+  stripShell,
+} from './statements.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 import { parseConfigTree } from './tree.ts';
 
@@ -18,7 +27,7 @@ const PROGRAM_KEYWORDS =
   /^(notify(_(master|backup|fault|stop|deleted|up|down))?|script|misc_path|quorum_(up|down)|(startup|shutdown)_script|.*notify_fifo_script)$/;
 
 /** The machine's name in `@host` conditionals, and its firewall marks. */
-interface HostContext {
+export interface HostContext {
   readonly host: string | undefined;
   readonly marks: readonly FirewallMark[];
 }
@@ -77,6 +86,12 @@ export function readDirectorConfig(
       user === undefined || (user === 'root' && group === undefined) ? [] : { user, group, location },
     ),
     mailServer: readMailServer(globals),
+    bfdSessions: findStatements(tree, 'bfd_instance').flatMap(({ block = [] }) => {
+      const [peer, source] = [['neighbor_ip', 'neighbour_ip'], ['source_ip']].map((k) =>
+        parseAddress(readStringArg(block, ...k) ?? ''),
+      );
+      return peer ? { peer, source, isMultihop: isKeywordEnabled(block, 'multihop') } : [];
+    }),
     driver,
   };
 }
@@ -103,11 +118,6 @@ function findGateways(blocks: readonly (readonly ConfigStatement[])[]): readonly
     );
 }
 
-/** Lists the statements at every depth. */
-function flattenTree(tree: readonly ConfigStatement[]): readonly ConfigStatement[] {
-  return tree.flatMap((statement) => [statement, ...flattenTree(statement.block ?? [])]);
-}
-
 function readReferencedProgram(statement: ConfigStatement, owner: string): readonly ReferencedProgram[] {
   const [keyword = '', ...words] = statement.tokens;
   const path = PROGRAM_KEYWORDS.test(keyword) ? getCommandProgram(stripShell(words.join(' '))) : '';
@@ -117,4 +127,10 @@ function readReferencedProgram(statement: ConfigStatement, owner: string): reado
 /** Returns whether a statement starts with one of a fork's own, or runs DPVS's dpip. */
 function isForkStatement(text: string, starts: readonly string[]): boolean {
   return starts.some((start) => `${text} `.startsWith(`${start} `)) || /[\s/]dpip\s/.test(text);
+}
+
+/** Returns the configuration of a director that has no keepalived.conf. */
+export function createEmptyConfig(file: string): DirectorConfig {
+  const conf = { lines: [], files: [], hosts: [], environmentUses: new Map() };
+  return { ...readDirectorConfig(conf, { host: undefined, marks: [] }, new ImportNotes()), file };
 }

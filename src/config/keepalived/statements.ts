@@ -111,3 +111,8 @@ export function getCommandProgram(command: string): string {
 export function stripShell(command: string): string {
   return command.replace(/^\s*(?:\/[\w/]+\/)?(?:ba|da)?sh\s+(?=\/)/, '');
 }
+
+/** Lists the statements at every depth. */
+export function flattenTree(tree: readonly ConfigStatement[]): readonly ConfigStatement[] {
+  return tree.flatMap((statement) => [statement, ...flattenTree(statement.block ?? [])]);
+}

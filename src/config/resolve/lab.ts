@@ -4,6 +4,7 @@ import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { durationToMs } from '../../core/net/duration.ts';
@@ -42,6 +43,8 @@ export interface LabOverrides {
   readonly dpvsPorts?: PortBackend | undefined;
   /** Locates custom builds. By default their paths are used as written. */
   readonly findBuild?: BuildLocator | undefined;
+  /** Adds what a node needs besides its entry in the lab file. */
+  readonly completeNode?: (node: LabNode) => LabNode;
 }
 
 /**
@@ -51,7 +54,7 @@ export interface LabOverrides {
 export function resolveLab(
   source: LabSource,
   readFile: ReferencedFileReader,
-  { name, driver, dpvsPorts, findBuild }: LabOverrides = {},
+  { name, driver, dpvsPorts, findBuild, completeNode = (node) => node }: LabOverrides = {},
 ): Result<Lab, readonly Diagnostic[]> {
   const diagnostics = new DiagnosticCollector(source.file);
   diagnostics.merge(source.diagnostics);
@@ -62,7 +65,7 @@ export function resolveLab(
   const resolver = new Resolver(raw, source, readFile, { dropped, diagnostics }, { driver, dpvsPorts, findBuild });
   resolver.resolveSegments();
   validateSegmentMtus(resolver);
-  const nodes = Object.keys(raw.nodes).map((n) => resolveNode(resolver, n));
+  const nodes = Object.keys(raw.nodes).map((n) => completeNode(resolveNode(resolver, n)));
   const services = Object.keys(raw.services ?? {}).flatMap((s) => resolveService(resolver, s, nodes) ?? []);
   for (const node of nodes) validateNodePorts(resolver, node, services);
   const blackBoxServices = Object.keys(raw.blackBoxServices).flatMap(

@@ -1,6 +1,6 @@
 import { type DriverName, PORT_BACKENDS } from '../../core/model/keywords.ts';
 import { findSubnetLink, getLinks } from '../../core/model/lookup.ts';
-import type { KniAddress, LabNode, Lip, ServedPort } from '../../core/model/node.ts';
+import type { KniAddress, LabNode, Lip, Page, ServedPort } from '../../core/model/node.ts';
 import { getFabricPortName } from '../../core/model/port-name.ts';
 import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { DEFAULT_DRIVER, drivers } from '../../nodes/drivers/index.ts';
@@ -41,8 +41,15 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     );
   if (raw.lips && raw.kind !== 'director')
     resolver.reportError([...path, 'lips'], `only a director has LIPs; "${name}" is a ${raw.kind}`, 'key');
-  if (raw.keepalived && raw.kind !== 'director')
-    resolver.reportError([...path, 'keepalived'], `keepalived runs on directors; "${name}" is a ${raw.kind}`, 'key');
+  for (const key of ['keepalived', 'ipvsadm', 'haproxy', 'nginx', 'backup_of'] as const)
+    if (raw[key] && raw.kind !== 'director')
+      resolver.reportError(
+        [...path, key],
+        `${key} ${key === 'backup_of' ? 'applies to' : 'runs on'} directors; "${name}" is a ${raw.kind}`,
+        'key',
+      );
+    else if (raw[key] && key !== 'keepalived' && resolver.raw.from_files === false)
+      resolver.reportError([...path, key], `${key} has no effect with from_files: false; remove one of the two`, 'key');
   for (const key of ['config_id', 'config_test'] as const)
     if (raw[key] !== undefined && raw.keepalived === undefined)
       resolver.reportError([...path, key], `${key} applies to your own keepalived.conf; add keepalived: FILE`, 'key');
@@ -103,6 +110,8 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     routes: [],
     sysctls: resolveSysctls(resolver, { name, interfaces, devices }),
     serve: (raw.serve ?? []).map(parseServedPort),
+    ...(raw.hostnames && { hostnames: raw.hostnames }),
+    ...(raw.pages && { pages: resolvePages(resolver, name, raw.pages) }),
     manual: raw.manual ?? false,
     files: resolveFiles(resolver, name, raw),
     ...(setup ? { setup } : {}),
@@ -120,10 +129,11 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
 }
 
 function resolveUserSoftware(raw: RawNode): Partial<LabNode> {
-  const programs = Object.entries(raw.programs ?? {}).map(([name, { command, ready = [] }]) => ({
+  const programs = Object.entries(raw.programs ?? {}).map(([name, { command, ready = [], reload }]) => ({
     name,
     command,
     ready: [ready].flat(),
+    ...(reload && { configPaths: [reload].flat() }),
   }));
   return {
     ...(raw.config_id === undefined ? {} : { configId: raw.config_id }),
@@ -169,9 +179,22 @@ function needsCarrier(raw: RawLab, node: string): boolean {
   );
 }
 
-function parseServedPort(text: string): ServedPort {
-  const [port = '', protocol] = text.split('/');
-  return { port: Number(port), protocol: protocol as ServedPort['protocol'] };
+export function parseServedPort(text: string): ServedPort {
+  const [port = '', protocol, proxy] = text.split(/[/+]/);
+  return {
+    port: Number(port),
+    protocol: protocol as ServedPort['protocol'],
+    ...(proxy && { expectsProxyHeader: true }),
+  };
+}
+
+function resolvePages(resolver: Resolver, name: string, pages: NonNullable<RawNode['pages']>): readonly Page[] {
+  return Object.entries(pages).flatMap(([path, page]) => {
+    if (typeof page === 'string') return { path, status: 200, content: page };
+    if ('status' in page) return { path, status: page.status, content: page.text ?? '' };
+    const content = resolver.readUserFile(page.file, ['nodes', name, 'pages', path, 'file']);
+    return content ? { path, status: 200, content } : [];
+  });
 }
 
 function resolveLips(resolver: Resolver, node: LabNode, raw: RawNode): Lip[] {

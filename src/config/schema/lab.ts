@@ -97,6 +97,9 @@ export const labFileSchema = z
         /^[a-z][a-z0-9-]{0,40}$/,
       ),
       source: z.string(expecting('a string')).meta({ description: 'Source of the topology' }).optional(),
+      from_files: booleanSchema(
+        "Derive the services, VRRP instances and default scenario from the directors' files, and supply what those need. Values in this file are then assertions (default: true with `haproxy`, `nginx`, `ipvsadm` or `backup_of`, or if every director has `keepalived` and this file has no `vrrp`, `scenario` or service with a mode)",
+      ).optional(),
       kernel: kernelSchema.optional(),
       clock: enumSchema(
         'Clock of `lab test` and `lab measure` (default real). Virtual time skips every wait; `auto` uses it if the lab supports it and gains from it',
@@ -134,16 +137,16 @@ export const labFileSchema = z
       untested: z
         .array(
           stringSchema(
-            'a virtual service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25", or fwm 7',
+            'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, instance NAME or hung PROGRAM',
             'A service',
-            (v) => parseTableEntryKey(v) !== undefined,
+            (v) => parseTableEntryKey(v) !== undefined || /^(script|instance|snat|hung) \S/.test(v),
           ),
           expecting('a list of virtual services: [tcp 10.0.0.100:25, fwm 7]'),
         )
         .min(1, { error: 'expected at least one service' })
         .meta({
           description:
-            "Additional virtual services in your custom configuration, or ports of the directors' programs. They may exist, but are not tested",
+            "What your files have but the lab need not test: virtual services, ports of the directors' programs, and whatever else a result names",
         })
         .optional(),
       vrrp: z
@@ -170,7 +173,7 @@ export const labFileSchema = z
           },
           expecting('lists of sentences: { assumed: [...], replaced: [...], untested: [...] }'),
         )
-        .meta({ description: 'Printed after every verdict. `lab import` writes them' })
+        .meta({ description: 'Printed after every verdict, with the comments that start with `guess:`' })
         .optional(),
       unconfigured: booleanSchema(
         'The services do not work until you or the scenario set them up, so `lab up` and `lab test` do not require responses at the start',

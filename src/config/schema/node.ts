@@ -115,6 +115,19 @@ const deviceSchema = z
     ],
   });
 
+const pageTextSchema = stringSchema('up to 1000 characters without $', 'The content', () => true, /^[^$\0]{0,1000}$/);
+
+const pageSchema = z
+  .union(
+    [
+      pageTextSchema,
+      z.strictObject({ status: integerSchema('The status', 200, 599), text: pageTextSchema.optional() }),
+      z.strictObject({ file: pathSchema('The file with the content') }),
+    ],
+    { error: 'expected text without $, { status: 204 } or { file: ./page.html }' },
+  )
+  .meta({ description: 'The content, `{ status, text }` or `{ file }`' });
+
 const programSchema = z
   .strictObject(
     {
@@ -128,6 +141,11 @@ const programSchema = z
         ),
         'tcp:PORT, udp:PORT or an absolute path',
         'The program is ready once it listens on this port, or has written this file',
+      ).optional(),
+      reload: oneOrMore(
+        stringSchema('an absolute path', 'A path', (v) => v.startsWith('/')),
+        'an absolute path',
+        'The files that the program reads again on SIGHUP. An edit of them, and the fault `reload`, send that signal and wait for a new child process',
       ).optional(),
     },
     expecting('a program: { command: COMMAND, ready: tcp:80 }'),
@@ -216,14 +234,39 @@ export const nodeSchema = z
       serve: z
         .array(
           stringSchema(
-            'a port such as 80/tcp, 80/udp, 443/tls or 53/dns',
+            'a port such as 80/tcp, 80/udp, 443/tls, 53/dns or 80/tcp+proxy',
             'A port',
             (v) => Number.parseInt(v, 10) <= 65535,
-            new RegExp(`^[1-9]\\d{0,4}/(${SERVED_PROTOCOLS.join('|')})$`),
+            new RegExp(`^[1-9]\\d{0,4}/(${SERVED_PROTOCOLS.join('|')}|(tcp|tls)\\+proxy)$`),
           ),
           expecting('a list of ports'),
         )
-        .meta({ description: 'Ports that the node serves, in addition to those of its services' })
+        .meta({
+          description:
+            'Ports that the node serves, in addition to those of its services. `+proxy` expects the PROXY protocol',
+        })
+        .optional(),
+      pages: z
+        .record(
+          stringSchema(
+            'a path that starts with / and has no spaces, quotes or query',
+            'A path',
+            () => true,
+            /^\/[^\s"'\\?$]*$/,
+          ),
+          pageSchema,
+          expecting('pages by path: { /health: ok }'),
+        )
+        .meta({
+          description: 'Pages of the built-in web server, for health checks and scripts that expect a certain response',
+        })
+        .optional(),
+      hostnames: z
+        .array(
+          stringSchema('a host name', 'A name', () => true, /^\w[\w.-]{0,252}$/),
+          expecting('a list of host names'),
+        )
+        .meta({ description: "Names that resolve to the node's first address on every node" })
         .optional(),
       manual: booleanSchema(
         'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script. DPVS gets only its `routes`, and its addresses if the script has no `dpip addr` command',
@@ -232,6 +275,18 @@ export const nodeSchema = z
         "Your shell script; it runs after the node's addresses are set and before its services start. On a DPVS director, it runs after each start of DPVS",
       ).optional(),
       keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
+      ipvsadm: pathSchema(
+        'Your ipvsadm rules, or script of ipvsadm and dpip commands, in place of a keepalived.conf',
+      ).optional(),
+      haproxy: oneOrMore(
+        pathSchema('A file'),
+        'a path',
+        "Your haproxy.cfg, and any further files for `-f`. Debian's HAProxy runs them unchanged",
+      ).optional(),
+      nginx: pathSchema("Your nginx.conf, or a file of its conf.d. Debian's nginx runs it unchanged").optional(),
+      backup_of: nodeNameSchema(
+        "The director whose files this one uses. Its keepalived.conf gets this node's addresses and a lower priority",
+      ).optional(),
       builds: nodeBuildsSchema.optional(),
       config_id: stringSchema(
         'letters, digits, dots, hyphens and underscores',

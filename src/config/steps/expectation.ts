@@ -117,7 +117,7 @@ function reportMisplacedOptions(resolver: StepResolver, raw: RawExpectation, pat
 
 const DEFAULT_POLL_INTERVAL = '50ms';
 /** Added to the time that VRRP or a health check may take. */
-const MARGIN_MS = 1000;
+export const MARGIN_MS = 1000;
 /** Time for a service to start or stop responding, or for a table to match. */
 const DEFAULT_TIMEOUT_MS = 3000;
 
@@ -204,7 +204,7 @@ export function resolveExpectation(
 /**
  * Returns the worst-case time for a change of master, including track script detection and the slowest member's timers.
  */
-function maxMasterChangeMs(vrrp: VrrpInstance): number {
+export function maxMasterChangeMs(vrrp: VrrpInstance): number {
   const electionMs = Math.max(...vrrp.members.map((m) => masterDownIntervalMs(vrrp, m.priority)));
   return (
     (vrrp.trackerDelayMs ?? 0) + vrrp.startupDelayMs + vrrp.preemptDelayMs + electionMs + soleMasterConfirmationMs(vrrp)

@@ -9,6 +9,7 @@ import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import {
   booleanSchema,
   describeDurationRange,
@@ -185,6 +186,11 @@ function validateOptions(
     report('during_recovery', 'a recovery can only be interrupted after a single fault');
   if (options.with !== undefined && faults[0] && faults.every(({ kind }) => kind !== 'reload'))
     report('with', `${faults[0].kind} takes no file; only reload does`);
+  else if (
+    options.with !== undefined &&
+    faults.some(({ kind, program }) => kind === 'reload' && program !== KEEPALIVED)
+  )
+    report('with', 'only a reload of keepalived takes a file');
   if (options.flow !== undefined && options.outage === 'until-healed')
     report(
       'flow',

@@ -28,6 +28,11 @@ const FAILURE_MESSAGES = {
         ),
   'invalid-lab-file': (details: { diagnostics: string; summary: string }) =>
     usageError(details.diagnostics, details.summary),
+  'several-labs': (details: { lab: string; other: string }) =>
+    usageError(
+      `expected one lab, or the files of one, but got ${details.lab} and ${details.other}`,
+      'check that every file exists',
+    ),
   'no-lab-specified': (details: { command: 'test' | 'down' }) =>
     usageError(
       'no lab specified',

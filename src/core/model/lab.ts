@@ -6,6 +6,7 @@ import type { OspfDomain } from './ospf.ts';
 import type { BlackBoxService, IpvsTimeouts, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
 import type { Step } from './step.ts';
+import type { FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
 import type { VrrpInstance } from './vrrp.ts';
 
 /**
@@ -41,6 +42,16 @@ export interface Lab {
    */
   readonly untestedServices?: readonly string[];
   readonly scenario: readonly Step[];
+  /** Set if the scenario was derived from the directors' files, so that observed dependencies extend it. */
+  readonly hasDerivedScenario?: true;
+  /** The scripts whose dependencies are found by running them, before the lab starts. */
+  readonly scripts?: readonly UserScript[];
+  /** Set once they have run, and the lab has what they need. */
+  readonly scriptObservation?: ScriptObservation;
+  readonly findings?: readonly FileFinding[];
+  readonly proxyTimers?: ProxyTimers;
+  /** Set if a warning about a statement without effect fails the test. */
+  readonly isStrict?: true;
   /** The clock of its tests, unless the command line chooses one. Defaults to `real`. */
   readonly clock?: ClockChoice;
   readonly caveats?: Caveats;

@@ -47,6 +47,14 @@ export interface LabNode {
   readonly serve: readonly ServedPort[];
   /** Whether a custom script configures the services on this node instead of lvslab. */
   readonly manual: boolean;
+  /** Names that resolve to the node's first address on every node. */
+  readonly hostnames?: readonly string[];
+  /** Responses of the built-in web server, besides its default page. */
+  readonly pages?: readonly Page[];
+  /** Lines that its default page must also have. */
+  readonly pageTexts?: readonly string[];
+  /** Shell commands that create what the user's files refer to. They run at every start, before the setup script. */
+  readonly preparation?: readonly string[];
   /** A custom setup script. */
   readonly setup?: UserFile;
   /** A custom keepalived.conf. */
@@ -72,12 +80,22 @@ export interface LabNode {
 }
 
 /** A program of the user's that the node's init process supervises. */
-interface UserProgram {
+export interface UserProgram {
   readonly name: string;
   /** A shell command that stays in the foreground. */
   readonly command: string;
   /** `tcp:PORT` or `udp:PORT` for a listening socket, or the path of a file that is not empty. */
   readonly ready: readonly string[];
+  /** The files, and folders with a trailing slash, that it reads again on SIGHUP. */
+  readonly configPaths?: readonly string[];
+  /** A command that validates those files. Its words have no spaces. */
+  readonly check?: string;
+}
+
+export interface Page {
+  readonly path: string;
+  readonly status: number;
+  readonly content: string | UserFile;
 }
 
 export interface HostAddress {
@@ -127,6 +145,8 @@ export type Device = { [K in DeviceKind]: DeviceBase & { readonly kind: K } & De
 export interface ServedPort {
   readonly protocol: ServedProtocol;
   readonly port: number;
+  /** Set if connections begin with a PROXY protocol header. */
+  readonly expectsProxyHeader?: true;
 }
 
 /** A route: `default` or a network, through a gateway or a device; without either, packets are dropped. */

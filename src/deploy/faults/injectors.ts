@@ -39,7 +39,14 @@ import {
   setLinkState,
 } from './links.ts';
 import { killNode, runEngineFault, stopNode } from './node.ts';
-import { findProgramObstacle, restartFaultTarget, resumeProgram, signalProgram } from './program.ts';
+import {
+  findProgramObstacle,
+  reloadProgram,
+  restartFaultTarget,
+  resumeProgram,
+  reviveKeepalived,
+  signalProgram,
+} from './program.ts';
 import { buildPreferenceCommands, buildVipCommands, configureFrr, findRoutingObstacle } from './routing.ts';
 import { findDrainObstacle, listServerPrograms, updateServerWeight } from './server.ts';
 import { applyShaping } from './shape.ts';
@@ -69,6 +76,20 @@ const netemInjector: FaultInjector = {
   heal: applyShaping,
 };
 
+/** Creates the injector of a fault that changes what a director's scripts depend on, from the commands that do and undo that. */
+function createDependencyInjector(...[inject, heal]: readonly [BuildCommand, BuildCommand]): FaultInjector {
+  return {
+    inject: async (executor, { node, amount = '' }) => (await executor.runTimed(node, inject(amount))).startedAtUs,
+    async heal(executor, fault, others) {
+      const { startedAtUs } = await executor.runTimed(fault.node, heal(fault.amount ?? ''));
+      await reviveKeepalived(executor, fault, others);
+      return startedAtUs;
+    },
+  };
+}
+
+type BuildCommand = (amount: string) => readonly string[];
+
 /** The injector for each kind of fault. */
 export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   kill: {
@@ -88,8 +109,62 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   hang: {
     findObstacle: findProgramObstacle,
     inject: (executor, f) => signalProgram(executor, f, 'hang'),
-    heal: resumeProgram,
+    async heal(executor, fault, others) {
+      const timeUs = await resumeProgram(executor, fault);
+      if (getNode(executor.lab, fault.node).programs?.some(({ name }) => name === fault.program))
+        await reviveKeepalived(executor, fault, others);
+      return timeUs;
+    },
   },
+  disable: {
+    findObstacle: findProgramObstacle,
+    async inject(executor, fault) {
+      await executor.run(
+        fault.node,
+        shellCommand(
+          'touch "/run/disabled-$1"; [ ! -e "/usr/sbin/$1" ] || chmod a-x "/usr/sbin/$1"',
+          fault.program ?? '',
+        ),
+      );
+      return signalProgram(executor, fault, 'kill');
+    },
+    async heal(executor, fault, others, bootTimeoutMs) {
+      await executor.run(
+        fault.node,
+        shellCommand(
+          'rm -f "/run/disabled-$1"; [ ! -e "/usr/sbin/$1" ] || chmod a+x "/usr/sbin/$1"',
+          fault.program ?? '',
+        ),
+      );
+      const timeUs = await restartFaultTarget(executor, fault, others, bootTimeoutMs);
+      await reviveKeepalived(executor, fault, others);
+      return timeUs;
+    },
+  },
+  remove: createDependencyInjector(
+    (target) =>
+      shellCommand(
+        'case $1 in /*) mv "$1" "$1.removed" ;; *) ip rule add to "$1" unreachable || ip route add unreachable "$1" ;; esac',
+        target,
+      ),
+    (target) =>
+      shellCommand(
+        'case $1 in /*) [ ! -e "$1.removed" ] || mv "$1.removed" "$1" ;; *) ip rule del to "$1" unreachable || ip route del unreachable "$1" || true ;; esac',
+        target,
+      ),
+  ),
+  write: createDependencyInjector(
+    (target) =>
+      shellCommand(
+        'path=${1%%:*}; [ ! -e "$path" ] || cp "$path" "$path.before"; mkdir -p "${path%/*}/"; touch "$path.written"; echo "${1#*:}" > "$path"',
+        target,
+      ),
+    (target) =>
+      shellCommand(
+        'path=${1%%:*}; rm "$path.written" || exit 0; if [ -e "$path.before" ]; then cat "$path.before" > "$path"; else rm -f "$path"; fi; rm -f "$path.before"',
+        target,
+      ),
+  ),
   pause: {
     async inject(executor, fault) {
       const { node } = fault;
@@ -263,7 +338,9 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
   },
   reload: {
-    async inject(executor, { node, configFile }) {
+    async inject(executor, fault) {
+      const { node, program, configFile } = fault;
+      if (program !== KEEPALIVED) return reloadProgram(executor, fault);
       const initialCount = (await listReloadMessages(executor, node)).length;
       const { startedAtUs } = await executor.runTimed(
         node,
@@ -287,9 +364,15 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
         throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
       return startedAtUs;
     },
-    heal: async (executor, { node }) =>
-      (await executor.runTimed(node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE)))
-        .startedAtUs,
+    heal: async (executor, fault) =>
+      fault.program === KEEPALIVED
+        ? (
+            await executor.runTimed(
+              fault.node,
+              scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE),
+            )
+          ).startedAtUs
+        : reloadProgram(executor, fault).catch(() => executor.nowUs()),
   },
   'restart-network': {
     async inject(executor, { node }) {

@@ -4,6 +4,7 @@ import { getNode } from '../../core/model/lookup.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
 import { describeFaultTarget, targetsEntireNode } from '../../nodes/faults/targets.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
@@ -147,4 +148,42 @@ export async function describeExitAfterRestart(executor: LabExecutor, fault: Fau
   return / ended/.test(stdout)
     ? `${describeFaultTarget(fault)} exited again; see \`lab logs ${executor.running.name} ${fault.node}\``
     : undefined;
+}
+
+/**
+ * Sends SIGHUP to a program's main process, and waits for a new child process.
+ * @throws ObservationError if none appears.
+ */
+export async function reloadProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  const before = await listProcesses(executor, fault);
+  const signal = shellCommand('status=$(svc status "$1") && kill -s HUP "${status##* }"', fault.program ?? '');
+  const { startedAtUs } = await executor.runTimed(fault.node, signal);
+  const findNewProcess = async () => (await listProcesses(executor, fault)).find((pid) => !before.includes(pid));
+  if (
+    await executor.clock.pollUntil(findNewProcess, {
+      timeoutMs: SIGNAL_TIMEOUT_MS,
+      intervalMs: 50,
+      signal: executor.signal,
+    })
+  )
+    return startedAtUs;
+  throw new ObservationError(`${describeFaultTarget(fault)} started no new process after SIGHUP`);
+}
+
+/**
+ * Starts keepalived if it has exited, as an operator would after a repair: many scripts give up by stopping it. Its child
+ * processes keep their pid files for up to a second.
+ */
+export async function reviveKeepalived(
+  executor: LabExecutor,
+  { node }: Fault,
+  others: readonly FaultWithDefinition[],
+): Promise<void> {
+  if (others.some(({ fault }) => fault.node === node && fault.program === KEEPALIVED)) return;
+  await executor.tryRun(
+    node,
+    shellCommand(
+      'svc status | grep "^keepalived " | grep -qv " running " || exit 0; for _ in $(seq 50); do pidof -q keepalived || break; sleep 0.1; done; svc start keepalived',
+    ),
+  );
 }

@@ -3,13 +3,14 @@ import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { LabExecutor } from '../executor.ts';
 import { bringUp, type DeployOptions, type LabUpResult } from '../lifecycle.ts';
+import { observeScripts } from '../scripts/observe.ts';
 import { healFault, listActiveFaults, reinjectFaults } from './active.ts';
 
 /**
  * Like `bringUp`, but also clears the faults that had killed a restarted node and re-injects its other active faults.
  */
 export async function startLab(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
-  const up = await bringUp(engine, lab, options);
+  const up = await bringUp(engine, await observeScripts(engine, lab, options), options);
   if (up.outcome !== 'completed') return up;
   const executor = new LabExecutor(
     engine,

@@ -110,3 +110,9 @@ export function buildBuiltInServerConfig(
 export function getListenCondition({ transports: [first] }: ServerDefinition, port: number): string {
   return `${first}:${port}`;
 }
+
+export function getPortKind(protocol: ServedProtocol, expectsProxyHeader = false): PortKind {
+  return expectsProxyHeader && (protocol === 'tcp' || protocol === 'tls')
+    ? `${protocol} with PROXY protocol`
+    : protocol;
+}

@@ -1,5 +1,7 @@
+import type { LabNode, Page } from '../../core/model/node.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { shellCommand } from '../../core/util/shell.ts';
+import type { NodeConfig } from '../base/node-config.ts';
 import { EMPTY_NODE_CONFIG } from '../base/node-config.ts';
 import { type AppDefinition, getListenCondition, type PortKind, type ServerPort } from './app.ts';
 
@@ -26,8 +28,8 @@ export const httpApp: AppDefinition = {
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
       checks: [{ program: PROGRAM, file: NGINX_CONF, command: ['nginx', '-t', '-q'] }],
       files: {
-        [NGINX_CONF]: renderNginxConf(node.name, ports),
-        '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
+        [NGINX_CONF]: renderNginxConf(node, ports),
+        ...buildPageFiles(node),
       },
       programs: {
         [PROGRAM]: {
@@ -80,13 +82,36 @@ const TLS_SETTINGS = `        ssl_certificate /lab/tls/cert.pem;
         http2 on;
 `;
 
-function renderNginxConf(name: string, ports: readonly ServerPort[]): string {
-  const listeners = ports.flatMap(({ port, portKind }) =>
-    ['', '[::]:'].map((address) => `        listen ${address}${port} ${LISTEN_OPTIONS[portKind]};\n`),
+/** Returns the files that the configuration of `renderNginxConf` serves. */
+export function buildPageFiles({ pages = [] }: LabNode): NodeConfig['files'] {
+  const own = pages.flatMap(({ content }, i) =>
+    typeof content === 'string' ? [] : [[`/lab/www/${i}`, { ...content, mode: 0o644 }]],
   );
+  return { '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`, ...Object.fromEntries(own) };
+}
+
+function renderPage({ path, status, content }: Page, index: number): string {
+  if (typeof content !== 'string') return `location = "${path}" { root /lab/www; try_files /${index} =404; }`;
+  // For a redirect, the text is the location.
+  return `location = "${path}" { return ${status} ${JSON.stringify(status >= 300 && status < 400 ? content || '/json' : content)}; }`;
+}
+
+/** Renders the configuration of a node's web server. It listens on every address, unless `address` is given. */
+export function renderNginxConf(
+  { name, pages = [], pageTexts = [] }: LabNode,
+  ports: readonly (Pick<ServerPort, 'port' | 'portKind'> & { readonly address?: string | undefined })[],
+  pidFile = '/run/nginx.pid',
+): string {
+  const listeners = ports.flatMap(({ port, portKind, address }) =>
+    (address ? [formatEndpoint(address, port)] : [port, `[::]:${port}`]).map(
+      (endpoint) => `        listen ${endpoint} ${LISTEN_OPTIONS[portKind]};\n`,
+    ),
+  );
+  const ownPages = pages.map((page, i) => `        ${renderPage(page, i)}\n`);
+  const texts = JSON.stringify(pageTexts.map((text) => `${text}\n`).join('')).slice(1, -1);
   return `worker_processes 1;
 error_log stderr notice;
-pid /run/nginx.pid;
+pid ${pidFile};
 events { worker_connections 4096; }
 http {
     access_log off;
@@ -109,8 +134,8 @@ ${listeners.join('')}${ports.some(({ portKind }) => portKind.startsWith('tls')) 
             return 200 '{"server":"${name}","client":"$client","asked":"$asked","host":"$http_host"$proxy}\\n';
         }
         location = /big { root /lab/www; }
-        location / {
-            return 200 "Your ip:port : $client\\nI am ${name}, asked at $asked\\n";
+${ownPages.join('')}        location / {
+            return 200 "Your ip:port : $client\\nI am ${name}, asked at $asked\\n${texts}";
         }
     }
 }

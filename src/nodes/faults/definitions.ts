@@ -121,6 +121,42 @@ export const faultDefinitions = {
     maySkipGarpOnRecovery: (f) => f.program === KERNEL_PROGRAM,
     getNodeEffect: (f) => (f.program === KERNEL_PROGRAM ? 'stalled' : 'running'),
   }),
+  disable: define({
+    targetKind: 'program',
+    summary: 'kill the program, and keep scripts from starting it again',
+    validate: ({ program }) =>
+      program === KERNEL_PROGRAM || program === KEEPALIVED
+        ? `disable does not apply to ${program}; use kill`
+        : undefined,
+    describe: (f) => [
+      `${describeFaultTarget(f)} is killed and cannot restart`,
+      `${describeFaultTarget(f)} is restarted`,
+    ],
+    getServerEffect: () => 'refusing',
+    isHarmlessOnBackup: true,
+    staysMaster: () => false,
+  }),
+  remove: define({
+    targetKind: 'director',
+    amount: {
+      placeholder: 'PATH|ADDRESS',
+      expects: 'an absolute path or an address',
+      isValid: (t) => t.startsWith('/') || !!parseAddress(t),
+    },
+    summary: 'take a file, or the route to an address, away from the scripts of the director',
+    describe: ({ node, amount }) => [`${node} loses ${amount}`, `${node} has ${amount} again`],
+    isHarmlessOnBackup: true,
+  }),
+  write: define({
+    targetKind: 'director',
+    amount: { placeholder: 'PATH[:TEXT]', expects: 'an absolute path', isValid: (text) => text.startsWith('/') },
+    summary: 'write a file that a script or track_file of the director reads',
+    describe: ({ node, amount = '' }) => {
+      const [path] = amount.split(':');
+      return [`${path} is written on ${node}`, `${path} is restored on ${node}`];
+    },
+    isHarmlessOnBackup: true,
+  }),
   pause: define({
     targetKind: 'node',
     summary: 'freeze all processes of the node, including its guest kernel',
@@ -271,16 +307,24 @@ export const faultDefinitions = {
   }),
   reload: define({
     targetKind: 'program',
-    programs: [KEEPALIVED],
+    validate({ node, program }, lab) {
+      const { kind, programs = [] } = getNode(lab, node);
+      const canReload =
+        program === KEEPALIVED ? kind === 'director' : programs.some((p) => p.name === program && p.configPaths);
+      return canReload
+        ? undefined
+        : 'reload only applies to keepalived on a director, and to programs that have `reload`';
+    },
     isOneShot: true,
-    summary: 'reload keepalived; in a scenario, `with: FILE` supplies a different configuration',
-    describe: ({ node, configFile }) =>
+    summary:
+      'reload keepalived or a program; for keepalived in a scenario, `with: FILE` supplies a different configuration',
+    describe: ({ node, program, configFile }) =>
       configFile
         ? [
             `keepalived on ${node} is reloaded with ${configFile.path}`,
             `keepalived on ${node} is reloaded with its original configuration`,
           ]
-        : [`keepalived on ${node} is reloaded`, `keepalived on ${node} is reloaded again`],
+        : [`${program} on ${node} is reloaded`, `${program} on ${node} is reloaded again`],
     losslessReason: 'a reload must not interrupt the service',
     isHarmlessOnBackup: true,
   }),

@@ -57,8 +57,6 @@ export type TimestampUs = number;
 export interface FaultDefinition {
   readonly targetKind: FaultTargetKind;
   readonly amount?: FaultParameter;
-  /** Restricts the fault to these programs on directors. By default it can target any program on any node. */
-  readonly programs?: readonly string[];
   /** Returns why the fault cannot work on its target in this lab. */
   readonly validate?: (fault: Fault, lab: Pick<Lab, 'nodes' | 'services'>) => string | undefined;
   /** Set for an event, as opposed to a lasting state. It can be repeated, and is not repeated after a node restarts. */

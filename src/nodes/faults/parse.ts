@@ -70,11 +70,6 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     'server or routing director': !has.program && !has.segment && !has.other,
   };
   if (!matchesTarget[definition.targetKind]) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
-  const { programs } = definition;
-  if (programs && (node.kind !== 'director' || !programs.includes(program ?? '')))
-    return fail(
-      `${faultKind} only applies to ${programs.join(' and ')} on a director; use ${faultKind}:DIRECTOR/${programs[0]}`,
-    );
   const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
   const targetSegments = segment?.split('+') ?? nodeSegments;
   const unattached = targetSegments.find((s) => !nodeSegments.includes(s));

@@ -46,10 +46,14 @@ function startKeepalivedAfter(config: NodeConfig, programs: readonly string[]): 
  */
 function buildRootCapabilities(lab: Lab, node: LabNode): NodeConfig {
   const fullCapabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
+  // HAProxy's `chroot` needs this one.
+  if (node.packages?.includes('haproxy')) fullCapabilities.push('SYS_CHROOT');
   return {
     ...EMPTY_NODE_CONFIG,
     capabilities:
-      node.setup || node.programs || runsCustomCommand(node, lab.scenario) ? fullCapabilities : ['DAC_OVERRIDE'],
+      node.setup || node.programs || node.preparation || runsCustomCommand(node, lab.scenario)
+        ? fullCapabilities
+        : ['DAC_OVERRIDE'],
   };
 }
 

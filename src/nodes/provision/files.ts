@@ -69,6 +69,11 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
     ...config.ip,
     ...(stack.addresses ? node.routes.map(buildRouteCommand) : []),
   ];
+  const hosts = lab.nodes.flatMap((n) => (n.hostnames ? `${getNodeAddresses(n)[0]} ${n.hostnames.join(' ')}` : []));
+  const preparation = [
+    ...hosts.map((line) => `grep -qxF '${line}' /etc/hosts || echo '${line}' >> /etc/hosts`),
+    ...(node.preparation ?? []),
+  ];
   return {
     ...config.files,
     ...kernel.files(node, requiredHugePagesMb(node)),
@@ -90,6 +95,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
       .join(''),
     '/lab/offload': interfaces.offload.map((device) => `${device}\n`).join(''),
     '/lab/checks': config.checks.map((c) => `${c.program}\t${c.file}\t${c.command.join(' ')}\n`).join(''),
+    ...(preparation[0] && { '/lab/prepare.sh': `${preparation.join('\n')}\n` }),
     ...(node.environment ? { '/lab/environment': node.environment.map((pair) => `${pair}\n`).join('') } : {}),
     ...(node.setup
       ? { [stack.setup ? SETUP_SCRIPT_PATH : LATE_SETUP_FILES.script]: node.setup, [SETUP_NAME_PATH]: node.setup.path }

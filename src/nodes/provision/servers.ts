@@ -5,6 +5,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { ServerDefinition, ServerPort } from '../apps/app.ts';
+import { getPortKind } from '../apps/app.ts';
 import { getAppServer, getServiceApp, serverDefinitions, serversByProtocol } from '../apps/index.ts';
 import { mergeNodeConfigs, type NodeConfig } from '../base/node-config.ts';
 import { type Image, insertBelowCustomFiles } from '../images/images.ts';
@@ -35,9 +36,9 @@ function getListeners(lab: Lab, node: LabNode): Readonly<Record<'balanced' | 'al
       )
       .map((port) => ({ server: getAppServer(app), port }));
   });
-  const listed = node.serve.map(({ port, protocol }) => ({
+  const listed = node.serve.map(({ port, protocol, expectsProxyHeader }) => ({
     server: serversByProtocol[protocol],
-    port: { port, portKind: protocol, addresses: [] } satisfies ServerPort,
+    port: { port, portKind: getPortKind(protocol, expectsProxyHeader), addresses: [] } satisfies ServerPort,
   }));
   return { balanced, all: [...balanced, ...listed] };
 }

@@ -7,14 +7,22 @@ import { addPackages } from '../images/packages.ts';
 export function buildUserProgramsConfig(node: LabNode): NodeConfig {
   const { programs = [] } = node;
   const getPath = (name: string) => `/lab/programs/${name}.sh`;
-  const entries = programs.map(({ name, ready }): [string, NodeProgram] => [
+  const entries = programs.map(({ name, ready, configPaths }): [string, NodeProgram] => [
     name,
-    { command: withEnvironment(node, ['sh', '-e', getPath(name)]), ready, after: [] },
+    {
+      command: withEnvironment(node, ['sh', '-e', getPath(name)]),
+      ready,
+      after: [],
+      ...(configPaths && { configPaths }),
+    },
   ]);
   return {
     ...EMPTY_NODE_CONFIG,
     files: Object.fromEntries(programs.map(({ name, command }) => [getPath(name), `${toForeground(command)}\n`])),
     programs: Object.fromEntries(entries),
+    checks: programs.flatMap(({ name, check, configPaths: [file = ''] = [] }) =>
+      check ? { program: name, file, command: check.split(' ') } : [],
+    ),
   };
 }
 

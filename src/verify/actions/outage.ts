@@ -150,7 +150,10 @@ function getDeadlineUs(phase: Phase, damage: Damage, { startUs, settledUs }: Out
     budget?.ms ?? 0,
     streamBudget && awaitsStream(damage) ? Math.min(streamBudget.ms, MAX_STREAM_WAIT_MS) : 0,
   );
-  const overtimeMs = !budget && dependsOnUserPrograms(phase.lab, service) ? UNKNOWN_RECOVERY_MS : OVERTIME_MS;
+  const overtimeMs =
+    !budget && dependsOnUserPrograms(phase.lab, service)
+      ? UNKNOWN_RECOVERY_MS + Math.max(0, ...Object.values(phase.lab.proxyTimers ?? {}))
+      : OVERTIME_MS;
   return (
     Math.max(settledUs, startUs + 1000 * limitMs) +
     1000 * (overtimeMs + getRequestTimeoutMs(service, getAddedLatencyMs(phase.active)))

@@ -195,7 +195,7 @@ function canFailHealthCheck(lab: Lab, { kind, node, amount = '' }: Fault, { time
 }
 
 /**
- * The timers of a proxy on the directors are unknown. By default, HAProxy notices a failed server after 6 s (inter 2s,
+ * For a proxy whose files lvslab has not read. By default, HAProxy notices a failed server after 6 s (inter 2s,
  * fall 3), and nginx tries it again within 11 s (fail_timeout 10s, in whole seconds).
  */
 const PROXY_CYCLE_MS = { healthy: 6000, withFailedServer: 12_000 };
@@ -215,7 +215,7 @@ export function getTimerCycleMs(
   );
   return Math.max(
     lab.blackBoxServices?.length && getDirectors(lab).some((d) => d.programs)
-      ? PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy']
+      ? (lab.proxyTimers?.removalMs ?? PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy'])
       : 0,
     ...[...declared, ...checks].map(({ intervalMs, timeoutMs, pages }) => Math.max(1, pages) * intervalMs + timeoutMs),
     ...lab.vrrp.map(({ trackerDelayMs = 0 }) => trackerDelayMs),

@@ -17,6 +17,7 @@ import type { RunningLab } from '../../deploy/lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
+import { observeScripts } from '../../deploy/scripts/observe.ts';
 import { acquireTestLock } from '../../deploy/test-lock.ts';
 import { startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
@@ -54,6 +55,8 @@ export interface TestRun extends ClockOptions {
   readonly keep: boolean;
   /** Whether the test ends after the first step in which a check fails. */
   readonly bail: boolean;
+  /** Whether a statement that keepalived ignores without effect fails the test. */
+  readonly strict?: boolean | undefined;
   readonly bootTimeoutMs: number;
   /** Describes the matrix combination under test. */
   readonly cell?: string;
@@ -85,12 +88,16 @@ const TESTED_LAB_CPU_WEIGHT = 16;
 /** Starts a lab if needed, runs its scenario and writes the report. Cleans up what it started even on failure. */
 export async function testLab(
   host: Engine,
-  run: TestRun,
+  requested: TestRun,
   emit: EventSink,
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
-  const { alreadyRunning, skipReason } = run;
+  const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs } = requested;
+  const isStarted = !alreadyRunning && skipReason === undefined && !cellFailure;
+  const run = isStarted
+    ? { ...requested, lab: await observeScripts(host, requested.lab, { emit, signal, bootTimeoutMs }) }
+    : requested;
   const isVirtual = await usesVirtualTime(host, run.lab, run, alreadyRunning || run.keep);
   const seed = run.seed ?? createSeed();
   let lab = isVirtual ? withSharedKernel(run.lab) : run.lab;
@@ -159,7 +166,10 @@ export async function testLab(
     const keepsRunning = createdFabricId === undefined || run.keep;
     const session = { evidence, emit: record, labRemoved: labRemoved.signal, results, leftoverChanges };
     const tested = running;
-    lab = await discoverServices(new LabExecutor(engine, tested, signal), lab);
+    lab = {
+      ...(await discoverServices(new LabExecutor(engine, tested, signal), lab)),
+      ...(run.strict && { isStrict: true }),
+    };
     evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
     await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);
     await withCombinedSignal([signal, labRemoved.signal], (signal) =>

@@ -3,7 +3,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { Step, StepOf } from '../../core/model/step.ts';
 import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
-import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
+import { buildConfigurationChecks, buildFindingCheck } from '../checks/configuration/configuration.ts';
 import { arpStepHandler } from './arp.ts';
 import { contractStepHandler } from './contract.ts';
 import { faultStepHandler } from './fault.ts';
@@ -37,13 +37,25 @@ export function planStep(lab: Lab, step: Step): StepPlan {
   return {
     title: handler.title(lab, step),
     repetitions: step.kind === 'fault' ? step.repeat : 1,
-    stages: [...planConfigurationCheck(lab, step), ...withClusterChecks(lab, step, handler.plan(lab, step))]
+    stages: withFileFindings(lab, step, [
+      ...planConfigurationCheck(lab, step),
+      ...withClusterChecks(lab, step, handler.plan(lab, step)),
+    ])
       .filter(({ actions, checks }) => actions?.[0] ?? checks?.[0])
       .map((stage) => ({
         ...stage,
         checks: withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addKey),
       })),
   };
+}
+
+/** Reports the findings on the user's files in the first step. A fatal one blocks every other check. */
+function withFileFindings({ findings = [], scenario }: Lab, step: Step, stages: readonly Stage[]): readonly Stage[] {
+  const fatal = findings.flatMap(({ id, subject, isFatal }) =>
+    isFatal ? ({ id, subject, mustPass: true } as const) : [],
+  );
+  const checks = step === scenario[0] ? findings.map(buildFindingCheck) : [];
+  return [{ checks, isFirstRunOnly: true }, ...withPrerequisites(fatal, stages)];
 }
 
 /** Contracts check keepalived's warnings. A scenario without one does so in its first step. */

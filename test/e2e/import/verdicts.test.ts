@@ -239,7 +239,7 @@ it.concurrent.for([
     ),
     /FAIL expect\.responds tcp80\s/,
   ],
-  ['ipv6-dr', renderIpv6Pair('DR'), /FAIL health\./],
+  ['ipv6-dr', renderIpv6Pair('DR'), /FAIL health\.|lb1 changed the weight of rs1 in tcp80 from 1 to none/],
   ['unsynced', renderDmzRouterPair(['FRONT', 'INSIDE']), /link of lb1 on front is cut[\s\S]*FAIL run client/],
   [
     'unsynced-nat',

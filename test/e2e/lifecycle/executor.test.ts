@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { NODE_IMAGE_PROGRAMS } from '../../../src/config/import/health.ts';
+import { NODE_IMAGE_PROGRAMS } from '../../../src/config/derive/scripts.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { READ_ONLY_LANE } from '../../../src/runtime/engine/engine.ts';

@@ -7,14 +7,20 @@ import {
   durationFlag,
   negatedFlag,
   positiveIntegerFlag,
-  requiredArgument,
   stringFlag,
+  variadicArgument,
 } from '../define-command.ts';
 
 export const exploreCommand = defineCommand({
   name: 'explore',
   summary: 'Try every single fault, then pairs, and show what takes the cluster down',
-  arguments: { lab: requiredArgument('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab') },
+  arguments: {
+    lab: variadicArgument(
+      '<lab...>',
+      'Lab name (a folder in labs/), lab file, or the configuration files of one cluster',
+      'lab',
+    ),
+  },
   flags: {
     budget: durationFlag('--budget <time>', 'How long to try pairs of faults, after the single ones').withDefault(
       60_000,

@@ -8,6 +8,7 @@ import { pluralize } from '../../../core/text/pluralize.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { ensureLabImages } from '../../../deploy/lifecycle.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
+import { observeScripts } from '../../../deploy/scripts/observe.ts';
 import { TRIALS_FILE } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { writeSummaryFile } from '../../../report/write-summary.ts';
@@ -23,6 +24,7 @@ import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { withReportFolder } from '../report-folder.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
 import { withSession } from '../session.ts';
+import { importSingleLab } from './import.ts';
 import type { TestCommandOptions } from './test-options.ts';
 import { getRunSettings } from './test-options.ts';
 
@@ -37,11 +39,16 @@ export interface ExploreOptions
 const MAX_FINDING_CHARS = 110;
 
 /** `lab explore`: tests a lab against every single fault and some pairs, without its scenario. */
-export async function runExplore(argument: string, options: ExploreOptions): Promise<number> {
+export async function runExplore(args: readonly string[], options: ExploreOptions): Promise<number> {
+  const argument = importSingleLab(args, options);
   applyBuildOverrides(options);
-  const lab = { ...loadLab(argument, options), scenario: [] };
+  const loaded = loadLab(argument, options);
   const seed = options.seed ?? createSeed();
   return withSession(options.json ? { quiet: true } : {}, async ({ engine, emit, signal }) => {
+    const lab = {
+      ...(await observeScripts(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout })),
+      scenario: [],
+    };
     await ensureLabImages(engine, lab, emit);
     const capacity = await measureCapacity(engine, options.jobs);
     const clock = options.clock ?? lab.clock ?? 'auto';

@@ -9,9 +9,13 @@ import {
 
 export const importCommand = defineCommand({
   name: 'import',
-  summary: 'Create a lab from keepalived.conf files or ipvsadm rules',
+  summary: 'Write a lab file for your keepalived.conf, haproxy.cfg, nginx.conf or ipvsadm rules',
   arguments: {
-    confs: variadicArgument('<confs...>', 'One keepalived.conf per director, or the output of ipvsadm-save -n', 'file'),
+    confs: variadicArgument(
+      '<confs...>',
+      "Each director's keepalived.conf and the files of its proxy, or ipvsadm rules",
+      'file',
+    ),
   },
   flags: {
     dir: requiredFlag('--dir <dir>', 'Output folder (must not already contain a lab.yaml)', 'folder'),
@@ -36,6 +40,7 @@ export const importCommand = defineCommand({
   examples: [
     'lab import /etc/keepalived/keepalived.conf --dir ./mine',
     'lab import a.conf b.conf --role b.conf,a.conf --facts ./machines --dir ./mine',
+    'lab import lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg --dir ./mine',
     'lab import rules.ipvsadm --dir ./mine',
   ],
   run: async ({ confs }, options) => (await import('./import.ts')).runImport(confs, options),

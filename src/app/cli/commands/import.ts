@@ -1,87 +1,137 @@
-import { lstatSync, statSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, lstatSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
-import { type Diagnostic, formatDiagnostic } from '../../../config/diagnostic.ts';
-import type { ImportedFile } from '../../../config/import/copies.ts';
+import { formatDiagnostic } from '../../../config/diagnostic.ts';
+import { isFile, listLabNames } from '../../../config/discovery.ts';
 import { importLab } from '../../../config/import/import.ts';
 import type { EnvironmentValue } from '../../../config/import/read-input.ts';
-import { formatConfigLocation, type ImportWarning } from '../../../config/keepalived/notes.ts';
+import { tryReadConfigText } from '../../../config/import/read-rules.ts';
+import type { ImportWarning } from '../../../config/keepalived/notes.ts';
+import { formatImportWarning } from '../../../config/keepalived/notes.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
-import { readLabFile } from '../../../config/read.ts';
-import { resolveLab } from '../../../config/resolve/lab.ts';
-import { parseLabSource } from '../../../config/source.ts';
+import { readLabFile, recordImport } from '../../../config/read.ts';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { fail, ok } from '../../../core/errors/result.ts';
+import { listCaveats } from '../../../core/model/caveats.ts';
+import { getDirectors, listServices } from '../../../core/model/lookup.ts';
+import { escapeToSingleLine } from '../../../core/text/escape.ts';
+import { formatList } from '../../../core/text/list.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import { getDerivedModes } from '../../../core/util/permissions.ts';
 import { ensureFolder } from '../../../core/util/safe-files.ts';
+import { getStateFolder } from '../../../core/util/state-folder.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
 
-const WARNING_HEADINGS: Readonly<Record<ImportWarning['kind'], string>> = {
-  replaced: 'replaced by a stand-in',
-  untested: 'not imported or not checked',
-  remark: 'notes',
-};
+interface ImportOptions {
+  readonly role?: string | undefined;
+  readonly facts?: string | undefined;
+  readonly env?: readonly EnvironmentValue[] | undefined;
+  readonly allowOutside?: boolean | undefined;
+}
 
-/**
- * `lab import`: generates a lab from existing configuration files, and lists its assumptions and what was not imported.
- */
+/** `lab import`: writes a lab file that refers to existing configuration files, and lists its assumptions. */
 export async function runImport(
   confs: readonly string[],
-  options: {
-    readonly dir: string;
-    readonly role?: string;
-    readonly facts?: string;
-    readonly env?: readonly EnvironmentValue[];
-    readonly allowOutside?: boolean;
-  },
+  options: ImportOptions & { readonly dir: string },
 ): Promise<number> {
-  const file = join(options.dir, 'lab.yaml');
-  assertNewPath(options.dir, 'lab.yaml');
-  const files = sortByRole(confs, options.role);
-  const imported = importLab(
-    {
-      files,
-      facts: options.facts,
-      environment: options.env,
-      lab: deriveLabName(options.dir),
-      allowOutside: options.allowOutside ?? false,
-    },
-    (yaml, written) => validateGeneratedLab(file, yaml, written),
-  );
-  if (!imported.ok) {
-    printError(imported.error.map(formatDiagnostic).join('\n'));
+  const { dir, allowOutside } = options;
+  const file = join(dir, 'lab.yaml');
+  assertNewPath(dir, 'lab.yaml');
+  const isNewFolder = !existsSync(dir);
+  const warnings = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
+  const loaded = readLabFile(file, { allowOutside });
+  if (!loaded.ok) {
+    rmSync(isNewFolder ? dir : file, { recursive: true });
+    printError(loaded.error.map(formatDiagnostic).join('\n'));
     return EXIT_CODES.usage;
   }
-  const { yaml, written, guesses, warnings, services, directors } = imported.value;
-  for (const { path } of written) assertNewPath(options.dir, path);
-  const modes = getDerivedModes(imported.value.inputs, options.dir);
-  for (const { path, bytes, mode } of written) {
-    const folder = dirname(join(options.dir, path));
-    ensureFolder(folder, modes.folder);
-    // In a private folder a script can keep its mode, which it needs to run as another user in a node.
-    const isFolderPrivate = (statSync(folder).mode & 0o077) === 0;
-    writeFileSync(join(options.dir, path), bytes, { mode: isFolderPrivate ? mode : mode & modes.folder, flag: 'wx' });
-  }
-  ensureFolder(options.dir, modes.folder);
-  writeFileSync(file, yaml, { mode: modes.file & 0o644, flag: 'wx' });
-  print(`wrote ${file}: ${pluralize(directors, 'director')}, ${pluralize(services, 'service')}`);
-  if (guesses.length > 0) print(`\nassumptions (${guesses.length}); review them in the lab file:`);
-  for (const { line, text } of guesses) print(`  ${file}:${line} ${text}`);
-  for (const [kind, heading] of Object.entries(WARNING_HEADINGS)) {
-    const notes = warnings.filter((warning) => warning.kind === kind);
-    if (notes.length > 0) print(`\n${heading}:`);
-    for (const { location, text } of notes) print(`  ${location ? `${formatConfigLocation(location)} ` : ''}${text}`);
-  }
-  if (warnings.some(({ kind }) => kind === 'replaced'))
-    print('\nto run your own program instead of a stand-in, see "Stand-ins" in `lab docs import`');
-  const loaded = readLabFile(file);
-  const lintWarnings = loaded.ok ? lintLab(loaded.value) : [];
+  const { lab, remarks } = loaded.value;
+  print(
+    `wrote ${file}: ${pluralize(getDirectors(lab).length, 'director')}, ${pluralize(listServices(lab).length, 'service')}`,
+  );
+  // The lab file does not show everything that the import has read, such as the facts.
+  const known = [...remarks, ...Object.values(lab.caveats ?? {}).flat()];
+  const own = warnings.flatMap((warning) =>
+    known.some((text) => text?.endsWith(warning.text)) ? [] : formatImportWarning(warning),
+  );
+  const lists = [
+    ...listCaveats(lab.caveats ?? {}),
+    {
+      heading: 'Fails or cannot be tested',
+      texts: (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`),
+    },
+    { heading: 'Notes', texts: [...remarks, ...own] },
+  ];
+  for (const { heading, texts } of lists)
+    if (texts[0]) print(`\n${heading}:\n${texts.map((text) => `  ${escapeToSingleLine(text)}`).join('\n')}`);
+  const lintWarnings = lintLab(loaded.value);
   if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
-  print(`\n  lab up ${file}     start the lab\n  lab test ${file}   test the lab`);
+  const flag = allowOutside ? ' --allow-outside' : '';
+  print(`\n  lab up ${file}${flag}     start the lab\n  lab test ${file}${flag}   test the lab`);
   return EXIT_CODES.ok;
 }
 
+/** @throws Failure if the files have errors. */
+function writeLab(
+  confs: readonly string[],
+  { file, lab, isMovable }: { readonly file: string; readonly lab: string; readonly isMovable: boolean },
+  options: ImportOptions,
+): readonly ImportWarning[] {
+  const files = sortByRole(confs, options.role);
+  const folder = dirname(resolve(file));
+  const request = {
+    files,
+    facts: options.facts,
+    environment: options.env,
+    lab,
+    allowOutside: options.allowOutside ?? false,
+  };
+  // A relative path must start from the real folder, which may not exist yet.
+  const toRealPath = (path: string): string =>
+    existsSync(path) ? realpathSync(path) : join(toRealPath(dirname(path)), basename(path));
+  const imported = importLab({ ...request, folder: isMovable ? toRealPath(folder) : undefined });
+  if (!imported.ok)
+    throw new Failure('invalid-lab-file', {
+      diagnostics: imported.error.map(formatDiagnostic).join('\n'),
+      summary: `${pluralize(imported.error.length, 'error')} in ${formatList(confs)}`,
+    });
+  const modes = getDerivedModes(imported.value.inputs, folder);
+  ensureFolder(folder, modes.folder);
+  writeFileSync(file, imported.value.yaml, { mode: modes.file & 0o644 });
+  recordImport(file, files);
+  return imported.value.warnings;
+}
+
+/**
+ * Replaces the arguments that are configuration files, rather than labs, by one lab file that is imported from them. That is
+ * kept with lvslab's state, so that the same files give the same lab in a later command.
+ * @throws Failure if the files have errors.
+ */
+export function importArguments(args: readonly string[], options: ImportOptions): readonly string[] {
+  const files = args.filter(isConfigFile);
+  const [first] = files;
+  if (first === undefined) return args;
+  const id = createHash('sha256')
+    .update(files.map((file) => resolve(file)).join('\0'))
+    .digest('hex')
+    .slice(0, 6);
+  const lab = `${deriveLabName('.').slice(0, 20).replace(/-$/, '')}-${id}`;
+  const file = join(getStateFolder(), 'imports', lab, 'lab.yaml');
+  writeLab(files, { file, lab, isMovable: false }, options);
+  return [file, ...args.filter((arg) => !files.includes(arg))];
+}
+
+/** Like `importArguments`, for a command that takes one lab. */
+export function importSingleLab(args: readonly string[], options: ImportOptions): string {
+  const [lab = '', other] = importArguments(args, options);
+  if (other !== undefined) throw new Failure('several-labs', { lab, other });
+  return lab;
+}
+
+function isConfigFile(argument: string): boolean {
+  if (/\.ya?ml$/.test(argument) || !isFile(argument) || listLabNames().includes(argument)) return false;
+  return !/^lab:/m.test(tryReadConfigText(argument, { allowOutside: true }) ?? 'lab:');
+}
 /** @throws Failure if the file exists or its path contains a symlink, which could point outside the folder. */
 function assertNewPath(folder: string, path: string): void {
   const parts = path.split(sep);
@@ -111,16 +161,4 @@ function deriveLabName(dir: string): string {
     .replace(/-+$/, '')
     .slice(0, 40);
   return slug === '' ? 'imported' : slug;
-}
-
-/** Validates a generated lab file and its companion files before they are written. */
-function validateGeneratedLab(file: string, yaml: string, written: readonly ImportedFile[]): readonly Diagnostic[] {
-  const source = parseLabSource(file, Buffer.from(yaml));
-  if (!source.ok) return source.error;
-  const filesByPath = new Map(written.map((w) => [`./${w.path}`, w]));
-  const lab = resolveLab(source.value, (path) => {
-    const found = filesByPath.get(path);
-    return found ? ok(found) : fail('does not exist');
-  });
-  return lab.ok ? [] : lab.error;
 }

@@ -6,6 +6,7 @@ import { formatUpCommand } from '../../../deploy/diagnose.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
 import { listNodesStoppedByTest } from '../../../deploy/faults/heal.ts';
 import { acquireLabLock } from '../../../deploy/lab-lock.ts';
+import { observeScripts } from '../../../deploy/scripts/observe.ts';
 import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
 import type { ClockOptions } from '../../../verify/scenario/choose-clock.ts';
 import { grepLab } from '../../../verify/scenario/grep.ts';
@@ -61,8 +62,8 @@ export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSele
 }
 
 /** Returns the settings that apply to each lab's test. */
-export function getRunSettings({ keep = false, bail = false, timeout, clock, seed }: TestCommandOptions) {
-  return { keep, bail, bootTimeoutMs: timeout, clock, seed };
+export function getRunSettings({ keep = false, bail = false, timeout, clock, seed, strict }: TestCommandOptions) {
+  return { keep, bail, strict, bootTimeoutMs: timeout, clock, seed };
 }
 
 export function getRepeatPolicy({
@@ -141,12 +142,16 @@ export async function findLab(
     timeoutMs: options.timeout,
   });
   lock?.release();
-  if (!running.lab || !running.fabric?.running)
-    return { lab: loadLab(argument, options, options), alreadyRunning: false };
+  if (!running.lab || !running.fabric?.running || unfinished === 'all') {
+    const lab = loadLab(argument, options, options);
+    return {
+      lab: await observeScripts(engine, lab, { emit, signal, bootTimeoutMs: options.timeout }),
+      alreadyRunning: false,
+    };
+  }
   const stoppedNodes = running.lab.nodes
     .filter((n) => !running.nodes.get(n.name)?.running || unfinished.includes(n.name))
     .map((n) => n.name);
-  if (unfinished === 'all') return { lab: loadLab(argument, options, options), alreadyRunning: false };
   if (stoppedNodes.length > 0) {
     const executor = new LabExecutor(engine, { ...running, lab: running.lab, fabric: running.fabric }, signal);
     const stoppedByTest = await listNodesStoppedByTest(executor);

@@ -21,14 +21,17 @@ export const testCommand = defineCommand({
   arguments: {
     labs: variadicArgument(
       '[labs...]',
-      'Lab names (folders in labs/), paths to lab files, or names of running labs',
+      'Lab names (folders in labs/), lab files, names of running labs, or the configuration files of one cluster',
       'lab or running lab',
     ),
   },
   flags: {
     all: booleanFlag('--all', 'Test all labs in ./labs, but skip those that need DPVS if no build is installed'),
     bundled: booleanFlag('--bundled', 'Like --all, but test the labs that come with lvslab'),
-    strict: booleanFlag('--strict', 'With --all or --bundled: exit with 3 instead of skipping labs that need DPVS'),
+    strict: booleanFlag(
+      '--strict',
+      'Fail on statements that keepalived ignores without effect, and do not skip labs that need DPVS',
+    ),
     jobs: positiveIntegerFlag(
       '-j, --jobs <n>',
       'Number of labs to test in parallel (default: based on CPUs and memory)',
@@ -101,11 +104,12 @@ export const testCommand = defineCommand({
   notes: [
     'Exit codes: 0 all checks passed; 1 a check failed in any run;',
     '2 usage error, invalid lab file, or nothing to test; 3 nothing failed, but a lab cannot run on this host,',
-    'or a check was inconclusive or skipped along with its lab; 130 interrupted.',
+    'a part of your files could not be tested, or a check was inconclusive; 130 interrupted.',
   ],
   examples: [
     'lab test fnat-keepalived',
     'lab test fnat-keepalived --report ./report',
+    'lab test lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg',
     'lab test fnat-keepalived --json',
     'lab test ./my/lab.yaml --watch',
     'lab test --all -j 4 --report ./report',

@@ -21,6 +21,7 @@ import { withReportFolder } from '../report-folder.ts';
 import { tryWriteHtmlReport } from '../report-page.ts';
 import { findPreviousFailures, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
+import { importArguments } from './import.ts';
 import { MODES_BY_FLAG, toFlagName } from './remote-targets.ts';
 import { testMultipleLabs } from './test-many.ts';
 import {
@@ -45,7 +46,7 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
   }
   if (all && args.length > 0) throw new Failure('all-with-lab-names', {});
   const failed = findPreviousFailures(options);
-  let labArguments = args;
+  let labArguments = importArguments(args, options);
   if (all) labArguments = listAllLabs(options);
   else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [];
   if (labArguments.length === 0 && !failed) throw new Failure('no-lab-specified', { command: 'test' });

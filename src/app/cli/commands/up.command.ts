@@ -1,9 +1,15 @@
-import { booleanFlag, commonFlags, defineCommand, negatedFlag, requiredArgument } from '../define-command.ts';
+import { booleanFlag, commonFlags, defineCommand, negatedFlag, variadicArgument } from '../define-command.ts';
 
 export const upCommand = defineCommand({
   name: 'up',
   summary: 'Start a lab, or apply the changes in its files to the running lab',
-  arguments: { lab: requiredArgument('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab') },
+  arguments: {
+    lab: variadicArgument(
+      '<lab...>',
+      'Lab name (a folder in labs/), lab file, or the configuration files of one cluster',
+      'lab',
+    ),
+  },
   flags: {
     ...commonFlags.lab(),
     allowOutside: commonFlags.allowOutside(),

@@ -10,6 +10,7 @@ import { listForwardTargets } from '../../library/forward-target.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { findEdit, startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
 import { withSession } from '../session.ts';
+import { importSingleLab } from './import.ts';
 
 export interface UpCommandOptions extends LabOptions {
   readonly recreate?: boolean;
@@ -20,7 +21,8 @@ export interface UpCommandOptions extends LabOptions {
 }
 
 /** `lab up`: starts a lab or its missing parts, or applies the changes to its files. */
-export async function runUp(argument: string, options: UpCommandOptions): Promise<number> {
+export async function runUp(args: readonly string[], options: UpCommandOptions): Promise<number> {
+  const argument = importSingleLab(args, options);
   const loaded = loadLab(argument, options, { printWarnings: true });
   const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...options });
   let silent: readonly string[] = [];

@@ -3,18 +3,20 @@ import { findDeprecations, lintLab } from '../../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../../config/read.ts';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { listServices } from '../../../core/model/lookup.ts';
+import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import { warnDeprecatedInFile } from '../../../report/terminal/deprecation-warnings.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
+import { importArguments } from './import.ts';
 
-/** `lab validate`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
+/** `lab validate` and `lab lint`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
 export async function runValidate(
   names: readonly string[],
-  options: Pick<LabOptions, 'driver' | 'dpvsPorts' | 'allowOutside'> & { json?: boolean },
+  options: Pick<LabOptions, 'driver' | 'dpvsPorts' | 'allowOutside'> & { json?: boolean; strict?: boolean },
 ): Promise<number> {
-  const results = names.map((name) => {
+  const results = importArguments(names, options).map((name) => {
     const file = findLabFile(name);
     const result = readLabFile(file, options);
     if (result.ok) warnDeprecatedInFile(findDeprecations(result.value));
@@ -24,6 +26,9 @@ export async function runValidate(
       ok: result.ok,
       errors: result.ok ? [] : result.error,
       warnings: result.ok ? lintLab(result.value) : [],
+      notes: result.ok
+        ? [...(lab?.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`), ...result.value.remarks]
+        : [],
       summary: lab ? `${pluralize(lab.nodes.length, 'node')}, ${pluralize(listServices(lab).length, 'service')}` : '',
     };
   });
@@ -32,12 +37,17 @@ export async function runValidate(
     for (const result of results) {
       if (result.ok)
         print(
-          [`${result.file}: valid (${result.summary})`, formatLintWarnings(result.warnings)]
+          [
+            `${result.file}: valid (${result.summary})`,
+            ...result.notes.map(escapeToSingleLine),
+            formatLintWarnings(result.warnings),
+          ]
             .filter((t) => t !== '')
             .join('\n'),
         );
       else printError(result.errors.map(formatDiagnostic).join('\n'));
     }
   }
-  return results.every((r) => r.ok) ? EXIT_CODES.ok : EXIT_CODES.usage;
+  if (!results.every((r) => r.ok)) return EXIT_CODES.usage;
+  return options.strict && results.some((r) => r.warnings[0] ?? r.notes[0]) ? EXIT_CODES.failed : EXIT_CODES.ok;
 }

@@ -3,7 +3,6 @@ import type { LabNode } from '../../../core/model/node.ts';
 import { VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
 import { listKeepalivedScripts } from '../../../nodes/keepalived/scripts.ts';
 import { getTrackerKey } from '../../keepalived/read-trackers.ts';
-import { findScriptDependencies } from '../../keepalived/script-dependencies.ts';
 import { getCommandProgram, stripShell } from '../../keepalived/statements.ts';
 import { type LintFinding, type LintLocation, type LintRule, locateKey } from '../rule.ts';
 import { getUpstreamDirectors } from '../upstream-keepalived.ts';
@@ -20,12 +19,17 @@ function readScript({ files }: LabNode, command: string): string {
   return Buffer.from(files[getCommandProgram(stripShell(command))]?.base64 ?? '', 'base64').toString();
 }
 
+/** Matches a test for a process, whose name is the group. A lint rule cannot run the script. */
+const PROCESS_TEST =
+  /^[^#\n]*?\b(?:killall -(?:s )?0|pkill -0|pidof|pgrep|ps -C|is-active|ps [^|\n]*\| *e?grep)(?: -\S+)* ["']?(?!keepalived)(\w[\w.-]*)/m;
+
 /** Returns the processes whose existence a tracker tests, and whether it also sends a request. */
 function analyzeTracker(node: LabNode, { target, isProcess }: TrackedTarget) {
   if (isProcess) return { processes: [target], sendsRequest: false };
-  const script = readScript(node, target);
-  const { processes, readsResponse } = findScriptDependencies(target, script);
-  return { processes, sendsRequest: readsResponse || /\b(?:curl|wget|nc|socat)\b|\/dev\/tcp\//.test(target + script) };
+  const code = `${target}\n${readScript(node, target)}`;
+  const sendsRequest =
+    /\b(?:curl|wget|nc|socat|mysql|mysqladmin|redis-cli|psql|pg_isready|dig|nslookup)\b|\/dev\/tcp\//.test(code);
+  return { processes: PROCESS_TEST.exec(code)?.slice(1) ?? [], sendsRequest };
 }
 
 function findProcessTrackers(node: LabNode, tracked: readonly TrackedTarget[]): readonly LintFinding[] {

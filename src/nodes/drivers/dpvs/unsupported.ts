@@ -44,8 +44,8 @@ export function validateDpvsService(service: VirtualService): readonly Unsupport
       "DPVS's keepalived does not support PING_CHECK; use another health check",
     ],
     [suspends === 'checks', 'suspend', 'keepalived cannot see addresses assigned in DPVS; remove this key'],
-    [fallsBack, 'fallback', 'DPVS has no scheduler fallback; remove this key'],
-    [hashesPort, 'scheduler', 'DPVS cannot hash the client port'],
+    [fallsBack && service.scheduler !== 'mh', 'fallback', 'in DPVS, only mh has a fallback; remove this key'],
+    [hashesPort && service.scheduler !== 'mh', 'scheduler', 'in DPVS, only mh can hash the client port'],
     [service.passiveHealth && protocol !== 'tcp', 'passive_health', needsTcp],
     [proxyProtocol === 'v1' && protocol !== 'tcp', 'proxy_protocol', `${needsTcp}; use v2`],
     [

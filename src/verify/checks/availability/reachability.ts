@@ -162,7 +162,7 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
 }
 
 /** Checks that a black-box service uses each of its servers that no fault affects. */
-export function planProxiedServersCheck(service: BlackBoxService, { faults, isAsDeclared }: State): Stage {
+export function planProxiedServersCheck(service: BlackBoxService, { lab, faults, isAsDeclared }: State): Stage {
   const affected = faults.flatMap(listFaultNodes);
   const send: Action<RequestBatch> = {
     name: 'send requests to each server',
@@ -194,7 +194,15 @@ export function planProxiedServersCheck(service: BlackBoxService, { faults, isAs
   const expected = `connections reach ${service.servers ? formatList(service.servers) : 'every server that responded at the start'}`;
   return {
     actions: [send],
-    checks: [{ id: 'service.servers', subject: service.name, expected, waitMs: PROXY_RECOVERY_MS, evaluate }],
+    checks: [
+      {
+        id: 'service.servers',
+        subject: service.name,
+        expected,
+        waitMs: PROXY_RECOVERY_MS + (lab.proxyTimers?.recoveryMs ?? 0),
+        evaluate,
+      },
+    ],
   };
 }
 

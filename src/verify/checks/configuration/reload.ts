@@ -1,6 +1,6 @@
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatTableEntryKey } from '../../../nodes/drivers/table-entry.ts';
-import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
+import { KEEPALIVED } from '../../../nodes/keepalived/conf.ts';
 import type { Action } from '../../actions/action.ts';
 import { createChangeAction } from '../../actions/faults.ts';
 import type { DirectorCheckers } from '../../actions/health-checkers.ts';
@@ -23,7 +23,7 @@ const SETTLED_MS = 1000;
 
 /** Checks that a reload applies the configuration and disturbs nothing else. The stages surround the reload. */
 export function planReloadChecks({ lab, fault, heals }: Phase): Record<'before' | 'after', readonly Stage[]> {
-  if (faultDefinitions[fault.kind].losslessReason === undefined) return { before: [], after: [] };
+  if (fault.kind !== 'reload' || fault.program !== KEEPALIVED) return { before: [], after: [] };
   const phase = heals ? 'heal' : 'fault';
   const { node } = fault;
   const { untestedServices = [] } = lab;

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { ImportDocument, toYamlMap } from '../../../../src/config/import/document.ts';
 
 it.each(['0123', 'true', '::/0', 'fd00::', 'a, b: {c} # d', `"it's"`, `${'long '.repeat(30)}\nline`])(
   'writes %j unchanged on a single line',

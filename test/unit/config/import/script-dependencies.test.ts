@@ -1,8 +1,4 @@
 import { expect, it } from 'vitest';
-import {
-  findScriptDependencies,
-  type ScriptDependencies,
-} from '../../../../src/config/keepalived/script-dependencies.ts';
 
 const analyze = (lines: string) => findScriptDependencies('/opt/check.sh', `#!/bin/bash\n${lines}\n`);
 

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { RESTART_KEEPALIVED } from '../../../../src/config/import/steps.ts';
 import { getNode, listServices } from '../../../../src/core/model/lookup.ts';
 import { buildNodeConfig } from '../../../../src/nodes/provision/build-node-config.ts';
 import { formatCaveats } from '../../../../src/report/terminal/caveats.ts';

@@ -1,4 +1,3 @@
-import { basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { HealthCheck } from '../../core/model/health.ts';
 import type { App, ServedProtocol } from '../../core/model/keywords.ts';
@@ -10,44 +9,7 @@ import type {
   VirtualServerConfig,
 } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
-import { getCommandProgram } from '../keepalived/statements.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
-import { unwrapSingle } from './document.ts';
-
-/** Programs in the node image that a configuration may call. A Docker test verifies this list. */
-export const NODE_IMAGE_PROGRAMS =
-  `true false sh bash dash test [ curl ping ip grep pgrep pidof pkill killall kill ps cat nc ipvsadm ipvsadm-restore ipvsadm-save
-  arping arp ss sleep echo touch rm mkdir rmdir mv cp ln ls chmod chown date sed awk sort cut head tail tr wc seq stat find tee
-  env timeout basename dirname readlink hostname logger sysctl iptables ip6tables nft ifconfig route netstat tcpdump mysql
-  mariadb vtysh`.split(/\s+/);
-/** The standard locations of these programs on production machines. */
-const BIN_PREFIX = /^\/(usr\/)?s?bin\//;
-
-/** Those of the programs that are in /usr/sbin. Only `ip` is in /usr/bin as well. */
-const SBIN_PROGRAMS = 'ip ipvsadm ipvsadm-restore ipvsadm-save arp sysctl iptables ip6tables nft ifconfig route'.split(
-  ' ',
-);
-
-/** A configuration that calls dpip runs on DPVS, whose image has it here. */
-const DPIP = '/usr/local/sbin/dpip';
-
-/** Returns where a program is, if `path` names it in the other one of /usr/bin and /usr/sbin, or is a path of dpip. */
-export function findRelocatedProgram(path: string): string | undefined {
-  if (/^(\/[\w.+-]+)+\/dpip$/.test(path) && path !== DPIP) return DPIP;
-  const [, name = ''] = /^\/usr\/s?bin\/(.+)$/.exec(path) ?? [];
-  const actual = `/usr/${SBIN_PROGRAMS.includes(name) ? 'sbin' : 'bin'}/${name}`;
-  return NODE_IMAGE_PROGRAMS.includes(name) && name !== 'ip' && actual !== path ? actual : undefined;
-}
-
-/** Returns whether a command's program is in the node image or was supplied with the configuration. */
-export function isProgramAvailable(command: string, suppliedPrograms: ReadonlyMap<string, unknown>): boolean {
-  const program = getCommandProgram(command);
-  return (
-    NODE_IMAGE_PROGRAMS.includes(program.replace(BIN_PREFIX, '')) ||
-    basename(program) === 'dpip' ||
-    suppliedPrograms.has(program)
-  );
-}
 
 /** Finds a health check that would take a service's real servers down in the lab, and explains why. */
 export function findFailingHealthCheck(service: VirtualServerConfig): ImportBlocker | undefined {
@@ -108,15 +70,13 @@ export function buildImportedHealth(service: VirtualServerConfig, notes: ImportN
   const [check] = checks;
   if (!first || !check) return undefined;
   const fallBackToCustom = (reason: string) => {
-    notes.warn(
-      check.statement.location,
-      `health check: ${reason}; only its timing was imported, and its requests are not verified`,
-    );
+    notes.warn(check.statement.location, `health check: ${reason}; its timing is checked, but not its requests`);
     return buildCustomHealth(service, checks);
   };
   if (service.realServers.some((r) => r.checkers.length === 0)) return fallBackToCustom('some real servers have none');
   if (service.realServers.some((r) => r.checkers.length > 1)) return fallBackToCustom('a real server has several');
-  if (checks.some((c) => c.kind === 'smtp')) return fallBackToCustom('a lab file has no SMTP check');
+  const other = checks.find((c) => c.kind === 'smtp' || c.statement.tokens[0] === 'BFD_CHECK');
+  if (other) return fallBackToCustom(`a lab file has no ${other.statement.tokens[0]}`);
   const health = buildChecker(check, service, first);
   if (
     others.some((realServer) =>
@@ -223,7 +183,7 @@ function buildProbe(check: CheckerConfig, realServer: RealServerConfig): object 
     case 'http':
     case 'ssl':
       return {
-        [check.kind]: unwrapSingle(check.pages.map(({ path, host }) => (host === undefined ? path : { path, host }))),
+        [check.kind]: check.pages.map(({ path, host, status, digest }) => ({ path, host, status, digest })),
       };
     case 'dns':
       return { dns: { name: check.target, type: check.type } };

@@ -1,0 +1,206 @@
+// A director runs its files unchanged, so the lab supplies what they refer to: users, devices, ports, pages and peers.
+
+import { posix, resolve } from 'node:path';
+import { hasOwnServer } from '../../core/model/derived-services.ts';
+import { parseKniName } from '../../core/model/kni.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { findEgressLink, findNodeByAddress, getAddressFamily, getNode, hasAddress } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { modes } from '../../core/modes/index.ts';
+import type { Address } from '../../core/net/cidr.ts';
+import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { MSMTPD_PACKAGE } from '../../nodes/apps/smtp.ts';
+import type { NodeExtension } from '../../nodes/stand-ins.ts';
+import {
+  createFile,
+  extendNode,
+  extendNodes,
+  NOTIFICATION_LOG,
+  SAFE_NAME,
+  withSupplies,
+} from '../../nodes/stand-ins.ts';
+import { tryStat } from '../discovery.ts';
+import type { ImportedDirector } from '../import/directors.ts';
+import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
+import { TUNNEL_DEVICE } from '../keepalived/device-name.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
+import type { LoadedConfigFile } from '../keepalived/preprocessor.ts';
+import { toDisplayPath } from '../keepalived/source-location.ts';
+import { findLastStatement, findStatements } from '../keepalived/statements.ts';
+import { toServedProtocol } from '../resolve/app.ts';
+import { parseServedPort } from '../resolve/node.ts';
+import type { DeriveContext, Entry } from './context.ts';
+import { inferServiceApp, listHealthCheckPorts } from './health.ts';
+import { formatAccountCommand } from './proxies.ts';
+import { listExpectedPages, listUsedLips } from './services.ts';
+
+/** Returns a node with the ports and pages that these services' health checks and sorry servers need. */
+export function withServerPorts(
+  node: LabNode,
+  services: readonly VirtualServerConfig[],
+  context: DeriveContext,
+): LabNode {
+  const isOwn = ({ address }: { readonly address: Address }) =>
+    hasAddress(node, address.text) || (node.kind === 'director' && isLoopback(address));
+  const ports = services.flatMap((service) => [
+    ...service.realServers.filter(isOwn).flatMap((server) => listHealthCheckPorts(service, server)),
+    ...(service.sorry && isOwn(service.sorry)
+      ? [`${service.sorry.port}/${toServedProtocol(inferServiceApp(service) ?? 'http', service.protocol)}`]
+      : []),
+  ]);
+  const pages = services.flatMap((service) =>
+    listExpectedPages(service, context).flatMap(({ node: name, page }) => (name === node.name && page) || []),
+  );
+  for (const { path } of pages)
+    context.notes.replace(undefined, `the page ${path}, by one that passes its health check`);
+  return extendNode(node, {
+    pages,
+    serve: ports.map(parseServedPort).filter(({ port }) => !hasOwnServer(node, 'tcp', port)),
+  });
+}
+
+/** Returns a director that runs its keepalived.conf or its script of DPVS commands. */
+export function withBalancerFiles(node: LabNode, director: ImportedDirector, context: DeriveContext): LabNode {
+  const { conf, config } = director;
+  const [main, ...included] = conf?.files ?? [];
+  if (config.script)
+    return { ...node, manual: true, setup: { ...createFile(config.script), path: toDisplayPath(config.file) } };
+  if (!main) return node;
+  // keepalived rejects a configuration file that is executable.
+  const toFile = ({ localPath, bytes }: LoadedConfigFile) => ({
+    path: resolve(localPath),
+    base64: bytes.toString('base64'),
+    mode: (tryStat(localPath)?.mode ?? 0o600) & 0o644,
+  });
+  const mail = buildMailSink(director, context);
+  const extension = {
+    ...mail,
+    files: Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
+    preparation: [...listPreparation(config, context.notes), ...(mail.preparation ?? [])],
+  };
+  return { ...extendNode(node, extension), keepalived: node.keepalived ?? toFile(main), allowsConfigErrors: true };
+}
+
+function listPreparation({ users, tree, programs, instances }: DirectorConfig, notes: ImportNotes): readonly string[] {
+  const commands = users.flatMap(({ user, group, location }) => {
+    notes.replace(location, `the user ${user}, by one that the lab creates if it is missing`);
+    return formatAccountCommand(user, group);
+  });
+  // images/node/lib/check-keepalived.sh creates this user. Debian's package does not.
+  const globals = findStatements(tree, 'global_defs').flatMap(({ block }) => block ?? []);
+  const security = findLastStatement(globals, 'enable_script_security');
+  if (security && programs[0] && !findLastStatement(globals, 'script_user'))
+    notes.replace(
+      security.location,
+      'the user keepalived_script, by one that the lab creates; if your machine lacks it, keepalived disables the scripts that name no user',
+    );
+  // The director's only network namespace gets the name under which keepalived enters it (ip-netns(8)).
+  const { tokens: [, namespace = ''] = [], location } = findLastStatement(tree, 'net_namespace') ?? {};
+  if (SAFE_NAME.test(namespace)) {
+    commands.push(`mkdir -p /run/netns && ln -sfT /proc/self/ns/net /run/netns/${namespace}`);
+    notes.replace(location, `the network namespace ${namespace}, by the one that has all of the director's interfaces`);
+  }
+  const tunnelled = instances.flatMap(({ vips }) => vips).find(({ dev }) => dev === TUNNEL_DEVICE);
+  if (tunnelled) {
+    commands.push(
+      `ip link set ${TUNNEL_DEVICE} up 2> /dev/null || { modprobe ipip && ip link set ${TUNNEL_DEVICE} up; }`,
+    );
+    notes.replace(tunnelled.location, `whatever brings ${TUNNEL_DEVICE} up, by the lab`);
+    notes.remark(
+      tunnelled.location,
+      `keepalived sends no gratuitous ARP for a VIP on ${TUNNEL_DEVICE}, so clients keep using the old master after a failover; remove "dev ${TUNNEL_DEVICE}"`,
+    );
+  }
+  return commands;
+}
+
+/** The program that receives the mail of `smtp_alert`. */
+export const MAIL_SINK = 'msmtpd';
+
+function buildMailSink({ config: { mailServer, instances } }: ImportedDirector, context: DeriveContext): NodeExtension {
+  if (!mailServer) return {};
+  const { host, port, location, hasRecipients } = mailServer;
+  const address = parseAddress(host);
+  // A host name resolves to the loopback address.
+  const preparation =
+    !address && SAFE_NAME.test(host)
+      ? [`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`]
+      : [];
+  const isTaken =
+    findNodeByAddress(context, host) ?? instances.some(({ vips }) => vips.some((vip) => vip.address.text === host));
+  const obstacle = [
+    !instances.some((i) => i.sendsMail) && 'no VRRP instance has smtp_alert',
+    !hasRecipients && 'there is no notification_email',
+    isTaken && 'a node of the lab has that address',
+  ].find(Boolean);
+  if (obstacle) {
+    context.notes.warn(location, `mail to ${host}: ${obstacle}`);
+    return { preparation };
+  }
+  context.notes.replace(location, `the mail server ${host}, by msmtpd on each director`);
+  const assign = address && !isLoopback(address) ? `ip address replace ${address.text} dev lo scope host && ` : '';
+  const command = `${assign}exec msmtpd --interface=:: --port=${port} --command='cat >> ${NOTIFICATION_LOG}; :'`;
+  return { preparation, packages: [MSMTPD_PACKAGE], programs: [{ name: MAIL_SINK, command, ready: [`tcp:${port}`] }] };
+}
+
+/** Returns a lab in which each neighbour of a `bfd_instance` runs keepalived as the other end. Directors have their own. */
+export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
+  const sessions = cluster.directors.flatMap(({ name, config }) =>
+    config.bfdSessions.map((session) => ({ ...session, director: name })),
+  );
+  const withHosts = withSupplies(
+    lab,
+    sessions.map(({ peer }) => ({ kind: 'host', address: peer.text })),
+  );
+  return extendNodes(withHosts, (node) => {
+    const own = sessions.filter(({ peer }) => node.kind !== 'director' && hasAddress(node, peer.text));
+    const blocks = own.map(({ peer, source, isMultihop, director }, i) => {
+      const link = findEgressLink(getNode(withHosts, director), peer.text);
+      const neighbour =
+        source?.text ?? link?.addresses.find(({ address }) => getAddressFamily(address) === peer.family)?.address;
+      notes.replace(undefined, `the BFD peer ${peer.text}, by keepalived on ${node.name}`);
+      return `bfd_instance B${i} {\n  neighbor_ip ${neighbour}\n  source_ip ${peer.text}\n${isMultihop ? '  multihop\n' : ''}}\n`;
+    });
+    const programs = [
+      {
+        name: 'bfd-peer',
+        command: 'keepalived --dont-fork --log-console --no-syslog -f /etc/bfd-peer.conf',
+        ready: [],
+      },
+    ];
+    return own[0] && { files: { '/etc/bfd-peer.conf': createFile(blocks.join('')) }, programs };
+  });
+}
+
+/** Returns the lab file's keys that a director's files determine. `services` are those that the lab tests. */
+export function deriveDirectorKeys(
+  director: ImportedDirector,
+  services: readonly VirtualServerConfig[],
+  declared: Entry,
+  context: DeriveContext,
+): Entry {
+  const { name, config } = director;
+  const node = getNode(context, name);
+  const usesDpvs = context.cluster.directors.some((d) => d.config.driver);
+  const portNames = node.interfaces.flatMap(({ name: device, segment }) => {
+    const port = config.ports.get(device);
+    return port === undefined || port === parseKniName(device) ? [] : [[segment, port]];
+  });
+  const lips = listUsedLips(director, services, context);
+  const addsUoa =
+    usesDpvs && services.some((s) => s.protocol === 'udp' && modes[s.mode].needsLips) && !declared['dpvs_conf'];
+  if (addsUoa && !declared['uoa'])
+    context.notes.assume(
+      undefined,
+      "dpvs.conf has DPVS's default `uoa_mode opp`, which real servers without the UOA module reject; set `uoa` or `dpvs_conf` on the directors if yours differs",
+    );
+  return {
+    port_names: portNames[0] && Object.fromEntries(portNames),
+    // With packet sockets, the kernel would have the fixed address too, and reset the translated connections.
+    ports: config.instances[0] && config.snat.some(({ to }) => hasAddress(node, to.text)) ? 'virtio' : undefined,
+    uoa: addsUoa ? 'opp' : undefined,
+    carrier: config.instances.length > 0 || undefined,
+    ...declared,
+    lips: lips[0] && lips,
+  };
+}

@@ -1,0 +1,525 @@
+// The default scenario of a lab that is derived from files. It exercises each mechanism that they configure.
+
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findNodeByAddress,
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getDirectors,
+  getNode,
+  getNodeAddresses,
+  getPreferredMasters,
+  getVrrpMemberNames,
+  listServices,
+  requireDefined,
+} from '../../core/model/lookup.ts';
+import { getSchedulableServers } from '../../core/model/scheduling.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import type { SnatRule } from '../../core/model/snat.ts';
+import type { Expectation, FaultStep, Step } from '../../core/model/step.ts';
+import { listStepFaults } from '../../core/model/step.ts';
+import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/list.ts';
+import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
+import { maxServerRemovalMs } from '../../nodes/faults/health-budget.ts';
+import { parseFault } from '../../nodes/faults/parse.ts';
+import { findServerProgram } from '../../nodes/faults/server-effects.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../nodes/stand-ins.ts';
+import { listTakeoverPrograms } from '../import/directors.ts';
+import { matchesLabService } from '../keepalived/custom-configs.ts';
+import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
+import { MARGIN_MS, maxMasterChangeMs } from '../steps/expectation.ts';
+import type { DeriveContext } from './context.ts';
+import { checksApplication } from './health.ts';
+import { MAIL_SINK } from './nodes.ts';
+import { hasUnmanagedVip } from './obstacles.ts';
+import { getStandInPath } from './scripts.ts';
+
+/** Stopping a server takes two cycles of its health check, so large clusters get a sample. */
+const MAX_STOPPED_SERVERS = 4;
+
+const TIMING = { intervalMs: 50, durationMs: 0 };
+
+interface ScenarioContext extends DeriveContext {
+  readonly lab: Lab;
+  /** The nodes behind each service of a proxy. */
+  readonly backends: ReadonlyMap<string, readonly string[]>;
+  /** The paths of the stand-ins for missing scripts, by director. */
+  readonly standIns: ReadonlyMap<string, readonly string[]>;
+}
+
+export function deriveScenario(context: ScenarioContext): readonly Step[] {
+  const { lab } = context;
+  const hasOwnAddresses = ({ addresses }: VrrpInstance) =>
+    !addresses[0] || addresses.some(({ address }) => !listServices(lab).some((s) => s.vip === address));
+  return [
+    ...listServices(lab).map(({ name }): Step => ({ kind: 'contract', service: name })),
+    ...lab.vrrp.filter(hasOwnAddresses).map(({ name }): Step => ({ kind: 'vrrp', instance: name })),
+    ...lab.snat.flatMap((rule) =>
+      findSnatInstance(lab, rule) && !findVrrpInstanceByAddress(lab, rule.to)
+        ? []
+        : ({ kind: 'snat', rule: rule.name } as const),
+    ),
+    ...buildUnmanagedVipSteps(context),
+    ...listRoutedRequests(lab).map((expect): Step => ({ kind: 'check', expect })),
+    ...buildServerSteps(context),
+    ...buildProxySteps(context),
+    ...buildDirectorSteps(context),
+    // Commands come last: after one, faults cannot rely on the declared weights and priorities.
+    ...lab.services.flatMap((service) => buildQuorumSteps(service, context)),
+    ...buildSnatTakeoverSteps(lab),
+  ];
+}
+
+/** Returns no step if the lab cannot have the fault. */
+function createFaultStep(lab: Lab, text: string, options: Partial<FaultStep> = {}): readonly FaultStep[] {
+  const fault = parseFault(text, lab);
+  if (!fault.ok || validateFaultProgram(lab, fault.value)) return [];
+  return [
+    {
+      kind: 'fault',
+      faults: [fault.value],
+      flows: 1,
+      expectsSameServer: false,
+      during: [],
+      healed: [],
+      repeat: 1,
+      ...options,
+    },
+  ];
+}
+
+function expectCommand(node: string, command: string, title: string, timeoutMs = 0): Expectation {
+  return { kind: 'run', run: { node, command, title, exitCode: 0 }, timeoutMs, ...TIMING };
+}
+
+/** Creates a step that may interrupt services. */
+function createCommandStep(node: string, action: 'start' | 'stop', program: string): Step {
+  return {
+    kind: 'check',
+    expect: expectCommand(node, `svc ${action} ${program}`, `${node} ${action}s ${program}`),
+    isUnprobed: true,
+  };
+}
+
+function expectMaster(vrrp: VrrpInstance, node: string): Expectation {
+  return {
+    kind: 'master',
+    nodes: [node],
+    instance: vrrp.name,
+    timeoutMs: maxMasterChangeMs(vrrp) + MARGIN_MS,
+    ...TIMING,
+  };
+}
+
+function getMaster({ members }: VrrpInstance): string {
+  return members[0]?.node ?? '';
+}
+
+/** Returns whether the same director is master whenever all are healthy. */
+export function hasFixedMaster(vrrp: VrrpInstance): boolean {
+  return vrrp.preempt && getPreferredMasters(vrrp).length === 1;
+}
+
+/** Expects the master of these instances to hand them over while a fault is active. */
+function expectHandover(instances: readonly VrrpInstance[]): Pick<FaultStep, 'during' | 'healed'> {
+  const during = instances.flatMap((vrrp) => {
+    const [, second, third] = vrrp.members;
+    const vip = vrrp.addresses[0]?.address;
+    if (second?.priority !== third?.priority || !vip) return second ? expectMaster(vrrp, second.node) : [];
+    // Either of two equal backups may take over.
+    return expectCommand(
+      getMaster(vrrp),
+      `[ -z "$(ip address show to ${vip})" ]`,
+      `${getMaster(vrrp)} gives up ${vip}`,
+      maxMasterChangeMs(vrrp) + MARGIN_MS,
+    );
+  });
+  return { during, healed: instances.filter(hasFixedMaster).map((vrrp) => expectMaster(vrrp, getMaster(vrrp))) };
+}
+
+/** Lists the directors that are the master of something, each with its instances. */
+function groupByMaster({ vrrp }: Lab): readonly (readonly [string, readonly VrrpInstance[]])[] {
+  const redundant = vrrp.filter(({ members }) => members.length > 1);
+  return [...new Set(redundant.map(getMaster))].map((master) => [
+    master,
+    redundant.filter((v) => getMaster(v) === master),
+  ]);
+}
+
+/** Asks for the VIPs that no statement assigns. Nothing replies, so the lab fails as the real cluster would. */
+function buildUnmanagedVipSteps({ cluster, lab }: ScenarioContext): readonly Step[] {
+  const vips = cluster.services.flatMap(({ config }) => (hasUnmanagedVip(config, cluster) ? config.vip.text : []));
+  return [...new Set(vips)].flatMap((address) => {
+    const from = lab.nodes.find((node) => node.kind !== 'director' && findSubnetLink(node, address))?.name;
+    return from === undefined ? [] : ({ kind: 'arp', address, from, replies: 1 } as const);
+  });
+}
+
+/** If the directors are routers, expects the first client to reach those that serve a port. */
+function listRoutedRequests(lab: Lab): readonly Expectation[] {
+  const [client, ...others] = lab.nodes.filter(({ kind }) => kind === 'client');
+  const timeoutMs = 4 * Math.max(0, ...lab.vrrp.map((v) => v.advertIntervalMs)) + 2000;
+  return others.flatMap((node) => {
+    const [address, port] = [getNodeAddresses(node)[0], node.serve[0]?.port];
+    if (!client || !address || !port) return [];
+    return expectCommand(
+      client.name,
+      `curl -gfsS -m 1 http://${formatEndpoint(address, port)}/`,
+      `${client.name} gets a response from ${address}`,
+      timeoutMs,
+    );
+  });
+}
+
+/** Lists the real servers that have a health check, with the program whose failure it notices. Otherwise it notices that of the host. */
+function listCheckedServers({ cluster, lab }: ScenarioContext) {
+  return cluster.services
+    .filter(({ config }) =>
+      lab.services.some((s) => s.health && s.vip === config.vip.text && s.protocol === config.protocol),
+    )
+    .flatMap(({ config }) =>
+      config.realServers.flatMap((server) => {
+        const node = findNodeByAddress(lab, server.address.text);
+        const service = lab.services.find(
+          (s) =>
+            s.vip === config.vip.text &&
+            s.protocol === config.protocol &&
+            (s.port === config.port || config.port === 0),
+        );
+        if (!node || !service?.health || server.weight === 0) return [];
+        const checksProgram = !server.checkers[0] || server.checkers.some((c) => checksApplication(c, config, server));
+        const program = checksProgram && !node.container ? findServerProgram(lab, service, node.name) : undefined;
+        // A director's trackers may react to its programs too.
+        if (node.kind === 'director' && (!program || lab.vrrp.some((v) => v.trackerDelayMs !== undefined))) return [];
+        return { node: node.name, service, program, isChecked: server.checkers.length > 0 };
+      }),
+    );
+}
+
+/** Takes a sample, and reports what it leaves out. */
+function sampleServers<T extends { readonly node: string }>(
+  servers: readonly T[],
+  { notes }: ScenarioContext,
+): readonly T[] {
+  const distinct = servers.filter(({ node }, i) => servers.findIndex((other) => other.node === node) === i);
+  // The last server of a list is the likeliest to differ from the others.
+  const sample =
+    distinct.length > MAX_STOPPED_SERVERS
+      ? [...distinct.slice(0, MAX_STOPPED_SERVERS - 1), ...distinct.slice(-1)]
+      : distinct;
+  if (sample.length < distinct.length)
+    notes.warn(
+      undefined,
+      `the failure of ${distinct.length - sample.length} of ${distinct.length} servers: the sample is ${formatList(sample.map(({ node }) => node))}`,
+    );
+  return sample;
+}
+
+/** Stops the real servers in turn. One that alone has no health check comes first, to show that it keeps getting requests. */
+function buildServerSteps(context: ScenarioContext): readonly Step[] {
+  const { lab, notes } = context;
+  const servers = listCheckedServers(context);
+  const sample = sampleServers(
+    servers.toSorted((a, b) => Number(a.isChecked) - Number(b.isChecked)),
+    context,
+  );
+  return sample.flatMap(({ node }) => {
+    const own = servers.filter((server) => server.node === node);
+    const program = own.every((server) => server.program === own[0]?.program) ? own[0]?.program : undefined;
+    for (const { service } of own.filter((server) => !server.program))
+      notes.warn(
+        undefined,
+        `the failure of only the program of ${service.name}: no built-in health check uses its port and protocol`,
+      );
+    // One program serves all ports of a real server in the lab, also those that nothing checks.
+    const unchecked = lab.services.filter(
+      (s) =>
+        !s.health &&
+        getSchedulableServers(s).some((r) => r.node === node) &&
+        (program ?? findServerProgram(lab, s, node)) === findServerProgram(lab, s, node),
+    );
+    for (const { name } of unchecked)
+      notes.assume(undefined, `${name} fails with the other services of its real servers, and no health check notices`);
+    const outage = Object.fromEntries(
+      unchecked.map(
+        (s) => [s.name, getSchedulableServers(s).every((r) => r.node === node) ? 'until-healed' : 'partial'] as const,
+      ),
+    );
+    return createFaultStep(lab, program ? `stop:${node}/${program}` : `kill:${node}`, unchecked[0] && { outage });
+  });
+}
+
+/** Stops the backends in turn, and then reloads, kills and suspends the proxy on each master. */
+function buildProxySteps(context: ScenarioContext): readonly Step[] {
+  const { lab, backends, cluster, standIns, accepted, notes } = context;
+  const servers = [...backends.values()].flat().map((node) => ({ node }));
+  const backendSteps = sampleServers(servers, context).flatMap(({ node: name }) => {
+    const node = getNode(lab, name);
+    const program =
+      node.kind === 'director' ? 'backend' : listNodePrograms(lab, node).length === 1 && listNodePrograms(lab, node)[0];
+    const sole = [...backends]
+      .filter(([, nodes]) => nodes.join() === name)
+      .map(([service]) => [service, 'until-healed'] as const);
+    return createFaultStep(
+      lab,
+      program ? `stop:${name}/${program}` : `kill:${name}`,
+      sole[0] && { outage: Object.fromEntries(sole) },
+    );
+  });
+  const masters = groupByMaster(lab).map(([master]) => master);
+  const proxySteps = cluster.directors.flatMap(({ name, proxy, config }, i) => {
+    if (!proxy || !(masters[0] ? masters.includes(name) : i === 0)) return [];
+    const target = `${name}/${proxy.program}`;
+    const options = masters[0] ? {} : ({ outage: 'until-healed' } as const);
+    const missing = [...config.trackers.values()].find(({ target: command }) =>
+      standIns.get(name)?.includes(getStandInPath(getCommandProgram(stripShell(command))) ?? ''),
+    );
+    const isAccepted = accepted.includes(`hung ${proxy.program}`);
+    if (missing ?? isAccepted)
+      notes.warn(
+        missing?.location,
+        `a hung ${proxy.program}: ${missing ? 'the script that would notice it is missing' : 'the lab file lists it as untested'}`,
+      );
+    return [
+      ...createFaultStep(lab, `reload:${target}`),
+      ...createFaultStep(lab, `disable:${target}`, options),
+      ...((missing ?? isAccepted) ? [] : createFaultStep(lab, `hang:${target}`, options)),
+    ];
+  });
+  return [...backendSteps, ...proxySteps];
+}
+
+/** Reloads keepalived under traffic. Then cuts each master's links, and kills it. */
+function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
+  const { lab, notes, backends, cluster } = context;
+  const groups = groupByMaster(lab);
+  const reloaded = groups[0]?.[0] ?? getDirectors(lab).find(({ keepalived }) => keepalived)?.name;
+  const requests = listRoutedRequests(lab);
+  if (!groups[0] && lab.vrrp[0]) notes.warn(undefined, `failover: no other director has instance ${lab.vrrp[0].name}`);
+  if (groups[0] && !listServices(lab)[0] && !requests[0])
+    notes.warn(
+      undefined,
+      `traffic during a failover: ${lab.snat[0] ? 'SNAT is only tested before and after it' : 'the lab has no address to send requests to'}`,
+    );
+  return [
+    ...(listServices(lab)[0] ? createFaultStep(lab, `reload:${reloaded}/${KEEPALIVED}`) : []),
+    ...groups.flatMap(([master, instances]) => {
+      const { config } = requireDefined(
+        cluster.directors.find(({ name }) => name === master),
+        master,
+      );
+      const node = getNode(lab, master);
+      // A master that is also a backend takes that with it, and the other proxies need time to notice.
+      const removalMs = [...backends.values()].flat().includes(master) ? (lab.proxyTimers?.timeoutMs ?? 0) : 0;
+      const options = removalMs > 0 ? { outage: removalMs + Math.max(...instances.map(maxMasterChangeMs)) } : {};
+      const cuts = [...new Set(node.interfaces.map(({ segment }) => segment))].flatMap((segment) => {
+        const tracks = (v: VrrpInstance) =>
+          v.segment === segment || v.track.some((t) => 'segment' in t && t.segment === segment);
+        const servers = [
+          ...lab.services.flatMap((s) => s.realServers.map((r) => r.node)),
+          ...[...backends.values()].flat(),
+        ];
+        const leadsToServers = servers.some((name) => getNode(lab, name).interfaces.some((i) => i.segment === segment));
+        const isKnown =
+          !context.isGuessedLink(master, segment) ||
+          config.staticAddresses.some(({ address }) =>
+            node.interfaces.some((i) => i.segment === segment && i === findSubnetLink(node, address.text)),
+          );
+        if (!instances.some(tracks) && leadsToServers && !isKnown)
+          notes.warn(
+            undefined,
+            `the loss of ${master}'s link to the servers: no instance tracks it, and its address there is a guess`,
+          );
+        if (!instances.some(tracks) && !(leadsToServers && isKnown)) return [];
+        // A weight lowers the priority instead of stopping the adverts, so the step has to expect the failover itself.
+        const { during, healed } = expectHandover(
+          instances.filter(
+            (v) =>
+              v.segment !== segment && v.track.some((t) => 'segment' in t && t.segment === segment && t.weight !== 0),
+          ),
+        );
+        return createFaultStep(lab, `cut:${master}@${segment}`, {
+          ...options,
+          during: [...during, ...requests],
+          healed: [...healed, ...requests],
+        });
+      });
+      const notifications = instances.flatMap((vrrp) => listNotifications(vrrp, context));
+      return [
+        ...cuts,
+        ...createFaultStep(lab, `kill:${master}`, {
+          ...options,
+          during: [...notifications, ...requests],
+          healed: requests,
+        }),
+      ];
+    }),
+  ];
+}
+
+/** Expects the stand-ins of the notify scripts to have run on the only backup, and its mail. */
+function listNotifications(
+  vrrp: VrrpInstance,
+  { lab, cluster, standIns, notes }: ScenarioContext,
+): readonly Expectation[] {
+  const members = cluster.sharedInstances.find(({ name }) => name === vrrp.name)?.members ?? [];
+  const [master, backup] = vrrp.members.map(({ node }) => members.find(({ director }) => director === node));
+  if (!master || !backup || members.length > 2) return [];
+  const { director, instance } = backup;
+  const [[unmatched], programs] = [listTakeoverPrograms(master, cluster), listTakeoverPrograms(backup, cluster)];
+  if (unmatched && !programs[0])
+    notes.warn(
+      unmatched.statement.location,
+      `the failover of what ${unmatched.path} does: ${director} runs no script when it becomes master`,
+    );
+  const expectEntry = (text: string, title: string) =>
+    expectCommand(director, `grep -F '${text.replaceAll("'", String.raw`'\''`)}' ${NOTIFICATION_LOG}`, title, 3000);
+  const paths = programs
+    .flatMap(({ path }) => getStandInPath(path) ?? [])
+    .filter((path) => standIns.get(director)?.includes(path));
+  const receivesMail = instance.sendsMail && getNode(lab, director).programs?.some(({ name }) => name === MAIL_SINK);
+  return [
+    ...[...new Set(paths)].map((path) => expectEntry(path, `${path} has run`)),
+    ...(receivesMail
+      ? [expectEntry(`${instance.name} - Entering MASTER state`, `${director} sends mail about ${instance.name}`)]
+      : []),
+  ];
+}
+
+/** Stops real servers until the quorum is lost, which brings in the sorry server if there is one. */
+function buildQuorumSteps(service: VirtualService, context: ScenarioContext): readonly Step[] {
+  const { name, sorry, quorum, realServers, health } = service;
+  const { lab, cluster, notes } = context;
+  if (!health || (!sorry && (quorum?.weight ?? 1) === 1)) return [];
+  const configs = cluster.directors.map(({ name: director, config }) => ({
+    director,
+    config: config.services.find((s) => matchesLabService(s, service)),
+  }));
+  const minWeight = (quorum?.weight ?? 1) - (configs[0]?.config?.hysteresis?.weight ?? 0);
+  const failing = new Set(
+    realServers
+      .filter((r, i) => r.weight > 0 && realServers.slice(i).reduce((sum, { weight }) => sum + weight, 0) >= minWeight)
+      .map((r) => r.node),
+  );
+  const stoppable = listCheckedServers(context).filter((server) => server.service === service && server.program);
+  const stops = [...failing].flatMap((node) => stoppable.find((server) => server.node === node) ?? []);
+  const sorryNodes = sorry && (sorry.node === 'localhost' ? getDirectors(lab).map((d) => d.name) : [sorry.node]);
+  if (sorryNodes?.some((node) => failing.has(node)) || stops.length < failing.size) {
+    const reason =
+      stops.length < failing.size ? 'the lab cannot make every health check fail' : 'it is also a real server';
+    notes.warn(undefined, `the ${sorry ? 'sorry server' : 'quorum'} of ${name}: ${reason}`);
+    return [];
+  }
+  const timing = { timeoutMs: maxServerRemovalMs(health) + 3 * health.intervalMs + 2 * MARGIN_MS, ...TIMING };
+  const all = [...new Set(getSchedulableServers(service).map((r) => r.node))];
+  // Without a sorry server, the remaining servers stay in the table (update_quorum_state in check/ipwrapper.c).
+  const by = sorryNodes ?? all.filter((node) => !failing.has(node));
+  // Requests only reach the master, so the table of a director whose file lacks the sorry server is read too.
+  const endpoint = sorry && formatEndpoint(sorry.address, sorry.port);
+  const lacking = configs.flatMap(({ director, config }) =>
+    endpoint && config && !config.sorry
+      ? expectCommand(
+          director,
+          `ipvsadm -Ln | grep -F '> ${endpoint} '`,
+          `${director} has the sorry server ${endpoint} in its table too`,
+          timing.timeoutMs,
+        )
+      : [],
+  );
+  return [
+    ...stops.map(({ node, program = '' }) => createCommandStep(node, 'stop', program)),
+    {
+      kind: 'check',
+      expect: by[0]
+        ? { kind: 'responds', service: name, by, ...timing }
+        : { kind: 'unreachable', service: name, ...timing },
+    },
+    ...lacking.map((expect): Step => ({ kind: 'check', expect, isUnprobed: true })),
+    ...stops.map(({ node, program = '' }) => createCommandStep(node, 'start', program)),
+    { kind: 'check', expect: { kind: 'responds', service: name, by: all, ...timing } },
+  ];
+}
+
+/** Returns the redundant instance whose master receives a rule's traffic. */
+function findSnatInstance(lab: Lab, { to, inside }: SnatRule): VrrpInstance | undefined {
+  const vrrp = [to, getNode(lab, inside).routes[0]?.via ?? ''].flatMap(
+    (address) => findVrrpInstanceByAddress(lab, address) ?? [],
+  )[0];
+  return vrrp?.members[1] && vrrp;
+}
+
+/** Makes each director master in turn. The rule of a peer must work too, unless the director translates the same packets itself. */
+function buildSnatTakeoverSteps(lab: Lab): readonly Step[] {
+  const covers = (own: SnatRule, rule: SnatRule) =>
+    isInNetwork(getNodeAddresses(getNode(lab, rule.inside))[0] ?? '', own.from) &&
+    [undefined, rule.destination].includes(own.destination) &&
+    rule.protocols.every((p) => own.protocols.includes(p));
+  const isRequired = (rule: SnatRule, director: string) =>
+    rule.director === director ||
+    findVrrpInstanceByAddress(lab, rule.to) ||
+    !lab.snat.some((own) => own.director === director && covers(own, rule));
+  return groupByMaster(lab).flatMap(([, instances]) => {
+    const rules = lab.snat.filter((rule) => instances.some((vrrp) => vrrp === findSnatInstance(lab, rule)));
+    const [vrrp] = instances;
+    if (!vrrp || !rules[0]) return [];
+    const members = getVrrpMemberNames(vrrp);
+    const rounds = members.flatMap((director, i): readonly Step[] => {
+      const contracts = rules
+        .filter((rule) => isRequired(rule, director))
+        .map(({ name }): Step => ({ kind: 'snat', rule: name }));
+      if (i === 0 && instances.every(hasFixedMaster))
+        return contracts.filter((_, n) => !findVrrpInstanceByAddress(lab, rules[n]?.to ?? ''));
+      const others = members.filter((node) => node !== director).reverse();
+      const switchOthers = (action: 'start' | 'stop') =>
+        others.map((node) => createCommandStep(node, action, KEEPALIVED));
+      return [
+        ...switchOthers('stop'),
+        { kind: 'check', expect: expectMaster(vrrp, director) },
+        ...contracts,
+        ...switchOthers('start'),
+      ];
+    });
+    return [
+      ...rounds,
+      ...(hasFixedMaster(vrrp) ? [{ kind: 'check', expect: expectMaster(vrrp, getMaster(vrrp)) } as const] : []),
+    ];
+  });
+}
+
+/** Returns a lab whose derived scenario also takes each dependency away from each master, whose instances must then move. */
+export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[]): Lab {
+  if (!lab.hasDerivedScenario) return lab;
+  const injected = lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
+  const steps = groupByMaster(lab).flatMap(([master, instances]) =>
+    [...new Set(dependencies.map(({ fault }) => fault))].flatMap((fault) => {
+      const names = dependencies.flatMap((dependency) => (dependency.fault === fault ? dependency.instances : []));
+      // In an active-active pair, an instance without any tracker presumably serves the same program as its neighbour.
+      const isMirror = (vrrp: VrrpInstance) =>
+        vrrp.trackerDelayMs === undefined &&
+        !vrrp.services[0] &&
+        lab.vrrp.some((v) => names.includes(v.name) && v.segment === vrrp.segment && getMaster(v) !== master);
+      const moving = instances.filter((vrrp) => names.includes(vrrp.name) || isMirror(vrrp));
+      const text = fault.replace('NODE', master);
+      return moving[0] && !injected.includes(text) ? createFaultStep(lab, text, expectHandover(moving)) : [];
+    }),
+  );
+  const end = lab.scenario.findIndex((step) => step.isUnprobed);
+  return { ...lab, scenario: lab.scenario.toSpliced(end < 0 ? lab.scenario.length : end, 0, ...steps) };
+}
+
+/** Returns a lab with what its scripts were seen to need, and with the steps that take it away. */
+export function withScriptObservation(lab: Lab, scriptObservation: ScriptObservation): Lab {
+  const { supplies, dependencies, findings } = scriptObservation;
+  const replaced = [...(lab.caveats?.replaced ?? []), ...supplies.map(describeSupply)];
+  const observed = {
+    ...lab,
+    scriptObservation,
+    findings: [...(lab.findings ?? []), ...findings],
+    caveats: { ...lab.caveats, replaced },
+  };
+  return withDependencySteps(withSupplies(observed, supplies), dependencies);
+}

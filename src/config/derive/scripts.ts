@@ -1,0 +1,302 @@
+// The programs that keepalived runs. A supplied one runs as written, and only a missing one gets a stand-in.
+
+import { basename, dirname } from 'node:path';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
+import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
+import type { NodeExtension } from '../../nodes/stand-ins.ts';
+import { canSupplyProgram, createFile, LOGGING_SCRIPT, SAFE_NAME, SAFE_PATH } from '../../nodes/stand-ins.ts';
+import type { Cluster } from '../import/cluster.ts';
+import type { ImportedDirector, SharedVrrpInstance } from '../import/directors.ts';
+import { isBalancerConfig } from '../import/formats.ts';
+import { type ConfigFolder, toUserFile } from '../import/local-files.ts';
+import type { RealServerConfig, ReferencedProgram, TrackerConfig } from '../keepalived/config-model.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
+import { getTrackerKey } from '../keepalived/read-trackers.ts';
+import { explainUnexecutable, needsBashAsSh, SOCKET_REDIRECTION, splitCommand } from '../keepalived/script-format.ts';
+import { stripShell } from '../keepalived/statements.ts';
+import type { ProxyConfig } from '../proxy/proxy-config.ts';
+import type { DeriveContext } from './context.ts';
+
+/** Programs in the node image that a configuration may call. A Docker test verifies this list. */
+export const NODE_IMAGE_PROGRAMS =
+  `true false sh bash dash test [ curl ping ip grep pgrep pidof pkill killall kill ps cat nc ipvsadm ipvsadm-restore ipvsadm-save
+  arping arp ss sleep echo touch rm mkdir rmdir mv cp ln ls chmod chown date sed awk sort cut head tail tr wc seq stat find tee
+  env timeout basename dirname readlink hostname logger sysctl iptables ip6tables nft ifconfig route netstat tcpdump mysql
+  mariadb vtysh systemctl service openssl`.split(/\s+/);
+
+/** The standard locations of these programs on production machines. */
+const BIN_PREFIX = /^\/(usr\/)?s?bin\//;
+
+/** Those of the programs that are in /usr/sbin. Only `ip` is in /usr/bin as well. */
+const SBIN_PROGRAMS =
+  'ip ipvsadm ipvsadm-restore ipvsadm-save arp sysctl iptables ip6tables nft ifconfig route service'.split(' ');
+
+/** A configuration that calls dpip runs on DPVS, whose image has it here. */
+const DPIP = '/usr/local/sbin/dpip';
+
+/** Returns where a program is, if `path` names it in the other one of /usr/bin and /usr/sbin, or is a path of dpip. */
+function findRelocatedProgram(path: string): string | undefined {
+  if (/^(\/[\w.+-]+)+\/dpip$/.test(path) && path !== DPIP) return DPIP;
+  const [, name = ''] = /^\/usr\/s?bin\/(.+)$/.exec(path) ?? [];
+  const actual = `/usr/${SBIN_PROGRAMS.includes(name) ? 'sbin' : 'bin'}/${name}`;
+  return NODE_IMAGE_PROGRAMS.includes(name) && name !== 'ip' && actual !== path ? actual : undefined;
+}
+
+/** Returns whether a program is in the node image, or is one that the lab can add. */
+function isProgramAvailable(path: string): boolean {
+  return NODE_IMAGE_PROGRAMS.includes(path.replace(BIN_PREFIX, '')) || basename(path) === 'dpip' || needsSupply(path);
+}
+
+function needsSupply(path: string): boolean {
+  return canSupplyProgram(path.replace(BIN_PREFIX, '')) || /^\/etc\/init\.d\/[\w.-]+$/.test(path);
+}
+
+/** What a director needs for the programs in its keepalived.conf. */
+export interface ScriptPlan {
+  readonly extension: NodeExtension;
+  /** The scripts whose dependencies are found by running them. */
+  readonly scripts: readonly UserScript[];
+  readonly supplies: readonly Supply[];
+  /** Those that the configuration itself shows. */
+  readonly dependencies: readonly Dependency[];
+  readonly findings: readonly FileFinding[];
+  /** The paths of the stand-ins. */
+  readonly standIns: readonly string[];
+}
+
+/** Returns where a stand-in for a program goes, or undefined if that is no path that the lab can create. */
+export function getStandInPath(program: string): string | undefined {
+  if (SAFE_NAME.test(program)) return `/usr/local/bin/${program}`;
+  return SAFE_PATH.test(program) ? program : undefined;
+}
+
+/** Finds the user's copies of these programs, and of the files that those name. */
+function collectFiles(
+  paths: readonly string[],
+  folder: ConfigFolder,
+  found: Record<string, UserFile> = {},
+): Record<string, UserFile> {
+  for (const path of paths.filter((p) => SAFE_PATH.test(p) && !isProgramAvailable(p) && p !== KEEPALIVED_CONF)) {
+    const file = Object.hasOwn(found, path) ? undefined : folder.find(path);
+    if (!file || (isBalancerConfig(file.bytes.toString()) && !file.bytes.toString().startsWith('#!'))) continue;
+    found[path] = toUserFile(file);
+    const named = file.bytes.toString().match(/\/(?:etc|opt|var\/lib|usr\/local)(?:\/[\w.@+*-]+)+/g) ?? [];
+    collectFiles(
+      named.flatMap((name) => [...folder.findAll(name).keys()]),
+      folder,
+      found,
+    );
+  }
+  return found;
+}
+
+/** A use of a program, with the real server that a health check is for. */
+interface Call extends Omit<UserScript, 'node' | 'name'> {
+  readonly program: ReferencedProgram;
+  readonly command: string;
+  readonly tracker?: TrackerConfig;
+  readonly server?: RealServerConfig & { readonly protocol: string };
+}
+
+function listCalls({ name, config }: ImportedDirector, { sharedInstances }: Cluster): readonly Call[] {
+  const servers = config.services.flatMap(({ realServers, protocol }) =>
+    realServers.map((server) => ({ ...server, protocol })),
+  );
+  return config.programs.flatMap((program): Call | readonly Call[] => {
+    const { statement, owner } = program;
+    const [keyword, first = '', ...rest] = statement.tokens;
+    const role = ({ script: 'tracker', misc_path: 'check' } as const)[keyword ?? ''] ?? 'notify';
+    const command = role === 'notify' ? first : [first, ...rest].join(' ');
+    const call = { program, role, command, argv: splitCommand(command), instances: [] } as const;
+    const tracker = [...config.trackers.values()].find(({ location }) => location === statement.location);
+    if (role === 'tracker') {
+      const instances = tracker ? listTrackingInstances(tracker, name, sharedInstances) : [];
+      return tracker && instances[0] ? { ...call, tracker, instances } : [];
+    }
+    const server = servers.find(({ checkers }) =>
+      checkers.some((checker) => checker.statement.block?.includes(statement)),
+    );
+    if (keyword !== 'notify') return { ...call, ...(server && { server }) };
+    // keepalived.conf(5), notify: the type, the name, the state and the priority.
+    const [type, ownerName = ''] = owner.split(' ');
+    return ['BACKUP', 'MASTER', 'FAULT'].map((state) => ({
+      ...call,
+      argv: [...call.argv, type === 'vrrp_instance' ? 'INSTANCE' : 'GROUP', ownerName, state, '100'],
+    }));
+  });
+}
+
+function listTrackingInstances(
+  tracker: TrackerConfig,
+  director: string,
+  instances: readonly SharedVrrpInstance[],
+): readonly string[] {
+  const tracks = ({ instance }: SharedVrrpInstance['members'][number]) =>
+    instance.tracked.some((item) => getTrackerKey(item) === getTrackerKey(tracker));
+  return instances
+    .filter(({ members }) => members.some((m) => m.director === director && tracks(m)))
+    .map(({ name }) => name);
+}
+
+function getFlagFile({ name }: TrackerConfig): string {
+  return `/run/failing-${name.replaceAll(/\W/g, '_')}`;
+}
+
+/** Writes a stand-in for a missing program. Several trackers or health checks may run it, each with its own arguments. */
+function renderStandIn(calls: readonly Call[], proxy: ProxyConfig | undefined): string {
+  if (calls.every(({ role }) => role === 'notify')) return LOGGING_SCRIPT;
+  const lines = calls.flatMap(({ command, tracker, server }) => {
+    const args = splitCommand(stripShell(command)).slice(1).join(' ');
+    const { address, port, protocol } = server ?? {};
+    const reach =
+      address &&
+      (protocol === 'tcp' ? `nc -z -w 1 ${address.text} ${port}` : `ping -q -c 1 -W 1 ${address.text} > /dev/null`);
+    const test = tracker ? `[ ! -e ${getFlagFile(tracker)} ]${proxy ? ` && pidof -q ${proxy.program}` : ''}` : reach;
+    return test ? `[ "$*" != '${args.replaceAll("'", String.raw`'\''`)}' ] || { ${test}; } || exit 1\n` : [];
+  });
+  return `#!/bin/sh\n${lines.join('')}`;
+}
+
+/** Plans the programs of a director's keepalived.conf, and reports each stand-in. */
+export function planScripts(director: ImportedDirector, node: LabNode, context: DeriveContext): ScriptPlan {
+  const { name, config, proxy } = director;
+  const { notes, accepted, cluster } = context;
+  const calls = listCalls(director, cluster);
+  const own = collectFiles(
+    calls.map(({ program }) => program.path),
+    context.openFolder(config.file),
+  );
+  const files = { ...own, ...node.files };
+  const getName = ({ program: { path }, tracker }: Call) => (files[path] || !tracker ? path : tracker.name);
+  const isAccepted = (call: Call) => accepted.includes(`script ${getName(call)}`);
+  const isMissing = (call: Call) =>
+    files[call.program.path]
+      ? isAccepted(call)
+      : !isProgramAvailable(call.program.path) && !SOCKET_REDIRECTION.test(call.command);
+  const missing = calls.filter((call) => isMissing(call) && getStandInPath(call.program.path));
+  const standIns = missing.map(({ program: { path, statement }, role }) => {
+    const effect = {
+      tracker: `fails on demand${proxy ? `, and without ${proxy.program}` : ''}`,
+      check: 'only tests that the server is reachable',
+      notify: 'logs its calls',
+    }[role];
+    notes.replace(statement.location, `${path}, by a script that ${effect}`);
+    const text = renderStandIn(
+      missing.filter(({ program }) => program.path === path),
+      proxy,
+    );
+    return [getStandInPath(path) ?? '', createFile(text, 0o755)] as const;
+  });
+  const supplied = calls.filter((call) => !isMissing(call) && !isAccepted(call));
+  // A shell that is named before a script can run it in any case.
+  const findDefect = ({ program: { path }, argv }: Call) =>
+    argv[0] === path && files[path] ? explainUnexecutable(readFileText(files[path])) : undefined;
+  const lacksPermission = ({ program: { path }, argv }: Call) =>
+    argv[0] === path && files[path] && (files[path].mode & 0o111) === 0;
+  for (const { program } of supplied.filter(lacksPermission))
+    notes.remark(
+      program.statement.location,
+      `${program.path} is not executable, so keepalived will not run it; if it is executable on your machine, run chmod +x on your copy`,
+    );
+  // Commands that only change the director, such as `ip address add`, show their effect in the scenario.
+  const isObserved = (call: Call) =>
+    !findDefect(call) &&
+    !lacksPermission(call) &&
+    (files[call.program.path] || call.tracker || (call.server && call.command.includes(call.server.address.text)));
+  for (const {
+    program: { statement, path },
+  } of supplied.filter(({ role }) => role === 'notify'))
+    notes.warn(
+      statement.location,
+      `the effect of ${statement.tokens[0]}: ${path} runs, but nothing checks what it does`,
+    );
+  const shell = supplied.find(({ command, program }) =>
+    needsBashAsSh(command, files[program.path] && readFileText(files[program.path])),
+  );
+  if (shell)
+    notes.replace(
+      shell.program.statement.location,
+      "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script",
+    );
+  const watched = planWatchedItems(director, context);
+  return {
+    extension: {
+      files: { ...own, ...Object.fromEntries(standIns), ...watched.files },
+      preparation: [
+        ...(shell ? ['ln -sf bash /usr/bin/sh'] : []),
+        ...config.programs.flatMap((program) => adaptProgramPath(program, notes)),
+      ],
+    },
+    scripts: supplied
+      .filter(isObserved)
+      .map((call) => ({
+        node: name,
+        role: call.role,
+        name: getName(call),
+        argv: call.argv,
+        instances: call.instances,
+      })),
+    supplies: [
+      ...watched.supplies,
+      ...supplied.flatMap(({ program: { path } }): Supply | [] =>
+        needsSupply(path) && !files[path] ? { kind: 'program', path } : [],
+      ),
+    ],
+    dependencies: [
+      ...watched.dependencies,
+      ...missing.flatMap(({ tracker, instances }) =>
+        tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}` } : [],
+      ),
+    ],
+    findings: supplied.flatMap((call): FileFinding | [] => {
+      const defect = findDefect(call);
+      const actual = `keepalived on ${name} cannot execute it, and counts that as success: ${defect}`;
+      return defect ? { id: 'script.works', subject: `script ${getName(call)}`, verdict: 'failed', actual } : [];
+    }),
+    standIns: standIns.map(([path]) => path),
+  };
+}
+
+/** Supplies the processes and files that keepalived watches itself. */
+function planWatchedItems({ name, config, proxy }: ImportedDirector, { cluster, notes }: DeriveContext) {
+  const items = [...config.trackers.values()]
+    .map((tracker) => ({ ...tracker, instances: listTrackingInstances(tracker, name, cluster.sharedInstances) }))
+    .filter(({ instances }) => instances[0]);
+  const processes = items.filter(({ kind, target }) => kind === 'process' && SAFE_NAME.test(target));
+  const files = items.filter(({ kind, target }) => kind === 'file' && SAFE_PATH.test(target));
+  for (const { target, location } of files) notes.replace(location, `whatever writes ${target}, by the scenario`);
+  const getWeight = (tracker: TrackerConfig) =>
+    config.instances.flatMap(({ tracked }) => tracked).find((item) => getTrackerKey(item) === getTrackerKey(tracker))
+      ?.weight ?? tracker.weight;
+  return {
+    files: Object.fromEntries(files.map(({ target }) => [target, createFile('0\n')])),
+    supplies: processes.flatMap(({ target, quorum }): Supply | [] =>
+      target === proxy?.program ? [] : { kind: 'process', name: target, count: Math.min(quorum, MAX_IDLE_PROCESSES) },
+    ),
+    dependencies: [
+      ...processes.map(({ target, instances }) => ({ instances, fault: `disable:NODE/${target}` })),
+      // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
+      ...files.map((file) => ({
+        instances: file.instances,
+        fault: `write:NODE=${file.target}:${getWeight(file) > 0 ? -254 : 254}`,
+      })),
+    ],
+  };
+}
+
+const MAX_IDLE_PROCESSES = 8;
+
+/** Handles a program's path that works on other distributions, but not on Debian. Returns the commands that do so. */
+function adaptProgramPath({ path, statement: { location } }: ReferencedProgram, notes: ImportNotes): readonly string[] {
+  if (/^\/s?bin\//.test(path))
+    notes.remark(
+      location,
+      `keepalived 2.3.3 does not run ${path} as root where its folder is a symlink, as on Debian; write /usr${path}`,
+    );
+  const actual = findRelocatedProgram(path);
+  if (actual === undefined) return [];
+  notes.replace(location, `${path}, which Debian does not have, by a link to ${actual}`);
+  return [`[ -e ${path} ] || { mkdir -p ${dirname(path)} && ln -s ${actual} ${path}; }`];
+}

@@ -1,0 +1,117 @@
+import { getNode } from '../../core/model/lookup.ts';
+import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
+import type { SharedVrrpInstance } from '../import/directors.ts';
+import { findHighestPriorityMember, getInstanceDevice } from '../import/directors.ts';
+import type { TrackedItemConfig } from '../keepalived/config-model.ts';
+import { getTrackedWeight, getTrackerKey } from '../keepalived/read-trackers.ts';
+import { formatLabDuration } from '../keepalived/time-format.ts';
+import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
+import { findDeviceSegment } from './context.ts';
+import { findInstanceObstacle } from './obstacles.ts';
+
+/** RFC 3768 §5.2.2. */
+const DEFAULT_MULTICAST_GROUP = '224.0.0.18';
+
+/** Derives the VRRP instances. Those that a lab cannot model have an obstacle. */
+export function deriveInstances(context: DeriveContext): readonly DerivedEntry[] {
+  return context.cluster.sharedInstances.map((shared) => {
+    const { name, instance } = shared;
+    for (const text of describeDerivedBackup(shared, context)) context.notes.assume(instance.location, text);
+    const obstacle = findInstanceObstacle(shared, context.cluster);
+    return {
+      section: 'vrrp',
+      name,
+      subject: `instance ${name}`,
+      location: instance.location,
+      obstacle,
+      value: buildInstance(shared, context),
+    };
+  });
+}
+
+function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): Entry {
+  const { instance, members } = shared;
+  const { vips, vmac } = instance;
+  const device = getInstanceDevice(instance);
+  const on = findDeviceSegment(context, members[0]?.director, device);
+  if (on === undefined)
+    context.notes.addError(
+      instance.location,
+      `${members[0]?.director} has no interface ${device} of its own in the lab; check that every director has each address on the same interface, and that \`interface_names\` has it`,
+    );
+  // With mixed families, the first address determines the advert family only if the version is explicit.
+  const isVersion3 = instance.version === 3 || vips[0]?.address.family === 6;
+  // keepalived ignores nopreempt with state MASTER or priority 255, and preempt_delay with state MASTER.
+  const preferred = findHighestPriorityMember(shared);
+  const alwaysPreempts = preferred?.instance.startsAsMaster || preferred?.priority === VRRP_OWNER_PRIORITY;
+  const { preempt, preemptDelayMs } = preferred?.instance ?? instance;
+  const formatDelay = (ms: number) => (ms > 0 ? formatLabDuration(ms) : undefined);
+  const ipvlan = members.flatMap((m) => (m.instance.ipvlan === undefined ? [] : [[m.director, m.instance.ipvlan]]));
+  const tracks = instance.tracked.map((item) => buildTrack(item, shared, context)).filter((track) => track !== undefined);
+  return {
+    on,
+    id: instance.id,
+    version: isVersion3 ? 3 : undefined,
+    advert: formatLabDuration(instance.advertIntervalMs),
+    password: isVersion3 ? undefined : instance.password,
+    priorities: Object.fromEntries(members.map((m) => [m.director, m.priority])),
+    addresses: [
+      ...new Map(
+        vips.map(({ address: { text }, prefix }) => [text, prefix === undefined ? text : `${text}/${prefix}`]),
+      ).values(),
+    ],
+    unicast: instance.peers.length > 0 || undefined,
+    group: instance.peers[0] || instance.group === DEFAULT_MULTICAST_GROUP ? undefined : instance.group,
+    preempt: alwaysPreempts ? undefined : preempt && formatDelay(preemptDelayMs),
+    startup: formatDelay(Math.max(...members.map((m) => m.instance.startupDelayMs))),
+    refresh: formatDelay(instance.garpRefreshMs),
+    sync: instance.sync
+      ?.replaceAll(/[^A-Za-z0-9_-]/g, '_')
+      .replace(/^(?![A-Za-z])/, 'G')
+      .slice(0, 28),
+    syncdaemon: instance.syncDaemon || undefined,
+    vmac: vmac && (vmac === 'all' || 'xmit_base'),
+    promote: (instance.promote && !vmac && !ipvlan[0]) || undefined,
+    ipvlan: ipvlan[0] && Object.fromEntries(ipvlan),
+    track: tracks.filter(
+      (track, i) => !track['segment'] || tracks.findIndex((other) => other['segment'] === track['segment']) === i,
+    ),
+  };
+}
+
+function buildTrack(
+  item: TrackedItemConfig,
+  { members }: SharedVrrpInstance,
+  context: DeriveContext,
+): Entry | undefined {
+  const { trackers = new Map() } = context.cluster.directors.find((d) => d.name === members[0]?.director)?.config ?? {};
+  // Weights do not affect an address owner.
+  const weight =
+    (!members.some((m) => m.priority === VRRP_OWNER_PRIORITY) && getTrackedWeight(item, trackers)) || undefined;
+  if (item.kind === 'interface') {
+    const segment = findDeviceSegment(context, members[0]?.director, item.name);
+    const isShared = members.every((m) => getNode(context, m.director).interfaces.some((i) => i.segment === segment));
+    return isShared ? { segment, weight } : undefined;
+  }
+  const script = trackers.get(getTrackerKey(item));
+  if (script?.kind !== 'script') return undefined;
+  return {
+    script: script.target,
+    interval: formatLabDuration(script.intervalMs || 1000),
+    rise: script.rise || 1,
+    fall: script.fall || 1,
+    weight,
+  };
+}
+/** A derived backup takes over for every weight, so the lab cannot show that the real backup would not. */
+function describeDerivedBackup({ instance, members }: SharedVrrpInstance, { cluster }: DeriveContext): string[] {
+  const backup = members.find((m) => cluster.directors.some(({ name, derived }) => derived && name === m.director));
+  const trackers = cluster.directors[0]?.config.trackers ?? new Map();
+  if (!backup || !instance.tracked.some((item) => item.kind !== 'file' && getTrackedWeight(item, trackers))) return [];
+  return [
+    `${backup.director} has priority ${backup.priority}; if your backup's is lower, a tracker's weight may be too small to move the VIP`,
+    ...(instance.startsAsMaster && !instance.preempt
+      ? [`${backup.director} preempts; if your backup has nopreempt too, no tracker's weight can move the VIP`]
+      : []),
+  ];
+}

@@ -1,0 +1,68 @@
+import { basename, join, posix, resolve } from 'node:path';
+import type { Result } from '../../core/errors/result.ts';
+import { ok } from '../../core/errors/result.ts';
+import type { UserFile } from '../../core/model/node.ts';
+import { expandGlob, resolveConfigFolder } from '../keepalived/files.ts';
+import { IMPORT_LIMITS } from '../keepalived/limits.ts';
+import { toDisplayPath } from '../keepalived/source-location.ts';
+import type { FileContent } from '../safe-read.ts';
+import { readFileSafely } from '../safe-read.ts';
+
+/** A file on this machine. */
+export interface LocalFile extends FileContent {
+  /** The absolute path. */
+  readonly path: string;
+}
+
+/** Finds the user's copy of a file, given its path on the director. */
+export type FileFinder = (path: string) => LocalFile | undefined;
+
+/** Reads the files next to one of the user's configuration files. Others need `allowOutside`. */
+export class ConfigFolder {
+  readonly #folder: string;
+  readonly #nodeFolder: string;
+  readonly #allowOutside: boolean;
+
+  /** `nodeFolder` is where the configuration is on a director, such as /etc/haproxy. */
+  constructor(file: string, nodeFolder: string, allowOutside: boolean) {
+    this.#folder = resolveConfigFolder(file);
+    this.#nodeFolder = nodeFolder;
+    this.#allowOutside = allowOutside;
+  }
+
+  read(path: string): Result<LocalFile, string> {
+    const result = readFileSafely(path, {
+      rootDir: this.#allowOutside ? undefined : this.#folder,
+      maxBytes: IMPORT_LIMITS.bytes,
+    });
+    return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
+  }
+
+  /** Looks for a file relative to the configuration, then under its full path, then by its name. */
+  readonly find: FileFinder = (path) =>
+    [...this.#listPlaces(path), join(this.#folder, basename(path))].flatMap((place) => this.#tryRead(place))[0];
+
+  /** Like `find`, for a path whose last part may have wildcards. The keys are the paths on the director. */
+  readonly findAll = (pattern: string): ReadonlyMap<string, LocalFile> => {
+    const found = pattern.includes('*')
+      ? this.#listPlaces(pattern)
+          .flatMap(expandGlob)
+          .flatMap((place) => this.#tryRead(place))
+      : [this.find(pattern) ?? []].flat();
+    return new Map(found.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
+  };
+
+  #listPlaces(path: string): readonly string[] {
+    const relative = path.startsWith(`${this.#nodeFolder}/`) ? [path.slice(this.#nodeFolder.length)] : [];
+    return [...relative, path].map((part) => join(this.#folder, posix.normalize(part)));
+  }
+
+  #tryRead(path: string): readonly LocalFile[] {
+    const result = this.read(path);
+    return result.ok ? [result.value] : [];
+  }
+}
+
+export function toUserFile({ path, bytes, mode }: LocalFile): UserFile {
+  return { path: toDisplayPath(path), base64: bytes.toString('base64'), mode };
+}

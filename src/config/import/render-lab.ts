@@ -1,0 +1,405 @@
+// Writes the topology of an import as a lab file. Everything else is derived from the directors' files on every run.
+
+import { basename, relative, resolve } from 'node:path';
+import { stringify } from 'yaml';
+import { addsAddressWithDpip } from '../../core/model/dpip.ts';
+import { MODES } from '../../core/model/keywords.ts';
+import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
+import type { Address } from '../../core/net/cidr.ts';
+import { subnetContains } from '../../core/net/cidr.ts';
+import { escapeToSingleLine } from '../../core/text/escape.ts';
+import { findServiceObstacle } from '../derive/obstacles.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
+import { listensOn } from '../proxy/proxy-config.ts';
+import type { NamedVirtualServer } from './cluster.ts';
+import { describeVirtualServer } from './cluster.ts';
+import type { ImportedDirector, SharedVrrpInstance } from './directors.ts';
+import { findHighestPriorityMember } from './directors.ts';
+import type { InferredServer } from './infer-servers.ts';
+import type { ImportInput, ImportRequest } from './read-input.ts';
+import type { AddressAssignment } from './segments.ts';
+import { formatInferredSubnet, locateAddress } from './segments.ts';
+import type { SnatSide } from './snat.ts';
+import type { InferredTopology } from './topology.ts';
+import { inferTopology } from './topology.ts';
+
+interface ImportContext {
+  readonly input: ImportInput;
+  readonly topology: InferredTopology;
+  readonly services: readonly NamedVirtualServer[];
+  readonly instances: readonly SharedVrrpInstance[];
+  /** Returns the path under which the lab file refers to a file. */
+  readonly refer: (file: string) => string;
+}
+
+/** Renders `key: value` on one line, below a comment for each guess. */
+function renderEntry(key: string, value: unknown, guesses: readonly string[] = []): readonly string[] {
+  const options = {
+    collectionStyle: 'flow',
+    lineWidth: 0,
+    blockQuote: false,
+    singleQuote: false,
+    doubleQuotedAsJSON: true,
+  } as const;
+  const text = value === undefined ? undefined : stringify(value, options).trim().replaceAll(' ::/0:', ' "::/0":');
+  return text === undefined ? [] : [...guesses.map(renderGuess), `${key}: ${text}`];
+}
+
+function renderGuess(text: string): string {
+  return `# guess: ${escapeToSingleLine(text)}`;
+}
+
+function renderSection(key: string, lines: readonly string[]): readonly string[] {
+  return lines[0] ? [`${key}:`, ...lines.map((line) => `  ${line}`)] : [];
+}
+
+/** Returns undefined for no entries, so that the key is left out. */
+function toMapping(entries: readonly (readonly [string, unknown])[]): object | undefined {
+  return entries[0] && Object.fromEntries(entries);
+}
+
+export function renderImportedLab(input: ImportInput, request: ImportRequest, notes: ImportNotes): string {
+  const services = input.services.filter(({ config }) => !findServiceObstacle(config, input));
+  const topology = inferTopology(input, services, notes);
+  const refer = (file: string) => {
+    const path = relative(request.folder ?? '/', resolve(file));
+    if (request.folder === undefined) return resolve(file);
+    return path.startsWith('../') ? path : `./${path}`;
+  };
+  const context = { input, topology, services, instances: input.sharedInstances, refer };
+  const segments = topology.segments.flatMap((s) =>
+    renderEntry(s.name, unwrapSingle(s.subnets.map(formatInferredSubnet)), s.guesses),
+  );
+  const marked = input.services.flatMap(({ name, config: { vip, port, protocol, mark } }) => {
+    const guess = `a firewall rule marks the packets of ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
+    return mark === undefined
+      ? []
+      : renderEntry(name, { vip: vip.text, port, protocol, mark }, input.assumesMarks ? [guess] : []);
+  });
+  const sections = [
+    [
+      ...renderEntry('lab', request.lab),
+      ...renderEntry('source', request.files.map((f) => basename(f)).join(', ')),
+      'from_files: true',
+    ],
+    renderSection('segments', segments),
+    renderSection('nodes', renderNodes(context, notes)),
+    renderSection('services', marked),
+  ];
+  return `${sections.flatMap((lines) => (lines[0] ? lines.join('\n') : [])).join('\n\n')}\n`;
+}
+
+function renderNodes(context: ImportContext, notes: ImportNotes): readonly string[] {
+  const { clients, router, backendRouters, servers, directors } = context.topology;
+  const routedFamily = findRoutedFamily(context, notes);
+  return [
+    ...clients.flatMap((client, i) => renderClient(client, routedFamily, i > 0, context)),
+    ...(router[0]
+      ? renderEntry(
+          'gw',
+          { kind: 'switch', ...buildInterfaces(router) },
+          describeGuessedAddresses(router, 'the router'),
+        )
+      : []),
+    ...backendRouters.flatMap(({ front, back, via }, i) => {
+      const subnets = back.map((a) => formatInferredSubnet(a.subnet)).join(' and ');
+      const node = { kind: 'switch', ...buildInterfaces([front, ...back]), routes: toMapping([toDefaultRoute(via)]) };
+      return renderEntry(`inner${i === 0 ? '' : i + 1}`, node, [
+        `${subnets} is behind a router whose gateway is ${via.text}: no VRRP instance has an address there`,
+        ...describeGuessedAddresses([front, ...back], 'this router'),
+      ]);
+    }),
+    ...context.input.directors.flatMap((director) => renderDirector(director, routedFamily, context)),
+    ...[...new Set(servers.values())].flatMap((server) =>
+      directors.has(server.name) ? [] : renderServer(server, context),
+    ),
+    ...renderSnatHosts(context),
+  ];
+}
+
+type Client = InferredTopology['clients'][number];
+
+/** Lists the VRRP addresses on a client's subnets. */
+function listNearbyVips({ assignments }: Client, { instances }: ImportContext) {
+  return instances.flatMap((shared) =>
+    shared.instance.vips.flatMap(({ address, dev }) =>
+      dev !== 'lo' && assignments.some(({ subnet }) => subnetContains(subnet, address)) ? { shared, address } : [],
+    ),
+  );
+}
+
+/** Directors without services count as routers if they track no program, and have different instances on different segments. */
+function findRoutedFamily(context: ImportContext, notes: ImportNotes): 4 | 6 | undefined {
+  const { topology, services, instances, input } = context;
+  const [[near] = [], ...others] = topology.clients
+    .map((client) => listNearbyVips(client, context))
+    .filter((vips) => vips[0]);
+  const far = others
+    .flat()
+    .find(({ shared, address }) => shared !== near?.shared && address.family === near?.address.family);
+  if (!far || services[0] || topology.snat[0] || input.directors.some(({ proxy }) => proxy)) return undefined;
+  if (!instances.some(({ instance }) => instance.tracked.some(({ kind }) => kind === 'script' || kind === 'process')))
+    return far.address.family;
+  notes.warn(
+    far.shared.instance.location,
+    'forwarding between the segments: directors that track a program count as proxies',
+  );
+  return undefined;
+}
+
+function renderClient(
+  client: Client,
+  routedFamily: 4 | 6 | undefined,
+  isFar: boolean,
+  context: ImportContext,
+): readonly string[] {
+  const { name, assignments } = client;
+  const { topology, input } = context;
+  const vips = listNearbyVips(client, context);
+  const gateways = routedFamily
+    ? vips.flatMap(({ address }) => (address.family === routedFamily ? address : [])).slice(0, 1)
+    : topology.router.filter((a) => a.segment === assignments[0]?.segment).map((a) => a.address);
+  const isTarget = routedFamily && isFar && gateways[0];
+  const listeners = input.directors.flatMap(({ proxy }) => proxy?.listeners ?? []);
+  const isServed = ({ shared, address }: (typeof vips)[number]) =>
+    listeners[0]
+      ? listeners.some((listener) => listensOn(listener, address))
+      : !shared.instance.keywordLocations.has('no_accept');
+  // Every client must reach a service, which a node on a heartbeat link cannot.
+  const isClient =
+    gateways[0] ?? (!topology.snat[0] && (vips.some(isServed) || (listeners[0] && !context.instances[0])));
+  const node = {
+    kind: isClient ? 'client' : 'host',
+    ...buildInterfaces(assignments),
+    routes: toMapping(gateways.map(toDefaultRoute)),
+    serve: isTarget ? ['80/tcp'] : undefined,
+  };
+  return renderEntry(
+    name,
+    node,
+    isTarget ? [`the directors are routers, and their VIPs are the gateways of the clients`] : [],
+  );
+}
+
+function renderDirector(
+  director: ImportedDirector,
+  routedFamily: 4 | 6 | undefined,
+  context: ImportContext,
+): readonly string[] {
+  const { input, topology, services, instances, refer } = context;
+  const { name, config, conf, proxy, derived } = director;
+  const assignments = topology.directors.get(name) ?? [];
+  const original = derived ? input.directors[0]?.name : undefined;
+  const floating = instances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address.text));
+  const fixed = services
+    .map((s) => s.config.vip.text)
+    .filter((vip) => !config.portAddresses.some(({ address }) => address.text === vip))
+    .filter((vip) => !services.some(({ config: s }) => s.vip.text === vip && addsAddressWithDpip(s.quorum?.up ?? '')))
+    .filter((vip) => !floating.includes(vip) && !assignments.some((a) => a.address.text === vip));
+  const segments = topology.segments.filter((segment) => assignments.some((a) => a.segment === segment));
+  const devices = segments.flatMap(({ name: segment, devices }) =>
+    devices.has(name) ? [[segment, devices.get(name) ?? ''] as const] : [],
+  );
+  const virtualPorts = devices.flatMap(([, device]) => /^(bond.*|.*\.\d+)\.kni$/.exec(device)?.[1] ?? []);
+  const routes = listDirectorRoutes(director, context);
+  const guessedLips = (topology.lips.get(name) ?? [])
+    .map(({ text }) => text)
+    .filter((lip) => !config.lips.some(({ text }) => text === lip));
+  const guesses = [
+    fixed[0] &&
+      `${name} always has ${fixed[0]}${new Set(fixed).size > 1 ? ' and the other VIPs' : ''}, which no VRRP instance manages`,
+    virtualPorts[0] && `${virtualPorts.join(' and ')} of ${name} behaves like a plain port`,
+    config.driver && routes[0] && `DPVS on ${name} has routes to its neighbours and the clients`,
+  ];
+  // The comment is on the line of the address, where it also marks the link as guessed.
+  const links = segments.map((segment) => {
+    const own = assignments.filter((a) => a.segment === segment);
+    return [
+      ...renderEntry(segment.name, buildInterfaces(own)[segment.name]),
+      ...describeGuessedAddresses(own, name).slice(0, 1).map(renderGuess),
+    ].join('  ');
+  });
+  const files = {
+    keepalived: conf && refer(config.file),
+    ipvsadm: !conf && (config.services[0] ?? config.snat[0]) ? refer(config.file) : undefined,
+    ...(proxy && { [proxy.program]: unwrapSingle(proxy.sources.map(refer)) }),
+  };
+  const hasDefaultNames = devices.every(([, device], i) => device === `eth${i}`) && !config.driver;
+  const forwarding = routedFamily === 4 ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding';
+  return renderSection(name, [
+    ...guesses.flatMap((guess) => (guess ? renderGuess(guess) : [])),
+    'kind: director',
+    ...Object.entries(derived ? {} : files).flatMap(([key, value]) => renderEntry(key, value)),
+    ...renderEntry('backup_of', original, [
+      `${name} is a backup with the same files as ${original}, apart from its addresses and a lower priority`,
+    ]),
+    ...renderEntry('config_id', director.configId),
+    ...renderEntry(
+      'environment',
+      toMapping(director.environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)])),
+    ),
+    ...links,
+    ...renderEntry('interface_names', hasDefaultNames ? undefined : toMapping(devices)),
+    ...renderEntry('routes', toMapping(routes)),
+    ...renderEntry(
+      'lips',
+      guessedLips[0] && guessedLips,
+      guessedLips.map((lip) => `${name} has no LIP of its own for these real servers; expecting ${lip}`),
+    ),
+    ...renderEntry('sysctls', routedFamily && { [forwarding]: 1 }),
+  ]);
+}
+
+function renderServer(server: InferredServer, context: ImportContext): readonly string[] {
+  const { routes, guesses } = inferReturnRoutes(server, context);
+  const hostnames = server.assignments.flatMap(({ address }) => context.topology.hostnames.get(address.text) ?? []);
+  const node = {
+    kind: 'realserver',
+    ...buildInterfaces(server.assignments),
+    routes: toMapping(routes),
+    hostnames: hostnames[0] && hostnames,
+  };
+  return renderEntry(server.name, node, [...guesses, ...hostnames.map((host) => `${host} is next to the directors`)]);
+}
+
+/** Adds an inside and an outside host for each SNAT rule. A host that several rules share is named after the first. */
+function renderSnatHosts({ topology: { segments, snat, directors }, instances }: ImportContext): readonly string[] {
+  return snat.flatMap((rule) => {
+    const { name, director, inside, outside, config } = rule;
+    const buildHost = (address: Address, isRouted: boolean) => {
+      const [{ segment, subnet } = { segment: undefined, subnet: undefined }] = locateAddress(segments, address);
+      const gateway = [...instances.flatMap(({ instance }) => instance.vips), ...(directors.get(director) ?? [])].find(
+        (candidate) => isRouted && subnet && subnetContains(subnet, candidate.address),
+      );
+      return {
+        kind: 'host',
+        [segment?.name ?? 'unknown']: address.text,
+        routes: gateway && toMapping([toDefaultRoute(gateway.address)]),
+      };
+    };
+    const isFirst = (side: SnatSide) => snat.find((other) => other[side] === rule[side]) === rule;
+    return [
+      ...(isFirst('inside')
+        ? renderEntry(`${name}-in`, buildHost(inside, true), [
+            `the hosts of ${name} are next to the director, which is the gateway of the inside`,
+          ])
+        : []),
+      ...(isFirst('outside')
+        ? renderEntry(`${name}-out`, {
+            ...buildHost(outside, config.destination !== undefined),
+            serve: ['80/tcp', '80/udp'],
+          })
+        : []),
+    ];
+  });
+}
+
+/** Returns the only item of a list, or else the list. Many lab file keys accept both forms. */
+function unwrapSingle<T>(items: readonly T[]): T | readonly T[] | undefined {
+  return items.length === 1 ? items[0] : items;
+}
+type RouteEntry = readonly [destination: string, gateway: string];
+
+function listDirectorRoutes(
+  { name, machine, config }: ImportedDirector,
+  { topology }: ImportContext,
+): readonly RouteEntry[] {
+  const subnets = (topology.directors.get(name) ?? []).map((a) => a.subnet);
+  // A DPVS script that has routes and names its clients must reach them without the lab's default route.
+  const namesClients = config.tree.length === 0 && config.services.some(({ dpvs }) => dpvs.allow);
+  const scriptGateways = namesClients ? config.gateways : [];
+  const routes = [
+    ...[4, 6]
+      .filter((family) => !scriptGateways.some((gateway) => gateway.family === family))
+      .flatMap((family) => topology.router.find((a) => a.address.family === family && subnets.includes(a.subnet)) ?? [])
+      .map((a) => toDefaultRoute(a.address)),
+    ...topology.backendRouters.flatMap(({ front, back }) =>
+      back.map((a): RouteEntry => [formatInferredSubnet(a.subnet), front.address.text]),
+    ),
+    ...(machine?.routes ?? [])
+      .filter((r) => r.to !== 'default' && subnets.some((subnet) => subnetContains(subnet, r.via)))
+      .map((r): RouteEntry => [r.to, r.via.text]),
+  ];
+  return [...new Map(routes.map((route) => [route.join(), route])).values()];
+}
+
+/** Chooses a server's default routes from the machine facts, or else from the forwarding modes of its services. */
+function inferReturnRoutes(
+  server: InferredServer,
+  { input, topology, services, instances }: ImportContext,
+): { readonly routes: readonly RouteEntry[]; readonly guesses: readonly string[] } {
+  const machine = input.machines.find((m) => m.addresses.some((a) => hasAddress(server, a.address)));
+  const masters = instances.flatMap((s) => findHighestPriorityMember(s)?.director ?? []);
+  const directorAddresses = [...masters, ...topology.directors.keys()].flatMap((d) => topology.directors.get(d) ?? []);
+  const vips = instances.flatMap((s) => s.instance.vips.map((v) => v.address));
+  const usedModes = MODES.filter((m) => server.modes.has(m));
+  const directReplyMode = usedModes.find((m) => modes[m].forwardingPath.replySender === 'real-server');
+  const lips = usedModes.some((m) => modes[m].needsLips) ? [...topology.lips.values()].flat() : [];
+  const gateways = new Map<number, Address>();
+  const guesses: string[] = [];
+  for (const { subnet, address } of server.assignments) {
+    if (gateways.has(address.family)) continue;
+    const findOnSubnet = (list: readonly AddressAssignment[]) => list.find((a) => a.subnet === subnet)?.address;
+    const director = findOnSubnet(directorAddresses);
+    const router = findOnSubnet(topology.router);
+    const localVips = vips.filter((vip) => subnetContains(subnet, vip));
+    const actualGateway = machine?.routes.find((r) => r.to === 'default' && subnetContains(subnet, r.via))?.via;
+    let gateway = [...localVips, director, router].find((a) => a && a.text === actualGateway?.text);
+    // NAT replies must pass through the director, and so must replies to a LIP on another subnet.
+    const repliesViaDirector =
+      usedModes.some((m) => requiresDirectorAsGateway(modes[m].forwardingPath)) ||
+      lips.some((lip) => lip.family === address.family && !subnetContains(subnet, lip));
+    if (!gateway && repliesViaDirector) {
+      const failoverGateway =
+        localVips.find((vip) => !services.some((s) => s.config.vip.text === vip.text)) ??
+        localVips[0] ??
+        findOnSubnet(topology.backendRouters.flatMap((r) => r.back));
+      gateway = failoverGateway ?? director;
+      if (!gateway) continue;
+      if (failoverGateway || input.directors.length === 1)
+        guesses.push(
+          `${server.name}'s default gateway is ${gateway.text}, so that its replies return through the director`,
+        );
+      else {
+        guesses.push(
+          `${server.name}'s gateway is a director's fixed address, which does not fail over: no VRRP instance has an address in ${formatInferredSubnet(subnet)}`,
+        );
+      }
+      if (directReplyMode)
+        guesses.push(
+          `${server.name} serves both NAT and ${directReplyMode.toUpperCase()}, so its replies go through the director`,
+        );
+    }
+    if (directReplyMode) gateway ??= router;
+    if (gateway) gateways.set(address.family, gateway);
+  }
+  return { routes: [...gateways.values()].map(toDefaultRoute), guesses };
+}
+
+function hasAddress(server: InferredServer, address: Address): boolean {
+  return server.assignments.some((a) => a.address.text === address.text);
+}
+
+function toDefaultRoute(gateway: Address): RouteEntry {
+  return [gateway.family === 4 ? 'default' : '::/0', gateway.text];
+}
+
+/** Groups a node's addresses by segment name. */
+function buildInterfaces(assignments: readonly AddressAssignment[]): Record<string, unknown> {
+  return Object.fromEntries(
+    assignments.map(({ segment }) => [
+      segment.name,
+      unwrapSingle(assignments.filter((a) => a.segment === segment).map((a) => a.address.text)),
+    ]),
+  );
+}
+
+function describeGuessedAddresses(assignments: readonly AddressAssignment[], owner: string): string[] {
+  return assignments
+    .filter((a) => a.isGuessed)
+    .map(({ segment, subnet, address, isAbsentOnMachine }) =>
+      isAbsentOnMachine
+        ? `${owner}'s address in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`
+        : `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,
+    );
+}

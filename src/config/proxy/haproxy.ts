@@ -1,0 +1,334 @@
+// Reads what the topology needs from HAProxy's files. Section numbers refer to its configuration manual for 3.0.
+
+import { basename, posix } from 'node:path';
+import type { ProxyTimers } from '../../core/model/user-files.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
+import { findMatchingText } from '../../core/text/sample-text.ts';
+import type { FileFinder, LocalFile } from '../import/local-files.ts';
+import type { ConfigLocation } from '../keepalived/source-location.ts';
+import type { Backend, BackendServer, Listener, ProxyConfig, ProxyRoute, RequiredFile } from './proxy-config.ts';
+import { parseProxyDurationMs, splitEndpoint, TLS_PORTS } from './proxy-config.ts';
+
+const FOLDER = '/etc/haproxy';
+
+/** Without this, HAProxy exits if the engine allows fewer open files than `maxconn` asks for. */
+const LAB_SETTINGS = { path: '/lab/haproxy.cfg', text: 'global\n    no strict-limits\n' };
+
+const SECTION =
+  /^(global|defaults|frontend|backend|listen|resolvers|userlist|peers|mailers|cache|program|ring|http-errors|fcgi-app|log-forward|crt-store)$/;
+
+interface Line {
+  readonly words: readonly string[];
+  readonly location: ConfigLocation;
+}
+
+interface Section {
+  readonly kind: string;
+  readonly name: string;
+  /** Those of its `defaults` come first. */
+  readonly lines: Line[];
+}
+
+export function isHaproxyConfig(text: string): boolean {
+  return (
+    /^[ \t]*((frontend|backend|listen)[ \t]+[^\s{;][^{;\n]*|global[ \t\r]*)$/m.test(text) &&
+    !/^[ \t]*(http|events|stream|server)\s*\{/m.test(text)
+  );
+}
+
+/** Splits a line into words, without quotes, escapes and its comment (§2.2). */
+function splitWords(text: string): readonly string[] {
+  const words = text.match(/#.*|(?:\\.|"(?:\\.|[^"\\])*"|'[^']*'|[^\s\\#])+/g) ?? [];
+  const unquote = (word: string) => word.replace(/\\([ #\\"'])|["']/g, '$1');
+  return words.flatMap((word) => (word.startsWith('#') ? [] : unquote(word)));
+}
+
+function parseSections(files: readonly LocalFile[]): readonly Section[] {
+  const sections: Section[] = [];
+  for (const { path, bytes } of files)
+    for (const [i, text] of bytes.toString().split('\n').entries()) {
+      const words = splitWords(text);
+      const [kind = '', name = ''] = words;
+      const parent = getValue(words, 'from');
+      const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
+      const inherits = /end$|listen/.test(kind) || parent !== undefined;
+      if (SECTION.test(kind)) sections.push({ kind, name, lines: inherits ? [...(defaults?.lines ?? [])] : [] });
+      else if (kind !== '') sections.at(-1)?.lines.push({ words, location: { file: path, line: i + 1 } });
+    }
+  return sections;
+}
+
+/** Returns the word after the last occurrence of a keyword. */
+function getValue(words: readonly string[], keyword: string): string | undefined {
+  return words.includes(keyword) ? words[words.lastIndexOf(keyword) + 1] : undefined;
+}
+
+function findLines({ lines }: Pick<Section, 'lines'>, start: RegExp): readonly (readonly string[])[] {
+  return lines.map(({ words }) => words).filter((words) => start.test(words.join(' ')));
+}
+
+/** Returns a server's options after those of `default-server`, without the ones that a `no-` option cancels. */
+function listServerOptions(section: Section, own: readonly string[]): readonly string[] {
+  const all = [...findLines(section, /^default-server /).flat(), ...own.slice(3)];
+  return all.filter((option) => !all.includes(`no-${option}`));
+}
+
+function readBackend(section: Section, isTlsForwarded: boolean): Backend {
+  const has = (start: RegExp) => findLines(section, start).length > 0;
+  const [connect = []] = findLines(section, /^(http|tcp)-check connect/);
+  const servers = findLines(section, /^server /).flatMap((words): BackendServer | [] => {
+    const { host, port: ownPort } = splitEndpoint((words[2] ?? '').replace(/^ipv[46]@/, ''));
+    const options = listServerOptions(section, words);
+    const port = ownPort ?? Number(splitEndpoint(findLines(section, /^bind /)[0]?.[1] ?? '').port ?? 80);
+    const checkPort = Number(getValue([...options, ...connect], 'port') ?? port);
+    const checksTls = options.includes('check-ssl') || connect.includes('ssl') || has(/^option ssl-hello-chk/);
+    const hasPlainCheck = has(/^option httpchk/) && checkPort === port && options.includes('check');
+    const isForwarded = !has(/^mode http/) && (isTlsForwarded || TLS_PORTS.includes(port)) && !hasPlainCheck;
+    const usesTls = options.includes('ssl') || (checksTls && checkPort === port) || isForwarded;
+    const check = {
+      port: checkPort,
+      protocol: checksTls ? 'tls' : 'tcp',
+      expectsProxyHeader: options.includes('check-send-proxy'),
+    } as const;
+    if (/[@/]/.test(host) || /^(0\.0\.0\.0|\*)?$/.test(host)) return [];
+    return {
+      host,
+      port,
+      protocol: usesTls ? 'tls' : 'tcp',
+      expectsProxyHeader: options.some((option) => option.startsWith('send-proxy')),
+      check: checkPort === port ? undefined : check,
+      isSpare: options.includes('backup') || options.includes('disabled') || getValue(options, 'weight') === '0',
+    };
+  });
+  const [otherCheck] = findLines(
+    section,
+    /^(option (mysql|pgsql|redis|ldap|spop|external)-check|option smtpchk|tcp-check expect)/,
+  );
+  const isChecked = findLines(section, /^server /).some((words) => listServerOptions(section, words).includes('check'));
+  const { pages, obstacle } = readExpectedPages(section);
+  const hasOtherServers = has(/^server-template /) || servers.length < findLines(section, /^server /).length;
+  return {
+    name: section.name,
+    servers,
+    pages,
+    forwardsTls:
+      servers[0]?.protocol === 'tls' &&
+      !listServerOptions(section, findLines(section, /^server /)[0] ?? []).includes('ssl'),
+    usesAllServers:
+      !has(/^(balance (first|uri|url_param|hdr|rdp-cookie|hash)|stick |use-server )/) && !has(/^server .* weight /),
+    obstacle:
+      obstacle ??
+      (otherCheck && isChecked
+        ? `its health check (${otherCheck.slice(0, 2).join(' ')}) needs more than a web server`
+        : undefined) ??
+      (hasOtherServers && !servers[0] ? 'its servers have no fixed addresses' : undefined),
+  };
+}
+
+/** Reads `option httpchk` and `http-check` (§4.2). By default, any 2xx or 3xx status passes. */
+function readExpectedPages(section: Section): Pick<Backend, 'pages' | 'obstacle'> {
+  const words = findLines(section, /^(option httpchk|http-check send)/).flat();
+  const path = (getValue(words, 'uri') ?? words.findLast((word) => word.startsWith('/')) ?? '/').replace(/\?.*/, '');
+  const rules = findLines(section, /^http-check expect /).filter((rule) => !rule.includes('!'));
+  const find = (keyword: string) => getValue(rules.flat(), keyword);
+  const matches = ['rstatus', 'rstring'].map((keyword) => {
+    const pattern = find(keyword);
+    return pattern === undefined ? '' : findMatchingText(pattern);
+  });
+  const [statusText, regexText] = matches;
+  if (matches.includes(undefined) || find('hdr'))
+    return { pages: [], obstacle: 'the lab cannot tell which response its health check expects' };
+  const status = Number.parseInt(find('status') ?? (statusText || '200').replaceAll('.', '0').padEnd(3, '0'), 10);
+  const text = find('string') ?? regexText ?? '';
+  return { pages: status === 200 && text === '' ? [] : [{ path, status, text }] };
+}
+
+/** The start and end that a request's host or path needs for each method of an ACL (§7.3.6). */
+const ACL_METHODS: readonly (readonly [RegExp, 'host' | 'path', string, string])[] = [
+  [/^((req\.)?hdr_beg\(host\)|(req\.)?hdr\(host\) -m beg)$/i, 'host', '', 'example.com'],
+  [/^((req\.)?hdr_end\(host\)|((req\.)?hdr\(host\)|req[._]ssl_sni|ssl_fc_sni) -m end)$/i, 'host', 'www', ''],
+  [/^((req\.)?hdr(_dom|_sub)?\(host\)|req[._]ssl_sni|ssl_fc_sni)(,lower)?( -m (str|dom|sub))?$/i, 'host', '', ''],
+  [/^(path_end|path -m end)$/, 'path', '/a', ''],
+  [/^(path|url)(_beg|_dir|_sub)?( -m (str|beg|dir|sub))?$/, 'path', '', ''],
+];
+
+/** Returns a request that meets the first alternative of a condition, or undefined if it tests more than host and path. */
+function solveCondition(section: Section, condition: readonly string[]): ProxyRoute['request'] | undefined {
+  const [keyword, ...words] = condition;
+  if (keyword !== 'if') return {};
+  const terms = (words.join(' ').split(/ (?:\|\||or) /)[0] ?? '').match(/!? ?\{.*?\}|!? ?[^\s!]+/g) ?? [];
+  const parts = terms
+    .map((term) => term.trim())
+    .filter((term) => !term.startsWith('!'))
+    .map((term) => {
+      const acl = term.startsWith('{')
+        ? term.slice(1, -1).trim().split(' ')
+        : findLines(section, /^acl /)
+            .find((w) => w[1] === term)
+            ?.slice(2);
+      const [, method = '', value = ''] =
+        /^(\S+(?: -m \w+)?) (\S+)/.exec((acl ?? []).filter((w) => w !== '-i').join(' ')) ?? [];
+      const [, key, start, end] = ACL_METHODS.find(([pattern]) => pattern.test(method)) ?? [];
+      const text = `${start}${value}${end}`.replace(/:\d+$/, '');
+      return key && (key === 'host' ? /^\w[\w.-]*$/ : /^\/[!-~]*$/).test(text) ? { [key]: text } : undefined;
+    });
+  return parts.includes(undefined) ? undefined : Object.assign({}, ...parts);
+}
+
+function readListeners(section: Section, findBackend: (name: string) => Backend | undefined): readonly Listener[] {
+  const has = (start: RegExp) => findLines(section, start).length > 0;
+  const rules = findLines(section, /^use_backend /).map(([, name = '', ...condition]) => ({
+    backend: findBackend(name),
+    request: solveCondition(section, condition),
+  }));
+  const fallback = findBackend(
+    findLines(section, /^default_backend /).at(-1)?.[1] ?? (has(/^server/) ? section.name : ''),
+  );
+  const routes = [...rules, { backend: fallback, request: {} }].flatMap(({ backend, request }) =>
+    backend && request ? { backend, request } : [],
+  );
+  const servesItself = has(/^(stats |monitor-uri |http-request (use-service|return) |mode health)/);
+  return section.lines
+    .filter(({ words }) => words[0] === 'bind')
+    .flatMap(({ words, location }) =>
+      (words[1] ?? '').split(',').flatMap((endpoint): Listener | [] => {
+        const { host, port } = splitEndpoint(endpoint.replace(/^ipv[46]@/, ''));
+        if (port === undefined || /[@/]/.test(host)) return [];
+        const usesTls = words.includes('ssl');
+        const redirect = String.raw`^(http-request )?redirect ((?! (if|unless) ).)*`;
+        const redirects =
+          has(new RegExp(`${redirect}$`)) ||
+          (!usesTls && has(new RegExp(String.raw`${redirect} (if ! ?|unless )\{ ssl_fc \}$`)));
+        const isWildcard = ['', '*', '0.0.0.0', '::'].includes(host);
+        const ownRoutes = redirects || (!routes[0] && !servesItself) ? [{ request: {}, backend: undefined }] : routes;
+        const obstacles = [
+          words.includes('accept-proxy') && 'it expects the PROXY protocol',
+          getValue(words, 'verify') === 'required' && 'it requires a client certificate',
+          !isWildcard && !parseAddress(host) && `it binds to the name ${host}`,
+          !redirects && rules[0] && !routes[0] && 'the lab cannot tell which request leads to a backend',
+        ];
+        return {
+          location,
+          address: isWildcard ? undefined : parseAddress(host),
+          families: host === '::' ? [6, ...(words.includes('v6only') ? [] : ([4] as const))] : [4],
+          port,
+          protocol: 'tcp',
+          usesTls,
+          isTransparent: findLines(section, /^mode /).at(-1)?.[1] !== 'http',
+          mayRefuse: has(/^((http|tcp)-request .*\b(deny|auth|tarpit|reject|redirect|silent-drop|return)\b|redirect )/),
+          routes: ownRoutes,
+          obstacle: obstacles.find((text) => typeof text === 'string'),
+        };
+      }),
+    );
+}
+
+/** Lists the files that a configuration reads. A relative certificate is in `crt-base` or `ca-base`. */
+function listRequiredFiles(lines: readonly Line[]): readonly RequiredFile[] {
+  const getBase = (keyword: string) => findLines({ lines: [...lines] }, new RegExp(`^${keyword} `))[0]?.[1] ?? FOLDER;
+  return lines.flatMap(({ words }) =>
+    words.flatMap((word, i): RequiredFile | [] => {
+      const [previous = '', first = ''] = [words[i - 1], words[0]];
+      const map = /\bmap\w*\((\/[^,)]+)/.exec(word)?.[1];
+      if (previous === 'crt')
+        return {
+          path: posix.resolve(getBase('crt-base'), word) + (word.endsWith('/') ? '/lab.pem' : ''),
+          kind: 'bundle',
+        };
+      if (/^ca-(verify-)?file$/.test(previous) && !word.startsWith('@'))
+        return { path: posix.resolve(getBase('ca-base'), word), kind: 'authority' };
+      if (previous === 'ssl-dh-param-file') return { path: word, kind: 'dhparam' };
+      if (first === 'errorfile' && i === 2) return { path: word, kind: 'error-page' };
+      if (map || previous === '-f') return { path: map ?? word, kind: 'empty' };
+      return /^(crt-list|crl-file|lua-load|config)$/.test(previous) && word.startsWith('/')
+        ? { path: word, kind: 'own' }
+        : [];
+    }),
+  );
+}
+
+/** A refused check fails at once. One that cannot connect takes up to another interval (§5.2, inter; §4.2, timeout check). */
+function readTimers(backends: readonly Section[]): ProxyTimers {
+  const options = backends
+    .flatMap((s) => findLines(s, /^server /).map((words) => listServerOptions(s, words)))
+    .filter((o) => o.includes('check'));
+  const checkTimeoutsMs = backends.flatMap((s) =>
+    findLines(s, /^timeout check /).flatMap((words) => parseProxyDurationMs(words[2], 1) ?? []),
+  );
+  const getMs = (words: readonly string[], keyword: string, fallback: number) =>
+    Math.max(
+      ...['inter', 'fastinter', 'downinter'].map(
+        (k) => parseProxyDurationMs(getValue(words, k), 1) ?? (k === 'inter' ? 2000 : 0),
+      ),
+    ) * Number(getValue(words, keyword) ?? fallback);
+  return {
+    removalMs: Math.max(0, ...options.map((words) => getMs(words, 'fall', 3))),
+    timeoutMs: Math.max(0, ...options.map((words) => 2 * getMs(words, 'fall', 3))) + Math.max(0, ...checkTimeoutsMs),
+    recoveryMs: Math.max(
+      0,
+      ...options.map((words) => getMs(words, 'rise', 2) + (parseProxyDurationMs(getValue(words, 'slowstart'), 1) ?? 0)),
+    ),
+  };
+}
+
+/** Reads HAProxy's files, in the order in which it gets them with `-f`. */
+export function readHaproxyConfig(given: readonly LocalFile[], findFile: FileFinder): ProxyConfig {
+  const sections = parseSections(given);
+  const lines = [...new Set(sections.flatMap((section) => section.lines))];
+  const global = { lines: sections.flatMap((section) => (section.kind === 'global' ? section.lines : [])) };
+  const getGlobal = (keyword: string) => findLines(global, new RegExp(`^${keyword} `)).at(-1)?.[1];
+  const frontends = sections.filter(({ kind }) => kind === 'frontend' || kind === 'listen');
+  const backendSections = sections.filter(({ kind }) => kind === 'backend' || kind === 'listen');
+  const routesBySni = ({ name }: Section) =>
+    frontends.some(
+      (f) => findLines(f, /req[._]ssl_/)[0] && findLines(f, /^(use|default)_backend /).some((w) => w[1] === name),
+    );
+  const backends = backendSections.map((section) => readBackend(section, routesBySni(section)));
+  const own = given.map(
+    (file, i) =>
+      [
+        `${FOLDER}/${i === 0 ? 'haproxy.cfg' : `conf.d/${i}-${basename(file.path).replace(/[^\w.-]/g, '_')}`}`,
+        file,
+      ] as const,
+  );
+  const required = listRequiredFiles(lines).map((file) => ({ ...file, found: findFile(file.path) }));
+  const args = [...own.map(([path]) => path), LAB_SETTINGS.path].map((path) => `-f ${path}`).join(' ');
+  const chroot = getGlobal('chroot');
+  const [log] = findLines({ lines }, /^log \//);
+  const user = getGlobal('user');
+  const sockets = findLines({ lines }, /^(stats socket|bind) (unix@)?\//).map((words) =>
+    words.find((w) => w.includes('/'))?.replace('unix@', ''),
+  );
+  return {
+    program: 'haproxy',
+    sources: given.map(({ path }) => path),
+    command: `haproxy -W -db ${getGlobal('pidfile') ? '' : '-p /run/haproxy.pid '}${args}`,
+    check: `haproxy -c ${args}`,
+    packages: ['haproxy'],
+    files: new Map<string, LocalFile | string>([
+      ...own,
+      ...required.flatMap(({ path, found }) => (found ? [[path, found] as const] : [])),
+      [LAB_SETTINGS.path, LAB_SETTINGS.text],
+    ]),
+    missingFiles: required.filter(({ found }) => !found),
+    folders: [
+      chroot ?? [],
+      [...sockets, getGlobal('pidfile')].flatMap((path) => (path ? posix.dirname(path) : [])),
+    ].flat(),
+    accounts: user === undefined ? [] : [{ user, group: getGlobal('group') }],
+    logSocket: log && posix.join(chroot ?? '/', log[1] ?? ''),
+    listeners: frontends.flatMap((section) =>
+      readListeners(section, (name) =>
+        backends.find(
+          (b) =>
+            b.name === name &&
+            (b.servers[0] ||
+              b.obstacle ||
+              !findLines(backendSections[backends.indexOf(b)] ?? section, /^(stats|http-request) /)[0]),
+        ),
+      ),
+    ),
+    backends,
+    timers: readTimers(backendSections),
+  };
+}

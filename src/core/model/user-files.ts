@@ -1,0 +1,60 @@
+// What a lab knows about the user's own files: the scripts that they run, what those depend on, and what cannot be tested.
+
+/** A command that keepalived runs on a director. */
+export interface UserScript {
+  readonly node: string;
+  /** A `vrrp_script`, a `MISC_CHECK`, or a script that is told about an event. */
+  readonly role: 'tracker' | 'check' | 'notify';
+  /** The path of the script, or the name of its `vrrp_script` if that is a command. `untested` uses it. */
+  readonly name: string;
+  readonly argv: readonly string[];
+  /** The VRRP instances that track it. */
+  readonly instances: readonly string[];
+}
+
+/** Something that the user's files need, and that the lab provides in place of the real thing. */
+export type Supply =
+  /** An idle process on each director. `title` is the start of its command line. */
+  | { readonly kind: 'process'; readonly name: string; readonly title?: string; readonly count?: number }
+  /** A web server on each director, or on the node with `address`. */
+  | { readonly kind: 'port'; readonly port: number; readonly usesTls: boolean; readonly address?: string }
+  | { readonly kind: 'host'; readonly address: string }
+  /** Text in the default page of every web server. */
+  | { readonly kind: 'text'; readonly text: string }
+  | { readonly kind: 'file'; readonly path: string; readonly text: string; readonly linkTo?: string }
+  | { readonly kind: 'folder'; readonly path: string }
+  /** A program, by its name or by a path that Debian does not use. */
+  | { readonly kind: 'program'; readonly path: string };
+
+/** A fault that takes away something that these VRRP instances track, so that they must fail over. */
+export interface Dependency {
+  readonly instances: readonly string[];
+  /** The fault as written in a lab file, with `NODE` in place of the director. */
+  readonly fault: string;
+}
+
+/** A verdict on a part of the user's files that is reached before the scenario begins. */
+export interface FileFinding {
+  readonly id: 'files.match' | 'files.tested' | 'script.works';
+  /** What `untested` calls it, such as `tcp 10.0.0.100:80` or `script /etc/keepalived/check.sh`. */
+  readonly subject: string;
+  readonly verdict: 'passed' | 'failed' | 'inconclusive';
+  readonly actual: string;
+  /** Set if the lab cannot work as a result, so that the other checks would only repeat this one. */
+  readonly isFatal?: true;
+}
+
+/** What running the user's scripts has shown. */
+export interface ScriptObservation {
+  readonly supplies: readonly Supply[];
+  readonly dependencies: readonly Dependency[];
+  readonly findings: readonly FileFinding[];
+}
+
+/** How long the directors' proxy can take to stop using a failed server, and to use it again. */
+export interface ProxyTimers {
+  /** For a server that refuses connections, and for one that is silent. */
+  readonly removalMs: number;
+  readonly timeoutMs: number;
+  readonly recoveryMs: number;
+}

@@ -1,0 +1,347 @@
+// Finds what the user's scripts depend on, in a copy of the lab without keepalived: it runs them, supplies what they look for,
+// runs them again, and then takes each dependency away on its own.
+
+import { isDeepStrictEqual } from 'node:util';
+import { hasFixedMaster, withScriptObservation } from '../../config/derive/scenario.ts';
+import type { EventSink } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { findNodeByAddress, getNode, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import { formatList } from '../../core/text/list.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import { listNodePrograms, parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { buildIdleProgram, extendNode, findListeningProgram, withSupplies } from '../../nodes/stand-ins.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { LabExecutor } from '../executor.ts';
+import { faultInjectors } from '../faults/injectors.ts';
+import type { DeployOptions } from '../lifecycle.ts';
+import { bringUp, takeDown } from '../lifecycle.ts';
+import {
+  listMissingPrograms,
+  listNetworkLookups,
+  listProcessLookups,
+  listWantedSupplies,
+  selectOwnPaths,
+} from './lookups.ts';
+import type { ScriptRun } from './trace.ts';
+import { traceScript } from './trace.ts';
+
+/** Each round can uncover what a script looks for only once the previous test has passed. */
+const MAX_ROUNDS = 8;
+
+type ObserveOptions = Pick<DeployOptions, 'emit' | 'signal' | 'bootTimeoutMs'>;
+
+/** What taking one thing away did to a script. It is `ignored` if only one of the script's commands noticed. */
+interface Effect {
+  readonly fault: string;
+  readonly label: string;
+  readonly outcome: 'fails' | 'ignored' | 'none';
+}
+
+interface ScriptResult {
+  readonly script: UserScript;
+  readonly run: ScriptRun;
+  readonly effects: readonly Effect[];
+}
+
+/**
+ * Returns a lab that has what its scripts need, with the findings about them. Does nothing if it has no scripts, or has
+ * been through this before.
+ */
+export async function observeScripts(engine: Engine, lab: Lab, options: ObserveOptions): Promise<Lab> {
+  const { scripts } = lab;
+  if (!scripts || lab.scriptObservation) return lab;
+  const name = `${lab.name.slice(0, 33)}-scripts`;
+  const signal = options.signal ?? new AbortController().signal;
+  const emit: EventSink = (event) => event.type === 'note' && options.emit(event);
+  options.emit({ type: 'wait', lab: lab.name, text: 'the scripts to show what they need' });
+  const supplies: Supply[] = [];
+  const succeededAtFirst = new Set<UserScript>();
+  try {
+    for (let round = 1; ; round++) {
+      const supplied = withSupplies(lab, supplies);
+      const { running } = await bringUp(engine, toRehearsal(supplied, name), { ...options, emit, recreate: true });
+      const rehearsal = new Rehearsal(
+        new LabExecutor(engine, running, signal),
+        supplied,
+        supplies,
+        options.bootTimeoutMs,
+      );
+      const isLast = round === MAX_ROUNDS;
+      const tests = await rehearsal.runAll(scripts.filter(({ role }) => role !== 'notify'));
+      for (const { script, run } of tests) if (round === 1 && run.succeeded) succeededAtFirst.add(script);
+      const results = rehearsal.wanted[0] && !isLast ? [] : await rehearsal.takeDependenciesAway(tests);
+      // Notify scripts come last, because they may stop programs.
+      const notified =
+        rehearsal.wanted[0] && !isLast ? [] : await rehearsal.runAll(scripts.filter(({ role }) => role === 'notify'));
+      if (rehearsal.wanted[0] && !isLast) supplies.push(...rehearsal.wanted);
+      else
+        return withScriptObservation(lab, {
+          supplies: supplies.filter((supply) => rehearsal.isNeeded(supply, notified)),
+          dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
+            role === 'tracker' ? effects.filter(isDependency(results)).map(({ fault }) => ({ instances, fault })) : [],
+          ),
+          findings: judgeScripts([...results, ...notified], succeededAtFirst, supplied),
+        });
+    }
+  } finally {
+    await takeDown(engine, name, emit);
+  }
+}
+
+/** Returns a copy of a lab in which an idle process takes keepalived's place, so that a script can stop it. */
+function toRehearsal({ scripts: _, ...lab }: Lab, name: string): Lab {
+  const replaceKeepalived = ({ keepalived, ...node }: LabNode): LabNode =>
+    keepalived ? extendNode({ ...node, manual: true }, { programs: [buildIdleProgram({ name: KEEPALIVED })] }) : node;
+  return { ...lab, name, vrrp: [], scenario: [], nodes: lab.nodes.map(replaceKeepalived) };
+}
+
+/** Returns a script's command line, and the text of the director's files that it used. */
+function readSource(lab: Lab, { node, argv }: UserScript, { foundPaths }: ScriptRun): string {
+  const { files } = getNode(lab, node);
+  return [...argv, ...foundPaths.map((path) => readFileText(files[path]))].join('\n');
+}
+
+/** One start of the copy. */
+class Rehearsal {
+  /** What the scripts have looked for, and the copy does not have. */
+  readonly wanted: Supply[] = [];
+  readonly #executor: LabExecutor;
+  readonly #lab: Lab;
+  readonly #supplies: readonly Supply[];
+  readonly #bootTimeoutMs: number;
+  /** The faults whose stand-in made a difference, or whose absence was never tried. */
+  readonly #needed = new Set<string>();
+
+  constructor(executor: LabExecutor, lab: Lab, supplies: readonly Supply[], bootTimeoutMs: number) {
+    this.#executor = executor;
+    this.#lab = lab;
+    this.#supplies = supplies;
+    this.#bootTimeoutMs = bootTimeoutMs;
+  }
+
+  async runAll(scripts: readonly UserScript[]): Promise<readonly ScriptResult[]> {
+    const results: ScriptResult[] = [];
+    for (const script of scripts) {
+      const node = getNode(this.#lab, script.node);
+      const isNew = (supply: Supply) =>
+        ![...this.#supplies, ...this.wanted].some((other) => isDeepStrictEqual(other, supply));
+      const run = await traceScript(this.#executor, script);
+      this.wanted.push(...listWantedSupplies(run, readSource(this.#lab, script, run), node, this.#lab, isNew));
+      results.push({
+        script,
+        run: run.succeeded || this.wanted[0] ? run : await this.#waitForProxy(script, run),
+        effects: [],
+      });
+    }
+    return results;
+  }
+
+  /** A proxy that started before its backends uses them only after its health checks have passed. */
+  async #waitForProxy(script: UserScript, failed: ScriptRun): Promise<ScriptRun> {
+    const timeoutMs = this.#lab.proxyTimers?.recoveryMs;
+    if (!timeoutMs || !failed.contacts[0] || script.role === 'notify') return failed;
+    const trace = () => traceScript(this.#executor, script).then((run) => (run.succeeded ? run : undefined));
+    return (
+      (await this.#executor.clock.pollUntil(trace, { timeoutMs, intervalMs: 500, signal: this.#executor.signal })) ??
+      failed
+    );
+  }
+
+  /** Lists the faults that would each take away one thing that a successful run used. */
+  #listFaults({ script, run }: ScriptResult): readonly Omit<Effect, 'outcome'>[] {
+    const lab = this.#lab;
+    const node = getNode(lab, script.node);
+    const source = readSource(lab, script, run);
+    const isSupplied = (path: string) =>
+      this.#supplies.some((supply) => supply.kind === 'file' && supply.path === path && !supply.linkTo);
+    const pidFiles = run.foundPaths.flatMap((path) => /([\w-]+)\.pid$/.exec(path)?.[1] ?? []);
+    const sockets = run.foundPaths.some((path) => /haproxy/.test(path) && !path.includes('bin/')) ? ['haproxy'] : [];
+    const programs = [...listProcessLookups(run).map(({ name }) => name), ...pidFiles, ...sockets].filter(
+      (name) => name !== KEEPALIVED && listNodePrograms(lab, node).includes(name),
+    );
+    const network = listNetworkLookups(run, node, lab).flatMap((lookup) => {
+      if (lookup.kind === 'host')
+        return script.role === 'check' ? [] : { fault: `remove:NODE=${lookup.address}`, label: lookup.address };
+      const server =
+        lookup.address === undefined ? node : script.role === 'check' && findNodeByAddress(lab, lookup.address);
+      const program = server && findListeningProgram(lab, server, lookup.port);
+      return server && program
+        ? {
+            fault: `disable:${server === node ? 'NODE' : server.name}/${program}`,
+            label: `port ${lookup.port}${server === node ? '' : ` of ${server.name}`}`,
+          }
+        : [];
+    });
+    const faults = [
+      ...network,
+      ...programs.map((name) => ({ fault: `disable:NODE/${name}`, label: name })),
+      ...run.foundPaths.filter(isSupplied).map((path) => ({ fault: `remove:NODE=${path}`, label: path })),
+      ...selectOwnPaths(run.missingPaths, source).map((path) => ({
+        fault: `write:NODE=${path}`,
+        label: `the absence of ${path}`,
+      })),
+    ];
+    return faults.filter(({ fault }, i) => faults.findIndex((other) => other.fault === fault) === i);
+  }
+
+  /** Injects a fault, and returns the function that heals it. */
+  async #inject(text: string, node: string): Promise<() => Promise<unknown>> {
+    const fault = parseFaultOrThrow(this.#executor.lab, text.replace('NODE', node));
+    await faultInjectors[fault.kind].inject(this.#executor, fault, []);
+    return () => faultInjectors[fault.kind].heal(this.#executor, fault, [], this.#bootTimeoutMs);
+  }
+
+  /** A stand-in process that makes no difference stays away, so that it cannot replace the next one. */
+  async takeDependenciesAway(tests: readonly ScriptResult[]): Promise<readonly ScriptResult[]> {
+    const standIns = this.#supplies.flatMap((supply) =>
+      supply.kind === 'process' ? `disable:NODE/${supply.name}` : [],
+    );
+    const results: ScriptResult[] = [];
+    for (const node of new Set(tests.map(({ script }) => script.node))) {
+      const own = tests
+        .filter(({ script }) => script.node === node)
+        .map((test) => ({
+          ...test,
+          faults: test.run.succeeded ? this.#listFaults(test) : [],
+          effects: [] as Effect[],
+        }));
+      const used = own.flatMap(({ faults }) => faults.map(({ fault }) => fault));
+      // What only a failing run looked for is an alternative to something else.
+      const unused = own.every(({ run }) => run.succeeded) ? standIns.filter((fault) => !used.includes(fault)) : [];
+      for (const fault of new Set([...unused, ...used])) {
+        const heal = await this.#inject(fault, node);
+        for (const { script, run, faults, effects } of own)
+          for (const candidate of faults.filter((one) => one.fault === fault))
+            effects.push({
+              ...candidate,
+              outcome: compareRuns(run, await traceScript(this.#executor, script), candidate),
+            });
+        const matters = own.some(({ effects }) =>
+          effects.some((effect) => effect.fault === fault && effect.outcome !== 'none'),
+        );
+        if (matters) this.#needed.add(fault);
+        if (matters || !standIns.includes(fault)) await heal();
+      }
+      if (own.some(({ run }) => !run.succeeded)) for (const fault of standIns) this.#needed.add(fault);
+      results.push(...own);
+    }
+    return results;
+  }
+
+  isNeeded(supply: Supply, notified: readonly ScriptResult[]): boolean {
+    if (supply.kind !== 'process') return true;
+    return (
+      this.#needed.has(`disable:NODE/${supply.name}`) ||
+      notified.some(({ run }) => listProcessLookups(run).some(({ name }) => name === supply.name))
+    );
+  }
+}
+
+function compareRuns(before: ScriptRun, after: ScriptRun, { label }: Pick<Effect, 'label'>): Effect['outcome'] {
+  if (!after.succeeded) return 'fails';
+  const wasSuccessful = (argv: readonly string[]) =>
+    before.commands.some((c) => c.exitCode === 0 && isDeepStrictEqual(c.argv, argv));
+  const hasNoticed =
+    label.startsWith('port ') || after.commands.some(({ argv, exitCode }) => exitCode && wasSuccessful(argv));
+  return hasNoticed ? 'ignored' : 'none';
+}
+
+/** A script that fails without a stand-in's port need not also fail without a process: in reality, that process may have the port. */
+function isDependency(results: readonly ScriptResult[]): (effect: Effect) => boolean {
+  return (effect) => {
+    const { effects = [] } = results.find((result) => result.effects.includes(effect)) ?? {};
+    const testsPort = effects.some(({ fault, outcome }) => outcome === 'fails' && fault.includes('/port-'));
+    return (
+      effect.outcome === 'fails' || (effect.outcome === 'ignored' && !(testsPort && !effect.label.startsWith('port ')))
+    );
+  };
+}
+
+/** Describes the command that made a run fail, and the key of the lab file that can supply what it lacks. */
+function explainFailure({ script, run }: ScriptResult, lab: Lab): string {
+  const [program] = listMissingPrograms(run, readSource(lab, script, run));
+  const failed = run.commands.findLast(({ exitCode }, i) => exitCode && (i > 0 || run.commands.length === 1));
+  const cause = program
+    ? `${program} does not exist`
+    : `\`${(failed?.argv ?? script.argv).join(' ')}\` exits with ${failed?.exitCode ?? run.exitCode}`;
+  const keys = program
+    ? '`packages` or `files` on the directors'
+    : run.contacts[0]
+      ? '`pages`, `programs` or `image` on the node that it contacts'
+      : '`programs` or `files` on the directors';
+  return `the lab cannot make it succeed on ${script.node}: ${cause}${run.stderr && ` (${run.stderr})`}; supply what it needs with ${keys}`;
+}
+
+/** Returns one finding for each script: the worst of its runs. */
+function judgeScripts(
+  results: readonly ScriptResult[],
+  succeededAtFirst: ReadonlySet<UserScript>,
+  lab: Lab,
+): readonly FileFinding[] {
+  const findings = results.map((result): FileFinding => {
+    const { script, run, effects } = result;
+    const { node, role, name, instances } = script;
+    const subject = `script ${name}`;
+    const judge = (verdict: FileFinding['verdict'], text: string): FileFinding => ({
+      id: 'script.works',
+      subject,
+      verdict,
+      actual: verdict === 'inconclusive' ? `${text}, or add \`untested: ["${subject}"]\` to the lab file` : text,
+      ...(!run.succeeded && role !== 'notify' && { isFatal: true }),
+    });
+    const listLabels = (some: readonly Effect[]) => formatList(some.map(({ label }) => label));
+    if (role === 'notify')
+      return run.exitCode === 0 && !listMissingPrograms(run, readSource(lab, script, run))[0]
+        ? judge('passed', 'it exits with 0')
+        : judge('inconclusive', explainFailure(result, lab));
+    if (!run.succeeded)
+      return succeededAtFirst.has(script)
+        ? judge('failed', `on ${node}, it succeeds while what it looks for is missing, and fails once that exists`)
+        : judge('inconclusive', explainFailure(result, lab));
+    const isNoticed = (fault: string, director: string) =>
+      results.some(
+        (other) =>
+          other.script.node === director &&
+          other.script.instances.some((i) => instances.includes(i)) &&
+          other.effects.some((e) => e.fault === fault && e.outcome === 'fails'),
+      );
+    const required = effects.filter(({ outcome }) => outcome === 'fails');
+    const ignored = effects.filter(
+      (effect) => effect.outcome === 'ignored' && isDependency(results)(effect) && !isNoticed(effect.fault, node),
+    );
+    if (ignored[0])
+      return judge('failed', `on ${node}, it looks for ${listLabels(ignored)}, but still succeeds without`);
+    // The scenario takes a dependency away from only one master. Without preemption, any director can stay master.
+    const peers = lab.vrrp.flatMap((vrrp) =>
+      instances.includes(vrrp.name) && !hasFixedMaster(vrrp) ? getVrrpMemberNames(vrrp) : [],
+    );
+    const careless = peers.find(
+      (peer) =>
+        required.some(({ fault }) => !isNoticed(fault, peer)) &&
+        !results.some((r) => r.script.node === peer && !r.run.succeeded),
+    );
+    if (careless)
+      return judge(
+        'failed',
+        `${careless} can stay master, but has no tracked script that fails without ${listLabels(required)}`,
+      );
+    if (required[0] ?? (role === 'check' && run.contacts[0]))
+      return judge('passed', `it succeeds${required[0] ? `, and fails without ${listLabels(required)}` : ''}`);
+    const processes = [...new Set(listProcessLookups(run).map((process) => process.name))];
+    if (processes[0] && effects.every(({ outcome }) => outcome === 'none'))
+      return judge('failed', `on ${node}, it succeeds with and without ${formatList(processes)}`);
+    return effects.some(({ outcome }) => outcome === 'ignored')
+      ? judge('passed', 'it succeeds')
+      : judge(
+          'inconclusive',
+          `it succeeds on ${node}, and the lab found nothing that makes it fail; test it with a \`scenario\``,
+        );
+  });
+  const rank = ({ verdict, isFatal }: FileFinding) =>
+    ['failed', 'inconclusive', 'passed'].indexOf(verdict) - (isFatal ? 3 : 0);
+  const sorted = findings.toSorted((a, b) => rank(a) - rank(b));
+  return sorted.filter(({ subject }, i) => sorted.findIndex((other) => other.subject === subject) === i);
+}
