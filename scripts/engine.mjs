@@ -136,7 +136,7 @@ export async function ensureEngine(report) {
 /** Installs the missing programs, each from the Debian package of the same name. Only warns if that is not possible. */
 export async function installOptionalTools(logStep, programs) {
   for (const program of programs) {
-    if (await hasCommand(program)) continue;
+    if (await hasCommand(program.replace('ansible-core', 'ansible-playbook'))) continue;
     if (process.getuid?.() === 0 && isDebian()) await install(logStep, [], [program]);
     else logStep(`${program} is not installed; tests that need it may be skipped`);
   }

@@ -60,7 +60,7 @@ await setup();
 const { $ } = await import('zx');
 const { installOptionalTools } = await import('./engine.mjs');
 const run = $({ stdio: 'inherit', nothrow: true });
-await installOptionalTools(logStep, TEST_TOOLS);
+await installOptionalTools(logStep, [...TEST_TOOLS, ...(areas.includes('import') ? ['ansible-core'] : [])]);
 
 // Otherwise the first test that needs one of these images would spend its time limit building it.
 if (areas.some((area) => area !== 'fast')) runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);

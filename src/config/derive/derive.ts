@@ -1,6 +1,7 @@
 // Completes a lab file from its directors' files. The result passes through the same resolver as a lab that is written by hand.
 
 import { basename } from 'node:path';
+import { toDisplayPath } from '../../config/keepalived/source-location.ts';
 import type { Result } from '../../core/errors/result.ts';
 import { fail, ok } from '../../core/errors/result.ts';
 import type { Caveats } from '../../core/model/caveats.ts';
@@ -20,6 +21,7 @@ import type { FileFinding, ProxyTimers } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
+import { formatList } from '../../core/text/list.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
 import { describeSupply, extendNode, withSupplies } from '../../nodes/stand-ins.ts';
@@ -36,7 +38,6 @@ import { listServers } from '../import/infer-servers.ts';
 import { ConfigFolder } from '../import/local-files.ts';
 import { readIpvsadmRules, tryReadConfigText } from '../import/read-rules.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
-import { KEEPALIVED_CONF_DIR } from '../keepalived/files.ts';
 import type { FirewallMark } from '../keepalived/marks.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes } from '../keepalived/notes.ts';
 import { preprocessConfig } from '../keepalived/preprocessor.ts';
@@ -86,7 +87,9 @@ function isMapping(value: unknown): value is Entry {
 /** Returns whether a lab's services, instances and scenario come from its directors' files. */
 export function derivesFromFiles(file: unknown): file is Entry {
   if (!isMapping(file) || file['from_files'] === false) return false;
-  const directors = toEntries(file['nodes']).map(([, node]) => node).filter((node) => node['kind'] === 'director');
+  const directors = toEntries(file['nodes'])
+    .map(([, node]) => node)
+    .filter((node) => node['kind'] === 'director');
   const isDescribed =
     file['vrrp'] ?? file['scenario'] ?? toEntries(file['services']).some(([, service]) => service['mode']);
   const hasOtherFiles = directors.some((node) => ['haproxy', 'nginx', 'ipvsadm', 'backup_of'].some((key) => node[key]));
@@ -350,7 +353,7 @@ export function deriveLab(
     nodes: resolveTopology(source, file, overrides)?.nodes ?? declared.nodes,
     accepted: [file['untested'] ?? []].flat().map(String),
     notes,
-    openFolder: (path) => new ConfigFolder(path, KEEPALIVED_CONF_DIR, access.allowOutside),
+    openFolder: (path) => new ConfigFolder(path, access.allowOutside),
     isGuessedLink: (node, segment) =>
       source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true,
   };
@@ -521,6 +524,14 @@ function completeLab(
     const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${obstacle}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
     return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
+  const idle = cluster.directors.find(({ proxy }) => proxy && !proxy.listeners.some(({ routes }) => routes[0]))?.proxy;
+  if (idle)
+    untestable.push({
+      id: 'files.tested',
+      subject: idle.program,
+      verdict: 'inconclusive',
+      actual: `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`,
+    });
   const findings = [...context.findings, ...collect('findings'), ...untestable];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
   const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key]));

@@ -82,11 +82,12 @@ export function deriveProxyServices(vips: readonly Address[], context: DeriveCon
           const isLocal = backends.includes(director) && backends.length === 1;
           const usesTls = listener.usesTls || (listener.isTransparent && backend?.forwardsTls);
           const isHttp = !listener.isTransparent || !hasOwnServers;
+          const scheme = usesTls ? 'https' : 'http';
           const value = {
             vip: vip.text,
             port,
             protocol,
-            app: protocol === 'tcp' && isHttp ? (usesTls ? 'https' : 'http') : undefined,
+            app: protocol === 'tcp' && isHttp ? scheme : undefined,
             request: (request.host ?? request.path) ? request : undefined,
             servers:
               areAllUsed && backends[0] && !hasOwnServers && !isLocal && protocol === 'tcp' ? backends : undefined,

@@ -82,12 +82,12 @@ function collectFiles(
     const file = Object.hasOwn(found, path) ? undefined : folder.find(path);
     if (!file || (isBalancerConfig(file.bytes.toString()) && !file.bytes.toString().startsWith('#!'))) continue;
     found[path] = toUserFile(file);
-    const named = file.bytes.toString().match(/\/(?:etc|opt|var\/lib|usr\/local)(?:\/[\w.@+*-]+)+/g) ?? [];
-    collectFiles(
-      named.flatMap((name) => [...folder.findAll(name).keys()]),
-      folder,
-      found,
-    );
+    const named = file.bytes.toString().match(/(?<![\w./:}-])(?:\/[\w.@+*-]+)+/g) ?? [];
+    // A path may be a folder of further scripts.
+    const paths = named
+      .flatMap((name) => [name, ...(name.includes('*') ? [] : [`${name}/*`])])
+      .flatMap((name) => [...folder.findAll(name).keys()]);
+    collectFiles(paths, folder, found);
   }
   return found;
 }
@@ -229,15 +229,13 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         ...config.programs.flatMap((program) => adaptProgramPath(program, notes)),
       ],
     },
-    scripts: supplied
-      .filter(isObserved)
-      .map((call) => ({
-        node: name,
-        role: call.role,
-        name: getName(call),
-        argv: call.argv,
-        instances: call.instances,
-      })),
+    scripts: supplied.filter(isObserved).map((call) => ({
+      node: name,
+      role: call.role,
+      name: getName(call),
+      argv: call.argv,
+      instances: call.instances,
+    })),
     supplies: [
       ...watched.supplies,
       ...supplied.flatMap(({ program: { path } }): Supply | [] =>

@@ -63,7 +63,7 @@ export function readProxy(
   allowOutside: boolean,
   notes: ImportNotes,
 ): ProxyConfig | undefined {
-  const openFolder = (path: string) => new ConfigFolder(path, `/etc/${program}`, allowOutside);
+  const openFolder = (path: string) => new ConfigFolder(path, allowOutside);
   const files = paths.flatMap((path) => {
     const result = openFolder(path).read(path);
     if (result.ok) notes.addInput(path, result.value.bytes.toString());

@@ -20,13 +20,10 @@ export type FileFinder = (path: string) => LocalFile | undefined;
 /** Reads the files next to one of the user's configuration files. Others need `allowOutside`. */
 export class ConfigFolder {
   readonly #folder: string;
-  readonly #nodeFolder: string;
   readonly #allowOutside: boolean;
 
-  /** `nodeFolder` is where the configuration is on a director, such as /etc/haproxy. */
-  constructor(file: string, nodeFolder: string, allowOutside: boolean) {
+  constructor(file: string, allowOutside: boolean) {
     this.#folder = resolveConfigFolder(file);
-    this.#nodeFolder = nodeFolder;
     this.#allowOutside = allowOutside;
   }
 
@@ -38,9 +35,8 @@ export class ConfigFolder {
     return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
   }
 
-  /** Looks for a file relative to the configuration, then under its full path, then by its name. */
-  readonly find: FileFinder = (path) =>
-    [...this.#listPlaces(path), join(this.#folder, basename(path))].flatMap((place) => this.#tryRead(place))[0];
+  /** Looks for a file under its full path, and then under ever shorter ends of it, down to its name. */
+  readonly find: FileFinder = (path) => this.#listPlaces(path).flatMap((place) => this.#tryRead(place))[0];
 
   /** Like `find`, for a path whose last part may have wildcards. The keys are the paths on the director. */
   readonly findAll = (pattern: string): ReadonlyMap<string, LocalFile> => {
@@ -53,8 +49,10 @@ export class ConfigFolder {
   };
 
   #listPlaces(path: string): readonly string[] {
-    const relative = path.startsWith(`${this.#nodeFolder}/`) ? [path.slice(this.#nodeFolder.length)] : [];
-    return [...relative, path].map((part) => join(this.#folder, posix.normalize(part)));
+    const parts = posix.normalize(path).split('/').filter(Boolean);
+    // A wildcard alone would match the configuration's own folder.
+    const count = parts.length - Number(path.includes('*'));
+    return parts.slice(0, count).map((_, i) => join(this.#folder, ...parts.slice(i)));
   }
 
   #tryRead(path: string): readonly LocalFile[] {

@@ -175,12 +175,33 @@ function solveCondition(section: Section, condition: readonly string[]): ProxyRo
   return parts.includes(undefined) ? undefined : Object.assign({}, ...parts);
 }
 
-function readListeners(section: Section, findBackend: (name: string) => Backend | undefined): readonly Listener[] {
+/** Returns the rules of `use_backend %[SAMPLE,map(FILE)]`: one for each line of the map (§7.3.1). */
+function readMapRules(
+  expression: string,
+  findFile: FileFinder,
+): readonly { readonly name: string; readonly request: ProxyRoute['request'] }[] {
+  const [, sample = '', method = '', path = ''] = /^%\[(.*?),map(_\w+)?\(([^,)]+)/.exec(expression) ?? [];
+  const key = sample === 'path' ? 'path' : /host|sni/i.test(sample) && 'host';
+  const lines = (key && findFile(path)?.bytes.toString().split('\n').map(splitWords)) || [];
+  return lines.flatMap(([pattern = '', name]) => {
+    const text = method === '_reg' ? findMatchingText(pattern) : pattern;
+    const value = key === 'path' ? text?.replace(/^\/?/, '/') : text;
+    return key && name && value ? { name, request: { [key]: value } } : [];
+  });
+}
+
+function readListeners(
+  section: Section,
+  findBackend: (name: string) => Backend | undefined,
+  findFile: FileFinder,
+): readonly Listener[] {
   const has = (start: RegExp) => findLines(section, start).length > 0;
-  const rules = findLines(section, /^use_backend /).map(([, name = '', ...condition]) => ({
-    backend: findBackend(name),
-    request: solveCondition(section, condition),
-  }));
+  const rules = findLines(section, /^use_backend /)
+    .flatMap(([, name = '', ...condition]) => [
+      { name, request: solveCondition(section, condition) },
+      ...readMapRules(name, findFile),
+    ])
+    .map(({ name, request }) => ({ backend: findBackend(name), request }));
   const fallback = findBackend(
     findLines(section, /^default_backend /).at(-1)?.[1] ?? (has(/^server/) ? section.name : ''),
   );
@@ -195,7 +216,7 @@ function readListeners(section: Section, findBackend: (name: string) => Backend 
         const { host, port } = splitEndpoint(endpoint.replace(/^ipv[46]@/, ''));
         if (port === undefined || /[@/]/.test(host)) return [];
         const usesTls = words.includes('ssl');
-        const redirect = String.raw`^(http-request )?redirect ((?! (if|unless) ).)*`;
+        const redirect = '^(http-request )?redirect ((?! (if|unless) ).)*';
         const redirects =
           has(new RegExp(`${redirect}$`)) ||
           (!usesTls && has(new RegExp(String.raw`${redirect} (if ! ?|unless )\{ ssl_fc \}$`)));
@@ -284,6 +305,11 @@ export function readHaproxyConfig(given: readonly LocalFile[], findFile: FileFin
       (f) => findLines(f, /req[._]ssl_/)[0] && findLines(f, /^(use|default)_backend /).some((w) => w[1] === name),
     );
   const backends = backendSections.map((section) => readBackend(section, routesBySni(section)));
+  // A backend without servers may serve statistics or a fixed response.
+  const servesItself = (section: Section) =>
+    !findLines(section, /^server/)[0] && findLines(section, /^(stats|http-request) /)[0];
+  const findBackend = (name: string) =>
+    backends[backendSections.findIndex((section) => section.name === name && !servesItself(section))];
   const own = given.map(
     (file, i) =>
       [
@@ -295,7 +321,12 @@ export function readHaproxyConfig(given: readonly LocalFile[], findFile: FileFin
   const args = [...own.map(([path]) => path), LAB_SETTINGS.path].map((path) => `-f ${path}`).join(' ');
   const chroot = getGlobal('chroot');
   const [log] = findLines({ lines }, /^log \//);
-  const user = getGlobal('user');
+  const owners = findLines({ lines }, /^(user|group|stats socket|bind) /).filter(
+    (words) => !words.includes('password') && !words.includes('insecure-password'),
+  );
+  const [users = [], groups = []] = ['user', 'group'].map((keyword) =>
+    owners.flatMap((words) => getValue(words, keyword) ?? []),
+  );
   const sockets = findLines({ lines }, /^(stats socket|bind) (unix@)?\//).map((words) =>
     words.find((w) => w.includes('/'))?.replace('unix@', ''),
   );
@@ -315,19 +346,12 @@ export function readHaproxyConfig(given: readonly LocalFile[], findFile: FileFin
       chroot ?? [],
       [...sockets, getGlobal('pidfile')].flatMap((path) => (path ? posix.dirname(path) : [])),
     ].flat(),
-    accounts: user === undefined ? [] : [{ user, group: getGlobal('group') }],
+    accounts: [
+      ...users.map((user) => ({ user, group: getGlobal('group') })),
+      ...groups.map((group) => ({ user: 'haproxy', group })),
+    ],
     logSocket: log && posix.join(chroot ?? '/', log[1] ?? ''),
-    listeners: frontends.flatMap((section) =>
-      readListeners(section, (name) =>
-        backends.find(
-          (b) =>
-            b.name === name &&
-            (b.servers[0] ||
-              b.obstacle ||
-              !findLines(backendSections[backends.indexOf(b)] ?? section, /^(stats|http-request) /)[0]),
-        ),
-      ),
-    ),
+    listeners: frontends.flatMap((section) => readListeners(section, findBackend, findFile)),
     backends,
     timers: readTimers(backendSections),
   };

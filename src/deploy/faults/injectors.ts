@@ -156,13 +156,13 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   write: createDependencyInjector(
     (target) =>
       shellCommand(
-        'path=${1%%:*}; [ ! -e "$path" ] || cp "$path" "$path.before"; mkdir -p "${path%/*}/"; touch "$path.written"; echo "${1#*:}" > "$path"',
-        target,
+        '[ ! -e "$1" ] || cp "$1" "$1.before"; mkdir -p "$(dirname "$1")"; touch "$1.written"; echo "$2" > "$1"',
+        ...target.split(/:(.*)/s, 2),
       ),
     (target) =>
       shellCommand(
-        'path=${1%%:*}; rm "$path.written" || exit 0; if [ -e "$path.before" ]; then cat "$path.before" > "$path"; else rm -f "$path"; fi; rm -f "$path.before"',
-        target,
+        'rm "$1.written" || exit 0; if [ -e "$1.before" ]; then cat "$1.before" > "$1"; else rm -f "$1"; fi; rm -f "$1.before"',
+        ...target.split(':', 1),
       ),
   ),
   pause: {

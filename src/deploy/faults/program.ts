@@ -156,7 +156,7 @@ export async function describeExitAfterRestart(executor: LabExecutor, fault: Fau
  */
 export async function reloadProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
   const before = await listProcesses(executor, fault);
-  const signal = shellCommand('status=$(svc status "$1") && kill -s HUP "${status##* }"', fault.program ?? '');
+  const signal = shellCommand(`status=$(svc status "$1") && kill -s HUP "\${status##* }"`, fault.program ?? '');
   const { startedAtUs } = await executor.runTimed(fault.node, signal);
   const findNewProcess = async () => (await listProcesses(executor, fault)).find((pid) => !before.includes(pid));
   if (

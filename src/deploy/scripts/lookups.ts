@@ -95,13 +95,11 @@ export function listMissingPrograms({ missingPaths, foundPaths }: ScriptRun, sou
   const isFound = (name: string) =>
     foundPaths.some((path) => PROGRAM_FOLDER.test(path) && posix.basename(path) === name);
   const paths = missingPaths.filter((path) => PROGRAM_FOLDER.test(path) || /\/s?bin\//.test(path));
-  const names = paths.flatMap((path) =>
-    source.includes(path)
-      ? path
-      : isFound(posix.basename(path)) || !source.includes(posix.basename(path))
-        ? []
-        : posix.basename(path),
-  );
+  const names = paths.flatMap((path) => {
+    if (source.includes(path)) return path;
+    const name = posix.basename(path);
+    return source.includes(name) && !isFound(name) ? name : [];
+  });
   return [...new Set(names)];
 }
 
@@ -154,7 +152,7 @@ export function listWantedSupplies(
   const process = path && /([\w-]+)\.pid$/.exec(path)?.[1];
   const guesses: readonly Supply[] = [
     ...(run.contacts[0] ? patterns.map((text) => ({ kind: 'text', text }) as const) : []),
-    ...(process ? [{ kind: 'process', name: process } as const] : []),
+    ...(process && !listNodePrograms(lab, node).includes(process) ? [{ kind: 'process', name: process } as const] : []),
     ...(path
       ? [
           {

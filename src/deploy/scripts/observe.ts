@@ -129,7 +129,8 @@ class Rehearsal {
       const isNew = (supply: Supply) =>
         ![...this.#supplies, ...this.wanted].some((other) => isDeepStrictEqual(other, supply));
       const run = await traceScript(this.#executor, script);
-      this.wanted.push(...listWantedSupplies(run, readSource(this.#lab, script, run), node, this.#lab, isNew));
+      for (const supply of listWantedSupplies(run, readSource(this.#lab, script, run), node, this.#lab, isNew))
+        if (isNew(supply)) this.wanted.push(supply);
       results.push({
         script,
         run: run.succeeded || this.wanted[0] ? run : await this.#waitForProxy(script, run),
@@ -158,8 +159,10 @@ class Rehearsal {
     const isSupplied = (path: string) =>
       this.#supplies.some((supply) => supply.kind === 'file' && supply.path === path && !supply.linkTo);
     const pidFiles = run.foundPaths.flatMap((path) => /([\w-]+)\.pid$/.exec(path)?.[1] ?? []);
-    const sockets = run.foundPaths.some((path) => /haproxy/.test(path) && !path.includes('bin/')) ? ['haproxy'] : [];
-    const programs = [...listProcessLookups(run).map(({ name }) => name), ...pidFiles, ...sockets].filter(
+    // A script can depend on a proxy without naming it, as through its control socket.
+    const proxies =
+      node.programs?.flatMap(({ name, configPaths }) => (configPaths && script.role === 'tracker' ? name : [])) ?? [];
+    const programs = [...listProcessLookups(run).map(({ name }) => name), ...pidFiles, ...proxies].filter(
       (name) => name !== KEEPALIVED && listNodePrograms(lab, node).includes(name),
     );
     const network = listNetworkLookups(run, node, lab).flatMap((lookup) => {
@@ -267,11 +270,9 @@ function explainFailure({ script, run }: ScriptResult, lab: Lab): string {
   const cause = program
     ? `${program} does not exist`
     : `\`${(failed?.argv ?? script.argv).join(' ')}\` exits with ${failed?.exitCode ?? run.exitCode}`;
-  const keys = program
-    ? '`packages` or `files` on the directors'
-    : run.contacts[0]
-      ? '`pages`, `programs` or `image` on the node that it contacts'
-      : '`programs` or `files` on the directors';
+  let keys = '`programs` or `files` on the directors';
+  if (program) keys = '`packages` or `files` on the directors';
+  else if (run.contacts[0]) keys = '`pages`, `programs` or `image` on the node that it contacts';
   return `the lab cannot make it succeed on ${script.node}: ${cause}${run.stderr && ` (${run.stderr})`}; supply what it needs with ${keys}`;
 }
 

@@ -26,6 +26,7 @@ import {
   leavesServerUnaffected,
   listDisabledServers,
 } from '../../nodes/faults/server-effects.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import {
@@ -132,6 +133,8 @@ function getOutageLimit(step: FaultStep, series: ProbeSeries): AllowedOutage | u
 
 /** A connection also ends without an outage if it moves to another director, or its real server leaves the table. */
 function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Service): boolean {
+  // The old workers of HAProxy and nginx close the connections that wait for another request.
+  if (fault.kind === 'reload' && fault.program !== KEEPALIVED) return true;
   const isDrained =
     faultDefinitions[fault.kind].getServerEffect(fault) === 'draining' &&
     !(isVirtualService(service) && service.expiresQuiescent);
