@@ -1,5 +1,5 @@
 import { MODES, type Mode } from '../../core/model/keywords.ts';
-import type { TunnelOptions } from '../../core/model/service.ts';
+import type { TunnelOptions, VirtualService } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { ForwardingPath } from '../../core/modes/mode.ts';
 import { GUE_PORT } from '../../core/net/packet.ts';
@@ -25,6 +25,11 @@ const GATEWAYING: ForwardingMethod = { keepalived: 'DR', column: 'Route', option
 const TUNNELLING: ForwardingMethod = { keepalived: 'TUN', column: 'Tunnel', option: '-i', longOption: '--ipip' };
 /** DPVS only (see its `ipvsadm --help`). */
 const FULL_NAT: ForwardingMethod = { keepalived: 'FNAT', column: 'FullNat', option: '-b', longOption: '--fullnat' };
+
+/** Returns the flags of a hash scheduler, in the order in which ipvsadm prints them. */
+export function getHashFlags({ scheduler, hashesPort, fallsBack }: VirtualService): readonly string[] {
+  return [...(fallsBack ? [`${scheduler}-fallback`] : []), ...(hashesPort ? [`${scheduler}-port`] : [])];
+}
 
 /** Returns the method that implements a forwarding path. */
 export function getForwardingMethod({ source, target, outer }: ForwardingPath): ForwardingMethod {

@@ -9,7 +9,7 @@ import { formatKeepalivedAddress } from '../../keepalived/conf.ts';
 import type { ConfigBlock } from '../../keepalived/config-blocks.ts';
 import type { KeepalivedDialect } from '../../keepalived/dialect.ts';
 import type { KeepalivedScript } from '../../keepalived/scripts.ts';
-import { getForwardingMethod } from '../methods.ts';
+import { getForwardingMethod, getHashFlags } from '../methods.ts';
 import { ACCESS_LISTS, getAccessListName, listAccessEntries, listServiceOptions } from './options.ts';
 import { getDpvsPortByLinkName, isVirtio } from './ports.ts';
 import { getKeepalivedServices } from './scope.ts';
@@ -118,6 +118,7 @@ export const DPVS_DIALECT: KeepalivedDialect = {
   }),
   balancing: (lab, node, service) => [
     `lb_algo ${service.scheduler}`,
+    ...getHashFlags(service),
     `lb_kind ${getForwardingMethod(modes[service.mode].forwardingPath).keepalived}`,
     ...(modes[service.mode].needsLips
       ? buildLipGroups(lab, node)

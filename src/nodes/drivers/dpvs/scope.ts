@@ -12,6 +12,7 @@ import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { DriverLabView } from '../driver.ts';
+import { getHashFlags } from '../methods.ts';
 import { getBonds, isVirtio } from './ports.ts';
 
 /** Returns whether the kernel has the node's addresses. VRRP, health checks and routing daemons need them there. */
@@ -44,9 +45,13 @@ export function getKernelLinks(lab: DriverLabView, node: LabNode): readonly Link
   return kernelHasAddresses(lab, node) ? getLinks(node).filter(({ name }) => !members.includes(name)) : [];
 }
 
-/** keepalived configures a service if it has a floating VIP, a health check, a quorum or a sorry server. */
-export function isManagedByKeepalived(lab: DriverLabView, { vip, health, quorum, sorry }: VirtualService): boolean {
-  return (findVrrpInstanceByAddress(lab, vip) ?? health ?? quorum ?? sorry) !== undefined;
+/**
+ * keepalived configures a service if it has a floating VIP, a health check, a quorum, a sorry server, or a flag of mh,
+ * which DPVS's ipvsadm cannot set.
+ */
+export function isManagedByKeepalived(lab: DriverLabView, service: VirtualService): boolean {
+  const { vip, health, quorum, sorry } = service;
+  return Boolean(findVrrpInstanceByAddress(lab, vip) ?? health ?? quorum ?? sorry ?? getHashFlags(service)[0]);
 }
 
 /** Returns the services that keepalived sets up. */

@@ -5,9 +5,10 @@ import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { findDoubleBalancedInstances } from '../../base/realserver.ts';
 import { formatKeepalivedAddress } from '../../keepalived/conf.ts';
 import type { KeepalivedDialect } from '../../keepalived/dialect.ts';
+import { getHashFlags } from '../methods.ts';
 import { getTableEntryKey } from '../table-entry.ts';
 import { buildBackupOnlyScript } from './local-node.ts';
-import { getHashFlags, getIpvsMethod } from './method.ts';
+import { getIpvsMethod } from './method.ts';
 
 function buildTimeoutLine({ timeouts }: Lab): string[] {
   if (!timeouts) return [];

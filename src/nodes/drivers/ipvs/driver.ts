@@ -59,6 +59,7 @@ import {
   parseTimeouts,
   parseTunnelColumn,
 } from '../ipvsadm.ts';
+import { getHashFlags } from '../methods.ts';
 import type { ServiceTable, TableRealServer } from '../service-table.ts';
 import { getListedPort, getServiceModes, getTableEntryKey } from '../table-entry.ts';
 import {
@@ -71,7 +72,7 @@ import {
 import { IPVS_DIALECT } from './dialect.ts';
 import { configureFullNat, findFullNatConflicts, findLipConflicts } from './full-nat.ts';
 import { configureFwmark } from './marking.ts';
-import { getHashFlags, getIpvsMethod } from './method.ts';
+import { getIpvsMethod } from './method.ts';
 import { IP_VS, TC_NAT_MODULE, usesIpvs } from './module.ts';
 import { configureTcSnat } from './snat.ts';
 import { configureIpvlan, configureVmac } from './vmac.ts';

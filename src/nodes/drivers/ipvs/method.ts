@@ -28,11 +28,6 @@ function withEncapsulation(
   };
 }
 
-/** Returns the flags of a hash scheduler, in the order in which ipvsadm prints them. */
-export function getHashFlags({ scheduler, hashesPort, fallsBack }: VirtualService): readonly string[] {
-  return [...(fallsBack ? [`${scheduler}-fallback`] : []), ...(hashesPort ? [`${scheduler}-port`] : [])];
-}
-
 /** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
 export function getIpvsMethod({ mode, tunnel }: Pick<VirtualService, 'mode' | 'tunnel'>): IpvsMethod {
   const { forwardingPath } = modes[mode];
