@@ -2,78 +2,78 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach } from 'vitest';
-import { type Diagnostic, formatDiagnostic } from '../../src/config/diagnostic.ts';
-import { type ImportResult, importLab } from '../../src/config/import/import.ts';
+import { formatDiagnostic } from '../../src/config/diagnostic.ts';
+import { importLab } from '../../src/config/import/import.ts';
 import type { ImportRequest } from '../../src/config/import/read-input.ts';
-import { formatConfigLocation } from '../../src/config/keepalived/notes.ts';
-import { resolveLab } from '../../src/config/resolve/lab.ts';
-import { parseLabSource } from '../../src/config/source.ts';
-import { ok } from '../../src/core/errors/result.ts';
+import { formatImportWarning } from '../../src/config/keepalived/notes.ts';
+import { readLabFile } from '../../src/config/read.ts';
 import type { Lab } from '../../src/core/model/lab.ts';
+import { getNode } from '../../src/core/model/lookup.ts';
+import type { FaultStep } from '../../src/core/model/step.ts';
+import { readFileText } from '../../src/nodes/base/node-config.ts';
 
 const folders: string[] = [];
 afterEach(() => {
   for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 });
 
-/** Writes files to a temporary folder and returns its path. The folder is removed after the test. */
+/** Writes files to a temporary folder and returns its path. Scripts are executable. The folder is removed after the test. */
 export function writeTempFiles(files: Readonly<Record<string, string | Buffer>>): string {
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-import-'));
   folders.push(folder);
   for (const [name, content] of Object.entries(files)) {
     mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), content);
+    writeFileSync(join(folder, name), content, { mode: name.endsWith('.sh') ? 0o755 : 0o644 });
   }
   return folder;
 }
 
-function validateYaml(yaml: string, written: ImportResult['written']): readonly Diagnostic[] | Lab {
-  const source = parseLabSource('lab.yaml', Buffer.from(yaml));
-  if (!source.ok) return source.error;
-  const lab = resolveLab(source.value, (path) =>
-    ok({ bytes: written.find((file) => `./${file.path}` === path)?.bytes ?? Buffer.from(''), mode: 0o644 }),
-  );
-  return lab.ok ? lab.value : lab.error;
-}
-
-/** A successful import: the lab as YAML and resolved, and the warnings with paths relative to the folder. */
-export interface ImportedFixture extends Omit<ImportResult, 'warnings'> {
+/** A successful import. Paths in its texts are relative to the folder. */
+export interface ImportedFixture {
+  /** Holds the files and lab.yaml. */
+  readonly folder: string;
+  readonly yaml: string;
   readonly lab: Lab;
+  /** What the lab assumes. */
+  readonly guesses: readonly string[];
+  /** Everything else that `lab import` lists: remarks, stand-ins, what is not tested, and findings. */
   readonly warnings: readonly string[];
 }
 
 interface FixtureOptions extends Pick<ImportRequest, 'environment'> {
   readonly confs?: readonly string[];
   readonly facts?: boolean;
+  /** Changes the lab file before it is read. */
+  readonly edit?: (yaml: string) => string;
 }
 
-/** Writes the files and imports `confs` (default: all of them). Returns the result, or the errors as text. */
+/** Writes the files, imports `confs` (default: all of them), and reads the lab. Returns it, or the errors as text. */
 export function tryImportFixture(
   files: Readonly<Record<string, string | Buffer>>,
-  { confs = Object.keys(files), facts = false, environment }: FixtureOptions = {},
+  { confs = Object.keys(files), facts = false, environment, edit = (yaml) => yaml }: FixtureOptions = {},
 ): ImportedFixture | string {
   const folder = writeTempFiles(files);
-  const outcome = importLab(
-    {
-      files: confs.map((c) => join(folder, c)),
-      facts: facts ? join(folder, 'facts') : undefined,
-      lab: 'made',
-      allowOutside: false,
-      environment,
-    },
-    (yaml, written) => {
-      const result = validateYaml(yaml, written);
-      return 'nodes' in result ? [] : result;
-    },
-  );
+  const imported = importLab({
+    files: confs.map((c) => join(folder, c)),
+    facts: facts ? join(folder, 'facts') : undefined,
+    lab: 'made',
+    folder,
+    allowOutside: false,
+    environment,
+  });
   const stripFolder = (text: string) => text.replaceAll(`${folder}/`, '');
-  if (!outcome.ok) return stripFolder(outcome.error.map(formatDiagnostic).join('\n'));
-  const lab = validateYaml(outcome.value.yaml, outcome.value.written);
-  if (!('nodes' in lab)) throw new Error('the import produced an invalid lab');
-  const warnings = outcome.value.warnings.map((l) =>
-    stripFolder(`${l.location ? formatConfigLocation(l.location) : ''} ${l.text}`),
-  );
-  return { ...outcome.value, lab, warnings };
+  if (!imported.ok) return stripFolder(imported.error.map(formatDiagnostic).join('\n'));
+  const yaml = edit(imported.value.yaml);
+  writeFileSync(join(folder, 'lab.yaml'), yaml);
+  const loaded = readLabFile(join(folder, 'lab.yaml'));
+  if (!loaded.ok) return stripFolder(loaded.error.map(formatDiagnostic).join('\n'));
+  const { lab, remarks } = loaded.value;
+  const { assumed = [], replaced = [], untested = [] } = lab.caveats ?? {};
+  const known = [...remarks, ...replaced, ...untested];
+  const own = imported.value.warnings.filter(({ text }) => ![...known, ...assumed].some((k) => k.endsWith(text)));
+  const findings = (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`);
+  const warnings = [...known, ...own.map(formatImportWarning), ...findings];
+  return { folder, yaml, lab, guesses: assumed.map(stripFolder), warnings: warnings.map(stripFolder) };
 }
 
 /** Like `tryImportFixture`, but throws if the import fails. */
@@ -95,4 +95,16 @@ export function listImportedSteps({ lab }: ImportedFixture): readonly string[] {
     if (e.kind === 'run') return e.run.command.startsWith('curl') ? [] : `${e.run.node}: ${e.run.command}`;
     return e.kind === 'master' ? `master ${e.nodes}` : e.kind;
   });
+}
+
+/** Returns the text of a file on a director, by default its keepalived.conf. */
+export function readNodeFile({ lab }: ImportedFixture, director: string, path?: string): string | undefined {
+  const node = getNode(lab, director);
+  const file = path === undefined ? node.keepalived : node.files[path];
+  return file && readFileText(file);
+}
+
+/** Returns the step that injects a fault. */
+export function findFaultStep({ lab }: Pick<ImportedFixture, 'lab'>, fault: string): FaultStep | undefined {
+  return lab.scenario.flatMap((step) => (step.kind === 'fault' && step.faults[0].text === fault ? step : []))[0];
 }

@@ -456,7 +456,7 @@ function findSnatInstance(lab: Lab, { to, inside }: SnatRule): VrrpInstance | un
 function buildSnatTakeoverSteps(lab: Lab): readonly Step[] {
   const covers = (own: SnatRule, rule: SnatRule) =>
     isInNetwork(getNodeAddresses(getNode(lab, rule.inside))[0] ?? '', own.from) &&
-    [undefined, rule.destination].includes(own.destination) &&
+    (['destination', 'in', 'out'] as const).every((key) => [undefined, rule[key]].includes(own[key])) &&
     rule.protocols.every((p) => own.protocols.includes(p));
   const isRequired = (rule: SnatRule, director: string) =>
     rule.director === director ||

@@ -43,15 +43,15 @@ export function deriveVirtualServices(context: DeriveContext): readonly DerivedE
         ? { protocol, address: vip.text, port }
         : { protocol: 'fwm', address: String(mark), port: 0, family: vip.family },
     );
-    const obstacle =
-      findServiceObstacle(config, cluster) ??
+    const blocker = findServiceObstacle(config, cluster);
+    const obstacle = blocker?.text ??
       listExpectedPages(config, context).find(({ problem }) => problem)?.problem;
     const identity = { vip: vip.text, port, protocol };
     return {
       section: 'services',
       name,
       subject,
-      location,
+      location: blocker?.location ?? location,
       obstacle,
       value: obstacle ? identity : { ...identity, ...buildService(config, context) },
     };
@@ -80,6 +80,8 @@ function buildService(service: VirtualServerConfig, context: DeriveContext): Ent
       location,
       `${describeVirtualServer(service)} is one-way, like syslog; with ops, no reply could return`,
     );
+  if (service.ops && service.protocol !== 'udp')
+    context.notes.remark(location, `ops of ${describeVirtualServer(service)} has no effect: it applies only to UDP`);
   const time = persistence && formatLabDuration(persistence.timeoutMs);
   const tunnel = getCommonTunnel(service);
   const lips = listServiceLips(service, context.cluster);

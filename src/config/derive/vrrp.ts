@@ -22,7 +22,7 @@ export function deriveInstances(context: DeriveContext): readonly DerivedEntry[]
       section: 'vrrp',
       name,
       subject: `instance ${name}`,
-      location: instance.location,
+      location: instance.importBlocker?.location ?? instance.location,
       obstacle,
       value: buildInstance(shared, context),
     };

@@ -119,7 +119,7 @@ describe('importing tunnels', () => {
     (text) => {
       const other = 'virtual_server 10.0.0.100 81 { protocol TCP\nlb_kind DR\nreal_server 10.0.0.2 81 { }\n}\n';
       expect(importFixture({ 'k.conf': text + other }).warnings.join()).toMatch(
-        /k\.conf:1 .*a lab file supports one tunnel type per service/,
+        /k\.conf:1: a lab supports one tunnel type per service/,
       );
     },
   );

@@ -3,16 +3,16 @@ import { describe, expect, it } from 'vitest';
 import { addsAddressWithDpip } from '../../../../src/core/model/dpip.ts';
 import { getDirectors, getForwardingMode, getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
 import { planDpvsNetwork } from '../../../../src/nodes/drivers/dpvs/network.ts';
-import { importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 const readFixture = (name: string) => readFileSync(`test/fixtures/dpvs/${name}`, 'utf8');
 const importDpvsFixture = (name: string) => importFixture({ [name]: readFixture(name) });
 
 describe('importing the files of DPVS', () => {
   it.each(['keepalived.conf', 'snat.conf', 'rules.sh'])('runs %s unchanged on the dpvs driver', (name) => {
-    const { lab, written } = importDpvsFixture(name);
-    expect(getDirectors(lab)[0]?.driver).toBe('dpvs');
-    expect(written.map(({ bytes }) => bytes.toString())).toContain(readFixture(name));
+    const [director] = getDirectors(importDpvsFixture(name).lab);
+    expect(director?.driver).toBe('dpvs');
+    expect(atob((director?.keepalived ?? director?.setup)?.base64 ?? '')).toBe(readFixture(name));
   });
 
   it('expands a LIP range and reads the options of a service', () => {
@@ -159,9 +159,9 @@ describe('SNAT in a keepalived.conf', () => {
 
   it('gives the hooks of a derived backup its own address', () => {
     const hook = 'quorum_up "dpip addr add 203.0.113.7/24 dev dpdk1 sapool; logger 203.0.113.70"';
-    const { yaml, written } = importFixture({ 'a.conf': fixed.replace('oif', `${hook}\n oif`) });
-    expect(yaml).toContain('to: 203.0.113.8');
-    expect(written.find(({ path }) => path === 'lb2/keepalived.conf')?.bytes.toString()).toContain(
+    const imported = importFixture({ 'a.conf': fixed.replace('oif', `${hook}\n oif`) });
+    expect(imported.lab.snat.map(({ to }) => to)).toContain('203.0.113.8');
+    expect(readNodeFile(imported, 'lb2')).toContain(
       hook.replace('.7/', '.8/'),
     );
   });

@@ -147,7 +147,7 @@ services:
 untested: ${untested}
 `;
   it('lists the services that the import omits', () => {
-    const smtp = 'virtual_server 10.0.0.100 25 {\nprotocol TCP\nreal_server 127.0.0.1 25 {\n}\n}\n';
+    const smtp = 'virtual_server 10.0.0.100 25 {\nprotocol TCP\npersistence_engine sip\nreal_server 10.0.0.2 25 {\n}\n}\n';
     const web = `virtual_server 10.0.0.100 80 {\nprotocol TCP\n${REAL_SERVERS}}\n`;
     expect(importFixture({ 'k.conf': smtp + web }).lab.untestedServices).toEqual(['tcp 10.0.0.100:25']);
   });
@@ -160,7 +160,7 @@ untested: ${untested}
   });
   it.each([
     ['[tcp 10.0.0.100:80]', /tcp 10\.0\.0\.100:80 is already tested as service "web"/],
-    ['[10.0.0.100:25]', /expected a virtual service such as tcp 10\.0\.0\.100:25/],
+    ['[10.0.0.100:25]', /expected a service such as tcp 10\.0\.0\.100:25/],
     ['[]', /expected at least one service/],
   ])('rejects %s', (untested, expected) => expect(collectLabErrors(labYaml(untested)).join('\n')).toMatch(expected));
 });

@@ -38,13 +38,13 @@ virtual_server 10.0.0.37 53 {
 `,
     });
     expect(lab.nodes.find((n) => n.kind === 'switch')?.interfaces[0]?.addresses[0]?.address).toBe('10.0.0.1');
-    expect(guesses.map((g) => g.text).join()).not.toMatch(/(the|this) router/);
+    expect(guesses.join()).not.toMatch(/(the|this) router/);
   });
 
   it('imports an IPv6 VIP on a different interface than the adverts (OpenStack Neutron)', () => {
     const { lab, warnings } = importFixture({ 'k.conf': neutronConf('2001:db8::1/64 dev qr-1') });
     expect(lab.vrrp[0]?.addresses.map((a) => a.address)).toEqual(['169.254.0.1', '10.0.0.1', '2001:db8::1']);
-    expect(warnings.join()).not.toMatch(/not imported/);
+    expect([lab.findings, warnings.join()]).toEqual([[], expect.not.stringContaining('not imported')]);
   });
 
   it('expects no particular master when priorities are equal', () => {
@@ -59,7 +59,7 @@ virtual_server 10.0.0.37 53 {
       importFixture({ 'a.conf': conf(50), 'b.conf': conf(secondPriority) });
     expect(importPair(60).lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb2' }] });
     expect(importPair(50).lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
-    expect(importPair(50).yaml).not.toContain('master:');
+    expect(JSON.stringify(importPair(50).lab.scenario)).not.toContain('"master"');
   });
 
   it('tests a VIP without virtual servers by having the directors serve requests', () => {
@@ -95,7 +95,7 @@ virtual_server 10.0.0.37 53 {
     const withoutRequests = importPair('no_accept');
     expect(JSON.stringify(withoutRequests.lab.scenario)).not.toContain('curl');
     expect(withoutRequests.lab.blackBoxServices).toBeUndefined();
-    expect(listImportedSteps(withoutRequests).slice(0, 3)).toEqual(['vrrp', 'lb1: svc stop keepalived', 'master lb2']);
+    expect(listImportedSteps(withoutRequests).slice(0, 3)).toEqual(['vrrp', 'cut:lb1@lan', 'kill:lb1']);
   });
 
   it('does not model a link-local VIP on an interface without other IPv6 addresses (OpenStack Neutron)', () => {
@@ -142,7 +142,7 @@ virtual_server 10.0.0.200 3306 {
     expect(importPair('10.0.0.12').lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
     expect(importPair('10.0.0.12').warnings).toEqual([
       expect.stringMatching(
-        /^a\.conf:7 service tcp 10\.0\.0\.200:3306 was not imported: each director forwards it to a different single server/,
+        /^tcp 10\.0\.0\.200:3306: a\.conf:7: each director forwards it to a different single server/,
       ),
     ]);
     expect(importPair('10.0.0.11').lab.services).toHaveLength(1);
@@ -178,7 +178,7 @@ virtual_server 10.0.0.200 3306 {
 `,
     });
     expect(lab.services.map((s) => s.vip)).toEqual(['10.96.0.10']);
-    expect(warnings.join()).toMatch(/127\.0\.0\.1:30080 was not imported/);
+    expect(warnings.join()).toMatch(/127\.0\.0\.1:30080: rules\.txt:3: .* is a loopback address/);
   });
 
   it('fails instead of leaving out a director with nothing to import', () => {

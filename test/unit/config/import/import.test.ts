@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { importFixture, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 /** Builds the configuration for one of a pair of two-arm directors with a floating gateway. */
 const clusterConf = (state: string, priority: number, extraLines = '') => `
@@ -55,21 +55,19 @@ virtual_server 10.1.0.100 80 { protocol TCP
 `;
 
 describe('importing both configurations of a cluster', () => {
-  const { lab, warnings, written, guesses } = importFixture({
+  const imported = importFixture({
     'a.conf': clusterConf('MASTER', 100),
     'b.conf': clusterConf('BACKUP', 90),
   });
+  const { lab, warnings, guesses } = imported;
   const node = (name: string) => lab.nodes.find((n) => n.name === name);
   it('creates two directors with their original interfaces and configurations', () => {
     expect(node('lb1')?.interfaces.map((i) => i.name)).toEqual(['ens192', 'bond0.100']);
     expect([node('lb1')?.keepalived?.path, node('lb2')?.keepalived?.path]).toEqual([
-      './lb1/keepalived.conf',
-      './lb2/keepalived.conf',
+      './a.conf',
+      './b.conf',
     ]);
-    expect(written.map((w) => [w.path, w.bytes.toString()])).toEqual([
-      ['lb1/keepalived.conf', clusterConf('MASTER', 100)],
-      ['lb2/keepalived.conf', clusterConf('BACKUP', 90)],
-    ]);
+    expect(['lb1', 'lb2'].map((name) => readNodeFile(imported, name))).toEqual([clusterConf('MASTER', 100), clusterConf('BACKUP', 90)]);
   });
   it('infers segments from the VIPs', () =>
     expect(lab.segments.map((s) => [s.name, s.subnets])).toEqual([
@@ -120,10 +118,8 @@ describe('importing both configurations of a cluster', () => {
   it('routes NAT real servers through the floating gateway', () =>
     expect(node('rs1')?.routes).toEqual([{ to: 'default', via: '172.16.5.1' }]));
   it('reports every guess with its line', () => {
-    expect(guesses.map((g) => g.text)).toContain(
-      "lb1's address on front is unknown; using the free address 10.1.0.254",
-    );
-    expect(guesses.every((g) => g.line > 0)).toBe(true);
+    const line = imported.yaml.split('\n').findIndex((text) => text.includes('front: 10.1.0.254')) + 1;
+    expect(guesses).toContain(`lab.yaml:${line} lb1's address on front is unknown; using the free address 10.1.0.254`);
   });
   it('reports omissions with file and line', () =>
     expect(warnings).toContain('a.conf:12 auth_pass: keepalived uses only the first 8 characters'));
@@ -215,7 +211,7 @@ describe('importing a single configuration', () => {
     expect(lab.vrrp[0]).toMatchObject({ name: 'A_B', unicast: true, preempt: false });
     expect(lab.vrrp[0]?.members.map((m) => m.priority)).toEqual([100, 90, 80]);
     expect(lab.services[0]).toMatchObject({ protocol: 'udp', mode: 'dr', scheduler: 'sh', hashesPort: true });
-    expect(guesses.map((g) => g.text).join('\n')).toMatch(/lb3 is a backup with the same configuration as lb1/);
+    expect(guesses.join('\n')).toMatch(/lb3 is a backup with the same files as lb1/);
   });
 
   it('creates a director for each @host name', () => {
@@ -225,17 +221,17 @@ describe('importing a single configuration', () => {
     )
       .replace('        192.0.2.12\n        192.0.2.13', '        @^one 192.0.2.11\n        @^two 192.0.2.12')
       .replace('priority 100', '@one priority 100\n    @two priority 90');
-    const { lab, written } = importFixture({ 'k.conf': text });
+    const { lab } = importFixture({ 'k.conf': text });
     expect(lab.nodes.filter((n) => n.kind === 'director').map((n) => n.name)).toEqual(['one', 'two']);
     expect(lab.vrrp[0]?.members.map((m) => [m.node, m.priority])).toEqual([
       ['one', 100],
       ['two', 90],
     ]);
-    expect(written.map((w) => w.path)).toEqual(['one/keepalived.conf', 'two/keepalived.conf']);
+    expect(lab.nodes.flatMap((n) => n.keepalived?.path ?? [])).toEqual(['./k.conf', './k.conf']);
   });
 
-  it('copies includes and scripts to their original paths', () => {
-    const { lab, written, warnings } = importFixture(
+  it('puts includes and scripts at their original paths', () => {
+    const { lab, warnings } = importFixture(
       {
         'k.conf': `include conf.d/*.conf
 vrrp_script chk { script "/etc/keepalived/chk.sh web"
@@ -264,7 +260,6 @@ vrrp_instance V {
       '/opt/gone.sh',
       '/usr/local/bin/notify.sh',
     ]);
-    expect(written.map((w) => w.path)).toContain('lb1/conf.d/web.conf');
     expect(lab.vrrp[0]?.track).toEqual([
       expect.objectContaining({ script: '/etc/keepalived/chk.sh web', weight: -20 }),
       expect.objectContaining({ script: '/opt/gone.sh' }),
@@ -391,7 +386,7 @@ virtual_server 10.0.0.100 82 { protocol TCP
       /k\.conf:2 unknown forwarding method "dr", so keepalived uses NAT instead; did you mean "DR"\?/,
     );
     expect(warnings.join()).toMatch(
-      /k\.conf:6 service tcp 10\.0\.0\.100:81 was not imported: "lb_kind LOCAL" does not specify a known forwarding method/,
+      /tcp 10\.0\.0\.100:81: k\.conf:6: "lb_kind LOCAL" does not specify a known forwarding method/,
     );
   });
 
@@ -416,6 +411,17 @@ virtual_server 10.0.0.100 80 { protocol TCP
       ['lb2', '10.0.0.2'],
     ]);
     expect(warnings).toEqual([]);
+  });
+
+  it('maps real server 127.0.0.1 to the address that the lab gives a single director', () => {
+    const { lab } = importFixture({
+      'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
+  lb_kind DR
+  real_server 127.0.0.1 80 { }
+  real_server 10.0.0.2 80 { }
+}`,
+    });
+    expect(lab.services[0]?.realServers.map((r) => r.node)).toEqual(['lb1', 'rs1']);
   });
 
   it('allows a real server to be the sorry server', () => {
@@ -563,25 +569,21 @@ virtual_server 10.0.0.100 80 {
     expect(listRoutes(lab, 'inner')).toEqual([expect.stringMatching(/ 10\.0\.0\.100$/)]);
     expect(listRoutes(lab, 'lb1')?.join()).toContain('10.1.0.0');
     expect(lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(1);
-    expect(guesses.map((g) => g.text).join('\n')).toMatch(
+    expect(guesses.join('\n')).toMatch(
       /10\.1\.0\.0\/24 is behind a router whose gateway is 10\.0\.0\.100/,
     );
   });
-  it('reply through one director, which is made master first, if the facts put both on that subnet', () => {
+  it('reply through one director, whose failure they must survive, if the facts put both on that subnet', () => {
     const facts = (n: number) =>
       `2: eth0: <UP> mtu 1500\n    inet 10.0.0.1${n}/24 scope global eth0\n3: eth1: <UP> mtu 1500\n    inet 10.1.0.1${n}/24 scope global eth1\n`;
-    const scenarioKinds = (extraLines: string) =>
-      importFixture(
-        {
-          'a.conf': conf(100).replace('priority', `${extraLines}\n  priority`),
-          'b.conf': conf(90).replace('priority', `${extraLines}\n  priority`),
-          'facts/a.txt': facts(1),
-          'facts/b.txt': facts(2),
-        },
-        { confs: ['a.conf', 'b.conf'], facts: true },
-      ).lab.scenario.map((s) => s.kind);
-    expect(scenarioKinds('nopreempt').slice(0, 4)).toEqual(['check', 'check', 'contract', 'fault']);
-    expect(scenarioKinds('').slice(0, 2)).toEqual(['contract', 'fault']);
+    const { lab, guesses } = importFixture(
+      { 'a.conf': conf(100), 'b.conf': conf(90), 'facts/a.txt': facts(1), 'facts/b.txt': facts(2) },
+      { confs: ['a.conf', 'b.conf'], facts: true },
+    );
+    expect(listRoutes(lab, 'rs1')).toEqual(['default 10.1.0.11']);
+    expect(guesses.join()).toContain("rs1's gateway is a director's fixed address, which does not fail over");
+    expect(lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
+    expect(lab.scenario.at(-1)).not.toHaveProperty('outage');
   });
   it('are directly connected to a single director', () =>
     expect(
@@ -633,18 +635,17 @@ describe('reports unsupported service settings with their location', () => {
   it.each([
     [
       'real_server 10.0.0.2 80 { HTTP_GET { url { digest 0 } } }',
-      /k\.conf:3 service tcp 10\.0\.0\.100:80 .*digest of a page/,
+      /tcp 10\.0\.0\.100:80: k\.conf:1: .*digest 0 at \/; give its real servers `pages/,
     ],
-    ['real_server 10.0.0.2 80 { HTTP_GET { url { status_code 301 } } }', /k\.conf:3 .*expects status 301/],
-    ['real_server 10.0.0.2 80 { SMTP_CHECK { connect_port 25 } }', /k\.conf:3 .*SMTP only on the service port/],
+    ['real_server 10.0.0.2 80 { HTTP_GET { url { status_code 301 } } }', /the page \/, by one that passes its health check/],
+    ['real_server 10.0.0.2 80 { SMTP_CHECK { connect_port 25 } }', /k\.conf:3: .*SMTP only on the service port/],
     [
       'real_server 10.0.0.2 80 { MISC_CHECK { misc_path /opt/x } }',
-      /k\.conf:3 \/opt\/x, by a script that fails only on demand/,
+      /k\.conf:3 \/opt\/x, by a script that only tests that the server is reachable/,
     ],
-    ['real_server 10.0.0.2 80 { uthreshold 9 }', /k\.conf:3 .*uthreshold/],
-    ['real_server 127.0.0.1 80 { }', /k\.conf:3 .*real_server 127\.0\.0\.1 is the director itself/],
-    ['persistence_engine sip\nreal_server 10.0.0.2 80 { }', /k\.conf:3 .*persistence_engine sip: .* only SIP messages/],
-    ['ops\nreal_server 10.0.0.2 80 { }', /k\.conf:1 ops of service tcp 10\.0\.0\.100:80 was not imported/],
+    ['real_server 10.0.0.2 80 { uthreshold 9 }', /k\.conf:3: .*uthreshold/],
+    ['persistence_engine sip\nreal_server 10.0.0.2 80 { }', /k\.conf:3: .*persistence_engine sip: .* only SIP messages/],
+    ['ops\nreal_server 10.0.0.2 80 { }', /k\.conf:1 ops of service tcp 10\.0\.0\.100:80 has no effect/],
     [
       'real_sever 10.0.0.2 80 { }',
       /k\.conf:3 .*unknown keyword "real_sever" in virtual_server; did you mean "real_server"/,
@@ -775,8 +776,8 @@ virtual_server 10.5.0.100 80 { protocol TCP
       [{ address: '10.5.0.12', prefix: 16 }],
     ]);
     expect(lab.nodes.find((n) => n.name === 'gw')?.interfaces[0]?.addresses[0]?.address).toBe('10.5.0.1');
-    expect(guesses.map((g) => g.text)).toEqual([
-      'the client network is unknown; assuming that clients are behind a router',
+    expect(guesses).toEqual([
+expect.stringContaining('the client network is unknown; assuming that clients are behind a router'),
     ]);
   });
   it('reveal that a director has no address in the VIP subnet', () => {
@@ -822,7 +823,7 @@ virtual_server 10.5.0.100 80 { protocol TCP
     ],
   ])('leave the link to a DR server as an assumption if they show no router: %#', (text, facts) =>
     expect(importWithFacts(text, facts)).toMatchObject({
-      yaml: expect.stringMatching(/assumed:[\s\S]*another interface, on the link of 10\.8\.0\.21/),
+      guesses: expect.arrayContaining([expect.stringContaining('another interface, on the link of 10.8.0.21')]),
     }),
   );
 });
@@ -849,14 +850,10 @@ describe('input that cannot be imported', () => {
     expect(tryImportFixture({ 'k.conf': virtualServerConf(80, 901) })).toMatch(
       /^k\.conf:1:1 more than 900 real servers/,
     ));
-  it('rejects a configuration that exceeds the lab file size limit', () =>
-    expect(
-      tryImportFixture({ 'k.conf': Array.from({ length: 8 }, (_, i) => virtualServerConf(i + 1, 300)).join('') }),
-    ).toBe('k.conf: the lab file exceeds the limit of 60,000 YAML tokens; import a subset of the configuration'));
   it('rejects VIPs that leave no free address for the director', () => {
     const group = 'virtual_server_group g {\n10.0.0.0-255 80\n}\nvirtual_server group g { protocol TCP\nlb_kind DR\n';
     expect(tryImportFixture({ 'k.conf': `${group}real_server 10.0.0.2 80 { }\n}\n` })).toMatch(
-      /cannot generate a valid lab/,
+      /node "lb1" is not on any segment/,
     );
   });
   it('rejects a missing file', () =>

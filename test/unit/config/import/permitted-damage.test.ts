@@ -28,28 +28,19 @@ describe('a failover', () => {
     );
 
   it.each([
-    ['has its gateway on the master', PINNED, ['tcp80', 'tcp82']],
-    ['replies directly', renderService(81), ['tcp80', 'tcp81', 'tcp82']],
-  ])('must be survived by every service that can, if one %s', (_, service, expected) => {
+    ['has its gateway on the master', PINNED],
+    ['replies directly', renderService(81)],
+  ])('must be survived by every service, even if one %s', (_, service) => {
     const { lab } = importPair(service);
     const checks = lab.scenario.slice(-1).flatMap((step) => declareStepChecks(lab, step));
-    expect(checks.filter(({ id }) => id === 'failover.outage').map(({ subject }) => subject)).toEqual(expected);
+    expect(checks.filter(({ id }) => id === 'failover.outage').map(({ subject }) => subject)).toEqual(['tcp80', 'tcp81', 'tcp82']);
   });
 
-  it('may interrupt a service whose gateway is on the master, which the verdict lists as a guess', () => {
-    const { lab } = importPair(PINNED);
-    expect(listOutages(lab)).toMatchObject({
-      'reload:lb1/keepalived': undefined,
-      'kill:lb1': { tcp81: 'until-healed' },
-    });
-    expect(lab.caveats?.assumed?.join()).toContain('tcp81 does not survive kill:lb1');
-  });
-
-  it('is a takeover without traffic if that master does not return', () => {
-    const imported = importPair(PINNED, 'nopreempt');
-    expect(listImportedSteps(imported)).not.toContain('kill:lb1');
-    expect(imported.yaml).toMatch(/master: lb2.*\n.*responds: tcp80.*\n.*responds: tcp82/);
-    expect(imported.warnings.join()).toContain('traffic during a failover');
+  it.each(['', 'nopreempt'])('with %j does not excuse a service whose gateway is on the master', (lines) => {
+    const imported = importPair(PINNED, lines);
+    expect(listImportedSteps(imported)).toContain('kill:lb1');
+    expect(Object.values(listOutages(imported.lab)).filter(Boolean)).toEqual([]);
+    expect(imported.guesses.join()).toContain('which does not fail over');
   });
 });
 
@@ -60,14 +51,21 @@ describe('stopping a real server', () => {
   it.each([
     ['has no health check', withCheck(''), { tcp81: 'partial' }],
     ['has no health check and no other server', withCheck('', ['10.40.0.21']), { tcp81: 'until-healed' }],
-    ['is checked by a stand-in', withCheck('MISC_CHECK {\nmisc_path /opt/gone.sh\n}'), { tcp81: 'partial' }],
     ['is checked on its port', renderService(81), undefined],
-    ['is checked on another port of the same program', withCheck('TCP_CHECK {\nconnect_port 80\n}'), undefined],
     ['has other real servers', withCheck('', ['10.40.0.23']), undefined],
   ])('may interrupt another service only if nothing can notice: it %s', (_, service, outage) => {
     const { lab } = importFixture({ 'k.conf': renderService(80) + service });
     expect(listOutages(lab)).toHaveProperty(['stop:rs1/nginx'], outage);
   });
+
+  it.each(['MISC_CHECK {\nmisc_path /opt/gone.sh\n}', 'TCP_CHECK {\nconnect_port 80\n}'])(
+    'kills its host if another service has %j, and excuses neither',
+    (check) => {
+      const { lab, warnings } = importFixture({ 'k.conf': renderService(80) + withCheck(check) });
+      expect(listOutages(lab)).toHaveProperty(['kill:rs1'], undefined);
+      expect(warnings.join()).toContain('the failure of only the program of tcp81');
+    },
+  );
 });
 
 describe('a lab without virtual servers', () => {
@@ -90,8 +88,6 @@ describe('a lab without virtual servers', () => {
 it('allows for the delay of a tracked process', () => {
   const definition = 'vrrp_track_process proxy {\nprocess haproxy\ndelay 12\n}\n';
   const files = renderPair((p) => definition + renderInstance(p, 'track_process {\nproxy\n}'));
-  const [step] = importFixture(files).lab.scenario.flatMap((s) =>
-    s.kind === 'check' && s.expect.kind === 'master' ? s : [],
-  );
-  expect(step?.expect.timeoutMs).toBeGreaterThan(12_000);
+  const [expectation] = importFixture(files).lab.scenario.flatMap((s) => (s.kind === 'fault' ? s.during : []));
+  expect(expectation?.timeoutMs).toBeGreaterThan(12_000);
 });

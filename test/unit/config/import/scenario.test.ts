@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { findFaultStep, importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 import {
   renderDatabaseDirector,
   renderInstance,
@@ -9,41 +9,26 @@ import {
   renderScript,
   renderTrackingPair,
   renderVirtualServer,
+  TRACK_SCRIPT,
 } from '../../../support/keepalived-configs.ts';
 
 const importSteps = (conf: string) => listImportedSteps(importFixture({ 'k.conf': conf }));
 
 describe('an instance without VIPs', () => {
   const renderElection = (lines: string) => renderPair((p) => renderInstance(p, lines, 'FRONT', ''));
-  const TAKEOVER = [
-    'lb2: install -m 666 /dev/null /tmp/notifications',
-    'lb1: svc stop keepalived',
-    'master lb2',
-    'lb2: grep -F /opt/move.sh /tmp/notifications',
-    'lb1: svc start keepalived',
-  ];
+  const NOTIFIED = { run: { node: 'lb2', command: "grep -F '/opt/move.sh' /tmp/notifications" } };
+  const listTakeoverChecks = (files: Readonly<Record<string, string>>) =>
+    findFaultStep(importFixture(files), 'kill:lb1')?.during;
 
-  it('must run its notify script after a takeover', () =>
-    expect(listImportedSteps(importFixture(renderElection('notify_master /opt/move.sh')))).toEqual([
-      'vrrp',
-      ...TAKEOVER,
-      'master lb1',
-    ]));
-
-  it('first gets a known master if it does not preempt', () =>
-    expect(listImportedSteps(importFixture(renderElection('nopreempt\nnotify /opt/move.sh')))).toEqual([
-      'vrrp',
-      'lb2: svc stop keepalived',
-      'master lb1',
-      'lb2: svc start keepalived',
-      ...TAKEOVER,
-    ]));
+  it.each(['notify_master /opt/move.sh', 'nopreempt\nnotify /opt/move.sh'])(
+    'must run its script after a takeover: %j',
+    (lines) => expect(listTakeoverChecks(renderElection(lines))).toMatchObject([NOTIFIED]),
+  );
 
   it('is tested beside an instance with a VIP', () => {
     const election = (priority: number) =>
       renderInstance(priority, 'virtual_router_id 41\nnotify /opt/move.sh', 'CLOUD', '');
-    const steps = listImportedSteps(importFixture(renderPair((p) => renderInstance(p) + election(p))));
-    expect(steps.slice(-7)).toEqual(['kill:lb1', ...TAKEOVER, 'master lb1']);
+    expect(listTakeoverChecks(renderPair((p) => renderInstance(p) + election(p)))).toMatchObject([NOTIFIED]);
   });
 
   it('is rejected beside an instance with a VIP, if only the master has a script', () => {
@@ -54,8 +39,7 @@ describe('an instance without VIPs', () => {
 
   it('must run its notify script among three directors', () => {
     const third = renderInstance(50, 'notify /opt/move.sh', 'FRONT', '');
-    const imported = importFixture({ ...renderElection('notify /opt/move.sh'), 'c.conf': third });
-    expect(listImportedSteps(imported)).toContain('lb2: grep -F /opt/move.sh /tmp/notifications');
+    expect(listTakeoverChecks({ ...renderElection('notify /opt/move.sh'), 'c.conf': third })).toMatchObject([NOTIFIED]);
   });
 
   it('is one instance in two files whose IDs differ, so that the lab shows two masters', () => {
@@ -76,44 +60,47 @@ describe('a real server fails', () => {
     renderVirtualServer(lines).replaceAll(/(\S+) 80 \{\s+TCP_CHECK \{[^}]+/g, `$1 80 {\n${check}\n`);
 
   it.each(['/opt/gone.sh $1', '/opt/gone.sh -h$1 -P80', '/opt/gone.sh @$1', '/opt/gone.sh http://$1:80/'])(
-    'through the stand-in of `%s`',
-    (command) =>
-      expect(importSteps(withCheck(`MISC_CHECK {\nmisc_path "${command}"`))).toContain(
-        'lb1: echo 10.40.0.21 >> /run/failing-server',
-      ),
+    'as a host, which the stand-in of `%s` notices',
+    (command) => {
+      const imported = importFixture({ 'k.conf': withCheck(`MISC_CHECK {\nmisc_path "${command}"`) });
+      expect(listImportedSteps(imported)).toContain('kill:rs1');
+      expect(readNodeFile(imported, 'lb1', '/opt/gone.sh')).toContain(
+        `!= '${command.split(' ')[1]?.replace('$1', '10.40.0.21')}' ] || { nc -z -w 1 10.40.0.21 80; }`,
+      );
+    },
   );
 
-  it('on the other port that its health check uses, which leaves its own port untested', () => {
-    const imported = importFixture({ 'k.conf': withCheck('TCP_CHECK {\nconnect_port 8080') });
-    expect(listImportedSteps(imported).slice(2, 6)).toEqual([
-      'rs1: svc stop nginx',
-      'weight',
-      'rs1: svc start nginx',
-      'weight',
-    ]);
-    expect(imported.warnings.join()).toMatch(/on its own port alone: no health check uses that port/);
+  it.each([
+    ['another port', withCheck('TCP_CHECK {\nconnect_port 8080')],
+    ['TCP for a UDP service', renderVirtualServer('protocol UDP')],
+  ])('as a host if its health check uses %s, which leaves its own port untested', (_, conf) => {
+    const imported = importFixture({ 'k.conf': conf });
+    expect(listImportedSteps(imported).slice(1, 3)).toEqual(['kill:rs1', 'kill:rs2']);
+    expect(imported.warnings.join()).toMatch(/only the program of \w+: no built-in health check uses its port/);
   });
 
-  it('on TCP if that is how a UDP service is checked', () =>
-    expect(importSteps(renderVirtualServer('protocol UDP')).slice(2, 4)).toEqual(['rs1: svc stop nginx', 'weight']));
-
-  it('together with the others, so that a sorry server responds despite a script as the health check', () =>
-    expect(importSteps(withCheck('MISC_CHECK {\nmisc_path "/opt/gone.sh $1"', 'sorry_server 10.40.0.9 80'))).toEqual(
-      expect.arrayContaining(['lb1: echo 10.40.0.22 >> /run/failing-server', 'responds']),
-    ));
+  it('but not together with the others if a script is the health check, which leaves the sorry server untested', () =>
+    expect(
+      importFixture({ 'k.conf': withCheck('MISC_CHECK {\nmisc_path "/opt/gone.sh $1"', 'sorry_server 10.40.0.9 80') }).warnings,
+    ).toContain('the sorry server of tcp80: the lab cannot make every health check fail'));
 
   it.each([
     ['', true],
     [renderScript('/usr/bin/pidof nginx'), false],
   ])('if it is a director, unless that has a tracker: %j', (script, isStopped) => {
-    const conf = script + renderInstance(100, 'mcast_src_ip 10.40.0.21') + renderVirtualServer();
+    const conf = script + renderInstance(100, `mcast_src_ip 10.40.0.21\n${script && TRACK_SCRIPT}`) + renderVirtualServer();
     expect(importSteps(conf).includes('stop:lb1/nginx')).toBe(isStopped);
   });
 
   it('if it is the database of a director at 127.0.0.1', () =>
-    expect(importSteps(renderDatabaseDirector(100, '127.0.0.1'))).toContain(
-      'lb1: grep -F /opt/down.sh /tmp/notifications',
-    ));
+    expect(
+      listImportedSteps(
+        importFixture(
+          { 'k.conf': renderDatabaseDirector(100, '127.0.0.1'), 'down.sh': '#!/bin/sh\npkill keepalived\n' },
+          { confs: ['k.conf'] },
+        ),
+      ),
+    ).toContain('disable:lb1/nginx'));
 });
 
 it('expects a response from a sorry server at 127.0.0.1 in NAT mode, which the kernel never delivers', () =>
@@ -144,7 +131,7 @@ it('puts a VIP on tunl0 in the subnet of its instance, and does not treat tunl0 
 
 it('says that failover is not tested if it derives no backup', () => {
   const { warnings } = importFixture({ 'k.conf': renderInstance(100) + renderVirtualServer('', '10.60.0.1') });
-  expect(warnings.join()).toMatch(/failover: no other director has this instance/);
+  expect(warnings.join()).toMatch(/failover: no other director has instance FRONT/);
 });
 
 it("gives a script without misc_timeout the virtual server's interval as its timeout", () => {
@@ -195,52 +182,7 @@ it.each([
     { confs: ['a.conf', 'b.conf'] },
   );
   expect(imported.warnings.join().includes('/bin/sh, by bash')).toBe(usesBash);
-  expect(listImportedSteps(imported)).toContain('master lb2');
-});
-
-describe('a tracked script', () => {
-  const importScript = (lines: string, args = '') =>
-    importFixture(
-      { ...renderTrackingPair(`/opt/check.sh${args}`), 'check.sh': `#!/bin/bash\n${lines}\n` },
-      { confs: ['a.conf', 'b.conf'] },
-    );
-
-  it('loses each page that it requires, even if variables name it', () => {
-    const lines = 'ROOT=/var/www\nPAGE="$ROOT/index.html"\npidof nginx || exit 1\n[ -f "$PAGE" ] || exit 1';
-    expect(listImportedSteps(importScript(lines))).toContain('lb1: mv /var/www/index.html /var/www/index.html.removed');
-  });
-
-  it('gets the port that is the default of a variable', () =>
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: shell syntax
-    expect(listImportedSteps(importScript('PORT="${PORT:-5432}"\nnc -z localhost $PORT'))).toContain(
-      'lb1: svc stop port-5432',
-    ));
-
-  it.each([
-    [`NAME=\${1:-nginx}\npidof $NAME`, ' haproxy', ['svc stop haproxy']],
-    [`NAME=\${1:-nginx}\npidof $NAME`, '', ['svc stop nginx']],
-    [`mountpoint -q /data || rc=1\nexit \${rc:-0}`, '', ['touch /run/failing-alive']],
-    ['if ! pidof haproxy; then rm -f /var/www/up.html; exit 1; fi', '', ['svc stop haproxy']],
-    ['if [ -f /var/www/down.html ]; then exit 1; fi\npidof haproxy', '', ['svc stop haproxy']],
-    ['pidof haproxy && exit 0\npidof envoy', '', ['svc stop haproxy && svc stop envoy']],
-    [
-      'if pidof nginx && test -f /var/www/up.html; then exit 0; else exit 1; fi',
-      '',
-      ['svc stop nginx', 'mv /var/www/up.html /var/www/up.html.removed'],
-    ],
-  ])('%j with the arguments %j fails after %j', (lines, args, commands) => {
-    const steps = importScript(lines, args).lab.scenario.flatMap(
-      (step) => JSON.stringify(step).match(/"command":"([^"]+)"[^}]*fails on lb1/)?.[1] ?? [],
-    );
-    expect(steps).toEqual(commands);
-  });
-
-  it.each([
-    ['pgrep -f "haproxy -f /etc/a.cfg"', 'whose command line is assumed to start with "haproxy -f /etc/a.cfg"'],
-    ['ps -ef | grep haproxy | grep -v "haproxy -c"', 'haproxy, by an idle process of that name'],
-  ])('%j gets a process whose command line the verdict states', (lines, caveat) =>
-    expect(importScript(lines).warnings.join()).toContain(caveat),
-  );
+  expect(imported.lab.scripts).toHaveLength(2);
 });
 
 it('says that a derived backup cannot show a weight that is too small', () => {
@@ -290,5 +232,5 @@ it('says that a derived backup preempts although the file has nopreempt with sta
   const conf =
     renderScript('/usr/bin/pidof nginx', 'weight -20') +
     renderInstance(100, 'state MASTER\nnopreempt\ntrack_script {\nalive\n}');
-  expect(importFixture({ 'k.conf': conf }).yaml).toContain('guess: lb2 preempts; if your backup has nopreempt too');
+  expect(importFixture({ 'k.conf': conf }).guesses.join()).toContain('lb2 preempts; if your backup has nopreempt too');
 });

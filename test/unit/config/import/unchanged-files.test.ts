@@ -5,9 +5,10 @@ import { formatCaveats } from '../../../../src/report/terminal/caveats.ts';
 import { listProbeSeries } from '../../../../src/verify/prediction/probe-series.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';
 import {
-  type ImportedFixture,
+  findFaultStep,
   importFixture,
   listImportedSteps,
+  readNodeFile,
   tryImportFixture,
 } from '../../../support/import-fixtures.ts';
 import {
@@ -22,9 +23,7 @@ import {
   TRACK_SCRIPT,
 } from '../../../support/keepalived-configs.ts';
 
-function readCopy({ written }: ImportedFixture, path: string): string | undefined {
-  return written.find((file) => file.path === path)?.bytes.toString();
-}
+const listPreparation = ({ lab }: ReturnType<typeof importFixture>) => getNode(lab, 'lb1').preparation?.join('\n');
 
 const FAULTS = ['reload:lb1/keepalived', 'cut:lb1@lan', 'kill:lb1'];
 /** The steps of a pair without virtual servers that precede the tests of its trackers. */
@@ -37,218 +36,119 @@ it.each([
   ['auth_type AH', '', 'authentication { // both alike\n    auth_type AH\n    auth_pass x\n  }'],
   ['missing scripts', renderScript('/opt/gone.sh'), `notify /opt/notify.sh\n  ${TRACK_SCRIPT}`],
   ['a host name as an address', '', 'mcast_src_ip node1'],
-])('copies a configuration with %s byte for byte, and checks the warnings of keepalived', (_, prefix, lines) => {
+])('runs a configuration with %s byte for byte, and checks the warnings of keepalived', (_, prefix, lines) => {
   const files = renderPair((priority) => prefix + renderInstance(priority, lines));
   const imported = importFixture(files);
-  expect(['lb1', 'lb2'].map((name) => readCopy(imported, `${name}/keepalived.conf`))).toEqual(Object.values(files));
+  expect(['lb1', 'lb2'].map((name) => readNodeFile(imported, name))).toEqual(Object.values(files));
   const checks = imported.lab.scenario.flatMap((step) => declareStepChecks(imported.lab, step));
   expect(checks[0]?.id).toBe('configuration.clean');
 });
 
-describe('a tracker is made to fail and to recover', () => {
+describe('a tracker', () => {
+  const HANDOVER = { during: [{ kind: 'master', nodes: ['lb2'] }], healed: [{ kind: 'master', nodes: ['lb1'] }] };
+  const importScript = (script: string) =>
+    importFixture(
+      { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script },
+      { confs: ['a.conf', 'b.conf'] },
+    );
+  const renderWatcher = (definition: string, keyword: string, options = '') =>
+    renderPair((p) => definition + renderInstance(p, `${keyword} {\n    alive ${options}\n  }`));
+
   it.each([
-    ['/usr/bin/killall -0 haproxy', 'svc stop haproxy', []],
-    ['/bin/systemctl is-active --quiet haproxy.service', 'svc stop haproxy', ['/bin/systemctl']],
-    ['/etc/init.d/haproxy status', 'svc stop haproxy', ['/etc/init.d/haproxy']],
-    ['/usr/bin/pgrep -u root haproxy', 'svc stop haproxy', []],
-    ['/usr/bin/pidof nginx', 'svc stop nginx', []],
-    ['/usr/bin/nc -z 127.0.0.1 5432', 'svc stop port-5432', []],
-    ['/opt/gone.sh 80', 'touch /run/failing-alive', ['/opt/gone.sh']],
-    ['/bin/ping -c1 192.0.2.1', 'touch /run/failing-alive', []],
-    ['bash /opt/gone.sh', 'touch /run/failing-alive', ['/opt/gone.sh']],
-    ['redis-cli ping', 'touch /run/failing-alive', ['/usr/local/bin/redis-cli']],
-    ["/bin/sh -c '[ -f /etc/keepalived/down ] && exit 1 || exit 0'", 'touch /etc/keepalived/down', []],
-  ])('%s by `%s`', (command, fail, executables) => {
+    ['/usr/bin/killall -0 haproxy', ['/usr/bin/killall', '-0', 'haproxy']],
+    ['/etc/init.d/haproxy status', ['/etc/init.d/haproxy', 'status']],
+    ['/usr/bin/nc -z 127.0.0.1 5432', ['/usr/bin/nc', '-z', '127.0.0.1', '5432']],
+    ["/bin/sh -c 'pidof httpd || pidof apache2'", ['/bin/sh', '-c', 'pidof httpd || pidof apache2']],
+    ['</dev/tcp/127.0.0.1/5432', ['sh', '-c', '</dev/tcp/127.0.0.1/5432']],
+  ])('runs %s as written on each director', (command, argv) => {
+    const { lab } = importFixture(renderTrackingPair(command));
+    expect(lab.scripts).toEqual(
+      ['lb1', 'lb2'].map((node) => ({ node, role: 'tracker', name: 'alive', argv, instances: ['FRONT'] })),
+    );
+  });
+
+  it.each([
+    ['/opt/gone.sh 80', '/opt/gone.sh'],
+    ['bash /opt/gone.sh', '/opt/gone.sh'],
+    ['redis-cli ping', '/usr/local/bin/redis-cli'],
+  ])('whose program is missing gets a stand-in that is made to fail: %s', (command, path) => {
     const imported = importFixture(renderTrackingPair(command));
-    const recover = fail.replace('stop', 'start').replace('touch', 'rm');
-    expect(listImportedSteps(imported)).toEqual([
-      ...FIRST_STEPS,
-      `lb1: ${fail}`,
-      'master lb2',
-      'responds',
-      `lb1: ${recover}`,
-      'master lb1',
-      'responds',
-    ]);
-    expect(Object.keys(imported.lab.nodes[1]?.files ?? {})).toEqual(executables);
+    expect(listImportedSteps(imported)).toEqual([...FIRST_STEPS, 'write:lb1=/run/failing-alive']);
+    expect(imported.lab.scenario.at(-1)).toMatchObject(HANDOVER);
+    expect([Object.keys(getNode(imported.lab, 'lb1').files), imported.lab.scripts]).toEqual([[path], undefined]);
+  });
+
+  it('gets a stand-in that fails only for its own arguments', () =>
+    expect(readNodeFile(importFixture(renderTrackingPair('/opt/check db')), 'lb1', '/opt/check')).toContain(
+      `[ "$*" != 'db' ] || { [ ! -e /run/failing-alive ]; } || exit 1`,
+    ));
+
+  it.each([
+    ['#!/bin/sh\npidof haproxy || systemctl stop keepalived\n', undefined],
+    ['#!/bin/sh\ndocker ps | grep nginx\n', undefined],
+    ['check-db\n', 'it has no #! line'],
+    ['\n#!/bin/sh\ncheck-db\n', 'it has white space before #!'],
+    ['#!/bin/bash\r\ncheck-db\r\n', 'it has Windows line endings'],
+  ])('keeps the script %j, which fails the lab if keepalived cannot execute it', (script, defect) => {
+    const imported = importScript(script);
+    expect(readNodeFile(imported, 'lb1', '/etc/keepalived/check.sh')).toBe(script);
+    expect(imported.lab.findings).toMatchObject(
+      defect ? [{ id: 'script.works', verdict: 'failed', actual: expect.stringContaining(defect) }] : [],
+    );
   });
 
   it.each([
-    ['/usr/bin/curl -sf http://127.0.0.1/ready', { port: 80, protocol: 'tcp' }],
-    ['/usr/bin/curl -k https://localhost:6443/', { port: 6443, protocol: 'tls' }],
-  ])('%s gets a listener', (command, served) =>
-    expect(importFixture(renderTrackingPair(command)).lab.nodes[1]?.serve).toContainEqual(served),
+    ['vrrp_track_process alive {\n  process /usr/sbin/haproxy\n}\n', 'track_process', '', 'disable:lb1/haproxy'],
+    ['track_file alive {\n  file /run/drain\n}\n', 'track_file', '', 'write:lb1=/run/drain:-254'],
+    ['track_file alive {\n  file /run/drain\n}\n', 'track_file', 'weight -1', 'write:lb1=/run/drain:254'],
+  ])('%j in %s with %j must move the VIP after %s', (definition, keyword, options, fault) =>
+    expect(findFaultStep(importFixture(renderWatcher(definition, keyword, options)), fault)).toMatchObject(HANDOVER),
   );
 
-  it.each(['systemctl stop keepalived', 'kill $(pidof keepalived)'])(
-    'keeps a supplied script, and restarts keepalived after `%s`',
-    (command) => {
-      const script = `#!/bin/sh\npidof haproxy || ${command}\n`;
-      const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
-      const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
-      expect(readCopy(imported, 'lb1/check.sh')).toBe(script);
-      expect(listImportedSteps(imported)).toContain(`lb1: svc start haproxy && ${RESTART_KEEPALIVED}`);
-    },
-  );
-
-  it.each([
-    ['vrrp_track_process alive {\n  process /usr/sbin/haproxy\n}\n', 'track_process', 'svc stop haproxy'],
-    ['track_file alive {\n  file /run/drain\n}\n', 'track_file', 'echo -254 > /run/drain'],
-  ])('%j', (definition, keyword, fail) => {
-    const files = renderPair((p) => definition + renderInstance(p, `${keyword} {\n    alive\n  }`));
-    expect(listImportedSteps(importFixture(files))).toContain(`lb1: ${fail}`);
-  });
-
-  it.each([
-    ['pidof haproxy', 'haproxy', '/run/haproxy.ready'],
-    ['curl -f http://localhost:8081/', 'port-8081', 'tcp:8081'],
-  ])('starts keepalived only once `%s` can find its stand-in', (script, program, condition) => {
-    const { lab } = importFixture(renderTrackingPair(script, ''));
-    expect(buildNodeConfig(lab, getNode(lab, 'lb1')).programs).toMatchObject({
-      [program]: { ready: [condition] },
-      keepalived: { after: expect.arrayContaining([program]) },
+  it('gets as many processes as the quorum needs, before keepalived starts', () => {
+    const definition = 'vrrp_track_process alive {\n  process httpd\n  quorum 2\n}\n';
+    const { lab } = importFixture(renderWatcher(definition, 'track_process'));
+    const node = getNode(lab, 'lb1');
+    expect(node.programs?.[0]?.command.match(/exec -a "httpd"/g)).toHaveLength(2);
+    expect(buildNodeConfig(lab, node).programs).toMatchObject({
+      httpd: { ready: ['/run/httpd.pid'] },
+      keepalived: { after: expect.arrayContaining(['httpd']) },
     });
   });
 
-  it('on each director in turn if either may be master', () =>
-    expect(listImportedSteps(importFixture(renderTrackingPair('pidof haproxy', '', 'nopreempt')))).toEqual([
-      ...FIRST_STEPS,
-      'lb1: svc stop haproxy',
-      'master lb2',
-      'responds',
-      'lb1: svc start haproxy',
-      'master lb2',
-      'lb2: svc stop haproxy',
-      'master lb1',
-      'responds',
-      'lb2: svc start haproxy',
-      'master lb1',
-    ]));
+  it('must move the VIP, but not back, without preemption', () =>
+    expect(importFixture(renderTrackingPair('/opt/gone.sh', '', 'nopreempt')).lab.scenario.at(-1)).toMatchObject({
+      ...HANDOVER,
+      healed: [],
+    }));
 
-  it('and without preemption, the next step waits until keepalived has noticed the recovery', () =>
-    expect(importFixture(renderTrackingPair('pidof haproxy', 'interval 15\nrise 2', 'nopreempt')).yaml).toMatch(
-      /master: lb1,.* for: 31s/,
-    ));
+  it('fails on a master that does not track it, so that the lab fails', () => {
+    const imported = importFixture({ ...renderTrackingPair('/opt/gone.sh'), 'a.conf': renderInstance(150) });
+    expect(findFaultStep(imported, 'write:lb1=/run/failing-alive')).toMatchObject(HANDOVER);
+  });
 
-  it('with the arithmetic of its weight', () =>
-    expect(importFixture(renderTrackingPair('pidof haproxy', 'weight -5')).yaml).toContain(
-      "fails on lb1 (150 − 5 is not below lb2's 100)",
-    ));
-
-  it.each([
-    ['/usr/bin/test -f /etc/enabled', 'lb1: rm /etc/enabled'],
-    ["/bin/sh -c 'pidof httpd || pidof apache2'", 'lb1: svc stop httpd && svc stop apache2'],
-    ["/bin/sh -c 'pidof haproxy; pidof stunnel'", 'lb1: svc stop haproxy'],
-    ["/bin/sh -c 'pidof haproxy; pidof stunnel'", 'lb1: svc stop stunnel'],
-    ["/bin/sh -c 'nc -z localhost 80 && nc -z localhost 443'", 'lb1: svc stop nginx && svc stop port-443'],
-    ['/usr/bin/netstat -ltn | grep :5432', 'lb1: svc stop port-5432'],
-  ])('%s by `%s`', (command, step) =>
-    expect(listImportedSteps(importFixture(renderTrackingPair(command)))).toContain(step),
-  );
-
-  it('with the weight that the instance gives to a file', () => {
+  it('fails on the second master of an active-active pair, whose instance tracks nothing', () => {
     const render = (priority: number) =>
-      `track_file f {\n  file /run/f\n}\n${renderInstance(priority, 'track_file {\n    f weight -1\n  }')}`;
-    expect(listImportedSteps(importFixture(renderPair(render)))).toContain('lb1: echo 254 > /run/f');
-  });
-
-  it('on a master that does not track it, so that the lab fails', () => {
-    const imported = importFixture({ ...renderTrackingPair('pidof haproxy'), 'a.conf': renderInstance(150) });
-    expect(listImportedSteps(imported).slice(0, 7)).toEqual([...FIRST_STEPS, 'lb1: svc stop haproxy', 'master lb2']);
-    expect(imported.yaml).toContain('fails on lb1, whose instance does not track it');
-  });
-
-  it.each([
-    ['a misspelled process', 'pidof haporxy', 'haporxy'],
-    ['a process beside a maintenance file', '/usr/bin/test ! -f /etc/down', 'haproxy'],
-  ])('for the process of the backup, if the master tracks %s', (_, command, process) => {
-    const [typo, other] = [renderTrackingPair(command), renderTrackingPair('pidof haproxy')];
-    const [master, backup] = process === 'haproxy' ? [typo, other] : [other, typo];
-    const { yaml } = importFixture({ 'a.conf': master['a.conf'] ?? '', 'b.conf': backup['b.conf'] ?? '' });
-    expect(yaml).toContain(`${process} fails on lb1, whose instance does not track it`);
-  });
-
-  it('on a backup that does not track it, if that backup can stay master', () => {
-    const listSteps = (lines: string) =>
-      listImportedSteps(
-        importFixture({ ...renderTrackingPair('pidof haproxy', '', lines), 'b.conf': renderInstance(100, lines) }),
-      ).join(', ');
-    expect(listSteps('nopreempt')).toContain('master lb2, lb2: svc stop haproxy, master lb1');
-    expect(listSteps('')).not.toContain('lb2: svc stop haproxy');
-  });
-
-  it.each([
-    ['nc -z localhost 8080', 'port-8081'],
-    ['nc -z 127.0.0.1 8081', undefined],
-    ['pidof haproxy', undefined],
-  ])('for port 8081 of the backup, if the master tracks another port: %s', (command, ignored) => {
-    const backup = renderTrackingPair('nc -z localhost 8081')['b.conf'] ?? '';
-    const { yaml } = importFixture({ ...renderTrackingPair(command), 'b.conf': backup });
-    expect(/([\w-]+) fails on lb1, whose instance does not track it, although lb2 does/.exec(yaml)?.[1]).toBe(ignored);
-  });
-
-  it('on the second master of an active-active pair, whose instance tracks nothing', () => {
-    const render = (priority: number) =>
-      renderScript('pidof haproxy') +
+      renderScript('/opt/gone.sh') +
       renderInstance(priority, TRACK_SCRIPT) +
       renderInstance(250 - priority, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
-    const { yaml } = importFixture(renderPair(render));
-    expect(yaml).toMatch(/# guess: SECOND serves the same program as FRONT.*\n.*haproxy fails on lb2, whose instance/);
-    expect(yaml).toMatch(/lab\.yaml:\d+ SECOND serves the same program/);
+    expect(findFaultStep(importFixture(renderPair(render)), 'write:lb2=/run/failing-alive')).toMatchObject({
+      during: [{ instance: 'SECOND', nodes: ['lb1'] }],
+    });
   });
 
-  it.each([
-    ['check-db\n', 'it has no #! line'],
-    ['#!/bin/bash\r\ncheck-db\r\n', 'it has Windows line endings'],
-    ['#!/bin/sh\ndocker ps | grep nginx\n', undefined],
-    ['#!/bin/sh\npidof redis-server && redis-cli ping\n', undefined],
-    ['#!/bin/bash\ncheck-db || echo down\nexit 0\n', 'it always exits with 0'],
-    ['#!/bin/bash\ncheck-db || exit 1\nexit 0\n', undefined],
-    ['#!/bin/sh\nif check-db; then\n  echo up\nelse\n  echo down >> /tmp/log\nfi\n', 'it always exits with 0'],
-    ['#!/bin/sh\nif check-db; then\n  echo up\nelse\n  false\nfi\n', undefined],
-    ['#!/bin/sh\ncurl -s http://localhost:8080/health | grep -q UP\n', undefined],
-    ['#!/bin/bash -e\ncheck-db\nexit 0\n', undefined],
-    ['#!/bin/sh\nif check-db; then\n  :\nelse\n  echo down | logger -t db\nfi\n', 'it always exits with 0'],
-    ['#!/bin/sh\ncheck-db | wc -l\n', 'it always exits with 0'],
-    ['#!/bin/sh\ncheck-db || echo down\n', 'it always exits with 0'],
-    ['#!/bin/sh\ncheck-db && echo up | logger\n', undefined],
-    ['#!/bin/sh\necho ping | check-db\n', undefined],
-    ['#!/bin/sh\ncheck-db "up|echo reply"\n', undefined],
-  ])('and the script %j is replaced only if it can fail', (script, defect) => {
-    const files = { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script };
-    const imported = importFixture(files, { confs: ['a.conf', 'b.conf'] });
-    expect(/cannot fail on lb1: ([\w #!]+)/.exec(imported.yaml)?.[1]).toBe(defect);
-    expect(readCopy(imported, 'lb1/check.sh')).toBe(defect && script);
-  });
-
-  it('at the path that another distribution has for its program, which the verdict lists', () => {
+  it('runs at the path that another distribution has for its program, which the verdict lists', () => {
     const imported = importFixture(renderTrackingPair('/usr/sbin/pidof haproxy'));
-    expect(readCopy(imported, 'lb1/stand-ins/setup.sh')).toContain('ln -s /usr/bin/pidof /usr/sbin/pidof');
-    expect(imported.yaml).toContain('/usr/sbin/pidof, which Debian does not have, by a link to /usr/bin/pidof');
-    expect(importFixture(renderTrackingPair('/usr/bin/pidof haproxy')).yaml).not.toContain('by a link');
+    expect(listPreparation(imported)).toContain('ln -s /usr/bin/pidof /usr/sbin/pidof');
+    expect(imported.warnings.join()).toContain('/usr/sbin/pidof, which Debian does not have, by a link to /usr/bin/pidof');
+    expect(importFixture(renderTrackingPair('/usr/bin/pidof haproxy')).warnings.join()).not.toContain('by a link');
   });
-
-  it('with a derived backup that preempts, if state MASTER cancels nopreempt', () =>
-    expect(
-      readCopy(importFixture({ 'a.conf': renderInstance(100, 'state MASTER\nnopreempt') }), 'lb2/keepalived.conf'),
-    ).not.toContain('nopreempt'));
-
-  it('only for its own arguments', () =>
-    expect(readCopy(importFixture(renderTrackingPair('/opt/check db')), 'lb1/stand-ins/opt/check')).toContain(
-      '[ "$*" != "db" ] || [ ! -e /run/failing-alive ] || exit 1',
-    ));
-
-  it('with as many processes as the quorum needs', () => {
-    const definition = 'vrrp_track_process web {\n  process httpd\n  quorum 2\n}\n';
-    const files = renderPair((p) => definition + renderInstance(p, 'track_process {\n    web\n  }'));
-    expect(listImportedSteps(importFixture(files))).toContain('lb1: svc stop httpd && svc stop httpd-2');
-  });
-
-  it('or is listed as not tested', () =>
-    expect(importFixture(renderTrackingPair('/usr/bin/ping 192.0.2.1')).warnings).toEqual([
-      expect.stringMatching(/^a\.conf:\d+ the tracked script "alive": the lab has no stand-in for what it tests/),
-    ]));
 });
+
+it('derives a backup that preempts, if state MASTER cancels nopreempt', () =>
+  expect(readNodeFile(importFixture({ 'a.conf': renderInstance(100, 'state MASTER\nnopreempt') }), 'lb2')).not.toContain(
+    'nopreempt',
+  ));
 
 describe('the scenario', () => {
   it('stops each real server, and reaches the sorry server', () =>
@@ -266,8 +166,8 @@ describe('the scenario', () => {
     ]));
 
   it('expects the remaining server to respond without a quorum, if there is no sorry server', () =>
-    expect(importFixture({ 'a.conf': renderVirtualServer('quorum 2') }).yaml).toMatch(
-      /responds: tcp80, by: \[ rs2 \]/,
+    expect(importFixture({ 'a.conf': renderVirtualServer('quorum 2') }).lab.scenario.at(-3)).toMatchObject(
+      { expect: { kind: 'responds', by: ['rs2'] } },
     ));
 
   it('looks for the sorry server on a backup that lacks it', () => {
@@ -281,8 +181,8 @@ describe('the scenario', () => {
     ['has no health check', /TCP_CHECK \{[^}]*\}/, ''],
     ["has another server's connect_ip", 'connect_timeout', 'connect_ip 10.40.0.22\nconnect_timeout'],
   ])('stops a real server that %s', (_, pattern, replacement) =>
-    expect(importFixture({ 'a.conf': renderVirtualServer().replace(pattern, replacement) }).yaml).toContain(
-      'stop: rs1',
+    expect(listImportedSteps(importFixture({ 'a.conf': renderVirtualServer().replace(pattern, replacement) }))).toContainEqual(
+      expect.stringMatching(/^(stop|kill):rs1/),
     ),
   );
 
@@ -296,20 +196,19 @@ describe('the scenario', () => {
       renderInstance(priority, 'notify_master /opt/front.sh') +
       renderInstance(250 - priority, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
     const imported = importFixture(renderPair(render));
-    expect(listImportedSteps(imported).slice(-6)).toEqual([
+    expect(listImportedSteps(imported).slice(-5)).toEqual([
       ...FAULTS.slice(0, 2),
-      'lb2: install -m 666 /dev/null /tmp/notifications',
       'kill:lb1',
       'cut:lb2@lan',
       'kill:lb2',
     ]);
-    expect(imported.yaml.match(/front\.sh has run/g)).toHaveLength(1);
+    expect(JSON.stringify(imported.lab.scenario).match(/front\.sh has run/g)).toHaveLength(1);
   });
 
   it('states its sample of a large table', () => {
     const servers = Array.from({ length: 9 }, (_, i) => `10.40.0.${i + 1}`);
     expect(importFixture({ 'a.conf': renderVirtualServer('', undefined, servers) }).warnings.join()).toMatch(
-      /the failure of 5 of 9 real servers: the sample is rs1 of tcp80, /,
+      /the failure of 5 of 9 servers: the sample is rs1, rs2, rs3 and rs9/,
     );
   });
 
@@ -353,14 +252,14 @@ describe('the scenario', () => {
     }));
 
   it.each([
-    ['/opt/n.sh', 'echo master\n', 2],
-    ['/opt/n.sh', '#!/bin/sh\r\necho master\r\n', 2],
+    ['/opt/n.sh', 'echo master\n', 1],
+    ['/opt/n.sh', '#!/bin/sh\r\necho master\r\n', 1],
     ['/opt/n.sh', '#!/bin/sh\necho master\n', 0],
     ['"/usr/bin/bash /opt/n.sh"', 'echo master\n', 0],
-  ])('tests whether keepalived can execute %s with %j on %i directors', (command, script, count) => {
+  ])('for %s with %j, finds %i scripts that keepalived cannot execute', (command, script, count) => {
     const files = { ...renderPair((p) => renderInstance(p, `notify_master ${command}`)), 'n.sh': script };
-    const steps = listImportedSteps(importFixture(files, { confs: ['a.conf', 'b.conf'] }));
-    expect(steps.filter((step) => step.includes('head -n 1 /opt/n.sh'))).toHaveLength(count);
+    const { findings } = importFixture(files, { confs: ['a.conf', 'b.conf'] }).lab;
+    expect(findings?.filter(({ verdict }) => verdict === 'failed')).toHaveLength(count);
   });
 });
 
@@ -376,8 +275,8 @@ describe('the peer of a single configuration', () => {
   ])('is derived from it: %j', (lines, expected) => {
     const conf = renderScript('pidof haproxy', 'weight -5') + renderInstance(150, `state MASTER\n  ${lines}`);
     const imported = importFixture({ 'a.conf': conf });
-    expect(readCopy(imported, 'lb2/keepalived.conf')).toMatch(expected);
-    expect(imported.lab.caveats?.assumed?.join()).toMatch(/lab\.yaml:\d+ lb2 is a backup with the same configuration/);
+    expect(readNodeFile(imported, 'lb2')).toMatch(expected);
+    expect(imported.lab.caveats?.assumed?.join()).toMatch(/lab\.yaml:\d+ lb2 is a backup with the same files/);
   });
 });
 
@@ -410,23 +309,13 @@ describe('the model follows keepalived', () => {
   });
 });
 
-it('supplies the port and the page that a script has in variables', () => {
-  const script = '#!/bin/sh\nPORT=8080\nPAGE="/var/www/html/index.html"\nnc -z localhost $PORT && [ -f "$PAGE" ]\n';
-  const result = importFixture(
-    { ...renderTrackingPair('/etc/keepalived/check.sh'), 'check.sh': script },
-    { confs: ['a.conf', 'b.conf'] },
-  );
-  expect(result.yaml).toContain('svc stop port-8080');
-  expect(readCopy(result, 'lb1/stand-ins/setup.sh')).toContain('> /var/www/html/index.html');
-});
-
 it.each([
   ['enable_script_security', true],
   ['enable_script_security\n  script_user root', false],
   ['! enable_script_security', false],
 ])('with %j, lists the user keepalived_script as a stand-in: %s', (globals, isListed) => {
   const conf = `global_defs {\n  ${globals}\n}\n${renderScript('/usr/bin/pidof haproxy')}${renderInstance(100, TRACK_SCRIPT)}`;
-  expect(importFixture({ 'a.conf': conf }).yaml.includes('the user keepalived_script')).toBe(isListed);
+  expect(importFixture({ 'a.conf': conf }).warnings.join().includes('the user keepalived_script')).toBe(isListed);
 });
 
 it('rejects two directors with the same source address, at its line', () =>
@@ -435,41 +324,30 @@ it('rejects two directors with the same source address, at its line', () =>
   ));
 
 describe('a single real server with a notify_down script', () => {
-  it('is the director itself, and its stand-in script must run', () => {
+  it('is the director itself, and a missing script is listed as not tested', () => {
     const result = importFixture({ 'a.conf': renderDatabaseDirector(100, '10.40.0.11') });
     expect(getNode(result.lab, 'lb1').interfaces[0]?.addresses[0]?.address).toBe('10.40.0.11');
-    expect(readCopy(result, 'lb2/keepalived.conf')).toContain('real_server 10.40.0.12 3306');
-    expect(listImportedSteps(result)).toContain('lb1: grep -F /opt/down.sh /tmp/notifications');
+    expect(readNodeFile(result, 'lb2')).toContain('real_server 10.40.0.12 3306');
+    expect(result.warnings.join()).toContain('the failure of the program on port 3306: /opt/down.sh is missing');
   });
 
-  it('does not count as a test of other statements that run the same script', () => {
+  it('must move the VIP with its script, which does not count as a test of other statements', () => {
     const conf = renderDatabaseDirector(100, '10.40.0.11').replace(
       'notify_down',
       'notify_up /opt/down.sh\nnotify_down',
     );
-    const { yaml } = importFixture(
+    const imported = importFixture(
       { 'a.conf': conf, 'down.sh': '#!/bin/sh\npkill keepalived\n' },
       { confs: ['a.conf'] },
     );
-    expect(yaml).toContain('the effect of notify_up');
-    expect(yaml).not.toContain('the effect of notify_down');
+    expect(findFaultStep(imported, 'disable:lb1/nginx')).toMatchObject({ during: [{ nodes: ['lb2'] }] });
+    expect(imported.warnings.join()).toContain('the effect of notify_up');
   });
 
   it('is another machine if both directors forward to it', () =>
     expect(listImportedSteps(importFixture(renderPair((p) => renderDatabaseDirector(p, '10.40.0.21'))))).toContain(
       'stop:rs1/nginx',
     ));
-});
-
-it('lets nginx stand in on a tracked port that a director may also serve as a real server', () => {
-  const service = renderVirtualServer('', '10.40.0.100', ['10.40.0.11', '10.40.0.12']).replaceAll(' 80 ', ' 8443 ');
-  const instance = renderInstance(
-    100,
-    `unicast_src_ip 10.40.0.11\n  unicast_peer {\n 10.40.0.12\n }\n  ${TRACK_SCRIPT}`,
-  );
-  const result = importFixture({ 'a.conf': renderScript('/usr/bin/nc -z localhost 8443') + instance + service });
-  expect(listImportedSteps(result)).toContain('lb1: svc stop nginx');
-  expect(result.yaml).not.toContain('port-8443');
 });
 
 it('makes the director a real server if it forwards to another port of the VIP', () => {
@@ -481,13 +359,13 @@ it.each([
   ['global_defs {\n  script_user ops\n}\n', /a\.conf:2 the user ops, by/],
   ['track_file f {\n  file /run/f\n}\n', /a\.conf:2 whatever writes \/run\/f, by/],
 ])('lists the stand-in for %j in the verdict', (prefix, caveat) =>
-  expect(importFixture({ 'a.conf': prefix + renderInstance(9) }).lab.caveats?.replaced?.join()).toMatch(caveat),
+  expect(importFixture({ 'a.conf': prefix + renderInstance(9, prefix.includes('track_file') ? 'track_file {\nf\n}' : '') }).lab.caveats?.replaced?.join()).toMatch(caveat),
 );
 
 it('creates the users and host names of a configuration', () => {
   const conf = `global_defs {\n  script_user ops staff\n  smtp_server mail.example.org\n}\n${renderInstance(9)}`;
-  expect(readCopy(importFixture({ 'a.conf': conf }), 'lb1/stand-ins/setup.sh')).toMatch(
-    /groupadd staff\n.*useradd -g staff ops\n.*127\.0\.0\.1 mail\.example\.org/,
+  expect(listPreparation(importFixture({ 'a.conf': conf }))).toMatch(
+    /groupadd staff;.*useradd -g staff ops\n.*127\.0\.0\.1 mail\.example\.org/,
   );
 });
 
@@ -501,8 +379,6 @@ it('lists what was assumed, replaced and not tested, each with its location', ()
 
 it.each([
   ['checkinterval=3\nvirtual=10.0.0.1:80\n\treal=10.0.0.2:80 gate\n', 'an ldirectord.cf'],
-  ['global\n  daemon\nfrontend web\n  bind :80\n', 'an HAProxy configuration'],
-  ['events {}\nhttp {\n  server { listen 80; }\n}\n', 'an nginx configuration'],
   ['vrrp_instance V {\n  priority <%= @priority %>\n}\n', 'an ERB template'],
   ['vrrp_instance V {\n  priority {{ priority }}\n}\n', 'a template'],
 ])('names the format of %j in one sentence', (text, format) =>
@@ -519,7 +395,7 @@ it('tests the failover on another port than that of a service that is not tested
   expect(imported.lab.untestedServices).toEqual(['tcp 10.40.0.100:80']);
 });
 
-it('starts keepalived once the stand-in that it tracks is listening', () => {
+it('starts keepalived once the web server that it may track is listening', () => {
   const { lab } = importFixture(renderTrackingPair('/usr/bin/nc -z localhost 80'));
   const programs = Object.entries(buildNodeConfig(lab, getNode(lab, 'lb1')).programs);
   expect(programs.map(([name, { after }]) => [name, after])).toEqual([

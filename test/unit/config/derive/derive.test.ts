@@ -1,0 +1,195 @@
+import { createHash } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { formatDiagnostic } from '../../../../src/config/diagnostic.ts';
+import { readLab } from '../../../../src/config/read.ts';
+import type { Lab } from '../../../../src/core/model/lab.ts';
+import { getNode } from '../../../../src/core/model/lookup.ts';
+import { buildNodeFiles } from '../../../../src/nodes/provision/files.ts';
+import { kernels } from '../../../../src/nodes/kernels/index.ts';
+import { buildFindingCheck, buildKeepalivedChecks } from '../../../../src/verify/checks/configuration/configuration.ts';
+import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } from '../../../support/keepalived-configs.ts';
+import { buildRecording, logEntry } from '../../../support/recording.ts';
+
+const SERVICE = renderVirtualServer('lb_algo wrr').replace('TCP_CHECK', 'weight 2\n    TCP_CHECK');
+const append = (text: string) => ({ edit: (yaml: string) => `${yaml}${text}\n` });
+
+/** Lists the verdict of each finding's check, with its ID and subject. */
+const listVerdicts = (lab: Lab) =>
+  (lab.findings ?? [])
+    .map(buildFindingCheck)
+    .map(({ id, subject, evaluate }) => `${evaluate(buildRecording(lab, {})).verdict} ${id} ${subject}`);
+
+describe('an edit of keepalived.conf alone', () => {
+  function importAndEdit(edited: string): Lab {
+    const { folder } = importFixture({ 'k.conf': SERVICE });
+    writeFileSync(join(folder, 'k.conf'), edited);
+    const lab = readLab(join(folder, 'lab.yaml'));
+    return lab.ok ? lab.value : expect.fail(lab.error.map(formatDiagnostic).join('\n'));
+  }
+
+  it('changes a weight', () => {
+    const lab = importAndEdit(SERVICE.replace('weight 2', 'weight 3'));
+    expect([lab.services[0]?.realServers.map(({ weight }) => weight), lab.findings]).toEqual([[3, 1], []]);
+  });
+
+  it('adds a node for a new real server, with the routes of the others', () => {
+    const lab = importAndEdit(renderVirtualServer('', undefined, ['10.40.0.21', '10.40.0.22', '10.40.0.23']));
+    expect(lab.services[0]?.realServers.at(-1)).toMatchObject({ node: 'rs3', address: '10.40.0.23' });
+    expect(getNode(lab, 'rs3').routes).toEqual(getNode(lab, 'rs1').routes);
+  });
+
+  it('leaves a service inconclusive if its new real server is on no segment', () =>
+    expect(listVerdicts(importAndEdit(SERVICE + renderVirtualServer('', '10.40.0.101', ['10.77.0.1'])))).toEqual([
+      'inconclusive files.tested tcp 10.40.0.101:80',
+    ]));
+});
+
+describe('a value in the lab file', () => {
+  const FILES = renderPair((p) => renderInstance(p, 'authentication {\nauth_type PASS\nauth_pass Zq7xKw9m\n}') + SERVICE);
+  const declareService = (keys: string) => `services:\n  web: { vip: 10.40.0.100, port: 80, ${keys} }`;
+
+  it.each([declareService('scheduler: wrr, reals: { rs1: 2 }'), 'vrrp:\n  FRONT: { id: 40, advert: 1000ms }'])(
+    'is accepted if the files have it: %j',
+    (text) => expect(importFixture(FILES, append(text)).lab.findings).toEqual([]),
+  );
+
+  it.each([
+    [declareService('scheduler: lc'), /^services\.web\.scheduler is lc in the lab file, but wrr in .*a\.conf:\d+$/],
+    [declareService('reals: { rs1: 5 }'), /^services\.web\.reals\.rs1 is 5 in the lab file, but 2 in/],
+    ['vrrp:\n  FRONT: { priorities: { lb2: 90 } }', /lb2 is 90 in the lab file, but 100 in/],
+    ['vrrp:\n  FRONT: { password: other }', /^vrrp\.FRONT\.password differs$/],
+  ])('fails files.match if they have another: %j', (text, actual) => {
+    const { lab } = importFixture(FILES, append(text));
+    expect(lab.findings).toMatchObject([{ actual: expect.stringMatching(actual) }]);
+    expect(listVerdicts(lab)).toEqual([expect.stringMatching(/^failed files\.match /)]);
+  });
+
+  it('names the service', () =>
+    expect(importFixture(FILES, append(declareService('mode: dr'))).lab.services).toMatchObject([{ name: 'web' }]));
+});
+
+describe('untested', () => {
+  const FILES = { 'k.conf': SERVICE + renderVirtualServer('persistence_engine sip', '10.40.0.101') };
+
+  it.each([
+    ['', ['inconclusive files.tested tcp 10.40.0.101:80']],
+    ['untested: [tcp 10.40.0.101:81]', ['inconclusive files.tested tcp 10.40.0.101:80']],
+    ['untested: [tcp 10.40.0.101:80]', []],
+  ])('accepts a service only by its name: %j', (text, verdicts) =>
+    expect(listVerdicts(importFixture(FILES, append(text)).lab)).toEqual(verdicts),
+  );
+
+  it('replaces the script that it names, and the verdict says so', () => {
+    const files = { ...renderTrackingPair('/opt/check.sh'), 'check.sh': '#!/bin/sh\ncheck-db\n' };
+    const imported = importFixture(files, { confs: ['a.conf', 'b.conf'], ...append('untested: [script /opt/check.sh]') });
+    expect(imported.lab.scripts).toBeUndefined();
+    expect(readNodeFile(imported, 'lb1', '/opt/check.sh')).toContain('/run/failing-alive');
+    expect(imported.lab.caveats?.untested).toContain('script /opt/check.sh: the lab file lists it as untested');
+  });
+});
+
+it('keeps the secrets of the files out of a finding', () => {
+  const conf = `$PW=Zq7xKw9m\n${renderInstance(100, 'authentication {\nauth_pass $PW\n}')}${renderVirtualServer('lb_kind $PW')}`;
+  expect(importFixture({ 'k.conf': conf }).lab.findings).toMatchObject([{ actual: expect.not.stringContaining('Zq7x') }]);
+});
+
+describe('a health check that expects a certain page', () => {
+  const PAGE = 'all is well\n';
+  const renderChecked = (lines: string) =>
+    renderInstance(100) + renderVirtualServer().replaceAll('TCP_CHECK {', `HTTP_GET {\nurl {\npath /ok.html\n${lines}\n}`);
+  const DIGEST = renderChecked(`digest ${createHash('md5').update(PAGE).digest('hex')}`);
+
+  it.each([
+    ['status_code 204', { status: 204, content: '' }],
+    ['regex "state: (up|ready)"', { status: 200, content: 'state: up' }],
+  ])('gets one that passes %s', (lines, page) => {
+    const { lab } = importFixture({ 'k.conf': renderChecked(lines) });
+    expect([lab.services.length, getNode(lab, 'rs2').pages]).toEqual([1, [{ path: '/ok.html', ...page }]]);
+  });
+
+  it('gets the file next to the configuration that has its digest', () => {
+    const { lab } = importFixture({ 'k.conf': DIGEST, 'ok.html': PAGE }, { confs: ['k.conf'] });
+    expect([lab.findings, getNode(lab, 'rs1').pages]).toMatchObject([[], [{ content: { base64: btoa(PAGE) } }]]);
+  });
+
+  it.each([{}, { 'ok.html': 'another page' }])('is inconclusive with the files %j', (pages) =>
+    expect(listVerdicts(importFixture({ 'k.conf': DIGEST, ...pages }, { confs: ['k.conf'] }).lab)).toEqual([
+      'inconclusive files.tested tcp 10.40.0.100:80',
+    ]),
+  );
+});
+
+it('gives the VIP to a sorry server that is a real server of another service', () => {
+  const renderService = (vip: number, server: number, sorry: number) =>
+    renderVirtualServer(`sorry_server 10.40.0.${sorry} 80`, `10.40.0.${vip}`, [`10.40.0.${server}`]);
+  const imported = importFixture({ 'k.conf': renderService(100, 21, 22) + renderService(101, 22, 21) });
+  const { lab } = imported;
+  expect(lab.services.map(({ sorry }) => sorry?.node)).toEqual(['rs2', 'rs1']);
+  expect(JSON.stringify(buildNodeFiles(lab, getNode(lab, 'rs2'), kernels.uml))).toContain('10.40.0.100/32');
+  expect(listImportedSteps(imported)).toContain('rs1: svc stop nginx');
+});
+
+describe('the commands of DPVS', () => {
+  const renderCommands = (protocol: string, prompt = '') =>
+    [
+      'dpip addr add 10.7.0.80/32 dev dpdk0',
+      'dpip route add 10.7.0.0/24 dev dpdk0',
+      `ipvsadm -A ${protocol} 10.7.0.80:53 -s rr`,
+      `ipvsadm -a ${protocol} 10.7.0.80:53 -r 10.7.0.21:53 -b`,
+      `ipvsadm --add-laddr -z 10.7.0.200 ${protocol} 10.7.0.80:53 -F dpdk0`,
+    ]
+      .map((line) => `${prompt}${line}\n`)
+      .join('');
+
+  it('run on DPVS without the prompts that they were copied with', () => {
+    const { driver, setup } = getNode(importFixture({ 'commands.txt': renderCommands('-t', '$ ') }).lab, 'lb1');
+    expect([driver, atob(setup?.base64 ?? '')]).toEqual(['dpvs', expect.stringContaining(renderCommands('-t'))]);
+  });
+
+  it.each([
+    ['-u', true],
+    ['-t', false],
+  ])("with %s get DPVS's default uoa_mode, which the verdict lists: %s", (protocol, isListed) => {
+    const { lab, guesses } = importFixture({ 'setup.sh': renderCommands(protocol) });
+    expect([getNode(lab, 'lb1').uoa === 'opp', guesses.join().includes('uoa_mode opp')]).toEqual([isListed, isListed]);
+  });
+});
+
+it('tests a DPVS service with mh-port and mh-fallback', () => {
+  const service = renderVirtualServer('lb_kind FNAT\nlb_algo mh\nmh-port\nmh-fallback\nladdr_group_name lips');
+  const { lab } = importFixture({ 'k.conf': `local_address_group lips {\n10.40.0.200 dpdk0\n}\n${service}` });
+  expect([lab.services, lab.findings]).toMatchObject([[{ scheduler: 'mh', hashesPort: true, fallsBack: true }], []]);
+});
+
+it('rejects a backup of a node that has no keepalived.conf', () =>
+  expect(
+    tryImportFixture({ 'k.conf': renderInstance(100) }, { edit: (yaml) => yaml.replace('backup_of: lb1', 'backup_of: client') }),
+  ).toContain('expected a director that has `keepalived`, not "client"'));
+
+describe('configuration.clean', () => {
+  const LINES = ['lvs_id one', 'nb_get_retry 1 # the default', 'nb_get_retry 3', 'priorty 90'];
+
+  /** Evaluates the check after keepalived has rejected these lines of the file. */
+  function evaluate(numbers: readonly number[], isStrict = false) {
+    const { lab } = importFixture({ 'k.conf': `${LINES.join('\n')}\n${SERVICE}` });
+    const warnings = numbers.map((n) => `(Line ${n}) Unknown keyword '${LINES[n - 1]?.split(' ')[0]}'`);
+    const log = ['Starting Keepalived v2.3.3', ...warnings, 'Startup complete'];
+    const [check] = buildKeepalivedChecks([getNode(lab, 'lb1')], 'web', isStrict);
+    return check?.evaluate(buildRecording(lab, { entries: log.map((text) => logEntry('lb1', `keepalived: ${text}`)) }));
+  }
+
+  it.each([
+    [[], false, 'passed'],
+    [[1, 2], false, 'measured'],
+    [[1], true, 'failed'],
+    [[3], false, 'failed'],
+  ])('after warnings about the lines %j, with isStrict %s, is %s', (numbers, isStrict, verdict) =>
+    expect(evaluate(numbers, isStrict)?.verdict).toBe(verdict),
+  );
+
+  it('puts a statement with an effect first', () =>
+    expect(evaluate([1, 4])).toMatchObject({ verdict: 'failed', actual: expect.stringMatching(/priorty.*lvs_id/) }));
+});

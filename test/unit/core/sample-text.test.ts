@@ -1,0 +1,17 @@
+import { expect, it } from 'vitest';
+import { findMatchingText } from '../../../src/core/text/sample-text.ts';
+
+it.each([
+  ['', ''],
+  ['^ready$', 'ready'],
+  ['up|down', 'up'],
+  ['state: (up|ready)', 'state: up'],
+  ['(?i)(very )?well', 'well'],
+  ['[h]aproxy', 'haproxy'],
+  [String.raw`v\d{2}\.\w+\s*ok`, 'v00.aok'],
+  ['"status":.*"UP"', '"status":"UP"'],
+])('finds a match for %j', (pattern, text) => expect(findMatchingText(pattern)).toBe(text));
+
+it.each(['(', '[^^]', '^(?!a)a', String.raw`\$5`, 'a{200}'])('finds none for %j', (pattern) =>
+  expect(findMatchingText(pattern)).toBeUndefined(),
+);

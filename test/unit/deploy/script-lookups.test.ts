@@ -1,0 +1,114 @@
+import { describe, expect, it } from 'vitest';
+import { getNode } from '../../../src/core/model/lookup.ts';
+import { listWantedSupplies } from '../../../src/deploy/scripts/lookups.ts';
+import { parseTrace } from '../../../src/deploy/scripts/trace.ts';
+import { importFixture } from '../../support/import-fixtures.ts';
+import { renderInstance } from '../../support/keepalived-configs.ts';
+
+// The lines have the form that strace writes in the node image.
+const ENOENT = '-1 ENOENT (No such file or directory)';
+const SHELL = '9 execve("/usr/bin/sh", ["sh", "-c", "\\"$@\\""], 0x7ffd296fae90 /* 4 vars */) = 0';
+const READ_PROCESSES = ['chdir("/proc")              = 0', 'openat(AT_FDCWD, "1/stat", O_RDONLY) = 4'];
+const lookFor = (path: string) => `9 newfstatat(AT_FDCWD, "${path}", 0x7fffe6bcfe60, 0) = ${ENOENT}`;
+
+function runCommand(pid: number, argv: readonly string[], exitCode: number, calls: readonly string[] = []) {
+  const words = argv.map((word) => JSON.stringify(word)).join(', ');
+  const start = `execve("/usr/bin/${argv[0]}", [${words}], 0x562694594980 /* 4 vars */) = 0`;
+  return [start, ...calls, `+++ exited with ${exitCode} +++`].map((line) => `${pid}    ${line}`);
+}
+
+const connect = (address: string, port: number, type = 'SOCK_STREAM') => [
+  `socket(AF_INET, ${type}|SOCK_NONBLOCK, IPPROTO_IP) = 4`,
+  `connect(4, {sa_family=AF_INET, sin_port=htons(${port}), sin_addr=inet_addr("${address}")}, 16) = -1 EINPROGRESS (Operation now in progress)`,
+];
+
+it('reads the commands, paths and contacts of a trace', () =>
+  expect(
+    parseTrace([
+      SHELL,
+      lookFor('/usr/sbin/pidof'),
+      '9 newfstatat(AT_FDCWD, "/usr/bin/pidof", {st_mode=S_IFREG|0755, st_size=26944, ...}, 0) = 0',
+      ...runCommand(10, ['pidof', 'x'], 1, READ_PROCESSES),
+      '9 --- SIGCHLD {si_signo=SIGCHLD, si_code=CLD_EXITED, si_pid=10, si_uid=0, si_status=1, si_utime=0, si_stime=0} ---',
+      `9 openat(AT_FDCWD, "/var/log/ha/check.log", O_WRONLY|O_CREAT|O_APPEND, 0666) = ${ENOENT}`,
+      ...runCommand(11, ['curl', '-d', '"a"', 'localhost:81'], 7, [
+        'socket(AF_UNIX, SOCK_STREAM|SOCK_CLOEXEC|SOCK_NONBLOCK, 0) = 3',
+        `connect(3, {sa_family=AF_UNIX, sun_path="/var/run/nscd/socket"}, 110) = ${ENOENT}`,
+        'socket(AF_INET6, SOCK_STREAM|SOCK_NONBLOCK, IPPROTO_TCP) = 4',
+        'connect(4, {sa_family=AF_INET6, sin6_port=htons(81), sin6_flowinfo=htonl(0), inet_pton(AF_INET6, "::1", &sin6_addr), sin6_scope_id=0}, 28) = -1 EADDRNOTAVAIL (Cannot assign requested address)',
+        ...connect('127.0.0.1', 81),
+      ]),
+    ]),
+  ).toEqual({
+    commands: [
+      { argv: ['pidof', 'x'], exitCode: 1, listsProcesses: true },
+      { argv: ['curl', '-d', '"a"', 'localhost:81'], exitCode: 7, listsProcesses: false },
+    ],
+    foundPaths: ['/usr/bin/sh', '/usr/bin/pidof', '/proc', '/usr/bin/curl'],
+    missingPaths: ['/usr/sbin/pidof'],
+    missingFolders: ['/var/log/ha'],
+    contacts: ['::1', '127.0.0.1'].map((address) => ({ address, port: 81 })),
+    listsSockets: false,
+  }));
+
+describe('what a script wants', () => {
+  const { lab } = importFixture({ 'k.conf': renderInstance(100) });
+  function listWanted(lines: readonly string[], source = '', succeeded = false) {
+    const run = { ...parseTrace([SHELL, ...lines]), succeeded, exitCode: Number(!succeeded), stderr: '' };
+    return listWantedSupplies(run, source, getNode(lab, 'lb1'), lab, () => true);
+  }
+  const PS = runCommand(10, ['ps', '-ef'], 0, READ_PROCESSES);
+
+  it.each([
+    ['a process', runCommand(10, ['pidof', 'haproxy'], 1, READ_PROCESSES), [{ kind: 'process', name: 'haproxy' }]],
+    ['nothing if it finds its process', runCommand(10, ['pidof', 'haproxy'], 0, READ_PROCESSES), []],
+    [
+      'a process with arguments',
+      runCommand(10, ['pgrep', '-f', 'unbound -d'], 1, READ_PROCESSES),
+      [{ kind: 'process', name: 'unbound', title: 'unbound -d' }],
+    ],
+    [
+      'the process that it filters for, but not the one that it excludes',
+      [...PS, ...runCommand(11, ['grep', '-v', 'tail'], 0), ...runCommand(12, ['grep', '[e]nvoy'], 1)],
+      [{ kind: 'process', name: 'envoy' }],
+    ],
+    [
+      'a port with TLS',
+      runCommand(10, ['curl', 'https://localhost:6443/'], 7, connect('127.0.0.1', 6443)),
+      [{ kind: 'port', port: 6443, usesTls: true }],
+    ],
+    [
+      'a port in the table of sockets',
+      [
+        ...runCommand(10, ['ss', '-ltn'], 0, ['socket(AF_NETLINK, SOCK_RAW|SOCK_CLOEXEC, NETLINK_SOCK_DIAG) = 3']),
+        ...runCommand(11, ['grep', ':5432'], 1),
+      ],
+      [{ kind: 'port', port: 5432, usesTls: false }],
+    ],
+    ['a host', runCommand(10, ['ping', '192.0.2.1'], 1, connect('192.0.2.1', 1025, 'SOCK_DGRAM')), [{ kind: 'host', address: '192.0.2.1' }]],
+    ['nothing on the VIP', runCommand(10, ['nc', '10.40.0.100', '81'], 1, connect('10.40.0.100', 81)), []],
+    [
+      'a text in the page of a port that exists',
+      [...runCommand(10, ['curl', 'localhost'], 0, connect('127.0.0.1', 80)), ...runCommand(11, ['grep', '-q', 'green'], 1)],
+      [{ kind: 'text', text: 'green' }],
+    ],
+  ])('is %s', (_, lines, supplies) => expect(listWanted(lines)).toEqual(supplies));
+
+  it.each([
+    ['/usr/bin/jq', 'jq .status', [{ kind: 'program', path: 'jq' }]],
+    ['/etc/ready', '[ -f /etc/ready ]', [{ kind: 'file', path: '/etc/ready', text: '' }]],
+    ['/root/.curlrc', 'curl localhost', []],
+    ['/etc/a b', '[ -f "/etc/a b" ]', []],
+    [
+      '/var/run/envoy.pid',
+      'cat /var/run/envoy.pid',
+      [
+        { kind: 'process', name: 'envoy' },
+        { kind: 'file', path: '/var/run/envoy.pid', text: '', linkTo: '/run/envoy.pid' },
+      ],
+    ],
+  ])('follows from the missing %s in `%s`', (path, source, supplies) => expect(listWanted([lookFor(path)], source)).toEqual(supplies));
+
+  it('is not a file without which it succeeds', () =>
+    expect(listWanted([lookFor('/etc/drain')], '[ ! -f /etc/drain ]', true)).toEqual([]));
+});
