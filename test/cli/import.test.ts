@@ -1,4 +1,13 @@
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -24,7 +33,7 @@ virtual_server 10.0.0.100 81 { protocol TCP
 `;
 
 describe('lab import', () => {
-  it('writes a valid lab and reports guesses and anything not imported', async () => {
+  it('writes a valid lab and reports guesses and anything that cannot be tested', async () => {
     writeFileSync(join(folder, 'a.conf'), conf(90));
     writeFileSync(join(folder, 'b.conf'), conf(100));
     const { code, stdout } = await runLab(
@@ -32,15 +41,13 @@ describe('lab import', () => {
       NO_ENGINE,
     );
     expect([code, stdout]).toEqual([0, expect.stringContaining('wrote Mine_1/lab.yaml: 2 directors, 1 service')]);
-    expect(stdout).toMatch(
-      /Mine_1\/lab\.yaml:\d+ lb1's address on lan is unknown; using the free address 10\.0\.0\.254/,
-    );
-    expect(stdout).toMatch(/^ {2}b\.conf:9 service tcp 10\.0\.0\.100:80 was not imported: .*digest/m);
+    expect(stdout).toMatch(/lab\.yaml:\d+ lb1's address on lan is unknown; using the free address 10\.0\.0\.254/);
+    expect(stdout).toMatch(/^ {2}tcp 10\.0\.0\.100:80: b\.conf:7: .*digest/m);
     const yaml = readFileSync(join(folder, 'Mine_1/lab.yaml'), 'utf8');
     expect(yaml).toMatch(/^lab: mine-1$/m);
-    expect(yaml).toMatch(/priorities: \{ lb1: 100, lb2: 90 \}/);
+    expect(yaml.match(/keepalived: .*/g)).toEqual(['keepalived: ../b.conf', 'keepalived: ../a.conf']);
     expect(yaml).toMatch(/# guess: lb1's address on lan/);
-    expect(readFileSync(join(folder, 'Mine_1/lb1/keepalived.conf'), 'utf8')).toBe(conf(100));
+    expect(readdirSync(join(folder, 'Mine_1'))).toEqual(['lab.yaml']);
     expect((await runLab(['validate', 'Mine_1/lab.yaml'], NO_ENGINE)).code).toBe(0);
   });
 
@@ -51,17 +58,14 @@ describe('lab import', () => {
 
   it('writes nothing outside its folder, despite path traversal and symlinks', async () => {
     const untrustedDir = join(folder, 'untrusted');
-    mkdirSync(join(untrustedDir, 'links'), { recursive: true });
+    mkdirSync(untrustedDir);
     writeFileSync(join(folder, 'victim'), 'mine');
     writeFileSync(join(untrustedDir, 'victim'), 'theirs');
     const traversal = '/..'.repeat(20);
     const script = (path: string) => `vrrp_script c { script "${path}" }\n`;
     writeFileSync(join(untrustedDir, 'up.conf'), `${script(`${traversal}${folder}/victim`)}${conf(100)}`);
     expect((await runLab(['import', 'untrusted/up.conf', '--dir', 'inside'], NO_ENGINE)).code).toBe(0);
-    expect(readFileSync(join(folder, 'inside/lb1', folder, 'victim'), 'utf8')).toBe('theirs');
-    symlinkSync(folder, join(untrustedDir, 'links/lb1'));
-    const linked = await runLab(['import', 'untrusted/up.conf', '--dir', 'untrusted/links'], NO_ENGINE);
-    expect([linked.code, linked.stderr]).toEqual([2, expect.stringContaining('untrusted/links/lb1 already exists')]);
+    expect(readdirSync(join(folder, 'inside'))).toEqual(['lab.yaml']);
     symlinkSync(join(folder, 'victim'), join(untrustedDir, 'lab.yaml'));
     expect((await runLab(['import', 'untrusted/up.conf', '--dir', 'untrusted'], NO_ENGINE)).code).toBe(2);
     expect(readFileSync(join(folder, 'victim'), 'utf8')).toBe('mine');
@@ -86,5 +90,20 @@ describe('lab import', () => {
     expect([missingFile.code, missingFile.stderr]).toEqual([2, 'gone.conf: does not exist\n']);
     const missingFacts = await runLab(['import', 'a.conf', '--facts', 'nowhere', '--dir', 'gone'], NO_ENGINE);
     expect([missingFacts.code, missingFacts.stderr]).toEqual([2, 'nowhere: does not exist\n']);
+  });
+});
+
+describe.each(['validate', 'lint'])('lab %s', (command) => {
+  it('takes configuration files in place of a lab, and writes nothing next to them', async () => {
+    const cwd = mkdtempSync(join(folder, 'files-'));
+    for (const priority of [100, 90]) writeFileSync(join(cwd, `${priority}.conf`), conf(priority));
+    const { code, stderr } = await runLab([command, '100.conf', '90.conf'], { ...NO_ENGINE, cwd });
+    expect([code, stderr, readdirSync(cwd)]).toEqual([0, '', ['100.conf', '90.conf']]);
+  });
+
+  it('reports an error in such a file at its line', async () => {
+    writeFileSync(join(folder, 'open.conf'), 'vrrp_instance V {\n');
+    const { code, stderr } = await runLab([command, 'open.conf'], NO_ENGINE);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/^open\.conf:1:1 /)]);
   });
 });

@@ -10,11 +10,6 @@ let folder = '';
 const getMode = (path: string) => statSync(join(folder, path)).mode & 0o7777;
 const setMode = (path: string, mode: number) => chmodSync(join(folder, path), mode);
 const runImport = () => runLabOk(['import', 'in/a.conf', 'in/b.conf', '--dir', 'out'], { cwd: folder });
-const findCopy = (name: string) =>
-  join(
-    'out',
-    readdirSync(join(folder, 'out'), { recursive: true, encoding: 'utf8' }).find((path) => path.endsWith(name)) ?? name,
-  );
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'lvslab-permissions-'));
@@ -36,10 +31,9 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-it('import drops special bits, and reports different passwords without printing them', async () => {
-  setMode('in/notify.sh', 0o7755);
+it('import copies nothing, and reports different passwords without printing them', async () => {
   const { stdout, stderr } = await runImport();
-  expect(getMode(findCopy('notify.sh')) & 0o7700).toBe(0o700);
+  expect(readdirSync(join(folder, 'out'))).toEqual(['lab.yaml']);
   expect(getMode('out/lab.yaml')).toBe(getMode('in/a.conf') & 0o644);
   expect(stdout).toContain('auth_pass differs');
   expect(stdout + stderr).not.toContain('Zq7');
@@ -48,13 +42,11 @@ it('import drops special bits, and reports different passwords without printing 
 it.each([
   ['in/a.conf', 0o600],
   ['in/a.auth', 0o640],
-  ['in/notify.sh', 0o700],
   ['in', 0o700],
 ])('import output is private if %s is', async (path, mode) => {
   setMode(path, mode);
   await runImport();
   expect([getMode('out'), getMode('out/lab.yaml')]).toEqual([0o700, 0o600]);
-  expect(getMode(findCopy('a.auth')) & ~getMode('in/a.auth')).toBe(0);
 });
 
 it('a merged report and a rewritten page are as private as their sources', () => {

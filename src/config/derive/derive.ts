@@ -86,7 +86,9 @@ function isMapping(value: unknown): value is Entry {
 /** Returns whether a lab's services, instances and scenario come from its directors' files. */
 export function derivesFromFiles(file: unknown): file is Entry {
   if (!isMapping(file) || file['from_files'] === false) return false;
-  const directors = toEntries(file['nodes']).map(([, node]) => node).filter((node) => node['kind'] === 'director');
+  const directors = toEntries(file['nodes'])
+    .map(([, node]) => node)
+    .filter((node) => node['kind'] === 'director');
   const isDescribed =
     file['vrrp'] ?? file['scenario'] ?? toEntries(file['services']).some(([, service]) => service['mode']);
   const hasOtherFiles = directors.some((node) => ['haproxy', 'nginx', 'ipvsadm', 'backup_of'].some((key) => node[key]));
@@ -398,12 +400,14 @@ export function deriveLab(
       const backend = extendNode(server, buildBackend(server, context));
       const director = cluster.directors.find(({ name }) => name === node.name);
       if (!director) return backend;
-      const plan = planScripts(director, node, context);
+      // A derived backup would repeat the notes of its original, with the line numbers of a generated text.
+      const own = director.derived ? { ...context, notes: new ImportNotes() } : context;
+      const plan = planScripts(director, node, own);
       plans.set(node.name, plan);
       const balancer = withBalancerFiles(
         extendNode(backend, { ...plan.extension, serve: probePorts.map((port) => ({ port, protocol: 'tcp' })) }),
         director,
-        context,
+        own,
       );
       return director.proxy ? withProxy(balancer, director.proxy, context) : balancer;
     };
@@ -518,7 +522,7 @@ function completeLab(
   const local = planLocalServers(context, plans);
   const untestable = entries.flatMap(({ subject, obstacle, location }): FileFinding | [] => {
     if (obstacle === undefined || accepted.includes(subject) || local.subjects.includes(subject)) return [];
-    const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${obstacle}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
+    const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(obstacle)}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
     return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
   const findings = [...context.findings, ...collect('findings'), ...untestable];

@@ -20,7 +20,7 @@ import type { Expectation, FaultStep, Step } from '../../core/model/step.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
+import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/list.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
 import { maxServerRemovalMs } from '../../nodes/faults/health-budget.ts';
@@ -344,7 +344,7 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
         );
         return createFaultStep(lab, `cut:${master}@${segment}`, {
           ...options,
-          during: [...during, ...requests],
+          during: [...during, ...expectStrandedServices(lab, instances, tracks, segment), ...requests],
           healed: [...healed, ...requests],
         });
       });
@@ -361,14 +361,33 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
   ];
 }
 
-/** Expects the stand-ins of the notify scripts to have run on the only backup, and its mail. */
+/** Expects real servers to respond for each service whose master keeps its VIP when it loses their segment. */
+function expectStrandedServices(
+  lab: Lab,
+  instances: readonly VrrpInstance[],
+  tracksSegment: (vrrp: VrrpInstance) => boolean,
+  segment: string,
+): readonly Expectation[] {
+  const moves = (vrrp: VrrpInstance) =>
+    instances.some((other) => tracksSegment(other) && (other === vrrp || (vrrp.sync && other.sync === vrrp.sync)));
+  return lab.services.flatMap((service): Expectation | [] => {
+    const vrrp = instances.find(({ addresses }) => addresses.some(({ address }) => address === service.vip));
+    const nodes = [...new Set(getSchedulableServers(service).map(({ node }) => node))];
+    const isCutOff = nodes.every((name) => getNode(lab, name).interfaces.every((i) => i.segment === segment));
+    if (!vrrp || moves(vrrp) || !nodes[0] || !isCutOff) return [];
+    const timeoutMs = maxMasterChangeMs(vrrp) + MARGIN_MS;
+    return { kind: 'responds', service: service.name, ...(service.sorry && { by: nodes }), timeoutMs, ...TIMING };
+  });
+}
+
+/** Expects the stand-ins of the notify scripts to have run on the backup that takes over, and its mail. */
 function listNotifications(
   vrrp: VrrpInstance,
   { lab, cluster, standIns, notes }: ScenarioContext,
 ): readonly Expectation[] {
   const members = cluster.sharedInstances.find(({ name }) => name === vrrp.name)?.members ?? [];
   const [master, backup] = vrrp.members.map(({ node }) => members.find(({ director }) => director === node));
-  if (!master || !backup || members.length > 2) return [];
+  if (!master || !backup || vrrp.members[1]?.priority === vrrp.members[2]?.priority) return [];
   const { director, instance } = backup;
   const [[unmatched], programs] = [listTakeoverPrograms(master, cluster), listTakeoverPrograms(backup, cluster)];
   if (unmatched && !programs[0])
@@ -394,11 +413,15 @@ function listNotifications(
 function buildQuorumSteps(service: VirtualService, context: ScenarioContext): readonly Step[] {
   const { name, sorry, quorum, realServers, health } = service;
   const { lab, cluster, notes } = context;
-  if (!health || (!sorry && (quorum?.weight ?? 1) === 1)) return [];
   const configs = cluster.directors.map(({ name: director, config }) => ({
     director,
     config: config.services.find((s) => matchesLabService(s, service)),
   }));
+  // The model lacks a sorry server at 127.0.0.1 in NAT mode. It cannot respond, and this test shows that.
+  const isLocal = sorry
+    ? sorry.node === 'localhost'
+    : configs.some((c) => c.config?.sorry && isLoopback(c.config.sorry.address));
+  if (!health || (!sorry && !isLocal && (quorum?.weight ?? 1) === 1)) return [];
   const minWeight = (quorum?.weight ?? 1) - (configs[0]?.config?.hysteresis?.weight ?? 0);
   const failing = new Set(
     realServers
@@ -407,7 +430,7 @@ function buildQuorumSteps(service: VirtualService, context: ScenarioContext): re
   );
   const stoppable = listCheckedServers(context).filter((server) => server.service === service && server.program);
   const stops = [...failing].flatMap((node) => stoppable.find((server) => server.node === node) ?? []);
-  const sorryNodes = sorry && (sorry.node === 'localhost' ? getDirectors(lab).map((d) => d.name) : [sorry.node]);
+  const sorryNodes = isLocal ? getDirectors(lab).map((d) => d.name) : sorry && [sorry.node];
   if (sorryNodes?.some((node) => failing.has(node)) || stops.length < failing.size) {
     const reason =
       stops.length < failing.size ? 'the lab cannot make every health check fail' : 'it is also a real server';

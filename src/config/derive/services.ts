@@ -44,8 +44,7 @@ export function deriveVirtualServices(context: DeriveContext): readonly DerivedE
         : { protocol: 'fwm', address: String(mark), port: 0, family: vip.family },
     );
     const blocker = findServiceObstacle(config, cluster);
-    const obstacle = blocker?.text ??
-      listExpectedPages(config, context).find(({ problem }) => problem)?.problem;
+    const obstacle = blocker?.text ?? listExpectedPages(config, context).find(({ problem }) => problem)?.problem;
     const identity = { vip: vip.text, port, protocol };
     return {
       section: 'services',

@@ -47,7 +47,9 @@ function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): Entr
   const { preempt, preemptDelayMs } = preferred?.instance ?? instance;
   const formatDelay = (ms: number) => (ms > 0 ? formatLabDuration(ms) : undefined);
   const ipvlan = members.flatMap((m) => (m.instance.ipvlan === undefined ? [] : [[m.director, m.instance.ipvlan]]));
-  const tracks = instance.tracked.map((item) => buildTrack(item, shared, context)).filter((track) => track !== undefined);
+  const tracks = instance.tracked
+    .map((item) => buildTrack(item, shared, context))
+    .filter((track) => track !== undefined);
   return {
     on,
     id: instance.id,

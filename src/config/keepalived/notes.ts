@@ -87,6 +87,11 @@ export class ImportNotes {
     this.rejectedKeywords.push({ reason, location, text });
   }
 
+  /** Removes the secrets of the files from a text. */
+  redact(text: string): string {
+    return new Redactor().scan([...this.inputs.values()]).redact(text);
+  }
+
   /** Returns the errors, without the secrets of the files. */
   listErrors(): readonly Diagnostic[] {
     const redactor = new Redactor().scan([...this.inputs.values()]);

@@ -12,6 +12,11 @@ export function findMatchingText(pattern: string): string | undefined {
       const [first = '', second = ''] = atom;
       return ((first === '\\' ? classes[second] : undefined) ?? (second || first)).repeat(Math.min(Number(count), 100));
     });
-  const matches = matchWithTimeout(flagless, text);
-  return matches.ok && matches.value && !text.includes('$') ? text : undefined;
+  try {
+    const matches = matchWithTimeout(flagless, text);
+    return matches.ok && matches.value && !text.includes('$') ? text : undefined;
+  } catch {
+    // JavaScript rejects some patterns that grep and PCRE accept.
+    return undefined;
+  }
 }

@@ -57,7 +57,7 @@ it.concurrent.for([
   [
     'ops-nat',
     { 'a.conf': renderVirtualServer('protocol UDP\n  lb_kind NAT\n  ops').replaceAll(' 80 ', ' 514 ') },
-    /rs1 is not in the table/,
+    /pass health\.removed/,
   ],
   ['nopreempt', renderTrackingPair('/opt/gone.sh', '', 'nopreempt'), /fails on demand/],
   [
@@ -74,7 +74,7 @@ it.concurrent.for([
       ...renderTrackingPair('/etc/keepalived/check.sh', 'weight -60'),
       'check.sh': '#!/bin/sh\npidof haproxy || kill -9 "$(cat /run/keepalived.pid)"\n',
     },
-    /recovers on lb1/,
+    /pass script\.works[\s\S]*haproxy on lb1 is restarted/,
   ],
   [
     'arguments',
@@ -82,7 +82,7 @@ it.concurrent.for([
       ...renderTrackingPair('/etc/keepalived/check.sh'),
       'check.sh': "#!/bin/sh\npgrep -f 'unbound -d' || exit 1\n[ -f /var/www/html/up.html ] || exit 1\n",
     },
-    /without unbound[\s\S]*without \/var\/www\/html\/up\.html/,
+    /unbound on lb1 is killed[\s\S]*lb1 loses \/var\/www\/html\/up\.html/,
   ],
   [
     'path',
@@ -90,7 +90,7 @@ it.concurrent.for([
       ...renderTrackingPair('/etc/keepalived/check.sh'),
       'check.sh': "#!/bin/sh\nps -ef | grep nginx | grep -q '/usr/sbi[n]/'\n",
     },
-    /nginx, by the lab's own nginx/,
+    /nginx on lb1 is killed and cannot restart/,
   ],
   [
     'user',
@@ -104,11 +104,11 @@ it.concurrent.for([
     ),
     /haproxy, by an idle process/,
   ],
-  ['ping', renderTrackingPair('/usr/bin/ping -c1 192.0.2.1'), /the host that ping contacts/],
+  ['ping', renderTrackingPair('/usr/bin/ping -c1 192.0.2.1'), /the host 192\.0\.2\.1, by a node/],
   [
     'mail',
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
-    /pass health\.[\s\S]*FRONT - Entering MASTER state/,
+    /pass health\.[\s\S]*lb2 sends mail about FRONT/,
   ],
   [
     'database',
@@ -116,12 +116,12 @@ it.concurrent.for([
       'a.conf': renderDatabaseDirector(100, '10.40.0.11', 'nopreempt'),
       'down.sh': '#!/bin/sh\nsystemctl stop keepalived\n',
     },
-    /10\.40\.0\.11:3306 fails on lb1[\s\S]*10\.40\.0\.12:3306 fails on lb2/,
+    /nginx on lb1 is killed[\s\S]*pass expect\.master/,
   ],
   [
     'database-inline',
     { 'a.conf': renderDatabaseDirector(100, '10.40.0.11').replace('/opt/down.sh', '"systemctl stop keepalived"') },
-    /3306 fails on lb1[\s\S]*pass expect\.master/,
+    /nginx on lb1 is killed[\s\S]*pass expect\.master/,
   ],
   [
     'sudo',
@@ -139,12 +139,12 @@ it.concurrent.for([
         '$1 80 {\n MISC_CHECK {\n misc_path "/opt/gone.sh $1"\n',
       ),
     },
-    /rs1 is not in the table[\s\S]*rs1 has weight 1/,
+    /pass health\.removed[\s\S]*pass health\.restored/,
   ],
   [
     'other-port',
     { 'a.conf': renderVirtualServer('sorry_server 10.40.0.9 80').replaceAll('connect_timeout 1', 'connect_port 81') },
-    /rs1 is not in the table[\s\S]*sorry1/,
+    /pass health\.removed[\s\S]*the sorry server of tcp80: the lab cannot make every health check fail/,
   ],
   ['no-vip', renderPair((p) => renderInstance(p, 'notify /opt/move.sh', 'FRONT', '')), /\/opt\/move\.sh has run/],
   [
@@ -195,7 +195,7 @@ it.concurrent.for([
   [
     'notify',
     { ...renderPair((p) => renderInstance(p, 'notify_master /opt/promote.sh')), 'promote.sh': 'touch /tmp/promoted\n' },
-    /can execute \/opt\/promote\.sh \(the import found that it has no #! line\)\n {2}FAIL run lb1/,
+    /FAIL script\.works script \/opt\/promote\.sh[\s\S]*it has no #! line/,
   ],
   [
     'database-stays',
@@ -203,14 +203,14 @@ it.concurrent.for([
       ...renderPair((p) => renderDatabaseDirector(p, `10.40.0.${p + 1}`)),
       'down.sh': '#!/bin/sh\npkill keepalive_d\n',
     },
-    /3306 fails on lb1[\s\S]*FAIL expect\.master/,
+    /nginx on lb1 is killed[\s\S]*FAIL expect\.master/,
   ],
   [
     'script-mode',
     { ...renderTrackingPair('/opt/unexecutable.sh'), 'unexecutable.sh': '#!/bin/sh\npidof haproxy\n' },
     /Diagnosis of .*unexecutable\.sh.* is not executable[\s\S]*chmod \+x/,
   ],
-  ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL expect\.master/],
+  ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL (script\.works|expect\.master)/],
   [
     'late-script',
     renderPair((p) => renderInstance(p, TRACK_SCRIPT) + renderScript('/usr/bin/pidof nginx')),
@@ -258,7 +258,7 @@ it.for([
     'strict',
     renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`),
     1,
-    /FAIL service\.available tcp80[\s\S]*because of vrrp_strict/,
+    /FAIL service\.\w+ vip1[\s\S]*because of vrrp_strict/,
   ],
 ] as const)(
   'chooses a kernel for the configuration %s',

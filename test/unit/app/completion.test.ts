@@ -75,8 +75,8 @@ describe('completions from a lab', () => {
       expect(suggestions.length, kind).toBeGreaterThan(0);
       for (const text of suggestions) expect(parseFault(text, lab)).toMatchObject({ ok: true });
     }
-    // This lab does not announce its VIPs.
-    expect(Object.keys(faultDefinitions).filter((kind) => !kinds.includes(`${kind}:`))).toEqual(['withdraw']);
+    // No path can be suggested, and this lab does not announce its VIPs.
+    expect(Object.keys(faultDefinitions).filter((kind) => !kinds.includes(`${kind}:`))).toEqual(['write', 'withdraw']);
     expect(completeFaults(lab, 'ki').map((c) => c.word)).toEqual(['kill:']);
     expect(completeFaults(lab, 'kill:').map((c) => c.word)).toContain('kill:lb1/keepalived');
   });

@@ -435,7 +435,7 @@ describe('reload fault validation', () => {
     collectLabErrors(`${VALID_LAB_YAML}scenario: [{ fault: { inject: ${inject}${extraYaml} } }]\n`).join();
   it.each([
     ['reload:lb/keepalived', '', /^$/],
-    ['reload:lb/nginx', '', /reload only applies to keepalived on a director; use reload:DIRECTOR\/keepalived/],
+    ['reload:lb/nginx', '', /reload only applies to keepalived on a director, and to programs that have `reload`/],
     ['reload:lb', '', /invalid reload fault/],
     ['reload:rs/keepalived', '', /only applies to keepalived on a director/],
     ['reload:lb/keepalived', ', with: ./new.conf', /the file ".\/new.conf" is not there/],

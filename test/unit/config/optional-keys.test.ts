@@ -1,13 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
+import { readLab } from '../../../src/config/read.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { labFileSchema } from '../../../src/config/schema/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { ok } from '../../../src/core/errors/result.ts';
 import { LINT_RULE_IDS } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
+import { listServices } from '../../../src/core/model/lookup.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
 import { buildNodeFiles } from '../../../src/nodes/provision/files.ts';
+import { writeTempFiles } from '../../support/import-fixtures.ts';
+import { renderInstance, renderPair } from '../../support/keepalived-configs.ts';
 import { listOptionalKeys } from '../../support/optional-keys.ts';
 
 /** YAML fragments to insert into a base lab that has every section. */
@@ -225,6 +229,9 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
   ],
   'nodes.*.sysctls': ['rs', '', ', sysctls: { net.ipv4.ip_forward: 1 }'],
   'nodes.*.serve': ['rs', '', ', serve: [443/tls]'],
+  'nodes.*.pages': ['rs', '', ', pages: { /up: ok }'],
+  'nodes.*.pages.*.text': ['rs', ', pages: { /up: { status: 503 } }', ', pages: { /up: { status: 503, text: down } }'],
+  'nodes.*.hostnames': ['rs', '', ', hostnames: [app.example.org]'],
   'nodes.*.manual': ['lb', LIPS, `${LIPS}, manual: true`],
   'nodes.*.setup': ['rs', '', ', setup: ./x.sh'],
   'nodes.*.config_id': ['lb', `${LIPS}, keepalived: ./x.conf`, `${LIPS}, keepalived: ./x.conf, config_id: LB-1`],
@@ -447,6 +454,11 @@ const SHOWS_CASES: Readonly<Record<string, string>> = {
 
 /** Optional keys that affect what is tested, and therefore the resolved model. */
 const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
+  'nodes.*.programs.*.reload': [
+    'rs',
+    ', programs: { a: { command: x } }',
+    ', programs: { a: { command: x, reload: /x } }',
+  ],
   source: ['lab', '', 'source: here\n'],
   kernel: ['lab', '', 'kernel: host\n'],
   clock: ['lab', '', 'clock: virtual\n'],
@@ -608,6 +620,33 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   ),
 };
 
+/** For each key that has its effect when the directors' files are read: the keys of lb2 and of the lab, with it. */
+const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: string]>> = {
+  from_files: ['keepalived: b.conf', 'from_files: false'],
+  'nodes.*.backup_of': ['backup_of: lb1'],
+  'nodes.*.ipvsadm': ['ipvsadm: rules'],
+  'nodes.*.haproxy': ['keepalived: b.conf, haproxy: haproxy.cfg'],
+  'nodes.*.nginx': ['keepalived: b.conf, nginx: nginx.conf'],
+};
+
+function readDerivedLab(director: string, keys = ''): Lab {
+  const folder = writeTempFiles({
+    ...renderPair(renderInstance),
+    rules: '-A -t 10.40.0.100:81 -s rr\n-a -t 10.40.0.100:81 -r 10.40.0.21 -g\n',
+    'haproxy.cfg': 'listen web\n  bind :82\n  server one 10.40.0.21:80\n',
+    'nginx.conf': 'server { listen 83; location / { proxy_pass http://10.40.0.21; } }\n',
+    'lab.yaml': `lab: x
+segments: { lan: 10.40.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.40.0.9 }
+  lb1: { kind: director, lan: 10.40.0.1, keepalived: a.conf }
+  lb2: { kind: director, lan: 10.40.0.2, ${director} }
+${keys}`,
+  });
+  const lab = readLab(`${folder}/lab.yaml`);
+  return lab.ok ? lab.value : expect.fail(lab.error.map(formatDiagnostic).join('\n'));
+}
+
 /** Builds a lab with the given fragment, or without that section if the fragment is undefined. */
 function buildTestLab(part: keyof LabFragments, extra: string | undefined): Lab {
   const SECTIONS: Readonly<Record<string, RegExp>> = {
@@ -632,10 +671,14 @@ function buildTestLab(part: keyof LabFragments, extra: string | undefined): Lab 
 describe('optional lab file keys', () => {
   const keys = listOptionalKeys(labFileSchema);
   it('has exactly one case per key', () =>
-    expect([...Object.keys(ARTIFACT_CASES), ...Object.keys(MODEL_CASES)].sort()).toEqual([...keys].sort()));
+    expect([ARTIFACT_CASES, MODEL_CASES, DERIVED_CASES].flatMap(Object.keys).sort()).toEqual([...keys].sort()));
   it.each(Object.entries(ARTIFACT_CASES))('%s changes the generated output', (_key, [part, baseline, variant]) =>
     expect(generateArtifacts(buildTestLab(part, variant))).not.toEqual(generateArtifacts(buildTestLab(part, baseline))),
   );
+  it.each(Object.entries(DERIVED_CASES))('%s changes what is derived from the files', (_key, [director, keys]) => {
+    const summarize = (lab: Lab) => [listServices(lab).map(({ port }) => port), lab.vrrp.map(({ members }) => members)];
+    expect(summarize(readDerivedLab(director, keys))).not.toEqual(summarize(readDerivedLab('keepalived: b.conf')));
+  });
   it.each(Object.entries(MODEL_CASES))('%s changes the resolved lab', (_key, [part, baseline, variant]) =>
     expect(buildTestLab(part, variant)).not.toEqual(buildTestLab(part, baseline)),
   );

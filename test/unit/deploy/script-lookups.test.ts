@@ -85,11 +85,18 @@ describe('what a script wants', () => {
       ],
       [{ kind: 'port', port: 5432, usesTls: false }],
     ],
-    ['a host', runCommand(10, ['ping', '192.0.2.1'], 1, connect('192.0.2.1', 1025, 'SOCK_DGRAM')), [{ kind: 'host', address: '192.0.2.1' }]],
+    [
+      'a host',
+      runCommand(10, ['ping', '192.0.2.1'], 1, connect('192.0.2.1', 1025, 'SOCK_DGRAM')),
+      [{ kind: 'host', address: '192.0.2.1' }],
+    ],
     ['nothing on the VIP', runCommand(10, ['nc', '10.40.0.100', '81'], 1, connect('10.40.0.100', 81)), []],
     [
       'a text in the page of a port that exists',
-      [...runCommand(10, ['curl', 'localhost'], 0, connect('127.0.0.1', 80)), ...runCommand(11, ['grep', '-q', 'green'], 1)],
+      [
+        ...runCommand(10, ['curl', 'localhost'], 0, connect('127.0.0.1', 80)),
+        ...runCommand(11, ['grep', '-q', 'green'], 1),
+      ],
       [{ kind: 'text', text: 'green' }],
     ],
   ])('is %s', (_, lines, supplies) => expect(listWanted(lines)).toEqual(supplies));
@@ -107,7 +114,9 @@ describe('what a script wants', () => {
         { kind: 'file', path: '/var/run/envoy.pid', text: '', linkTo: '/run/envoy.pid' },
       ],
     ],
-  ])('follows from the missing %s in `%s`', (path, source, supplies) => expect(listWanted([lookFor(path)], source)).toEqual(supplies));
+  ])('follows from the missing %s in `%s`', (path, source, supplies) =>
+    expect(listWanted([lookFor(path)], source)).toEqual(supplies),
+  );
 
   it('is not a file without which it succeeds', () =>
     expect(listWanted([lookFor('/etc/drain')], '[ ! -f /etc/drain ]', true)).toEqual([]));

@@ -663,8 +663,8 @@ describe('features unsupported by DPVS', () => {
         labYaml(`services: { web: { vip: 10.0.0.100, port: 80, mode: nat, reals: { rs4: 1 }, ${settings} } }`),
       ).join('\n');
     expect(errorsWith('scheduler: mh')).toBe('');
-    expect(errorsWith('scheduler: mh, hash: port')).toMatch(/DPVS cannot hash the client port/);
-    expect(errorsWith('scheduler: mh, fallback: true')).toMatch(/DPVS has no scheduler fallback/);
+    expect(errorsWith('scheduler: mh, hash: port, fallback: true')).toBe('');
+    expect(errorsWith('scheduler: sh, hash: port, fallback: true')).toMatch(/only mh/);
     expect(errorsWith('scheduler: sh')).toMatch(
       /driver dpvs does not support scheduler sh; it supports rr, wrr, wlc, conhash, mh, fo/,
     );

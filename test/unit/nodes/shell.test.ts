@@ -125,7 +125,8 @@ describe('shell scripts', () => {
   it('are passed to `sh -c` in only one module', () => {
     const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.ts'));
     const shellCallers = sources.filter((f) => /'(ba|da)?sh',\s*'-\w*c'/.test(readFileSync(join('src', f), 'utf8')));
-    expect(shellCallers.sort()).toEqual(['core/util/shell.ts']);
+    // script-format.ts repeats how keepalived runs a command of the user.
+    expect(shellCallers.sort()).toEqual(['config/keepalived/script-format.ts', 'core/util/shell.ts']);
   });
 });
 

@@ -6,11 +6,16 @@ import { formatDiagnostic } from '../../../../src/config/diagnostic.ts';
 import { readLab } from '../../../../src/config/read.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { buildNodeFiles } from '../../../../src/nodes/provision/files.ts';
 import { kernels } from '../../../../src/nodes/kernels/index.ts';
+import { buildNodeFiles } from '../../../../src/nodes/provision/files.ts';
 import { buildFindingCheck, buildKeepalivedChecks } from '../../../../src/verify/checks/configuration/configuration.ts';
 import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
-import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } from '../../../support/keepalived-configs.ts';
+import {
+  renderInstance,
+  renderPair,
+  renderTrackingPair,
+  renderVirtualServer,
+} from '../../../support/keepalived-configs.ts';
 import { buildRecording, logEntry } from '../../../support/recording.ts';
 
 const SERVICE = renderVirtualServer('lb_algo wrr').replace('TCP_CHECK', 'weight 2\n    TCP_CHECK');
@@ -48,7 +53,9 @@ describe('an edit of keepalived.conf alone', () => {
 });
 
 describe('a value in the lab file', () => {
-  const FILES = renderPair((p) => renderInstance(p, 'authentication {\nauth_type PASS\nauth_pass Zq7xKw9m\n}') + SERVICE);
+  const FILES = renderPair(
+    (p) => renderInstance(p, 'authentication {\nauth_type PASS\nauth_pass Zq7xKw9m\n}') + SERVICE,
+  );
   const declareService = (keys: string) => `services:\n  web: { vip: 10.40.0.100, port: 80, ${keys} }`;
 
   it.each([declareService('scheduler: wrr, reals: { rs1: 2 }'), 'vrrp:\n  FRONT: { id: 40, advert: 1000ms }'])(
@@ -84,7 +91,10 @@ describe('untested', () => {
 
   it('replaces the script that it names, and the verdict says so', () => {
     const files = { ...renderTrackingPair('/opt/check.sh'), 'check.sh': '#!/bin/sh\ncheck-db\n' };
-    const imported = importFixture(files, { confs: ['a.conf', 'b.conf'], ...append('untested: [script /opt/check.sh]') });
+    const imported = importFixture(files, {
+      confs: ['a.conf', 'b.conf'],
+      ...append('untested: [script /opt/check.sh]'),
+    });
     expect(imported.lab.scripts).toBeUndefined();
     expect(readNodeFile(imported, 'lb1', '/opt/check.sh')).toContain('/run/failing-alive');
     expect(imported.lab.caveats?.untested).toContain('script /opt/check.sh: the lab file lists it as untested');
@@ -93,13 +103,16 @@ describe('untested', () => {
 
 it('keeps the secrets of the files out of a finding', () => {
   const conf = `$PW=Zq7xKw9m\n${renderInstance(100, 'authentication {\nauth_pass $PW\n}')}${renderVirtualServer('lb_kind $PW')}`;
-  expect(importFixture({ 'k.conf': conf }).lab.findings).toMatchObject([{ actual: expect.not.stringContaining('Zq7x') }]);
+  expect(importFixture({ 'k.conf': conf }).lab.findings).toMatchObject([
+    { actual: expect.not.stringContaining('Zq7x') },
+  ]);
 });
 
 describe('a health check that expects a certain page', () => {
   const PAGE = 'all is well\n';
   const renderChecked = (lines: string) =>
-    renderInstance(100) + renderVirtualServer().replaceAll('TCP_CHECK {', `HTTP_GET {\nurl {\npath /ok.html\n${lines}\n}`);
+    renderInstance(100) +
+    renderVirtualServer().replaceAll('TCP_CHECK {', `HTTP_GET {\nurl {\npath /ok.html\n${lines}\n}`);
   const DIGEST = renderChecked(`digest ${createHash('md5').update(PAGE).digest('hex')}`);
 
   it.each([
@@ -166,7 +179,10 @@ it('tests a DPVS service with mh-port and mh-fallback', () => {
 
 it('rejects a backup of a node that has no keepalived.conf', () =>
   expect(
-    tryImportFixture({ 'k.conf': renderInstance(100) }, { edit: (yaml) => yaml.replace('backup_of: lb1', 'backup_of: client') }),
+    tryImportFixture(
+      { 'k.conf': renderInstance(100) },
+      { edit: (yaml) => yaml.replace('backup_of: lb1', 'backup_of: client') },
+    ),
   ).toContain('expected a director that has `keepalived`, not "client"'));
 
 describe('configuration.clean', () => {
@@ -178,7 +194,11 @@ describe('configuration.clean', () => {
     const warnings = numbers.map((n) => `(Line ${n}) Unknown keyword '${LINES[n - 1]?.split(' ')[0]}'`);
     const log = ['Starting Keepalived v2.3.3', ...warnings, 'Startup complete'];
     const [check] = buildKeepalivedChecks([getNode(lab, 'lb1')], 'web', isStrict);
-    return check?.evaluate(buildRecording(lab, { entries: log.map((text) => logEntry('lb1', `keepalived: ${text}`)) }));
+    return check?.evaluate(
+      buildRecording(lab, {
+        entries: log.map((text) => logEntry('lb1', `keepalived: Mon Jan  5 10:00:00 2026: ${text}`)),
+      }),
+    );
   }
 
   it.each([

@@ -23,7 +23,7 @@ nodes:
   lb: { kind: director, lan: 10.40.0.1, ${keys} }
 `,
       'work/k.conf': renderVirtualServer(),
-      'work/including.conf': `include ../other/k.conf\n${renderVirtualServer()}`,
+      'work/including.conf': `include link.conf\n${renderVirtualServer()}`,
       'work/token': 'Zq7xKw9m\n',
       'other/k.conf': renderVirtualServer(),
       'other/token': 'Zq7xKw9m\n',

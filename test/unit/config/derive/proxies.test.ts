@@ -4,7 +4,13 @@ import { detectProxyProgram } from '../../../../src/config/import/formats.ts';
 import { ImportNotes } from '../../../../src/config/keepalived/notes.ts';
 import type { ProxyConfig, ProxyProgram } from '../../../../src/config/proxy/proxy-config.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { findFaultStep, importFixture, listImportedSteps, readNodeFile, writeTempFiles } from '../../../support/import-fixtures.ts';
+import {
+  findFaultStep,
+  importFixture,
+  listImportedSteps,
+  readNodeFile,
+  writeTempFiles,
+} from '../../../support/import-fixtures.ts';
 import { renderInstance, renderPair } from '../../../support/keepalived-configs.ts';
 
 function read(program: ProxyProgram, text: string, others: Readonly<Record<string, string>> = {}): ProxyConfig {
@@ -53,7 +59,9 @@ it.each([
 describe('reading haproxy.cfg', () => {
   it('finds the listeners, the servers and what the process needs', () =>
     expect(read('haproxy', renderHaproxy())).toMatchObject({
-      listeners: [{ address: { text: '10.40.0.100' }, port: 80, isTransparent: false, routes: [{ backend: { name: 'app' } }] }],
+      listeners: [
+        { address: { text: '10.40.0.100' }, port: 80, isTransparent: false, routes: [{ backend: { name: 'app' } }] },
+      ],
       backends: [{ servers: ['10.40.0.21', '10.40.0.22'].map((host) => ({ host, port: 8080, protocol: 'tcp' })) }],
       accounts: [{ user: 'proxy' }],
       folders: ['/var/lib/haproxy'],
@@ -69,11 +77,16 @@ describe('reading haproxy.cfg', () => {
     [':80 accept-proxy', [{ obstacle: 'it expects the PROXY protocol' }]],
     [':443 ssl verify required', [{ obstacle: 'it requires a client certificate' }]],
     ['www:80', [{ obstacle: 'it binds to the name www' }]],
-  ])('reads bind %s', (bind, listeners) => expect(read('haproxy', renderHaproxy('', '', bind)).listeners).toMatchObject(listeners));
+  ])('reads bind %s', (bind, listeners) =>
+    expect(read('haproxy', renderHaproxy('', '', bind)).listeners).toMatchObject(listeners),
+  );
 
   it.each([
     ['acl a path_beg /api\nuse_backend app if a', [{ path: '/api' }, {}]],
-    ['use_backend app if { hdr(host) -i shop.example.org:80 } { path_end .png }', [{ host: 'shop.example.org', path: '/a.png' }, {}]],
+    [
+      'use_backend app if { hdr(host) -i shop.example.org:80 } { path_end .png }',
+      [{ host: 'shop.example.org', path: '/a.png' }, {}],
+    ],
     ['acl a hdr_end(host) .example.org\nuse_backend app if a || { src 10.0.0.1 }', [{ host: 'www.example.org' }, {}]],
     ['use_backend app if { src 10.0.0.1 }', [{}]],
   ])('finds the requests for %j', (rules, requests) =>
@@ -85,25 +98,39 @@ describe('reading haproxy.cfg', () => {
     ['default-server send-proxy-v2', { expectsProxyHeader: true }],
     ['default-server port 9200', { check: { port: 9200 } }],
     ['default-server backup', { isSpare: true }],
-  ])('applies %s', (line, server) => expect(read('haproxy', renderHaproxy('', line)).backends[0]?.servers[0]).toMatchObject(server));
+  ])('applies %s', (line, server) =>
+    expect(read('haproxy', renderHaproxy('', line)).backends[0]?.servers[0]).toMatchObject(server),
+  );
 
   it.each([
     ['option httpchk GET /up', { pages: [] }],
     ['option httpchk GET /up?a=1\nhttp-check expect status 204', { pages: [{ path: '/up', status: 204 }] }],
-    ['option httpchk\nhttp-check send uri /up\nhttp-check expect string "all ok"', { pages: [{ path: '/up', text: 'all ok' }] }],
+    [
+      'option httpchk\nhttp-check send uri /up\nhttp-check expect string "all ok"',
+      { pages: [{ path: '/up', text: 'all ok' }] },
+    ],
     ['option httpchk\nhttp-check expect rstring ^(up|ready)$', { pages: [{ path: '/', text: 'up' }] }],
     ['option mysql-check user haproxy', { obstacle: expect.stringContaining('option mysql-check') }],
     ['balance first', { usesAllServers: false }],
-  ])('reads %j', (lines, backend) => expect(read('haproxy', renderHaproxy('', lines)).backends).toMatchObject([backend]));
+  ])('reads %j', (lines, backend) =>
+    expect(read('haproxy', renderHaproxy('', lines)).backends).toMatchObject([backend]),
+  );
 
   it.each([
     ['', { removalMs: 6000, recoveryMs: 4000 }],
     ['default-server inter 500 fall 2 rise 3 slowstart 1s', { removalMs: 1000, recoveryMs: 2500 }],
-  ])('derives the timers of %j', (line, timers) => expect(read('haproxy', renderHaproxy('', line)).timers).toMatchObject(timers));
+  ])('derives the timers of %j', (line, timers) =>
+    expect(read('haproxy', renderHaproxy('', line)).timers).toMatchObject(timers),
+  );
 
   it("uses the user's certificate, and lists one that is missing", () => {
-    const { files, missingFiles } = read('haproxy', renderHaproxy('', '', ':443 ssl crt /etc/ssl/a.pem crt b.pem'), { 'a.pem': '' });
-    expect([files.has('/etc/ssl/a.pem'), missingFiles]).toMatchObject([true, [{ path: '/etc/haproxy/b.pem', kind: 'bundle' }]]);
+    const { files, missingFiles } = read('haproxy', renderHaproxy('', '', ':443 ssl crt /etc/ssl/a.pem crt b.pem'), {
+      'a.pem': '',
+    });
+    expect([files.has('/etc/ssl/a.pem'), missingFiles]).toMatchObject([
+      true,
+      [{ path: '/etc/haproxy/b.pem', kind: 'bundle' }],
+    ]);
   });
 });
 
@@ -152,7 +179,9 @@ describe('a pair of proxies', () => {
   ])('runs %s on the unchanged file, and makes it and each backend fail', (program, text, path) => {
     const imported = importPair(text);
     expect(['lb1', 'lb2'].map((name) => readNodeFile(imported, name, path))).toEqual([text, text]);
-    expect(imported.lab.blackBoxServices).toMatchObject([{ name: 'port80', vip: '10.40.0.100', servers: ['rs1', 'rs2'] }]);
+    expect(imported.lab.blackBoxServices).toMatchObject([
+      { name: 'port80', vip: '10.40.0.100', servers: ['rs1', 'rs2'] },
+    ]);
     expect(getNode(imported.lab, 'rs1').serve).toEqual([{ port: 8080, protocol: 'tcp' }]);
     expect(listImportedSteps(imported)).toEqual(
       expect.arrayContaining([

@@ -161,9 +161,7 @@ describe('SNAT in a keepalived.conf', () => {
     const hook = 'quorum_up "dpip addr add 203.0.113.7/24 dev dpdk1 sapool; logger 203.0.113.70"';
     const imported = importFixture({ 'a.conf': fixed.replace('oif', `${hook}\n oif`) });
     expect(imported.lab.snat.map(({ to }) => to)).toContain('203.0.113.8');
-    expect(readNodeFile(imported, 'lb2')).toContain(
-      hook.replace('.7/', '.8/'),
-    );
+    expect(readNodeFile(imported, 'lb2')).toContain(hook.replace('.7/', '.8/'));
   });
 
   it('puts the inside on the outgoing port if its gateway is there', () => {

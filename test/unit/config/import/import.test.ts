@@ -63,11 +63,11 @@ describe('importing both configurations of a cluster', () => {
   const node = (name: string) => lab.nodes.find((n) => n.name === name);
   it('creates two directors with their original interfaces and configurations', () => {
     expect(node('lb1')?.interfaces.map((i) => i.name)).toEqual(['ens192', 'bond0.100']);
-    expect([node('lb1')?.keepalived?.path, node('lb2')?.keepalived?.path]).toEqual([
-      './a.conf',
-      './b.conf',
+    expect([node('lb1')?.keepalived?.path, node('lb2')?.keepalived?.path]).toEqual(['./a.conf', './b.conf']);
+    expect(['lb1', 'lb2'].map((name) => readNodeFile(imported, name))).toEqual([
+      clusterConf('MASTER', 100),
+      clusterConf('BACKUP', 90),
     ]);
-    expect(['lb1', 'lb2'].map((name) => readNodeFile(imported, name))).toEqual([clusterConf('MASTER', 100), clusterConf('BACKUP', 90)]);
   });
   it('infers segments from the VIPs', () =>
     expect(lab.segments.map((s) => [s.name, s.subnets])).toEqual([
@@ -569,9 +569,7 @@ virtual_server 10.0.0.100 80 {
     expect(listRoutes(lab, 'inner')).toEqual([expect.stringMatching(/ 10\.0\.0\.100$/)]);
     expect(listRoutes(lab, 'lb1')?.join()).toContain('10.1.0.0');
     expect(lab.nodes.find((n) => n.name === 'lb1')?.interfaces).toHaveLength(1);
-    expect(guesses.join('\n')).toMatch(
-      /10\.1\.0\.0\/24 is behind a router whose gateway is 10\.0\.0\.100/,
-    );
+    expect(guesses.join('\n')).toMatch(/10\.1\.0\.0\/24 is behind a router whose gateway is 10\.0\.0\.100/);
   });
   it('reply through one director, whose failure they must survive, if the facts put both on that subnet', () => {
     const facts = (n: number) =>
@@ -637,14 +635,20 @@ describe('reports unsupported service settings with their location', () => {
       'real_server 10.0.0.2 80 { HTTP_GET { url { digest 0 } } }',
       /tcp 10\.0\.0\.100:80: k\.conf:1: .*digest 0 at \/; give its real servers `pages/,
     ],
-    ['real_server 10.0.0.2 80 { HTTP_GET { url { status_code 301 } } }', /the page \/, by one that passes its health check/],
+    [
+      'real_server 10.0.0.2 80 { HTTP_GET { url { status_code 301 } } }',
+      /the page \/, by one that passes its health check/,
+    ],
     ['real_server 10.0.0.2 80 { SMTP_CHECK { connect_port 25 } }', /k\.conf:3: .*SMTP only on the service port/],
     [
       'real_server 10.0.0.2 80 { MISC_CHECK { misc_path /opt/x } }',
       /k\.conf:3 \/opt\/x, by a script that only tests that the server is reachable/,
     ],
     ['real_server 10.0.0.2 80 { uthreshold 9 }', /k\.conf:3: .*uthreshold/],
-    ['persistence_engine sip\nreal_server 10.0.0.2 80 { }', /k\.conf:3: .*persistence_engine sip: .* only SIP messages/],
+    [
+      'persistence_engine sip\nreal_server 10.0.0.2 80 { }',
+      /k\.conf:3: .*persistence_engine sip: .* only SIP messages/,
+    ],
     ['ops\nreal_server 10.0.0.2 80 { }', /k\.conf:1 ops of service tcp 10\.0\.0\.100:80 has no effect/],
     [
       'real_sever 10.0.0.2 80 { }',
@@ -777,7 +781,7 @@ virtual_server 10.5.0.100 80 { protocol TCP
     ]);
     expect(lab.nodes.find((n) => n.name === 'gw')?.interfaces[0]?.addresses[0]?.address).toBe('10.5.0.1');
     expect(guesses).toEqual([
-expect.stringContaining('the client network is unknown; assuming that clients are behind a router'),
+      expect.stringContaining('the client network is unknown; assuming that clients are behind a router'),
     ]);
   });
   it('reveal that a director has no address in the VIP subnet', () => {

@@ -33,7 +33,11 @@ describe('a failover', () => {
   ])('must be survived by every service, even if one %s', (_, service) => {
     const { lab } = importPair(service);
     const checks = lab.scenario.slice(-1).flatMap((step) => declareStepChecks(lab, step));
-    expect(checks.filter(({ id }) => id === 'failover.outage').map(({ subject }) => subject)).toEqual(['tcp80', 'tcp81', 'tcp82']);
+    expect(checks.filter(({ id }) => id === 'failover.outage').map(({ subject }) => subject)).toEqual([
+      'tcp80',
+      'tcp81',
+      'tcp82',
+    ]);
   });
 
   it.each(['', 'nopreempt'])('with %j does not excuse a service whose gateway is on the master', (lines) => {

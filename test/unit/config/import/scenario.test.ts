@@ -1,6 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../../src/core/model/lookup.ts';
-import { findFaultStep, importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
+import {
+  findFaultStep,
+  importFixture,
+  listImportedSteps,
+  readNodeFile,
+  tryImportFixture,
+} from '../../../support/import-fixtures.ts';
 import {
   renderDatabaseDirector,
   renderInstance,
@@ -65,7 +71,7 @@ describe('a real server fails', () => {
       const imported = importFixture({ 'k.conf': withCheck(`MISC_CHECK {\nmisc_path "${command}"`) });
       expect(listImportedSteps(imported)).toContain('kill:rs1');
       expect(readNodeFile(imported, 'lb1', '/opt/gone.sh')).toContain(
-        `!= '${command.split(' ')[1]?.replace('$1', '10.40.0.21')}' ] || { nc -z -w 1 10.40.0.21 80; }`,
+        `!= '${command.replace(/\S+ /, '').replace('$1', '10.40.0.21')}' ] || { nc -z -w 1 10.40.0.21 80; }`,
       );
     },
   );
@@ -81,14 +87,16 @@ describe('a real server fails', () => {
 
   it('but not together with the others if a script is the health check, which leaves the sorry server untested', () =>
     expect(
-      importFixture({ 'k.conf': withCheck('MISC_CHECK {\nmisc_path "/opt/gone.sh $1"', 'sorry_server 10.40.0.9 80') }).warnings,
+      importFixture({ 'k.conf': withCheck('MISC_CHECK {\nmisc_path "/opt/gone.sh $1"', 'sorry_server 10.40.0.9 80') })
+        .warnings,
     ).toContain('the sorry server of tcp80: the lab cannot make every health check fail'));
 
   it.each([
     ['', true],
     [renderScript('/usr/bin/pidof nginx'), false],
   ])('if it is a director, unless that has a tracker: %j', (script, isStopped) => {
-    const conf = script + renderInstance(100, `mcast_src_ip 10.40.0.21\n${script && TRACK_SCRIPT}`) + renderVirtualServer();
+    const conf =
+      script + renderInstance(100, `mcast_src_ip 10.40.0.21\n${script && TRACK_SCRIPT}`) + renderVirtualServer();
     expect(importSteps(conf).includes('stop:lb1/nginx')).toBe(isStopped);
   });
 
@@ -205,15 +213,14 @@ describe('a link to the real servers that no instance tracks', () => {
   const conf = renderInstance(100) + renderVirtualServer('sorry_server 127.0.0.1 80', '10.40.0.100', ['10.41.0.21']);
 
   it('is cut if the configuration has an address on it, and the sorry server does not count', () => {
-    const { scenario } = importFixture({ 'k.conf': `${conf}static_ipaddress {\n10.41.0.2/24 dev eth1\n}\n` }).lab;
-    expect(scenario.findLast((step) => step.kind === 'fault' && step.faults[0].kind === 'cut')).toMatchObject({
-      faults: [{ text: 'cut:lb1@back' }],
+    const imported = importFixture({ 'k.conf': `${conf}static_ipaddress {\n10.41.0.2/24 dev eth1\n}\n` });
+    expect(findFaultStep(imported, 'cut:lb1@back'), imported.yaml).toMatchObject({
       during: [{ kind: 'responds', by: ['rs1'] }],
     });
   });
 
   it('is reported as not tested if the lab guessed it', () =>
-    expect(importFixture({ 'k.conf': conf }).warnings.join()).toContain("the loss of lb1's link to the real servers"));
+    expect(importFixture({ 'k.conf': conf }).warnings.join()).toContain("the loss of lb1's link to the servers"));
 });
 
 it('reads a virtual_server whose opening brace is missing, as keepalived does', () => {

@@ -27,7 +27,7 @@ const listPreparation = ({ lab }: ReturnType<typeof importFixture>) => getNode(l
 
 const FAULTS = ['reload:lb1/keepalived', 'cut:lb1@lan', 'kill:lb1'];
 /** The steps of a pair without virtual servers that precede the tests of its trackers. */
-const FIRST_STEPS = ['vrrp', 'contract', ...FAULTS];
+const FIRST_STEPS = ['contract', ...FAULTS];
 
 it.each([
   ['vrrp_strict', 'global_defs {\n  vrrp_strict\n  vrrp_garp_interval 0\n}\n', 'state MASTER'],
@@ -140,15 +140,17 @@ describe('a tracker', () => {
   it('runs at the path that another distribution has for its program, which the verdict lists', () => {
     const imported = importFixture(renderTrackingPair('/usr/sbin/pidof haproxy'));
     expect(listPreparation(imported)).toContain('ln -s /usr/bin/pidof /usr/sbin/pidof');
-    expect(imported.warnings.join()).toContain('/usr/sbin/pidof, which Debian does not have, by a link to /usr/bin/pidof');
+    expect(imported.warnings.join()).toContain(
+      '/usr/sbin/pidof, which Debian does not have, by a link to /usr/bin/pidof',
+    );
     expect(importFixture(renderTrackingPair('/usr/bin/pidof haproxy')).warnings.join()).not.toContain('by a link');
   });
 });
 
 it('derives a backup that preempts, if state MASTER cancels nopreempt', () =>
-  expect(readNodeFile(importFixture({ 'a.conf': renderInstance(100, 'state MASTER\nnopreempt') }), 'lb2')).not.toContain(
-    'nopreempt',
-  ));
+  expect(
+    readNodeFile(importFixture({ 'a.conf': renderInstance(100, 'state MASTER\nnopreempt') }), 'lb2'),
+  ).not.toContain('nopreempt'));
 
 describe('the scenario', () => {
   it('stops each real server, and reaches the sorry server', () =>
@@ -166,9 +168,9 @@ describe('the scenario', () => {
     ]));
 
   it('expects the remaining server to respond without a quorum, if there is no sorry server', () =>
-    expect(importFixture({ 'a.conf': renderVirtualServer('quorum 2') }).lab.scenario.at(-3)).toMatchObject(
-      { expect: { kind: 'responds', by: ['rs2'] } },
-    ));
+    expect(importFixture({ 'a.conf': renderVirtualServer('quorum 2') }).lab.scenario.at(-3)).toMatchObject({
+      expect: { kind: 'responds', by: ['rs2'] },
+    }));
 
   it('looks for the sorry server on a backup that lacks it', () => {
     const render = (p: number) => renderInstance(p) + renderVirtualServer(p > 100 ? 'sorry_server 10.40.0.9 80' : '');
@@ -181,9 +183,9 @@ describe('the scenario', () => {
     ['has no health check', /TCP_CHECK \{[^}]*\}/, ''],
     ["has another server's connect_ip", 'connect_timeout', 'connect_ip 10.40.0.22\nconnect_timeout'],
   ])('stops a real server that %s', (_, pattern, replacement) =>
-    expect(listImportedSteps(importFixture({ 'a.conf': renderVirtualServer().replace(pattern, replacement) }))).toContainEqual(
-      expect.stringMatching(/^(stop|kill):rs1/),
-    ),
+    expect(
+      listImportedSteps(importFixture({ 'a.conf': renderVirtualServer().replace(pattern, replacement) })),
+    ).toContainEqual(expect.stringMatching(/^(stop|kill):rs1/)),
   );
 
   it('reports a notify script that only the master has', () =>
@@ -241,7 +243,7 @@ describe('the scenario', () => {
 
   it('asks for a VIP that no instance manages', () => {
     const files = renderPair((p) => renderInstance(p) + renderVirtualServer('', '10.40.0.101'));
-    expect(importFixture(files).lab.scenario[2]).toMatchObject({ kind: 'arp', address: '10.40.0.101', replies: 1 });
+    expect(importFixture(files).lab.scenario[1]).toMatchObject({ kind: 'arp', address: '10.40.0.101', replies: 1 });
   });
 
   it('expects a notify script to run', () =>
@@ -359,7 +361,11 @@ it.each([
   ['global_defs {\n  script_user ops\n}\n', /a\.conf:2 the user ops, by/],
   ['track_file f {\n  file /run/f\n}\n', /a\.conf:2 whatever writes \/run\/f, by/],
 ])('lists the stand-in for %j in the verdict', (prefix, caveat) =>
-  expect(importFixture({ 'a.conf': prefix + renderInstance(9, prefix.includes('track_file') ? 'track_file {\nf\n}' : '') }).lab.caveats?.replaced?.join()).toMatch(caveat),
+  expect(
+    importFixture({
+      'a.conf': prefix + renderInstance(9, prefix.includes('track_file') ? 'track_file {\nf\n}' : ''),
+    }).lab.caveats?.replaced?.join(),
+  ).toMatch(caveat),
 );
 
 it('creates the users and host names of a configuration', () => {
@@ -386,6 +392,13 @@ it.each([
     expect.stringContaining(`this is ${format}`),
   ]),
 );
+
+it('checks the instance of a pair without virtual servers in its first step', () => {
+  const { lab } = importFixture(renderPair(renderInstance));
+  expect(lab.scenario.slice(0, 1).flatMap((step) => declareStepChecks(lab, step).map(({ id }) => id))).toEqual(
+    expect.arrayContaining(['configuration.clean', 'vrrp.id', 'vrrp.master']),
+  );
+});
 
 it('tests the failover on another port than that of a service that is not tested', () => {
   const conf = renderInstance(100) + renderVirtualServer('persistence_engine sip');
@@ -417,7 +430,7 @@ it('rejects a pair that has one VIP on different interfaces', () => {
   const files = renderPair((p) =>
     renderInstance(p, '', 'FRONT', `10.40.0.100/24\n    10.41.0.100/24 dev ${p === 150 ? 'eth1' : 'eth0'}`),
   );
-  expect(tryImportFixture(files)).toMatch(/a\.conf:1.* eth0 of lb1 would share a link with another of its interfaces/);
+  expect(tryImportFixture(files)).toMatch(/a\.conf:1.* lb1 has no interface eth0 of its own in the lab/);
 });
 
 it('reports a different auth_type, not a different password', () => {
