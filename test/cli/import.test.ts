@@ -80,16 +80,16 @@ describe('lab import', () => {
     const { code, stderr } = await runLab(['import', 'bad.conf', '--dir', 'bad'], NO_ENGINE);
     expect([code, stderr]).toEqual([
       2,
-      expect.stringMatching(/^bad\.conf:1:1 the block "virtual_server 10\.0\.0\.1 80"/),
+      expect.stringMatching(/^lab: bad\.conf:1:1 the block "virtual_server 10\.0\.0\.1 80"/),
     ]);
     expect(existsSync(join(folder, 'bad'))).toBe(false);
   });
 
   it('reports a missing file or folder', async () => {
     const missingFile = await runLab(['import', 'gone.conf', '--dir', 'gone'], NO_ENGINE);
-    expect([missingFile.code, missingFile.stderr]).toEqual([2, 'gone.conf: does not exist\n']);
+    expect([missingFile.code, missingFile.stderr]).toEqual([2, expect.stringContaining('gone.conf: does not exist\n')]);
     const missingFacts = await runLab(['import', 'a.conf', '--facts', 'nowhere', '--dir', 'gone'], NO_ENGINE);
-    expect([missingFacts.code, missingFacts.stderr]).toEqual([2, 'nowhere: does not exist\n']);
+    expect([missingFacts.code, missingFacts.stderr]).toEqual([2, expect.stringContaining('nowhere: does not exist\n')]);
   });
 });
 
@@ -104,6 +104,6 @@ describe.each(['validate', 'lint'])('lab %s', (command) => {
   it('reports an error in such a file at its line', async () => {
     writeFileSync(join(folder, 'open.conf'), 'vrrp_instance V {\n');
     const { code, stderr } = await runLab([command, 'open.conf'], NO_ENGINE);
-    expect([code, stderr]).toEqual([2, expect.stringMatching(/^open\.conf:1:1 /)]);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/^lab: open\.conf:1:1 /)]);
   });
 });

@@ -376,7 +376,7 @@ function expectStrandedServices(
     const isCutOff = nodes.every((name) => getNode(lab, name).interfaces.every((i) => i.segment === segment));
     if (!vrrp || moves(vrrp) || !nodes[0] || !isCutOff) return [];
     const timeoutMs = maxMasterChangeMs(vrrp) + MARGIN_MS;
-    return { kind: 'responds', service: service.name, ...(service.sorry && { by: nodes }), timeoutMs, ...TIMING };
+    return { kind: 'responds', service: service.name, by: service.sorry ? nodes : [], timeoutMs, ...TIMING };
   });
 }
 
