@@ -140,6 +140,8 @@ function buildMailSink({ config: { mailServer, instances } }: ImportedDirector, 
   context.notes.replace(location, `the mail server ${host}, by msmtpd on each director`);
   const assign = address && !isLoopback(address) ? `ip address replace ${address.text} dev lo scope host && ` : '';
   const command = `${assign}exec msmtpd --interface=:: --port=${port} --command='cat >> ${NOTIFICATION_LOG}; :'`;
+  // The stand-ins of notify scripts write to the same file, possibly as another user.
+  preparation.push(`touch ${NOTIFICATION_LOG} && chmod 666 ${NOTIFICATION_LOG}`);
   return { preparation, packages: [MSMTPD_PACKAGE], programs: [{ name: MAIL_SINK, command, ready: [`tcp:${port}`] }] };
 }
 

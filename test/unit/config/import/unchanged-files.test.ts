@@ -375,6 +375,13 @@ it('creates the users and host names of a configuration', () => {
   );
 });
 
+it('lets the mail sink and a script of another user share their log', () => {
+  const globals = 'global_defs {\nsmtp_server 127.0.0.1\nsmtp_alert\nnotification_email {\nops@example.org\n}\n}\n';
+  expect(listPreparation(importFixture({ 'a.conf': globals + renderInstance(9) }))).toContain(
+    'chmod 666 /tmp/notifications',
+  );
+});
+
 it('lists what was assumed, replaced and not tested, each with its location', () => {
   const service = renderVirtualServer('lb_kind NAT\n  hysteresis 1\n  quorum_up /opt/up.sh');
   const { lab } = importFixture({ 'a.conf': renderInstance(100) + service });
