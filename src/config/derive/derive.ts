@@ -401,12 +401,14 @@ export function deriveLab(
       const backend = extendNode(server, buildBackend(server, context));
       const director = cluster.directors.find(({ name }) => name === node.name);
       if (!director) return backend;
-      const plan = planScripts(director, node, context);
+      // A derived backup would repeat the notes of its original, with the line numbers of a generated text.
+      const own = director.derived ? { ...context, notes: new ImportNotes() } : context;
+      const plan = planScripts(director, node, own);
       plans.set(node.name, plan);
       const balancer = withBalancerFiles(
         extendNode(backend, { ...plan.extension, serve: probePorts.map((port) => ({ port, protocol: 'tcp' })) }),
         director,
-        context,
+        own,
       );
       return director.proxy ? withProxy(balancer, director.proxy, context) : balancer;
     };
@@ -521,7 +523,7 @@ function completeLab(
   const local = planLocalServers(context, plans);
   const untestable = entries.flatMap(({ subject, obstacle, location }): FileFinding | [] => {
     if (obstacle === undefined || accepted.includes(subject) || local.subjects.includes(subject)) return [];
-    const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${obstacle}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
+    const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(obstacle)}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
     return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
   const idle = cluster.directors.find(({ proxy }) => proxy && !proxy.listeners.some(({ routes }) => routes[0]))?.proxy;
