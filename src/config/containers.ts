@@ -5,6 +5,7 @@ import type { LabNode } from '../core/model/node.ts';
 import type { VirtualService } from '../core/model/service.ts';
 import { httpApp, NGINX_CONF } from '../nodes/apps/http.ts';
 import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
+import { runsFrr } from '../nodes/frr/domain.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
 
 /** IDs of user-provided containers, keyed by the node that each one replaces. */
@@ -47,7 +48,7 @@ export function explainIrreplaceableNode(lab: Lab, node: LabNode): string | unde
   if (device) return `its device ${device.name} would be left behind in the container's network namespace`;
   if (node.setup || node.manual)
     return 'it is configured by a script that may need programs the container does not have';
-  if ([...lab.ospf, ...(lab.bgp ?? [])].some((d) => d.members.includes(node.name))) return 'it runs a routing daemon';
+  if (runsFrr(lab, node)) return 'it runs a routing daemon';
   return undefined;
 }
 

@@ -22,10 +22,10 @@ type RawBgp = NonNullable<RawLab['bgp']>[string];
 export function resolveBgp(
   resolver: Resolver,
   name: string,
+  raw: RawBgp,
   nodes: readonly LabNode[],
   services: readonly VirtualService[],
 ): BgpDomain {
-  const raw = resolver.raw.bgp?.[name] as RawBgp;
   const path = ['bgp', name];
   validateDomainReferences(resolver, raw, services, path);
   reportDomainConflicts(resolver, name, raw, path);
@@ -46,6 +46,12 @@ export function resolveBgp(
           [...path, 'on', raw.on.indexOf(iface.segment)],
           `"${node.name}" has no IPv${family} address on "${iface.segment}"; the BGP session needs one because the VIPs are IPv${family}`,
         );
+  for (const { name: director, programs, frr } of nodes.filter((n) => raw.program && peers.members.includes(n.name)))
+    if (frr || !programs?.some((program) => program.name === raw.program))
+      resolver.reportError(
+        [...path, 'program'],
+        `"${director}" must have "${raw.program}" in its programs, and no frr.conf`,
+      );
   return {
     name,
     family,
@@ -57,6 +63,8 @@ export function resolveBgp(
     ...peers,
     services: resolveAnnouncedServices(raw, services),
     ...resolveBfd(raw),
+    ...(raw.graceful_restart && { restartTimeMs: durationToMs(raw.graceful_restart) }),
+    ...(raw.program && { program: raw.program }),
   };
 }
 

@@ -26,9 +26,9 @@ export function crossCheck(
   resolver: Resolver,
   nodes: readonly LabNode[],
   services: readonly VirtualService[],
-  { snat, vrrp, ospf, bgp = [] }: Pick<DriverLabView, 'snat' | 'vrrp' | 'ospf' | 'bgp'>,
+  { snat, vrrp, ospf, bgp = [], staticDomains = [] }: Omit<DriverLabView, 'nodes' | 'services'>,
 ): void {
-  const allFailoverGroups = [...vrrp, ...ospf, ...bgp];
+  const allFailoverGroups = [...vrrp, ...ospf, ...bgp, ...staticDomains];
   const directorNodes = nodes.filter((n) => n.kind === 'director');
   for (const service of services) {
     const path = ['services', service.name];
@@ -43,7 +43,7 @@ export function crossCheck(
     ) {
       resolver.reportError(
         [...path, 'vip'],
-        `no director announces VIP ${service.vip}: the lab has ${directorNodes.length} directors, but no vrrp, ospf or bgp entry lists service "${service.name}", and no director has programs that could move it`,
+        `no director announces VIP ${service.vip}: the lab has ${directorNodes.length} directors, but no vrrp, ospf or bgp entry lists service "${service.name}", no frr.conf or switch has a host route for it, and no director has programs that could move it`,
       );
     }
     const related = { message: `service "${service.name}" is declared here`, path };
@@ -79,7 +79,7 @@ export function crossCheck(
   }
   validateFirewallMarks(resolver, services);
   validateGreChecksums(resolver, services);
-  validateDriverSupport(resolver, directorNodes, { nodes, services, snat, vrrp, ospf, bgp });
+  validateDriverSupport(resolver, directorNodes, { nodes, services, snat, vrrp, ospf, bgp, staticDomains });
   if (
     (services.length > 0 || resolver.isIncomplete('services')) &&
     !resolver.isIncomplete('nodes') &&

@@ -1,6 +1,7 @@
 import { posix } from 'node:path';
 import type { UserFile } from '../../core/model/node.ts';
 import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
+import { FRR_CONF } from '../../nodes/frr/user-conf.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import type { RawLab } from '../schema/raw-service.ts';
 import type { Resolver } from './resolver.ts';
@@ -81,6 +82,7 @@ export function resolveFiles(resolver: Resolver, node: string, raw: RawLab['node
   const targets = Object.keys(raw.files ?? {});
   return Object.fromEntries(
     Object.entries(raw.files ?? {}).flatMap(([to, from]): [string, UserFile][] => {
+      if (to === FRR_CONF) return []; // the same as `frr`
       const path = ['nodes', node, 'files', to];
       const parentFile = targets.find((other) => to.startsWith(`${other}/`));
       const error =

@@ -15,7 +15,6 @@ import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
 import { validateSchema } from '../load.ts';
 import type { RawLab } from '../schema/raw-service.ts';
 import type { LabSource } from '../source.ts';
-import { resolveBgp } from './bgp.ts';
 import { resolveBlackBoxService } from './black-box.ts';
 import { resolveBuilds } from './builds.ts';
 import { crossCheck, reportUnusedSettings } from './cross-check.ts';
@@ -23,9 +22,9 @@ import { addCustomSettings } from './custom-vrrp.ts';
 import { inheritDpvsOptions, validateClientAccess } from './dpvs-options.ts';
 import { validateSegmentMtus } from './mtu.ts';
 import { resolveNode } from './node.ts';
-import { resolveOspf } from './ospf.ts';
 import { validateNodePorts } from './ports.ts';
 import { type BuildLocator, type ReferencedFileReader, Resolver } from './resolver.ts';
+import { resolveRouting } from './routing.ts';
 import { resolveService } from './service.ts';
 import { resolveSnat } from './snat.ts';
 import { resolveSteps } from './step.ts';
@@ -73,9 +72,8 @@ export function resolveLab(
   );
   const vrrp = addCustomSettings(addSyncGroupContenders(instances), nodes);
   const snat = Object.keys(raw.snat ?? {}).flatMap((s) => resolveSnat(resolver, s, nodes, vrrp) ?? []);
-  const ospf = Object.keys(raw.ospf ?? {}).map((o) => resolveOspf(resolver, o, nodes, services));
-  const bgp = Object.keys(raw.bgp ?? {}).map((b) => resolveBgp(resolver, b, nodes, services));
-  crossCheck(resolver, nodes, services, { snat, vrrp, ospf, bgp });
+  const { ospf, bgp, staticDomains } = resolveRouting(resolver, { nodes, services, vrrp });
+  crossCheck(resolver, nodes, services, { snat, vrrp, ospf, bgp, staticDomains });
   reportUnusedSettings(resolver, nodes, services);
   const untested = resolveUntested(resolver, services);
   const builds = resolveBuilds(resolver);
@@ -99,6 +97,7 @@ export function resolveLab(
     vrrp,
     ospf,
     ...(bgp.length > 0 ? { bgp } : {}),
+    ...(staticDomains.length > 0 && { staticDomains }),
     scenario,
     ...(raw.clock && { clock: raw.clock }),
     ...resolveCaveats(raw, nodes),

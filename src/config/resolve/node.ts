@@ -10,6 +10,7 @@ import { validateAssignableAddress } from './address.ts';
 import { getLabKernelChoice } from './builds.ts';
 import { resolveDevices } from './device.ts';
 import { resolveFiles } from './files.ts';
+import { resolveFrrFile } from './frr-file.ts';
 import { resolveInterfaces } from './interfaces.ts';
 import type { Resolver } from './resolver.ts';
 import { resolveRoutes } from './route.ts';
@@ -114,6 +115,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   return {
     ...baseNode,
     ...(kni.length > 0 ? { kni } : {}),
+    ...resolveFrrFile(resolver, baseNode, raw),
     lips: resolveLips(resolver, baseNode, raw),
     routes: resolveRoutes(resolver, baseNode, raw),
   };

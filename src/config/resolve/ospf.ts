@@ -25,10 +25,10 @@ const DEFAULT_THROTTLE = '5s';
 export function resolveOspf(
   resolver: Resolver,
   name: string,
+  raw: RawOspf,
   nodes: readonly LabNode[],
   services: readonly VirtualService[],
 ): OspfDomain {
-  const raw = resolver.raw.ospf?.[name] as RawOspf;
   const path = ['ospf', name];
   validateDomainReferences(resolver, raw, services, path);
   reportDomainConflicts(resolver, name, raw, path);

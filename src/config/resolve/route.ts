@@ -15,13 +15,17 @@ import {
 import type { RawLab } from '../schema/raw-service.ts';
 import type { YamlPath } from '../source.ts';
 import type { Resolver } from './resolver.ts';
+import { resolveBfd } from './routing-domain.ts';
 
 /** Resolves a node's gateway, device and blackhole routes. Each destination must be unique. */
 export function resolveRoutes(resolver: Resolver, node: LabNode, raw: RawLab['nodes'][string]): Route[] {
   const destinations = new Map<string, string>();
   return Object.entries(raw.routes ?? {}).flatMap(([to, nextHop]): Route[] => {
     const path = ['nodes', node.name, 'routes', to];
-    const gateway = parseAddress(nextHop);
+    const multipath =
+      typeof nextHop === 'object' && 'via' in nextHop ? nextHop : { via: [nextHop].flat(), bfd: undefined };
+    const gateways = multipath.via.flatMap((text) => parseAddress(text) ?? []);
+    const [gateway] = gateways;
     const target = parseDestination(to, gateway?.family ?? 4);
     if (!target) return [];
     const text = `${target.address.text}/${target.prefix}`;
@@ -33,7 +37,13 @@ export function resolveRoutes(resolver: Resolver, node: LabNode, raw: RawLab['no
     const destination = to === 'default' && target.address.family === 6 ? text : to;
     if (nextHop === 'blackhole') return [{ to: destination }];
     if (gateway) {
-      if (!validateGateway(resolver, node, gateway, target, path)) return [];
+      if (!gateways.every((one) => validateGateway(resolver, node, one, target, path))) return [];
+      if (typeof nextHop !== 'string') {
+        const texts = [...new Set(gateways.map((one) => one.text))];
+        if (texts.length < gateways.length || gateways.some(isLinkLocal))
+          resolver.reportError(path, 'the gateways of a route must be different, and not link-local');
+        return [{ to: destination, via: gateway.text, gateways: texts, ...resolveBfd(multipath) }];
+      }
       const link = isLinkLocal(gateway) ? findGatewayLink(node, gateway) : undefined;
       return [{ to: destination, via: gateway.text, ...(link ? { dev: link.name } : {}) }];
     }

@@ -1,6 +1,6 @@
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Bfd } from '../../core/model/ospf.ts';
+import type { Bfd, DomainBase } from '../../core/model/ospf.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
@@ -57,7 +57,7 @@ export function resolveAnnouncedServices(
 }
 
 /** Resolves a domain's BFD settings, if any. */
-export function resolveBfd({ bfd }: RawDomain): { readonly bfd?: Bfd } {
+export function resolveBfd({ bfd }: Pick<RawDomain, 'bfd'>): { readonly bfd?: Bfd } {
   return bfd ? { bfd: { intervalMs: durationToMs(bfd.interval ?? '300ms'), multiplier: bfd.multiplier ?? 3 } } : {};
 }
 
@@ -69,7 +69,10 @@ export function getEarlierDomains<T>(
   const entries = Object.entries(section ?? {});
   return entries.slice(
     0,
-    entries.findIndex(([other]) => other === name),
+    Math.max(
+      0,
+      entries.findIndex(([other]) => other === name),
+    ),
   );
 }
 
@@ -99,7 +102,7 @@ export function resolveDomainPeers(
   raw: RawDomain,
   nodes: readonly LabNode[],
   path: YamlPath,
-): { readonly members: readonly string[]; readonly routers: readonly string[] } {
+): Pick<DomainBase, 'members' | 'routers' | 'standbyRanks'> {
   const findAttached = (kind: LabNode['kind']) =>
     nodes.filter((n) => n.kind === kind && n.interfaces.some((i) => raw.on.includes(i.segment))).map((n) => n.name);
   const members = findAttached('director');
@@ -108,5 +111,18 @@ export function resolveDomainPeers(
     resolver.reportError([...path, 'on'], 'no director is on these segments');
   if (!resolver.isIncomplete('nodes') && routers.length === 0)
     resolver.reportError([...path, 'on'], 'no router is on these segments; add a node of kind switch to them');
-  return { members, routers };
+  const { standby = [] } = raw;
+  for (const [i, name] of standby.entries())
+    if (!members.includes(name) && !resolver.isIncomplete('nodes'))
+      resolver.reportError(
+        [...path, 'standby', i],
+        `"${name}" is not a director on these segments${didYouMean(name, members)}`,
+      );
+  if (standby[0] && members.every((name) => standby.includes(name)))
+    resolver.reportError([...path, 'standby'], 'every director is a standby; leave out the primary one');
+  return {
+    members,
+    routers,
+    ...(standby[0] && { standbyRanks: Object.fromEntries(standby.map((name, i) => [name, i + 1])) }),
+  };
 }

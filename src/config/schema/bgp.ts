@@ -1,6 +1,6 @@
 import * as z from 'zod';
-import { announcedServicesSchema, bfdSchema, domainSegmentsSchema } from './ospf.ts';
-import { durationSchema, expecting, integerSchema } from './primitives.ts';
+import { announcedServicesSchema, bfdSchema, domainSegmentsSchema, standbySchema } from './ospf.ts';
+import { durationSchema, expecting, integerSchema, stringSchema } from './primitives.ts';
 
 /** The highest usable AS number (RFC 6793). */
 const MAX_AS_NUMBER = 4_294_967_294;
@@ -27,6 +27,18 @@ export const bgpSchema = z
       ).optional(),
       hold: durationSchema('Hold time (default 180s)', '3s', '65535s', '1s').optional(),
       bfd: bfdSchema('BFD for faster detection of failed BGP neighbours').optional(),
+      standby: standbySchema('MED').optional(),
+      graceful_restart: durationSchema(
+        'Restart time of graceful restart (RFC 4724): how long routers keep the routes of a director whose session has ended',
+        '1s',
+        '4095s',
+        '1s',
+      ).optional(),
+      program: stringSchema(
+        'a name in programs',
+        "The entry of each director's `programs` that speaks BGP in place of FRR",
+        (v) => v !== '',
+      ).optional(),
       addresses: announcedServicesSchema,
     },
     expecting('a BGP domain: { on: [SEGMENT, SEGMENT], as: 64512, addresses: [SERVICE] }'),

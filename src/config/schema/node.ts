@@ -10,6 +10,7 @@ import {
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { nodeBuildsSchema } from './builds.ts';
 import { dpvsNodeKeys } from './dpvs.ts';
+import { bfdSchema } from './ospf.ts';
 import {
   addressListSchema,
   addressSchema,
@@ -115,6 +116,20 @@ const deviceSchema = z
     ],
   });
 
+const gatewaysSchema = z
+  .array(addressSchema('A gateway'), expecting('a list of gateways'))
+  .min(1, { error: 'expected at least one gateway' })
+  .meta({ description: 'Gateways, over which connections are spread' });
+
+const nextHopSchema = z.union(
+  [
+    stringSchema('a gateway address, a segment, a device, or blackhole', 'The next hop or device', (v) => v !== ''),
+    gatewaysSchema,
+    z.strictObject({ via: gatewaysSchema, bfd: bfdSchema('BFD, with which a switch stops using a failed director') }),
+  ],
+  expecting('a gateway address, a segment, a device, blackhole, a list of gateways, or { via: [GATEWAY], bfd: {} }'),
+);
+
 const programSchema = z
   .strictObject(
     {
@@ -181,14 +196,13 @@ export const nodeSchema = z
             'The destination',
             (v) => v === 'default' || parseSubnet(v) !== undefined || parseAddress(v) !== undefined,
           ),
-          stringSchema(
-            'a gateway address, a segment, a device, or blackhole',
-            'The next hop or device',
-            (v) => v !== '',
-          ),
+          nextHopSchema,
           expecting('routes: { default: 192.168.100.1 }'),
         )
-        .meta({ description: 'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`' })
+        .meta({
+          description:
+            'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`, or to several gateways (ECMP)',
+        })
         .optional(),
       lips: z
         .array(
@@ -232,6 +246,9 @@ export const nodeSchema = z
         "Your shell script; it runs after the node's addresses are set and before its services start. On a DPVS director, it runs after each start of DPVS",
       ).optional(),
       keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
+      frr: pathSchema(
+        'Your frr.conf, used unchanged on a director or switch. It supplies the timers and standbys of `bgp` and `ospf`, or the whole section',
+      ).optional(),
       builds: nodeBuildsSchema.optional(),
       config_id: stringSchema(
         'letters, digits, dots, hyphens and underscores',

@@ -37,6 +37,11 @@ export const announcedServicesSchema = z
       'The services whose VIPs every director announces as /32 or /128. All must be in the same address family',
   });
 
+export const standbySchema = (metric: string) =>
+  z.array(nodeNameSchema('A director'), expecting('a list of directors')).meta({
+    description: `Directors that announce the VIPs with a higher ${metric}, in order of preference. One gets traffic only when all before it have failed`,
+  });
+
 /** An entry of the `ospf` section. */
 export const ospfSchema = z
   .strictObject(
@@ -51,6 +56,7 @@ export const ospfSchema = z
         '0ms',
         '5s',
       ).optional(),
+      standby: standbySchema('cost').optional(),
       addresses: announcedServicesSchema,
     },
     expecting('an OSPF domain: { on: [SEGMENT, SEGMENT], addresses: [SERVICE] }'),

@@ -6,7 +6,7 @@ import { listStepFaults } from './step.ts';
 /** Returns the user's files that a lab contains. */
 export function listUserFiles(lab: Lab): readonly UserFile[] {
   return [
-    ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, ...Object.values(node.files)]),
+    ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, node.frr?.file, ...Object.values(node.files)]),
     ...lab.scenario.flatMap(listStepFaults).map(({ configFile }) => configFile),
   ].filter((file) => file !== undefined);
 }

@@ -1,4 +1,4 @@
-import type { BgpDomain } from './bgp.ts';
+import type { BgpDomain, StaticDomain } from './bgp.ts';
 import type { Caveats } from './caveats.ts';
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
@@ -34,6 +34,7 @@ export interface Lab {
   readonly ospf: readonly OspfDomain[];
   /** Absent if the lab does not use BGP. */
   readonly bgp?: readonly BgpDomain[];
+  readonly staticDomains?: readonly StaticDomain[];
   /** IPVS connection timeouts on the directors. The kernel defaults apply if absent. */
   readonly timeouts?: IpvsTimeouts;
   /**

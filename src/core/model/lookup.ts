@@ -278,13 +278,15 @@ export function getNodeVrrpInstances(lab: Pick<Lab, 'vrrp'>, node: LabNode): rea
   return lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
 }
 
-/** Returns all OSPF and BGP domains. */
-export function getRoutingDomains({ ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>): readonly RoutingDomain[] {
-  return [...ospf, ...bgp];
+export type RoutingSections = Pick<Lab, 'ospf' | 'bgp' | 'staticDomains'>;
+
+/** Returns all OSPF, BGP and static domains. */
+export function getRoutingDomains({ ospf, bgp = [], staticDomains = [] }: RoutingSections): readonly RoutingDomain[] {
+  return [...ospf, ...bgp, ...staticDomains];
 }
 
-/** Returns the domain whose routing protocol announces a service's VIP, if any. */
-export function findRoutingDomain(lab: Pick<Lab, 'ospf' | 'bgp'>, service: string): RoutingDomain | undefined {
+/** Returns the domain whose routes lead to a service's VIP, if any. */
+export function findRoutingDomain(lab: RoutingSections, service: string): RoutingDomain | undefined {
   return getRoutingDomains(lab).find((o) => o.services.includes(service));
 }
 

@@ -1,3 +1,4 @@
+import type { FrrAnnouncement } from './frr.ts';
 import type {
   BondMode,
   DeviceKind,
@@ -9,6 +10,7 @@ import type {
   ServedProtocol,
   UoaMode,
 } from './keywords.ts';
+import type { Bfd } from './ospf.ts';
 
 export interface LabNode {
   readonly name: string;
@@ -51,6 +53,13 @@ export interface LabNode {
   readonly setup?: UserFile;
   /** A custom keepalived.conf. */
   readonly keepalived?: UserFile;
+  /** A custom frr.conf, with the daemons that it needs besides mgmtd, zebra and staticd. */
+  readonly frr?: {
+    readonly file: UserFile;
+    readonly daemons: readonly string[];
+    readonly localAs?: number;
+    readonly announcements: readonly FrrAnnouncement[];
+  };
   /** This director's keepalived: a Debian package version, the absolute path of a build, or `BUNDLED_BUILD`. */
   readonly builds?: { readonly keepalived: string };
   /** The name that keepalived compares with `@` conditionals. Defaults to the node's name. */
@@ -135,6 +144,10 @@ export interface Route {
   readonly to: string;
   readonly via?: string;
   readonly dev?: string;
+  /** All gateways, if the lab file has a list of them (ECMP). `via` is the first. */
+  readonly gateways?: readonly string[];
+  /** Set if FRR installs the route, with the gateways whose BFD sessions are up. */
+  readonly bfd?: Bfd;
 }
 
 export interface Lip {

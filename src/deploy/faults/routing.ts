@@ -1,10 +1,11 @@
 import type { Fault } from '../../core/model/fault.ts';
+import type { VipAnnouncement } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import type { TimestampUs } from '../../nodes/faults/fault.ts';
 import { getAnnouncingDomains } from '../../nodes/faults/targets.ts';
-import { getRoutingDaemon, type VipAnnouncement } from '../../nodes/frr/domain.ts';
+import { getRoutingDaemon } from '../../nodes/frr/domain.ts';
 import { getVipAnnouncements } from '../../nodes/frr/frr-conf.ts';
 import type { LabExecutor } from '../executor.ts';
 

@@ -13,7 +13,7 @@ import {
   requiredHugePagesMb,
 } from '../../nodes/drivers/index.ts';
 import { validateCustomFrr, withCustomFrr } from '../../nodes/frr/custom-frr.ts';
-import { getNodeDomains } from '../../nodes/frr/domain.ts';
+import { runsFrr } from '../../nodes/frr/domain.ts';
 import { getImageTag, type Image, isCustomImage, NODE_IMAGE } from '../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
 import type { KernelAvailability, KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
@@ -59,7 +59,7 @@ export function getRequestedKernel(lab: Lab, node: LabNode): KernelChoice {
  */
 export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map((driver) => getDriverImage(driver, lab.builds));
-  const usesRouting = lab.nodes.some((n) => getNodeDomains(lab, n).length > 0);
+  const usesRouting = lab.nodes.some((n) => runsFrr(lab, n));
   const reason = usesRouting ? validateCustomFrr(lab.builds) : undefined;
   if (reason !== undefined) throw new UnsupportedLabError('custom-build-unavailable', { program: 'FRR', reason });
   return [
@@ -140,7 +140,7 @@ function getCustomImages(lab: Lab): readonly Image[] {
 function getNodeBaseImage(lab: Lab, node: LabNode): Image {
   const driverImage = node.driver ? getDriver(node).image(lab.builds) : NODE_IMAGE;
   const image = node.builds ? getKeepalivedImage(node, node.builds.keepalived) : driverImage;
-  return getNodeDomains(lab, node).length > 0 ? withCustomFrr(image, lab.builds) : image;
+  return runsFrr(lab, node) ? withCustomFrr(image, lab.builds) : image;
 }
 
 /**

@@ -62,7 +62,7 @@ export interface UnsupportedLabSetting {
 }
 
 /** The subset of a lab that determines how a director is configured. */
-export type DriverLabView = Pick<Lab, 'nodes' | 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp'>;
+export type DriverLabView = Pick<Lab, 'nodes' | 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp' | 'staticDomains'>;
 
 /** How the driver's admin tool is expected to list a service. */
 interface ExpectedTableEntry {

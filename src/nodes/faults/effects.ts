@@ -1,4 +1,4 @@
-import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
+import { isBgp, isStatic, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
@@ -86,12 +86,13 @@ export function getProgramRoutingEffect(
   domain: RoutingDomain,
   daemonEffect: RoutingEffect,
 ): RoutingEffect {
+  if (isStatic(domain)) return targetsEntireNode(fault) || fault.program === 'bfdd' ? 'silent' : 'unchanged';
   // A graceful shutdown stops the routing daemon too, but possibly after the data plane that it sends through.
   if (fault.kind === 'stop' && fault.program === undefined && !getNodeDataPlane(lab, fault)) return 'notified';
   if (targetsEntireNode(fault)) return 'silent';
   const dataPlane = getTargetedDataPlane(lab, fault);
   if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
-  const daemon = getRoutingDaemon(domain);
+  const daemon = (isBgp(domain) && domain.program) || getRoutingDaemon(domain);
   if (fault.program !== daemon) return 'unchanged';
   // When bgpd exits, the kernel closes its connections.
   return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;

@@ -1,4 +1,4 @@
-import type { RoutingDomain } from '../../core/model/bgp.ts';
+import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -16,6 +16,7 @@ import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
 import { getLinkUpDetection, getTargetedDataPlane } from './data-plane.ts';
 import { faultDefinitions } from './definitions.ts';
+import { targetsEntireNode } from './targets.ts';
 
 /** The expected failover of a VRRP instance during a fault. */
 export interface VrrpFailover {
@@ -163,6 +164,15 @@ export interface Withdrawal {
   readonly quorum?: readonly VirtualService[];
   /** Set if the director redistributes its VIPs, which makes them external routes in OSPF. */
   readonly redistributes?: boolean;
+  /** Set if the routers keep the routes for this long after the session has ended, because of graceful restart. */
+  readonly restartTimeMs?: number;
+  /** Set if only the routing daemon has exited, so that the director forwards what it gets in that time. */
+  readonly keepsForwarding?: boolean;
+}
+
+/** Returns whether a withdrawal moves no traffic. */
+export function isOfStandby({ domain, from }: Withdrawal): boolean {
+  return listStandbys(domain).includes(from);
 }
 
 /**
@@ -193,14 +203,19 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
   return getRoutingDomains(lab).flatMap((domain): Withdrawal[] => {
     if (!domain.members.includes(fault.node)) return [];
     const routing = faultDefinitions[fault.kind].getRoutingEffect(fault, domain, lab);
+    // A director cannot withdraw a static route, and without BFD the router does not notice its failure either.
+    if (isStatic(domain) && (!domain.bfd || routing !== 'silent')) return [];
     if (routing === 'unchanged') {
       const quorum = findServicesLosingQuorum(lab, fault, domain);
       return quorum.length === 0 ? [] : [{ domain, from: fault.node, notified: true, detectedByBfd: true, quorum }];
     }
     const dataPlane = getTargetedDataPlane(lab, fault);
+    const exits = ['kill', 'stop'].includes(fault.kind) && !dataPlane;
+    const restartTimeMs = isBgp(domain) && (exits || routing !== 'notified') ? domain.restartTimeMs : undefined;
     return [
       {
         ...(dataPlane ? { dataPlane } : {}),
+        ...(restartTimeMs && { restartTimeMs, keepsForwarding: exits && !targetsEntireNode(fault) }),
         domain,
         from: fault.node,
         notified: routing === 'notified',

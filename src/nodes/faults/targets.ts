@@ -1,8 +1,8 @@
-import type { RoutingDomain } from '../../core/model/bgp.ts';
+import type { BgpDomain } from '../../core/model/bgp.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getRoutingDomains } from '../../core/model/lookup.ts';
+import type { OspfDomain } from '../../core/model/ospf.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 
 /** Creates a fault that stops a program gracefully. */
@@ -31,6 +31,9 @@ export function getDeletedVip({ amount = '' }: Fault): string {
 }
 
 /** Returns the domains in which a director announces VIPs. */
-export function getAnnouncingDomains(lab: Pick<Lab, 'ospf' | 'bgp'>, node: string): readonly RoutingDomain[] {
-  return getRoutingDomains(lab).filter((o) => o.members.includes(node));
+export function getAnnouncingDomains(
+  { ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>,
+  node: string,
+): readonly (OspfDomain | BgpDomain)[] {
+  return [...ospf, ...bgp].filter((o) => o.members.includes(node));
 }

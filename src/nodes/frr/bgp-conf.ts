@@ -1,8 +1,9 @@
-import type { BgpDomain } from '../../core/model/bgp.ts';
+import type { BgpDomain, RoutingDomain } from '../../core/model/bgp.ts';
+import type { VipAnnouncement } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { type AnnouncementSource, getDomainVips, type VipAnnouncement } from './domain.ts';
+import { type AnnouncementSource, getDomainVips, getStandbyMetric } from './domain.ts';
 import { getRouterId } from './router-id.ts';
 
 /** The value of `timers connect`. FRR defaults to 10 s. */
@@ -11,18 +12,18 @@ export const BGP_CONNECT_RETRY_SECONDS = 1;
 const MAX_ECMP_PATHS = 64;
 
 /** A session between a director and a router. */
-interface Session {
-  readonly domain: BgpDomain;
+interface Session<D> {
+  readonly domain: D;
   /** The local interface. */
   readonly iface: string;
   readonly localAddress: string;
-  /** The neighbour's address and its autonomous system. */
+  /** The neighbour's address and its node. */
   readonly neighbour: string;
-  readonly remoteAs: number;
+  readonly peer: LabNode;
 }
 
 /** Returns the sessions of a node in a domain: each director has one with each router on each of their links. */
-function getSessions(lab: Lab, node: LabNode, domain: BgpDomain): readonly Session[] {
+function getSessions<D extends RoutingDomain>(lab: Lab, node: LabNode, domain: D): readonly Session<D>[] {
   const isMember = domain.members.includes(node.name);
   const peers = (isMember ? domain.routers : domain.members).map((name) => getNode(lab, name));
   const links = domain.segments.filter((s) => node.interfaces.some((i) => i.segment === s));
@@ -43,7 +44,7 @@ function getSessions(lab: Lab, node: LabNode, domain: BgpDomain): readonly Sessi
           iface,
           localAddress,
           neighbour: end.address,
-          remoteAs: isMember ? domain.peer : domain.as,
+          peer: other,
         })),
       ),
     ),
@@ -55,7 +56,7 @@ function getSessions(lab: Lab, node: LabNode, domain: BgpDomain): readonly Sessi
  * address and interface. A router that responded to the first one would then refuse connections until its detection
  * time expires, which takes several one-second intervals (RFC 5880 §6.8.3).
  */
-export function renderBfdPeers(lab: Lab, node: LabNode, domain: BgpDomain): readonly string[] {
+export function renderBfdPeers(lab: Lab, node: LabNode, domain: RoutingDomain): readonly string[] {
   if (!domain.bfd || !domain.members.includes(node.name)) return [];
   return getSessions(lab, node, domain).flatMap(({ iface, localAddress, neighbour }) => [
     ` peer ${neighbour} local-address ${localAddress} interface ${iface}`,
@@ -65,7 +66,7 @@ export function renderBfdPeers(lab: Lab, node: LabNode, domain: BgpDomain): read
 }
 
 function getLocalAs(node: LabNode, domain: BgpDomain): number {
-  return domain.members.includes(node.name) ? domain.as : domain.peer;
+  return node.frr?.localAs ?? (domain.members.includes(node.name) ? domain.as : domain.peer);
 }
 
 function formatFamilyBlock(family: 4 | 6): string {
@@ -84,7 +85,17 @@ export function renderBgpConf(
   const sessions = domains.flatMap((domain) => getSessions(lab, node, domain));
   const router = formatRouterBlock(getLocalAs(node, first));
   const families = [...new Set(domains.map((o) => o.family))];
+  const announced = domains.filter(({ members }) => members.includes(node.name));
+  const restartTimeMs = announced.find((domain) => domain.restartTimeMs)?.restartTimeMs;
+  const standby = announced.filter((domain) => getStandbyMetric(domain, node) > 0);
   return `${[
+    // bgpd opens no session until this timer has expired, which takes 5 s by default.
+    ...(standby[0] ? ['bgp route-map delay-timer 1'] : []),
+    ...standby.flatMap((domain) => [
+      `route-map ${domain.name} permit 10`,
+      ` set metric ${getStandbyMetric(domain, node)}`,
+      'exit',
+    ]),
     router,
     ` bgp router-id ${getRouterId(lab, node)}`,
     ' bgp log-neighbor-changes',
@@ -92,8 +103,17 @@ export function renderBgpConf(
     ' no bgp ebgp-requires-policy',
     ' no bgp default ipv4-unicast',
     ' bgp network import-check',
-    ...sessions.flatMap(({ domain, neighbour, remoteAs }) => [
-      ` neighbor ${neighbour} remote-as ${remoteAs}`,
+    ...(new Set(sessions.map(({ peer, domain }) => getLocalAs(peer, domain))).size > 1
+      ? [' bgp bestpath as-path multipath-relax']
+      : []),
+    // Routers are helpers by default. They keep stale routes only if the director says that it kept forwarding (RFC 4724 §4.2).
+    ...(restartTimeMs
+      ? ['', ` restart-time ${restartTimeMs / 1000}`, ' preserve-fw-state'].map(
+          (option) => ` bgp graceful-restart${option}`,
+        )
+      : []),
+    ...sessions.flatMap(({ domain, neighbour, peer }) => [
+      ` neighbor ${neighbour} remote-as ${getLocalAs(peer, domain)}`,
       ` neighbor ${neighbour} timers ${domain.keepaliveMs / 1000} ${domain.holdTimeMs / 1000}`,
       ` neighbor ${neighbour} timers connect ${BGP_CONNECT_RETRY_SECONDS}`,
       ` neighbor ${neighbour} advertisement-interval 0`,
@@ -107,6 +127,9 @@ export function renderBgpConf(
         .filter(({ parentBlocks }) => parentBlocks[0] === router && parentBlocks[1] === formatFamilyBlock(family))
         .map((a) => `  ${a.line}`),
       ...sessions.filter((s) => s.domain.family === family).map((s) => `  neighbor ${s.neighbour} activate`),
+      ...sessions
+        .filter((s) => s.domain.family === family && standby.includes(s.domain))
+        .map((s) => `  neighbor ${s.neighbour} route-map ${s.domain.name} out`),
       `  maximum-paths ${MAX_ECMP_PATHS}`,
       `  maximum-paths ibgp ${MAX_ECMP_PATHS}`,
       ' exit-address-family',

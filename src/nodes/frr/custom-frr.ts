@@ -1,11 +1,11 @@
+import { ROUTING_DAEMONS } from '../../core/model/frr.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { createDebianImage, findBuildArtifacts, getPathKind, resolveCustomBuild } from '../images/custom-build.ts';
 import { type Image, insertBelowCustomFiles, LIBRARY_CHECK_FILES } from '../images/images.ts';
-import { ROUTING_DAEMONS } from './domain.ts';
 
 /** The programs of FRR that nodes run. */
-const PROGRAMS: readonly string[] = ['mgmtd', 'zebra', 'bfdd', ...ROUTING_DAEMONS, 'vtysh'];
+const PROGRAMS: readonly string[] = ['mgmtd', 'zebra', 'staticd', 'bfdd', ...ROUTING_DAEMONS, 'vtysh'];
 /** Where a custom build is installed. The image links the standard FRR paths to it. */
 const INSTALL_FOLDER = '/opt/frr';
 /** The first version of FRR with mgmtd, through which zebra gets its configuration. */

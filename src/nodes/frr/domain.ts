@@ -1,4 +1,5 @@
-import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
+import { type BgpDomain, isBgp, isStatic, type RoutingDomain } from '../../core/model/bgp.ts';
+import type { RoutingDaemon } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRoutingDomains, getService } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -6,7 +7,7 @@ import type { OspfDomain } from '../../core/model/ospf.ts';
 
 /** The OSPF default of five seconds, capped at the hello interval. */
 export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
-  return Math.min(5000, domain.helloIntervalMs);
+  return domain.retransmitIntervalMs ?? Math.min(5000, domain.helloIntervalMs);
 }
 
 /** Returns the OSPF network type of a segment. A link with only two routers needs no designated router. */
@@ -14,17 +15,25 @@ export function getOspfNetworkType(domain: OspfDomain, segment: string): string 
   return domain.multiAccessSegments.includes(segment) ? 'broadcast' : 'point-to-point';
 }
 
-/** Returns the domains in which a node runs a routing protocol. */
-export function getNodeDomains(lab: Lab, node: LabNode): readonly RoutingDomain[] {
-  return getRoutingDomains(lab).filter((o) => [...o.members, ...o.routers].includes(node.name));
+/** Returns the domains for which a node runs FRR. */
+export function getNodeDomains(lab: Lab, { name }: LabNode): readonly RoutingDomain[] {
+  return getRoutingDomains(lab).filter((domain) => {
+    if (isStatic(domain) && !domain.bfd) return false;
+    return domain.routers.includes(name) || (domain.members.includes(name) && !(isBgp(domain) && domain.program));
+  });
 }
 
-/** The daemons of FRR that speak routing protocols. */
-export const ROUTING_DAEMONS = ['ospfd', 'ospf6d', 'bgpd'] as const;
-export type RoutingDaemon = (typeof ROUTING_DAEMONS)[number];
+export function runsFrr(lab: Lab, node: LabNode): boolean {
+  return node.frr !== undefined || getNodeDomains(lab, node).length > 0;
+}
+
+/** Returns the MED or OSPF cost with which a director announces a domain's VIPs. It is 0 unless it is a standby. */
+export function getStandbyMetric({ standbyRanks }: RoutingDomain, { name }: LabNode): number {
+  return 100 * (standbyRanks?.[name] ?? 0);
+}
 
 /** Returns the daemon that speaks a domain's protocol. */
-export function getRoutingDaemon(domain: RoutingDomain): RoutingDaemon {
+export function getRoutingDaemon(domain: BgpDomain | OspfDomain): RoutingDaemon {
   if (isBgp(domain)) return 'bgpd';
   return domain.family === 6 ? 'ospf6d' : 'ospfd';
 }
@@ -34,16 +43,6 @@ export function getRoutingDaemon(domain: RoutingDomain): RoutingDaemon {
  * `routes` (RFC 2328 §16.4) when another program serves the VIPs.
  */
 export type AnnouncementSource = 'addresses' | 'routes';
-
-/** An FRR configuration line that announces VIPs, with its enclosing blocks, outermost first. */
-export interface VipAnnouncement {
-  readonly parentBlocks: readonly string[];
-  readonly line: string;
-  /** Commands that make the director the least preferred next hop for these VIPs. */
-  readonly drainCommands: readonly string[];
-  /** Commands that restore its normal preference. */
-  readonly restoreCommands: readonly string[];
-}
 
 /** Returns the unique VIPs that a domain announces. */
 export function getDomainVips(lab: Lab, domain: RoutingDomain): readonly string[] {

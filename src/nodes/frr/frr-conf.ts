@@ -1,19 +1,17 @@
-import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
+import { basename } from 'node:path/posix';
+import { isBgp, isOspf, isStatic, type RoutingDomain } from '../../core/model/bgp.ts';
+import { announcesVip, ROUTING_DAEMONS, type RoutingDaemon, type VipAnnouncement } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram } from '../base/node-config.ts';
 import { getBgpAnnouncements, renderBfdPeers, renderBgpConf } from './bgp-conf.ts';
 import { getCustomFrrChecks, hasMgmtd } from './custom-frr.ts';
-import {
-  type AnnouncementSource,
-  getNodeDomains,
-  getRoutingDaemon,
-  ROUTING_DAEMONS,
-  type RoutingDaemon,
-  type VipAnnouncement,
-} from './domain.ts';
+import { type AnnouncementSource, getDomainVips, getNodeDomains, getRoutingDaemon, runsFrr } from './domain.ts';
 import { getOspfAnnouncements, renderOspfConf } from './ospf-conf.ts';
 import { getOspf6Announcements, renderOspf6Conf } from './ospf6-conf.ts';
+import { renderBfdProfile, renderMonitoredRoutes } from './static-conf.ts';
+import { FRR_CONF, getLoadedMarker, START_SCRIPT, START_SCRIPT_PATH } from './user-conf.ts';
 
 /** Returns a director's VIP announcements across all its domains, without duplicates. */
 export function getVipAnnouncements(lab: Lab, node: LabNode, source: AnnouncementSource): readonly VipAnnouncement[] {
@@ -29,10 +27,15 @@ function getDomainAnnouncements(
   node: LabNode,
   source: AnnouncementSource,
 ): readonly VipAnnouncement[] {
+  if (isStatic(domain)) return [];
+  if (node.frr)
+    return node.frr.announcements.filter(
+      (a) => a.daemon === getRoutingDaemon(domain) && getDomainVips(lab, domain).some((vip) => announcesVip(a, vip)),
+    );
   if (isBgp(domain)) return getBgpAnnouncements(lab, domain, source);
   return domain.family === 6
     ? getOspf6Announcements(lab, domain, node, source)
-    : getOspfAnnouncements(lab, domain, source);
+    : getOspfAnnouncements(lab, domain, node, source);
 }
 
 /** Renders a routing daemon's configuration, or returns undefined if the node does not use the daemon. */
@@ -42,9 +45,11 @@ function renderDaemonConf(
   daemon: RoutingDaemon,
   lines: readonly VipAnnouncement[],
 ): string | undefined {
-  const domains = getNodeDomains(lab, node).filter((domain) => getRoutingDaemon(domain) === daemon);
+  const domains = getNodeDomains(lab, node).filter(
+    (domain) => !isStatic(domain) && getRoutingDaemon(domain) === daemon,
+  );
   const bgp = domains.filter(isBgp);
-  const ospf = domains.flatMap((domain) => (isBgp(domain) ? [] : [domain]));
+  const ospf = domains.filter(isOspf);
   if (bgp.length > 0) return renderBgpConf(lab, node, bgp, lines);
   if (ospf.length === 0) return undefined;
   return daemon === 'ospf6d' ? renderOspf6Conf(lab, node, ospf, lines) : renderOspfConf(lab, node, ospf, lines);
@@ -66,15 +71,30 @@ function renderDaemonConfs(lab: Lab, node: LabNode, source: AnnouncementSource):
   };
 }
 
-/**
- * Configures FRR on a director or router: zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra
- * constantly logs errors.
- */
+/** Configures a node's routing: FRR if it runs there, and the ECMP hash of a router. */
 export function buildRoutingConfig(lab: Lab, node: LabNode, source: AnnouncementSource): NodeConfig {
-  const domains = getNodeDomains(lab, node);
-  if (domains.length === 0) return EMPTY_NODE_CONFIG;
-  const program = (name: string, after: readonly string[], ...extraArgs: readonly string[]): NodeProgram => ({
-    command: [
+  const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(node.name));
+  const config = runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : EMPTY_NODE_CONFIG;
+  const sysctls = isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {};
+  return { ...config, files: { ...config.files, ...sysctls } };
+}
+
+/**
+ * Configures zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra constantly logs errors. Each
+ * reads its own generated file. A user's file, and static routes, which only mgmtd accepts, are loaded from frr.conf.
+ */
+function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): NodeConfig {
+  const confs = node.frr ? {} : renderDaemonConfs(lab, node, source);
+  const routes = renderMonitoredRoutes(node);
+  const integrated = node.frr?.file ?? (routes[0] && [...routes, ...Object.values(confs)].join('\n'));
+  const others = node.frr?.daemons ?? Object.keys(confs).filter((name) => name !== 'zebra');
+  const mgmtd = hasMgmtd(lab.builds) ? ['mgmtd'] : [];
+  const daemons = ['zebra', ...(integrated ? ['staticd'] : []), ...others];
+  const files = integrated
+    ? { [FRR_CONF]: integrated }
+    : Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf]));
+  const buildProgram = (name: string): NodeProgram => {
+    const command = [
       'env',
       'LD_PRELOAD=/usr/local/lib/frrcaps.so',
       `/usr/lib/frr/${name}`,
@@ -84,40 +104,39 @@ export function buildRoutingConfig(lab: Lab, node: LabNode, source: Announcement
       'frr',
       '--log',
       'stdout',
-      ...extraArgs,
-    ],
+    ];
     // The vtysh socket.
-    ready: [`/run/frr/${name}.vty`],
-    after,
-  });
-  const usesMgmtd = hasMgmtd(lab.builds);
-  const daemon = (name: string, after: readonly string[]) => program(name, after, '-f', `/etc/frr/${name}.conf`);
-  const confs = renderDaemonConfs(lab, node, source);
-  const daemons = Object.keys(confs);
-  const zebraDependencies = usesMgmtd ? ['mgmtd'] : [];
-  const routerDomains = domains.filter((domain) => domain.routers.includes(node.name));
+    const ready = [`/run/frr/${name}.vty`];
+    if (name === 'mgmtd') return { command, ready, after: [] };
+    // zebra gets its configuration from mgmtd, the others get their interfaces and routes from zebra.
+    if (!integrated)
+      return {
+        command: [...command, '-f', `/etc/frr/${name}.conf`],
+        ready,
+        after: name === 'zebra' ? mgmtd : ['zebra'],
+      };
+    // mgmtd has zebra and staticd validate their statements, so it is configured once both are running.
+    const targets = name === 'staticd' ? [name, ...mgmtd] : [name];
+    return {
+      command: ['sh', START_SCRIPT_PATH, name, targets.join(' '), ...command],
+      ready: [getLoadedMarker(name)],
+      after: [...mgmtd, ...daemons.slice(0, daemons.indexOf(name))],
+    };
+  };
   return {
     ...EMPTY_NODE_CONFIG,
     checks: [
       ...getCustomFrrChecks(['mgmtd', ...daemons], lab.builds),
-      ...daemons.map((name) => {
-        const file = `/etc/frr/${name}.conf`;
-        return { program: name, file, command: ['vtysh', '-C', '-f', file] };
-      }),
+      ...Object.keys(files).map((file) => ({
+        program: integrated ? 'FRR' : basename(file, '.conf'),
+        file,
+        command: ['vtysh', '-C', '-f', file],
+      })),
     ],
     // bgpd listens on port 179.
-    capabilities: domains.some(isBgp) ? ['NET_BIND_SERVICE'] : [],
-    files: {
-      ...Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf])),
-      ...(routerDomains.length > 0 ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {}),
-    },
-    // zebra gets its configuration from mgmtd, the others get their interfaces and routes from zebra.
-    programs: {
-      ...(usesMgmtd ? { mgmtd: program('mgmtd', []) } : {}),
-      ...Object.fromEntries(
-        daemons.map((name) => [name, daemon(name, name === 'zebra' ? zebraDependencies : ['zebra'])]),
-      ),
-    },
+    capabilities: daemons.includes('bgpd') ? ['NET_BIND_SERVICE'] : [],
+    files: { ...files, ...(integrated && { [START_SCRIPT_PATH]: START_SCRIPT }) },
+    programs: Object.fromEntries([...mgmtd, ...daemons].map((name) => [name, buildProgram(name)])),
   };
 }
 
@@ -135,17 +154,7 @@ function renderEcmpSysctls(family: number): string {
 /** Renders bfdd.conf: one profile per domain that uses BFD, followed by the static peers. */
 function renderBfdConf(lab: Lab, node: LabNode): string {
   const domains = getNodeDomains(lab, node);
-  const profiles = domains.flatMap(({ name, bfd }) =>
-    bfd
-      ? [
-          ` profile ${name}`,
-          `  detect-multiplier ${bfd.multiplier}`,
-          `  receive-interval ${bfd.intervalMs}`,
-          `  transmit-interval ${bfd.intervalMs}`,
-          ' exit',
-        ]
-      : [],
-  );
-  const peers = domains.filter(isBgp).flatMap((domain) => renderBfdPeers(lab, node, domain));
+  const profiles = domains.flatMap(({ name, bfd }) => (bfd ? renderBfdProfile(name, bfd) : []));
+  const peers = domains.flatMap((domain) => (isOspf(domain) ? [] : renderBfdPeers(lab, node, domain)));
   return `${['bfd', ...profiles, ...peers].join('\n')}\n`;
 }

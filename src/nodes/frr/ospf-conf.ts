@@ -1,3 +1,4 @@
+import type { VipAnnouncement } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -7,8 +8,8 @@ import {
   type AnnouncementSource,
   getDomainVips,
   getOspfNetworkType,
+  getStandbyMetric,
   ospfRetransmitIntervalMs,
-  type VipAnnouncement,
 } from './domain.ts';
 import { getRouterId } from './router-id.ts';
 
@@ -45,6 +46,7 @@ export function renderOspfConf(
       ` ip ospf network ${getOspfNetworkType(domain, iface.segment)}`,
       ...(domain.bfd ? [' ip ospf bfd', ` ip ospf bfd profile ${domain.name}`] : []),
     ]),
+    ...renderStandbyCosts(announcements, 'ip ospf'),
     ROUTER_BLOCK,
     ` ospf router-id ${getRouterId(lab, node)}`,
     ' log-adjacency-changes',
@@ -53,6 +55,13 @@ export function renderOspfConf(
     ...networks,
     ...announcements.filter((a) => a.parentBlocks[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
   ].join('\n')}\n`;
+}
+
+/** Renders the costs of a standby's VIP interfaces, which are the ones to restore after draining it. */
+export function renderStandbyCosts(announcements: readonly VipAnnouncement[], keyword: string): readonly string[] {
+  return announcements.flatMap(({ restoreCommands: [block = '', line = ''] }) =>
+    line.startsWith(`${keyword} cost`) ? [block, ` ${line}`] : [],
+  );
 }
 
 export function keepsDefaultOspfTimers(throttleMs: number): boolean {
@@ -82,25 +91,28 @@ const MAX_COST = 'ip ospf cost 65535';
 export function getOspfAnnouncements(
   lab: Lab,
   domain: OspfDomain,
+  node: LabNode,
   source: AnnouncementSource,
 ): readonly VipAnnouncement[] {
-  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK)];
+  const cost = getStandbyMetric(domain, node);
+  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK, cost)];
   return getDomainVips(lab, domain).map((vip) => ({
     parentBlocks: [ROUTER_BLOCK],
     line: `network ${vip}/32 area ${domain.area}`,
     drainCommands: [VIP_INTERFACE_BLOCK, MAX_COST],
-    restoreCommands: [VIP_INTERFACE_BLOCK, `no ${MAX_COST}`],
+    restoreCommands: [VIP_INTERFACE_BLOCK, cost > 0 ? `ip ospf cost ${cost}` : `no ${MAX_COST}`],
   }));
 }
 
 /** Returns an announcement that redistributes kernel routes. */
-export function redistributeKernelRoutes(router: string): VipAnnouncement {
+export function redistributeKernelRoutes(router: string, standbyMetric: number): VipAnnouncement {
   // Metric type 1 includes the path cost, so routers prefer the nearest directors.
-  const line = 'redistribute kernel metric-type 1';
+  const statement = 'redistribute kernel metric-type 1';
+  const line = standbyMetric > 0 ? `${statement} metric ${standbyMetric}` : statement;
   return {
     parentBlocks: [router],
     line,
-    drainCommands: [router, `${line} ${MAX_METRIC}`],
+    drainCommands: [router, `${statement} ${MAX_METRIC}`],
     restoreCommands: [router, line],
   };
 }

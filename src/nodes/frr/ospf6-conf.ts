@@ -1,3 +1,4 @@
+import type { VipAnnouncement } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findSubnetLink } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -6,10 +7,10 @@ import {
   type AnnouncementSource,
   getDomainVips,
   getOspfNetworkType,
+  getStandbyMetric,
   ospfRetransmitIntervalMs,
-  type VipAnnouncement,
 } from './domain.ts';
-import { REFERENCE_BANDWIDTH_MBPS, redistributeKernelRoutes } from './ospf-conf.ts';
+import { REFERENCE_BANDWIDTH_MBPS, redistributeKernelRoutes, renderStandbyCosts } from './ospf-conf.ts';
 import { getRouterId } from './router-id.ts';
 
 const ROUTER_BLOCK = 'router ospf6';
@@ -46,6 +47,7 @@ export function renderOspf6Conf(
       ...announcements.filter((a) => a.parentBlocks[0] === block).map((a) => ` ${a.line}`),
       ' ipv6 ospf6 passive',
     ]),
+    ...renderStandbyCosts(announcements, 'ipv6 ospf6'),
     ROUTER_BLOCK,
     ` ospf6 router-id ${getRouterId(lab, node)}`,
     ' log-adjacency-changes',
@@ -66,7 +68,8 @@ export function getOspf6Announcements(
   node: LabNode,
   source: AnnouncementSource,
 ): readonly VipAnnouncement[] {
-  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK)];
+  const cost = getStandbyMetric(domain, node);
+  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK, cost)];
   const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);
   return getDomainVips(lab, domain)
     .map((vip) => findSubnetLink(node, vip)?.name ?? 'lo')
@@ -76,6 +79,6 @@ export function getOspf6Announcements(
       parentBlocks: [block],
       line: `ipv6 ospf6 area ${domain.area}`,
       drainCommands: [block, MAX_COST],
-      restoreCommands: [block, `no ${MAX_COST}`],
+      restoreCommands: [block, cost > 0 ? `ipv6 ospf6 cost ${cost}` : `no ${MAX_COST}`],
     }));
 }

@@ -1,3 +1,4 @@
+import { listNextHops } from '../../core/model/bgp.ts';
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -88,12 +89,12 @@ export function traceBlackBoxPath(
 }
 
 /**
- * Returns the preferred member of the service's VRRP instance, the first member of its routing domain, or the only
+ * Returns the preferred member of the service's VRRP instance, the first next hop of its routing domain, or the only
  * director.
  */
 function findActiveDirector(lab: Lab, service: Service): LabNode | undefined {
-  const name =
-    findVrrpInstanceByAddress(lab, service.vip)?.members[0]?.node ?? findRoutingDomain(lab, service.name)?.members[0];
+  const domain = findRoutingDomain(lab, service.name);
+  const name = findVrrpInstanceByAddress(lab, service.vip)?.members[0]?.node ?? (domain && listNextHops(domain)[0]);
   return name === undefined ? lab.nodes.find((n) => n.kind === 'director') : getNode(lab, name);
 }
 
@@ -159,7 +160,16 @@ function buildWalkthrough(
       name: 'request',
       direction: 'request',
       action: `${client.name} sends a request to ${vip}${describeVipOwner(lab, service, director)}`,
-      checks: selectChecks('vip.arp', 'ospf.nexthops', 'bgp.nexthops', 'ospf.spread', 'bgp.spread', 'service.responds'),
+      checks: selectChecks(
+        'vip.arp',
+        'ospf.nexthops',
+        'bgp.nexthops',
+        'static.nexthops',
+        'ospf.spread',
+        'bgp.spread',
+        'static.spread',
+        'service.responds',
+      ),
     },
     {
       ...pickPathFields(forwardPath),

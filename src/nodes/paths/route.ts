@@ -1,3 +1,4 @@
+import { isBgp, isStatic, listNextHops } from '../../core/model/bgp.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findEgressLink,
@@ -8,6 +9,7 @@ import {
   getLinkSegment,
   getLinks,
   getRoutingDomains,
+  getService,
   getVirtualMacs,
   hasAddress,
   type Link,
@@ -173,7 +175,10 @@ function findDynamicNextHop(
 ): NextHop | undefined {
   if (to !== vip || !active) return undefined;
   const domain = getRoutingDomains(lab).find(
-    (d) => d.routers.includes(current.name) && d.members.includes(active.name),
+    (d) =>
+      d.routers.includes(current.name) &&
+      d.services.some((s) => getService(lab, s).vip === vip) &&
+      d.members.includes(active.name),
   );
   if (!domain) return undefined;
   const shared = current.interfaces.find(
@@ -186,10 +191,13 @@ function findDynamicNextHop(
   const directorLink = findIngressLink(active, shared.segment, undefined);
   const address = directorLink?.addresses.find((a) => getAddressFamily(a.address) === family)?.address ?? '';
   let protocol = 'BGP';
-  if (!('as' in domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
-  const others = domain.members.filter((m) => m !== active.name);
-  const ecmpNote = others.length === 0 ? '' : `; the router picks one of ${domain.members.join(', ')} by hash`;
-  return { node: active, link, address, reason: `${active.name} announces ${to} via ${protocol}${ecmpNote}` };
+  if (!isBgp(domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
+  const origin = isStatic(domain)
+    ? `the static route to ${to} goes via ${address}`
+    : `${active.name} announces ${to} via ${protocol}`;
+  const nextHops = listNextHops(domain);
+  const ecmpNote = nextHops.length > 1 ? `; the router picks one of ${nextHops.join(', ')} by hash` : '';
+  return { node: active, link, address, reason: `${origin}${ecmpNote}` };
 }
 
 /**

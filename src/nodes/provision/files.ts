@@ -67,7 +67,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
       ...(stack.addresses ? l.addresses.map((a) => buildAddressCommand(a.address, a.prefix, l.name)) : []),
     ]),
     ...config.ip,
-    ...(stack.addresses ? node.routes.map(buildRouteCommand) : []),
+    ...(stack.addresses ? node.routes.filter(({ bfd }) => !bfd).map(buildRouteCommand) : []),
   ];
   return {
     ...config.files,
@@ -175,6 +175,7 @@ function getIpv6LinkSysctls(links: KernelNetworkScope['links']): Readonly<Record
 }
 
 function buildRouteCommand(route: Route): string {
+  if (route.gateways) return `route replace ${route.to} ${route.gateways.map((via) => `nexthop via ${via}`).join(' ')}`;
   const nextHop = `${route.via ? ` via ${route.via}` : ''}${route.dev ? ` dev ${route.dev}` : ''}`;
   return `route replace ${nextHop === '' ? 'blackhole ' : ''}${route.to}${nextHop}`;
 }

@@ -1,8 +1,9 @@
 import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
+import { isBgp, isOspf, listNextHops, listStandbys, type RoutingDomain } from '../../core/model/bgp.ts';
 import { findNodeByAddress, getAddressFamily } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { getDomainVips } from '../../nodes/frr/domain.ts';
 import { keepsDefaultOspfTimers } from '../../nodes/frr/ospf-conf.ts';
 import { hasNextHops } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -46,7 +47,7 @@ export function hasPendingLsas(neighbours: string): boolean {
  * again seconds later when MinLSArrival makes the router drop an update (RFC 2328 §13, step 5a).
  */
 async function waitForLsaExchange(testbed: Testbed, domain: RoutingDomain, timeoutMs: number): Promise<void> {
-  if (isBgp(domain) || domain.family !== 4 || !keepsDefaultOspfTimers(domain.throttleMs)) return;
+  if (!isOspf(domain) || domain.family !== 4 || !keepsDefaultOspfTimers(domain.throttleMs)) return;
   const read = (node: string) => testbed.run(node, ['vtysh', '-c', 'show ip ospf neighbor']);
   // Starting vtysh takes a guest as long as several seconds of waiting do.
   const intervalMs = testbed.clock.isVirtual ? 2500 : 500;
@@ -58,7 +59,7 @@ async function waitForLsaExchange(testbed: Testbed, domain: RoutingDomain, timeo
 }
 
 /**
- * Waits for routes to all directors, then for BFD. A new session sends once a second until its timers are negotiated
+ * Waits for the routes of all directors, then for BFD. A new session sends once a second until its timers are negotiated
  * (RFC 5880 §6.8.3), and a peer that responded to the old session first waits for it to time out.
  */
 export async function waitForRoutingSessions(
@@ -68,7 +69,16 @@ export async function waitForRoutingSessions(
 ): Promise<void> {
   const { bfd, members } = domain;
   if (testbed.recording.entries('fault').length > 0) await waitForLsaExchange(testbed, domain, timeoutMs);
-  const hasRoutes = await testbed.waitUntil((r) => hasNextHops(r, domain, members), timeoutMs + SCHEDULING_MARGIN_MS);
+  const hasRoutes = await testbed.waitUntil(
+    (r) => hasNextHops(r, domain, listNextHops(domain)),
+    timeoutMs + SCHEDULING_MARGIN_MS,
+  );
+  if (hasRoutes && listStandbys(domain)[0])
+    await testbed.poll(
+      async () => (await findSilentStandbys(testbed, domain)).length === 0,
+      timeoutMs + SCHEDULING_MARGIN_MS,
+      500,
+    );
   if (!hasRoutes || !bfd) return;
   const isNegotiated = async () =>
     (await readBfdSessions(testbed, domain)).every((sessions) =>
@@ -86,6 +96,80 @@ export function createBfdAction(domain: RoutingDomain, routeTimeoutMs?: number) 
       return readBfdSessions(testbed, domain);
     },
   };
+}
+
+const BGP_PATHS = z.object({
+  paths: z
+    .array(
+      z.object({
+        valid: z.boolean().optional(),
+        stale: z.boolean().optional(),
+        peer: z.object({ peerId: z.string() }),
+      }),
+    )
+    .default([]),
+});
+
+/** Returns whether the routers have a route to a VIP from a director, although they may not use it. */
+async function hasLearnedRoute(
+  testbed: Testbed,
+  domain: RoutingDomain,
+  director: string,
+  vip: string,
+): Promise<boolean> {
+  const show = (node: string, ...topics: string[]) =>
+    testbed.run(node, ['vtysh', ...topics.flatMap((topic) => ['-c', `show ${topic}`])]);
+  if (isOspf(domain)) {
+    // Neighbours in the state Full have each other's LSAs (RFC 2328 §10.1).
+    const topics =
+      domain.family === 4
+        ? ['ip ospf neighbor', 'ip ospf database router self-originate', 'ip ospf database external self-originate']
+        : ['ipv6 ospf6 neighbor', 'ipv6 ospf6 database self-originated detail'];
+    const words = (await show(director, ...topics).catch(() => '')).split(/[\s/]+/);
+    return words.includes(vip) && words.filter((word) => word === 'Full').length >= domain.routers.length;
+  }
+  if (!isBgp(domain)) return true;
+  const hasPath = async (router: string) => {
+    const route = parseJsonWithSchema(
+      BGP_PATHS,
+      await show(router, `bgp ipv${domain.family} unicast ${vip}/${domain.family === 4 ? 32 : 128} json`),
+    );
+    if (!route) throw new ObservationError(`could not parse the BGP routes of ${router}`);
+    return route.paths.some(
+      ({ valid, stale, peer }) => valid && !stale && findNodeByAddress(testbed.lab, peer.peerId)?.name === director,
+    );
+  };
+  return (await Promise.all(domain.routers.map(hasPath))).every(Boolean);
+}
+
+/** Returns the standbys that could not take over, because they do not announce every VIP. */
+async function findSilentStandbys(testbed: Testbed, domain: RoutingDomain): Promise<readonly string[]> {
+  const results = listStandbys(domain).map(async (name) => {
+    const learned = await Promise.all(
+      getDomainVips(testbed.lab, domain).map((vip) => hasLearnedRoute(testbed, domain, name, vip)),
+    );
+    return learned.every(Boolean) ? [] : name;
+  });
+  return (await Promise.all(results)).flat();
+}
+
+/** Lists the standbys that announce nothing, optionally after waiting for the routes to return. */
+export function createStandbyAction(domain: RoutingDomain, routeTimeoutMs?: number): Action<readonly string[]> {
+  return {
+    name: `standbys of ${domain.name}`,
+    run: async (testbed) => {
+      if (routeTimeoutMs !== undefined) await waitForRoutingSessions(testbed, domain, routeTimeoutMs);
+      return findSilentStandbys(testbed, domain);
+    },
+  };
+}
+
+/** Returns the actions that read what the next hops do not show: BFD sessions and standbys. */
+export function listSessionActions(domain: RoutingDomain, routeTimeoutMs?: number): readonly Action[] {
+  return [
+    ...(domain.bfd ? [createBfdAction(domain, routeTimeoutMs)] : []),
+    ...(listStandbys(domain)[0] ? [createStandbyAction(domain, routeTimeoutMs)] : []),
+  ];
 }
 
 export function createUpdateDelayAction(node: string, domain: RoutingDomain): Action<number> {

@@ -55,7 +55,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^vip\.arp|^arp\./, explainArpReplies],
   [/\.lip$/, onDirectors('address', 'dpvs-network', 'link'), onAnyNode('duplicate-address')],
   [
-    /^(ospf|bgp)\.|\.nexthops$/,
+    /^(ospf|bgp|static)\.|\.nexthops$/,
     explainMissingNextHop,
     onAnyNode('routing'),
     onDirectors('program', 'link', 'address', 'firewall'),

@@ -1,6 +1,6 @@
 // Budgets for the timers of one protocol: VRRP, OSPF, BGP and BFD. service-budget.ts combines them for a service.
 
-import { isBgp, type RoutingDomain } from '../../core/model/bgp.ts';
+import { isBgp, isOspf, isStatic, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import type { HealthCheck } from '../../core/model/health.ts';
@@ -8,6 +8,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
   findVrrpInstanceByAddress,
+  getRoutingDomains,
   getServiceVrrpInstances,
   getVrrpMember,
 } from '../../core/model/lookup.ts';
@@ -26,7 +27,7 @@ import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { getPossibleSuccessors, type VrrpFailover, type Withdrawal } from '../../nodes/faults/failovers.ts';
 import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
 import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/bgp-conf.ts';
-import { getRoutingDaemon, ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
+import { ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
 import { extraWarmupMs, getServerRecoveryBudget, maxRecoveryAfterPartitionMs } from './health-budget.ts';
 
 /**
@@ -75,6 +76,8 @@ export function addBudgets(first: Budget | undefined, second: Budget): Budget {
 
 /** Milliseconds until BGP tries to connect for the first time (FRR's bgpd, BGP_INIT_START_TIMER). */
 const BGP_START_MS = 1000;
+/** A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). */
+const BFD_STARTUP_MS = 3000;
 
 /**
  * Returns how long two connected neighbours can take to exchange routes.
@@ -83,12 +86,13 @@ const BGP_START_MS = 1000;
  * BGP: two start and connect attempts, because bgpd closes both connections after a collision (RFC 4271 §6.8).
  */
 export function getAdjacencyBudget(domain: RoutingDomain): Budget {
+  if (isStatic(domain)) return createBudget('BFD session', domain.bfd ? BFD_STARTUP_MS : 0);
   if (isBgp(domain)) {
-    const connectMs = BGP_CONNECT_RETRY_SECONDS * 1000;
-    return {
+    const connectMs = domain.connectRetryMs ?? BGP_CONNECT_RETRY_SECONDS * 1000;
+    return addBudgets(domain.startDelayMs ? createBudget('route-map delay', domain.startDelayMs) : undefined, {
       ms: 2 * (BGP_START_MS + connectMs),
       description: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
-    };
+    });
   }
   const helloMs = domain.helloIntervalMs;
   const retransmitMs = ospfRetransmitIntervalMs(domain);
@@ -105,13 +109,19 @@ export function getAdjacencyBudget(domain: RoutingDomain): Budget {
  * (bgp_process_queue_init), and zebra for 10 ms (ZEBRA_RIB_PROCESS_HOLD_TIME).
  */
 export function getPropagationBudget(domain: RoutingDomain): Budget {
-  return isBgp(domain)
-    ? { ms: 110, description: 'BGP update 110 ms' }
-    : { ms: 2 * domain.throttleMs, description: `LSA and SPF throttle 2 × ${formatMs(domain.throttleMs)}` };
+  if (isOspf(domain))
+    return { ms: 2 * domain.throttleMs, description: `LSA and SPF throttle 2 × ${formatMs(domain.throttleMs)}` };
+  if (isStatic(domain)) return createBudget('route update', 10);
+  const { advertisementIntervalMs: intervalMs } = domain;
+  return addBudgets(
+    intervalMs ? createBudget('advertisement interval', intervalMs) : undefined,
+    createBudget('BGP update', 110),
+  );
 }
 
-/** Returns how long a neighbour that falls silent counts as alive. */
-function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget {
+/** Returns how long a neighbour that falls silent counts as alive, apart from BFD. Undefined for static routes. */
+function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget | undefined {
+  if (isStatic(domain)) return undefined;
   return isBgp(domain)
     ? createBudget('hold time', domain.holdTimeMs)
     : createBudget('dead interval', domain.deadIntervalMs);
@@ -155,34 +165,42 @@ export function minFailureDetectionMs(lab: Lab, service: Service): number {
   return Math.min(
     ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),
     ...(domain
-      ? [getNeighbourTimeoutBudget(domain).ms, ...(domain.bfd ? [domain.bfd.multiplier * domain.bfd.intervalMs] : [])]
+      ? [
+          getNeighbourTimeoutBudget(domain)?.ms ?? Infinity,
+          ...(domain.bfd ? [domain.bfd.multiplier * domain.bfd.intervalMs] : []),
+        ]
       : []),
   );
 }
 
 /** Returns how long a lab's slowest health check, VRRP tracker or routing timer can take to react to a failure. */
-export function maxFailureDetectionMs({ services, vrrp, ospf, bgp = [] }: Lab): number {
+export function maxFailureDetectionMs(lab: Lab): number {
+  const { services, vrrp } = lab;
   const electionsMs = vrrp.map((v) => (v.trackerDelayMs ?? 0) + masterDownIntervalMs(v, 1));
   return Math.max(
     getSlowestBudget(services, getSilentServerBudget)?.ms ?? 0,
     ...electionsMs,
-    ...[...ospf, ...bgp].map((domain) => getNeighbourTimeoutBudget(domain).ms),
+    ...getRoutingDomains(lab).map(
+      (domain) =>
+        getNeighbourTimeoutBudget(domain)?.ms ?? (domain.bfd ? domain.bfd.multiplier * domain.bfd.intervalMs : 0),
+    ),
   );
 }
 
 /** ospfd updates external routes this long after an SPF run, whatever its throttle (FRR, OSPF_ASE_CALC_INTERVAL). */
 const EXTERNAL_ROUTE_CALCULATION = createBudget('external route calculation', 1000);
 
-function getRouteRemovalBudget({ domain, notified, detectedByBfd, redistributes }: Withdrawal): Budget {
+function getRouteRemovalBudget({ domain, notified, detectedByBfd, redistributes, restartTimeMs }: Withdrawal): Budget {
   const { bfd } = domain;
-  const propagation = getPropagationBudget(domain);
+  const retention = restartTimeMs ? createBudget('restart time', restartTimeMs) : undefined;
+  const propagation = addBudgets(retention, getPropagationBudget(domain));
   if (notified) return propagation;
   const detection =
     bfd && detectedByBfd
       ? { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` }
       : getNeighbourTimeoutBudget(domain);
   const removal = addBudgets(detection, propagation);
-  const isExternal = redistributes && getRoutingDaemon(domain) === 'ospfd';
+  const isExternal = redistributes && isOspf(domain) && domain.family === 4;
   return isExternal ? addBudgets(removal, EXTERNAL_ROUTE_CALCULATION) : removal;
 }
 

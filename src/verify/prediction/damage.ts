@@ -19,7 +19,12 @@ import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { AllowedOutage, FaultStep } from '../../core/model/step.ts';
 import { getServiceOutage, isSelected } from '../../core/model/step.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { findMasterlessInstances, findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
+import {
+  findMasterlessInstances,
+  findSplitBrainInstances,
+  isOfStandby,
+  type Withdrawal,
+} from '../../nodes/faults/failovers.ts';
 import {
   affectsOnlyRealServer,
   isNodeResponsive,
@@ -34,6 +39,7 @@ import {
   getFirstHealthCheckBudget,
   getHandoverBudget,
   getLongerBudget,
+  getPropagationBudget,
   getTakeoverBudget,
   getTrackerBudget,
   getWithdrawalBudget,
@@ -137,7 +143,9 @@ function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Servic
     !(isVirtualService(service) && service.expiresQuiescent);
   const isServer =
     getRealServers(service).some((r) => r.node === fault.node) && getNode(lab, fault.node).kind !== 'director';
-  return withdrawals.some((w) => w.domain.services.includes(service.name)) || (isServer && !isDrained);
+  return (
+    withdrawals.some((w) => w.domain.services.includes(service.name) && !isOfStandby(w)) || (isServer && !isDrained)
+  );
 }
 
 /** `phase` is one that injects a fault. `until-healed` applies once all faults of the step are active. */
@@ -217,7 +225,7 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
   ];
   const budgets = [
     ...takeovers.map((takeover) => (firstCheck ? addBudgets(takeover, firstCheck) : takeover)),
-    ...withdrawals.filter(({ domain }) => domain.services.includes(service.name)).map(getWithdrawalBudget),
+    ...withdrawals.filter(({ domain }) => domain.services.includes(service.name)).map(getRoutingOutageBudget),
     ...(isBondMember(lab, fault) ? [BOND_FAILOVER] : []),
   ];
   if (
@@ -233,6 +241,11 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
   const isMasterless = instances.some((vrrp) => findMasterlessInstances(lab, fault).includes(vrrp));
   const isIdle = instances.length > 0 && instances.every((vrrp) => isBackup(vrrp, fault.node));
   return isIdle && isHarmlessOnBackup && !isMasterless ? createZeroBudget('a backup carries no traffic') : undefined;
+}
+
+function getRoutingOutageBudget(withdrawal: Withdrawal): Budget {
+  if (isOfStandby(withdrawal)) return createZeroBudget('a standby carries no traffic');
+  return withdrawal.keepsForwarding ? getPropagationBudget(withdrawal.domain) : getWithdrawalBudget(withdrawal);
 }
 
 /** Returns the allowed outage when a fault is healed. Undefined if it depends on the timers of the user's programs. */

@@ -75,7 +75,14 @@ export function withoutDisabledParts(lab: Lab, { fault, withdrawals }: Phase): L
     const disabled = listDisabledServers(lab, service, fault);
     return { ...service, realServers: service.realServers.filter((r) => !disabled.includes(r)) };
   });
-  return { ...lab, vrrp, ospf: lab.ospf.map(reduce), bgp: (lab.bgp ?? []).map(reduce), services };
+  return {
+    ...lab,
+    vrrp,
+    ospf: lab.ospf.map(reduce),
+    bgp: (lab.bgp ?? []).map(reduce),
+    staticDomains: (lab.staticDomains ?? []).map(reduce),
+    services,
+  };
 }
 
 /** Returns the nodes that a fault acts on. */

@@ -1,8 +1,15 @@
+import { listNextHops, listStandbys, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
 import type { Fault } from '../../core/model/fault.ts';
 import type { HealthTimers } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import {
+  getDirectors,
+  getNode,
+  getPreferredMasters,
+  getRoutingDomains,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
 import { parseRealServerKey } from '../../core/model/real-server-key.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Expectation } from '../../core/model/step.ts';
@@ -14,6 +21,7 @@ import {
   findMasterlessInstances,
   findSplitBrainInstances,
   getPossibleSuccessors,
+  isOfStandby,
 } from '../../nodes/faults/failovers.ts';
 import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
 import { listDisabledServers, losesQuorum } from '../../nodes/faults/server-effects.ts';
@@ -44,6 +52,11 @@ export function predictServerRemovals({ lab, step, fault }: Phase): readonly Ser
   });
 }
 
+/** Returns the standbys that become next hops in place of a director. */
+function listSuccessors(domains: readonly RoutingDomain[], node: string): readonly string[] {
+  return domains.flatMap((domain) => listNextHops(domain, node).filter((name) => listStandbys(domain).includes(name)));
+}
+
 /** Returns the transitions that can occur for as long as a fault is active, or until the lab has settled without it. */
 export function listLastingTransitions(phase: Phase): readonly TransitionPattern[] {
   const { lab, fault } = phase;
@@ -60,7 +73,9 @@ export function listLastingTransitions(phase: Phase): readonly TransitionPattern
     return [
       ...(isOnAnyPath ? ([{ signal: 'weight' }, { signal: 'nexthop' }] as const) : []),
       { signal: 'weight', director: node },
-      ...(phase.withdrawals[0] ? [] : [{ signal: 'nexthop', director: node } as const]),
+      ...(phase.withdrawals[0] ? [] : [node, ...listSuccessors(getRoutingDomains(lab), node)]).map(
+        (director) => ({ signal: 'nexthop', director }) as const,
+      ),
       ...flapping.map(
         (s) => ({ signal: 'weight', subject: s.name, ...(!losesQuorum(s, node) && { server: node }) }) as const,
       ),
@@ -82,7 +97,13 @@ export function listPermittedTransitions(phase: Phase): readonly TransitionPatte
     // Quorum commands can withdraw a VIP on every director.
     ...(affected.some((s) => s.quorum) ? [{ signal: 'nexthop' } as const] : []),
     // A route can return on the LSA from before a restart, and vanish once more.
-    ...withdrawals.map(({ from }) => ({ signal: 'nexthop', director: from, ...(!heals && { isUp: false }) }) as const),
+    ...listSuccessors(
+      withdrawals.map((w) => w.domain),
+      fault.node,
+    ).map((director) => ({ signal: 'nexthop', director, ...(!heals && { isUp: true }) }) as const),
+    ...withdrawals
+      .filter((w) => !isOfStandby(w))
+      .map(({ from }) => ({ signal: 'nexthop', director: from, ...(!heals && { isUp: false }) }) as const),
     ...listExpectedTransitions(
       lab,
       [...step.during, ...step.healed].filter((e) => !isPredicted(phase, e)),
@@ -182,7 +203,11 @@ export function getObservationMs(phase: Phase): number {
   const timeouts = lab.services.flatMap(({ health }) =>
     health && !isPredicted && !heals && canFailHealthCheck(lab, fault, health) ? getSilentServerBudget(health).ms : [],
   );
-  return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...elections, ...lastChecks, ...timeouts);
+  // No route changes when the routers notice that a standby has failed.
+  const unseen = withdrawals
+    .filter((w) => !heals && isOfStandby(w))
+    .map((w) => Math.max(WATCH_MS, getWithdrawalBudget(w).ms));
+  return Math.max(isPredicted || heals ? 0 : WATCH_MS, ...unseen, ...elections, ...lastChecks, ...timeouts);
 }
 
 /** Enough for neighbour discovery, the TCP and TLS handshakes, a login and a request. */

@@ -19,7 +19,7 @@ import {
   createSyncAction,
   mayNeedHandOver,
 } from '../actions/prepare-fault.ts';
-import { createBfdAction } from '../actions/routing.ts';
+import { listSessionActions } from '../actions/routing.ts';
 import {
   countHeldConnections,
   createSettleAction,
@@ -179,14 +179,14 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     !phase.active[0] &&
     getNode(lab, fault.node).kind === 'director' &&
     (failovers[0] || ['kill', 'stop'].includes(fault.kind));
-  const bfd = withdrawals.flatMap((w) =>
-    heals && w.domain.bfd ? createBfdAction(w.domain, getRouteRecoveryBudget(w).ms) : [],
+  const sessions = withdrawals.flatMap((w) =>
+    heals ? listSessionActions(w.domain, getRouteRecoveryBudget(w).ms) : [],
   );
   const effect: Prerequisite = { id: 'fault.effect', subject: fault.text, mustPass: true };
   const change = {
     waitingFor: describeWait(phase),
     requires: heals ? [effect] : [],
-    actions: [createProbeStartAction(lab, plan), ...planChange(phase), ...bfd],
+    actions: [createProbeStartAction(lab, plan), ...planChange(phase), ...sessions],
     checks: [...(heals ? [] : [buildEffectCheck(phase)]), ...withPrerequisites([effect], buildTransitionChecks(phase))],
   };
   const consequences: readonly Stage[] = [

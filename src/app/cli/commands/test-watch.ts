@@ -87,6 +87,7 @@ function listLabFiles(lab: Lab): readonly string[] {
   );
   const files = lab.nodes.flatMap((n) => [
     n.keepalived,
+    n.frr?.file,
     n.setup,
     n.dpvsConf,
     ...Object.values(n.files),

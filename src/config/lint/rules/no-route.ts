@@ -19,6 +19,7 @@ function hasOnlyDeclaredRoutes(lab: Lab, name: string): boolean {
     !node.manual &&
     node.setup === undefined &&
     node.keepalived === undefined &&
+    node.frr === undefined &&
     node.container === undefined &&
     !getRoutingDomains(lab).some((d) => d.routers.includes(name))
   );

@@ -140,7 +140,8 @@ function describeDeviceProblems({ name, mtu }: Device, states: readonly LinkStat
   return mtu === undefined || state.mtu === mtu ? [] : [`${name} has MTU ${state.mtu}`];
 }
 
-function describeRouteProblems({ to, via, dev }: Route, output: string): readonly string[] {
+function describeRouteProblems({ to, via, dev, gateways }: Route, output: string): readonly string[] {
+  if (gateways) return gateways.flatMap((gateway) => describeRouteProblems({ to, via: gateway }, output));
   if (!via && !dev) return output.startsWith('blackhole') ? [] : [`no route to ${to}`];
   const nextHop = via ? `via ${via}` : `dev ${dev}`;
   const exists = ` ${output.replaceAll('\n', ' ')} `.includes(` ${nextHop} `);

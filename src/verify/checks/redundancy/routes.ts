@@ -1,5 +1,5 @@
 import type { RoutingDomain } from '../../../core/model/bgp.ts';
-import { isBgp } from '../../../core/model/bgp.ts';
+import { isBgp, isOspf, isStatic, listNextHops, listStandbys } from '../../../core/model/bgp.ts';
 import type { Budget } from '../../../core/model/check-summary.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Fault } from '../../../core/model/fault.ts';
@@ -9,12 +9,17 @@ import type { Bfd } from '../../../core/model/ospf.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/list.ts';
-import type { Withdrawal } from '../../../nodes/faults/failovers.ts';
+import { isOfStandby, type Withdrawal } from '../../../nodes/faults/failovers.ts';
 import { getDomainVips } from '../../../nodes/frr/domain.ts';
 import type { Action } from '../../actions/action.ts';
 import { createHealAction, createInjectAction } from '../../actions/faults.ts';
 import { sendFromClients } from '../../actions/requests.ts';
-import { createBfdAction, createUpdateDelayAction } from '../../actions/routing.ts';
+import {
+  createBfdAction,
+  createStandbyAction,
+  createUpdateDelayAction,
+  listSessionActions,
+} from '../../actions/routing.ts';
 import { countAvailableClients, hasCustomEcmpHash } from '../../analysis/client-addresses.ts';
 import { findLocalConnections } from '../../analysis/connection-attribution.ts';
 import { getVipRoutes, hasNextHops } from '../../analysis/directors.ts';
@@ -31,7 +36,8 @@ import { minSamplesToReachAll } from '../scheduling/probability.ts';
 import { evaluateTimer } from '../tolerance.ts';
 
 /** Returns the protocol name that prefixes check IDs. */
-function getRoutingProtocol(domain: RoutingDomain): 'ospf' | 'bgp' {
+function getRoutingProtocol(domain: RoutingDomain): 'ospf' | 'bgp' | 'static' {
+  if (isStatic(domain)) return 'static';
   return isBgp(domain) ? 'bgp' : 'ospf';
 }
 
@@ -57,6 +63,29 @@ function requireBfd(recording: Recording, domain: RoutingDomain, routes: Evaluat
     ...routes,
     verdict: peers.every((up) => domain.members.every((name) => up.includes(name))) ? routes.verdict : 'failed',
     actual: [routes.actual, ...peers.map((up) => `BFD with ${up.join(', ') || 'no director'}`)].join(', '),
+  };
+}
+
+/** Adds the conditions that the next hops do not show: BFD sessions are up, and standbys announce the VIPs. */
+function requireSessions(recording: Recording, domain: RoutingDomain, routes: Evaluation): Evaluation {
+  const result = requireBfd(recording, domain, routes);
+  const silent = listStandbys(domain)[0] ? recording.result(createStandbyAction(domain)).value : [];
+  return silent[0]
+    ? { ...result, verdict: 'failed', actual: `${result.actual}; no route from the standby ${formatList(silent)}` }
+    : result;
+}
+
+function buildNextHopsCheck(lab: Lab, domain: RoutingDomain, id: Check['id']): Check {
+  const standbys = listStandbys(domain);
+  return {
+    id,
+    subject: domain.name,
+    expected: `${describeExpectedRoutes(lab, domain, listNextHops(domain))}${standbys[0] ? `, with ${formatList(standbys)} on standby` : ''}`,
+    evaluate: (recording) =>
+      requireSessions(recording, domain, {
+        verdict: passIf(hasNextHops(recording, domain, listNextHops(domain))),
+        actual: describeRoutes(recording, domain),
+      }),
   };
 }
 
@@ -95,8 +124,7 @@ export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdra
   const { domain, from } = withdrawal;
   const inject = createInjectAction(fault);
   const budget = { ...getWithdrawalBudget(withdrawal), minMs: minWithdrawalMs(fault, withdrawal) };
-  const remaining = domain.members.filter((name) => name !== from);
-  const check = buildConvergenceCheck(lab, withdrawal, remaining, inject, budget);
+  const check = buildConvergenceCheck(lab, withdrawal, listNextHops(domain, from), inject, budget);
   return {
     ...check,
     id: 'failover.nexthops',
@@ -108,11 +136,16 @@ export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdra
 }
 
 /** Returns how long the routers must keep a director that falls silent just before its next hello is due. */
-function minWithdrawalMs({ kind }: Fault, { domain, notified, dataPlane }: Withdrawal): number {
+function minWithdrawalMs(
+  { kind }: Fault,
+  { domain, notified, dataPlane, restartTimeMs = 0, keepsForwarding }: Withdrawal,
+): number {
   const { bfd } = domain;
+  if (keepsForwarding && !bfd) return restartTimeMs;
   // Other faults can reach the routers sooner, as a lost carrier or a closed BGP or BFD session.
   const isSilent = ['pause', 'hang', 'mute'].includes(kind) || (kind === 'kill' && !bfd && !isBgp(domain));
   if (!isSilent || notified || dataPlane) return 0;
+  if (isStatic(domain)) return bfd ? (bfd.multiplier - 1) * bfd.intervalMs : 0;
   const timeoutMs = isBgp(domain)
     ? domain.holdTimeMs - domain.keepaliveMs
     : domain.deadIntervalMs - domain.helloIntervalMs;
@@ -122,30 +155,22 @@ function minWithdrawalMs({ kind }: Fault, { domain, notified, dataPlane }: Withd
 /** Checks that the routers use a recovered director again on time. */
 export function buildRouteRecoveryCheck(lab: Lab, fault: Fault, withdrawal: Withdrawal): Check {
   const { domain } = withdrawal;
+  if (isOfStandby(withdrawal)) return buildNextHopsCheck(lab, domain, 'return.nexthops');
   const budget = getRouteRecoveryBudget(withdrawal);
-  const check = buildConvergenceCheck(lab, withdrawal, domain.members, createHealAction(fault), budget);
-  return { ...check, id: 'return.nexthops', evaluate: (r) => requireBfd(r, domain, check.evaluate(r)) };
+  const check = buildConvergenceCheck(lab, withdrawal, listNextHops(domain), createHealAction(fault), budget);
+  return { ...check, id: 'return.nexthops', evaluate: (r) => requireSessions(r, domain, check.evaluate(r)) };
 }
 
 /** Checks a converged domain: its next hops, and the timers that failover budgets depend on. */
 export function planRoutingChecks(lab: Lab, domain: RoutingDomain): Stage {
   const { bfd, members, routers } = domain;
-  const nodes = filterNodesWithLabTimers(lab, [...members, ...routers]);
+  const speakers = isBgp(domain) && domain.program ? routers : [...members, ...routers];
+  const nodes = isStatic(domain) ? [] : filterNodesWithLabTimers(lab, speakers);
   const directors = filterNodesWithLabTimers(lab, members);
-  const nextHops: Check = {
-    id: `${getRoutingProtocol(domain)}.nexthops`,
-    subject: domain.name,
-    expected: describeExpectedRoutes(lab, domain, members),
-    evaluate: (recording) =>
-      requireBfd(recording, domain, {
-        verdict: passIf(hasNextHops(recording, domain, members)),
-        actual: describeRoutes(recording, domain),
-      }),
-  };
   return {
-    actions: [...nodes.map((node) => createUpdateDelayAction(node, domain)), ...(bfd ? [createBfdAction(domain)] : [])],
+    actions: [...nodes.map((node) => createUpdateDelayAction(node, domain)), ...listSessionActions(domain)],
     checks: [
-      nextHops,
+      buildNextHopsCheck(lab, domain, `${getRoutingProtocol(domain)}.nexthops`),
       ...(bfd && directors.length > 0 ? [buildBfdCheck(domain, bfd, directors)] : []),
       ...(nodes.length > 0 ? [buildUpdateDelayCheck(domain, nodes)] : []),
     ],
@@ -163,11 +188,11 @@ function filterNodesWithLabTimers(lab: Lab, names: readonly string[]): readonly 
 }
 
 function buildUpdateDelayCheck(domain: RoutingDomain, nodes: readonly string[]): Check {
-  const maxDelayMs = isBgp(domain) ? 0 : domain.throttleMs;
+  const maxDelayMs = isOspf(domain) ? domain.throttleMs : (isBgp(domain) && domain.advertisementIntervalMs) || 0;
   return {
     id: `${getRoutingProtocol(domain)}.pace`,
     subject: domain.name,
-    expected: `${formatList(nodes)} ${isBgp(domain) ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`,
+    expected: `${formatList(nodes)} ${isBgp(domain) && maxDelayMs === 0 ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`,
     evaluate: (recording) => {
       const delayMs = (node: string) => recording.result(createUpdateDelayAction(node, domain)).value;
       return {
@@ -203,7 +228,7 @@ function buildBfdCheck(domain: RoutingDomain, bfd: Bfd, directors: readonly stri
  * come from many addresses, and there are enough of them to rule out chance.
  */
 export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualService): Stage {
-  const count = minSamplesToReachAll(domain.members.map(() => 1));
+  const count = minSamplesToReachAll(listNextHops(domain).map(() => 1));
   const clients = countAvailableClients(lab, service, count);
   const send: Action<RequestBatch> = {
     name: 'send requests over every route',
@@ -212,7 +237,7 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualS
   const check: Check = {
     id: `${getRoutingProtocol(domain)}.spread`,
     subject: service.name,
-    expected: `connections are spread over ${formatList(domain.members)}, and all succeed`,
+    expected: `connections are spread over ${formatList(listNextHops(domain))}, and all succeed`,
     evaluate: (recording) => {
       const batch = recording.result(send).value;
       const traffic = readTraffic(recording, service, [batch]);

@@ -4,7 +4,7 @@ import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/list.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { VrrpFailover } from '../../../nodes/faults/failovers.ts';
-import { findSplitBrainInstances, getPossibleSuccessors } from '../../../nodes/faults/failovers.ts';
+import { findSplitBrainInstances, getPossibleSuccessors, isOfStandby } from '../../../nodes/faults/failovers.ts';
 import type { Action } from '../../actions/action.ts';
 import { createChangeAction } from '../../actions/faults.ts';
 import { createRestartWaitAction } from '../../actions/prepare-fault.ts';
@@ -58,9 +58,9 @@ export function buildTransitionChecks(phase: Phase): readonly Check[] {
     ...(heals
       ? failovers.filter(({ failsBack }) => failsBack).flatMap(buildFailback)
       : failovers.flatMap(buildTakeover)),
-    ...withdrawals.map((withdrawal) =>
-      (heals ? buildRouteRecoveryCheck : buildWithdrawalCheck)(lab, fault, withdrawal),
-    ),
+    ...withdrawals
+      .filter((withdrawal) => heals || !isOfStandby(withdrawal))
+      .map((withdrawal) => (heals ? buildRouteRecoveryCheck : buildWithdrawalCheck)(lab, fault, withdrawal)),
     ...(heals
       ? []
       : findSplitBrainInstances(lab, fault).map((vrrp) => buildSplitBrainCheck(vrrp, listFaultNodes(fault), change))),

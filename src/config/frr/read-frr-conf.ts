@@ -1,0 +1,272 @@
+// Reads what the topology and the predictions need from a frr.conf. FRR validates the file itself when it loads it.
+// The defaults are those of FRR 10.3 (bgpd/bgp_vty.h, lib/libospf.h, bfdd/bfd.h).
+
+import type { FrrAnnouncement, RoutingDaemon } from '../../core/model/frr.ts';
+import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { hasStatement, matchLast, parseStatements, readNumber, type Statement } from './statements.ts';
+
+/** The settings of the default VRF. */
+export interface FrrConfig {
+  /** The daemons that it needs besides mgmtd, zebra and staticd, in starting order. */
+  readonly daemons: readonly string[];
+  readonly localAs: number | undefined;
+  readonly neighbours: readonly BgpNeighbour[];
+  /** The `network` statements of OSPFv2. */
+  readonly ospfNetworks: readonly { readonly prefix: string; readonly area: string }[];
+  readonly interfaces: readonly { readonly name: string; readonly addresses: readonly string[] }[];
+  /** The interfaces that have OSPF settings. */
+  readonly ospfInterfaces: readonly OspfInterface[];
+  readonly staticRoutes: readonly StaticRoute[];
+  readonly announcements: readonly FrrAnnouncement[];
+  readonly statements: readonly Statement[];
+}
+
+/** The timers of one end of a BFD session. */
+export interface BfdTimers {
+  readonly transmitMs: number;
+  readonly receiveMs: number;
+  readonly multiplier: number;
+}
+
+/** A neighbour, with the settings of its peer group. */
+interface BgpNeighbour {
+  /** An address, the network of a `bgp listen range`, or the interface of an unnumbered session. */
+  readonly address: string;
+  /** Undefined for `remote-as external`. */
+  readonly as: number | undefined;
+  readonly keepaliveMs: number;
+  readonly holdTimeMs: number;
+  readonly connectRetryMs: number;
+  readonly advertisementIntervalMs: number;
+  /** The restart time that this node announces (RFC 4724 §3), if it restarts gracefully. */
+  readonly restartTimeMs: number | undefined;
+  /** Whether this node keeps the routes of a neighbour that restarts. */
+  readonly isRestartHelper: boolean;
+  readonly bfd: BfdTimers | undefined;
+  readonly routeMapOut: Readonly<Record<4 | 6, string | undefined>>;
+}
+
+interface OspfInterface {
+  readonly name: string;
+  readonly family: 4 | 6;
+  /** Undefined if only a `network` statement can enable OSPF on it. */
+  readonly area: string | undefined;
+  readonly isPassive: boolean;
+  readonly isPointToPoint: boolean;
+  readonly helloIntervalMs: number;
+  readonly deadIntervalMs: number;
+  readonly retransmitIntervalMs: number;
+  readonly bfd: BfdTimers | undefined;
+}
+
+interface StaticRoute {
+  readonly prefix: string;
+  readonly gateway: string;
+  readonly distance: number;
+  readonly bfd: BfdTimers | undefined;
+}
+
+const OSPF = {
+  4: { daemon: 'ospfd', router: 'router ospf', keyword: 'ip ospf', everything: '0.0.0.0/0' },
+  6: { daemon: 'ospf6d', router: 'router ospf6', keyword: 'ipv6 ospf6', everything: '::/0' },
+} as const;
+const FAMILIES = [4, 6] as const;
+
+const DAEMON_STATEMENTS: Readonly<Record<RoutingDaemon | 'bfdd', RegExp>> = {
+  bfdd: /^(bfd$|(neighbor \S+|ip ospf|ipv6 ospf6|ip(v6)? route .*) bfd\b)/,
+  ospfd: /^(router|ip) ospf\b/,
+  ospf6d: /^(router|ipv6) ospf6\b/,
+  bgpd: /^router bgp\b/,
+};
+
+/** Reads the text of a frr.conf. It skips the statements that it does not know, and never fails. */
+export function readFrrConf(conf: string): FrrConfig {
+  const all = parseStatements(conf);
+  const bgp = all.filter(({ block }) => /^router bgp \d+$/.test(block));
+  const localAs = bgp[0] && readNumber(bgp, /^router bgp (\d+)/, 0);
+  const names = [...new Set(all.flatMap(({ block }) => /^interface (\S+)$/.exec(block)?.[1] ?? []))];
+  const interfaces = names.map((name) => ({
+    name,
+    addresses: selectBlock(all, `interface ${name}`).flatMap((s) => /^ip(?:v6)? address (\S+)/.exec(s.text)?.[1] ?? []),
+  }));
+  return {
+    daemons: Object.entries(DAEMON_STATEMENTS).flatMap(([name, pattern]) => (hasStatement(all, pattern) ? name : [])),
+    localAs,
+    neighbours: readNeighbours(all, bgp, localAs),
+    ospfNetworks: selectBlock(all, OSPF[4].router).flatMap(({ text }) => {
+      const [, prefix, area] = /^network (\S+) area (\S+)/.exec(text) ?? [];
+      return prefix && area ? { prefix, area } : [];
+    }),
+    interfaces,
+    ospfInterfaces: FAMILIES.flatMap((family) =>
+      names
+        .filter((name) =>
+          selectBlock(all, `interface ${name}`).some((s) => s.text.includes(`${OSPF[family].keyword} `)),
+        )
+        .map((name) => readOspfInterface(all, name, family)),
+    ),
+    staticRoutes: all.flatMap((statement) => readStaticRoute(all, statement) ?? []),
+    announcements: [
+      ...bgp.flatMap((statement) => readBgpAnnouncement(statement) ?? []),
+      ...FAMILIES.flatMap((family) => readOspfAnnouncements(all, interfaces, family)),
+    ],
+    statements: all,
+  };
+}
+
+function selectBlock(all: readonly Statement[], block: string): readonly Statement[] {
+  return all.filter((statement) => statement.block === block);
+}
+
+/**
+ * Returns the timers of a BFD session. `client` has the statements with which a protocol can ask for one, and a `peer`
+ * block for the address creates one too.
+ */
+export function readBfd(all: readonly Statement[], client: readonly Statement[], address = ''): BfdTimers | undefined {
+  const bfd = selectBlock(all, 'bfd');
+  const peer = bfd.filter(({ subBlock }) => `${subBlock} `.startsWith(`peer ${address} `));
+  if (!peer[0] && !hasStatement(client, /(^| )bfd( |$)/)) return undefined;
+  const [profile] = matchLast([...client, ...peer], /\bprofile (\S+)/);
+  const settings = [...bfd.filter(({ subBlock }) => subBlock === `profile ${profile}`), ...peer];
+  return {
+    transmitMs: readNumber(settings, /^transmit-interval (\d+)/, 300),
+    receiveMs: readNumber(settings, /^receive-interval (\d+)/, 300),
+    multiplier: readNumber(settings, /^detect-multiplier (\d+)/, 3),
+  };
+}
+
+function readNeighbours(all: readonly Statement[], bgp: readonly Statement[], localAs?: number): BgpNeighbour[] {
+  const isDatacenter = hasStatement(all, /^frr defaults datacenter/);
+  const select = (name = '') =>
+    bgp.flatMap((s) => (s.text.startsWith(`neighbor ${name} `) ? { ...s, text: s.text.slice(name.length + 10) } : []));
+  const names = new Set(bgp.flatMap(({ text }) => /^(?:neighbor|bgp listen range) (\S+)/.exec(text)?.[1] ?? []));
+  return [...names]
+    .filter((name) => !hasStatement(select(name), /^peer-group$/))
+    .map((name) => {
+      const range = bgp.filter(({ text }) => text.startsWith(`bgp listen range ${name} `));
+      const [group] = matchLast([...range, ...select(name)], /\bpeer-group (\S+)/);
+      const own = [...select(group), ...select(name)];
+      const inherited = [...bgp, ...own];
+      const [as] = matchLast(own, /\bremote-as (\S+)/);
+      const [keepalive = isDatacenter ? 3 : 60, hold = isDatacenter ? 9 : 180] = matchLast(
+        inherited,
+        /^timers (?:bgp )?(\d+) (\d+)/,
+      );
+      const [restartMode] = matchLast(inherited, /^(?:bgp )?(graceful-restart(?:-\w+)?)$/);
+      const restartTimeMs = 1000 * readNumber(bgp, /^bgp graceful-restart restart-time (\d+)/, 120);
+      const readRouteMap = (family: 4 | 6) =>
+        matchLast(
+          own.filter((s) => getBgpFamily(s) === family),
+          /^route-map (\S+) out/,
+        )[0];
+      const address = parseAddress(name)?.text ?? name;
+      return {
+        address,
+        as: as === 'internal' ? localAs : Number(as) || undefined,
+        keepaliveMs: 1000 * Number(keepalive),
+        holdTimeMs: 1000 * Number(hold),
+        connectRetryMs: 1000 * readNumber(own, /^timers connect (\d+)/, isDatacenter ? 10 : 120),
+        advertisementIntervalMs: 1000 * readNumber(own, /^advertisement-interval (\d+)/, 0),
+        restartTimeMs: restartMode === 'graceful-restart' ? restartTimeMs : undefined,
+        isRestartHelper: restartMode !== 'graceful-restart-disable',
+        bfd: readBfd(all, own, address),
+        routeMapOut: { 4: readRouteMap(4), 6: readRouteMap(6) },
+      };
+    });
+}
+
+function getBgpFamily({ subBlock }: Statement): 4 | 6 {
+  return subBlock.startsWith('address-family ipv6') ? 6 : 4;
+}
+
+/** Returns how long bgpd keeps its sessions down after loading route maps (bgp_config_end in bgpd/bgp_vty.c). */
+export function readBgpStartDelayMs(all: readonly Statement[]): number {
+  return hasStatement(all, /^route-map /) ? 1000 * readNumber(all, /^bgp route-map delay-timer (\d+)/, 5) : 0;
+}
+
+/** Returns the OSPF settings of an interface, which need not be in the file. */
+export function readOspfInterface(all: readonly Statement[], name: string, family: 4 | 6): OspfInterface {
+  const { keyword, router } = OSPF[family];
+  const own = selectBlock(all, `interface ${name}`).filter(({ text }) => text.startsWith(`${keyword} `));
+  const helloSeconds = readNumber(own, / hello-interval (\d+)/, 10);
+  return {
+    name,
+    family,
+    area: matchLast(own, / area (\S+)/)[0],
+    isPassive:
+      hasStatement(own, / passive$/) || selectBlock(all, router).some((s) => s.text === `passive-interface ${name}`),
+    isPointToPoint: hasStatement(own, / network point-to-point/),
+    helloIntervalMs: 1000 * helloSeconds,
+    // ospfd, unlike ospf6d, derives a missing dead interval from the hello interval (ip_ospf_hello_interval).
+    deadIntervalMs: 1000 * readNumber(own, / dead-interval (\d+)/, family === 4 ? 4 * helloSeconds : 40),
+    retransmitIntervalMs: 1000 * readNumber(own, / retransmit-interval (\d+)/, 5),
+    bfd: readBfd(all, own),
+  };
+}
+
+/** Returns the longest time for which OSPF delays an LSA or an SPF run. */
+export function readOspfThrottleMs(all: readonly Statement[], family: 4 | 6): number {
+  const own = selectBlock(all, OSPF[family].router);
+  const [delayMs = 0, maxHoldMs = 5000] = matchLast(own, /^timers throttle spf (\d+) \d+ (\d+)/);
+  const lsaMs = family === 4 ? readNumber(own, /^timers throttle lsa all (\d+)/, 5000) : 0;
+  return Math.max(Number(delayMs), Number(maxHoldMs), lsaMs);
+}
+
+function readStaticRoute(all: readonly Statement[], statement: Statement): StaticRoute | undefined {
+  const [, prefix = '', via = '', options = ''] = /^ip(?:v6)? route (\S+) (\S+)(.*)/.exec(statement.text) ?? [];
+  const gateway = parseAddress(via)?.text;
+  if (!gateway || !parseSubnet(prefix) || statement.block.startsWith('vrf ') || / (vrf|table) /.test(options))
+    return undefined;
+  const distance = Number(/(?<!tag|label|color|profile) (\d+)( |$)/.exec(options)?.[1] ?? 1);
+  return { prefix, gateway, distance, bfd: / bfd\b/.test(options) ? readBfd(all, [statement], gateway) : undefined };
+}
+
+const REDISTRIBUTE = /^redistribute (connected|kernel|local|static|table)\b/;
+
+function readOptions(line: string, defaultMetric: number) {
+  return {
+    metric: Number(/ metric (\d+)/.exec(line)?.[1] ?? defaultMetric),
+    routeMap: / route-map (\S+)/.exec(line)?.[1],
+  };
+}
+
+function readBgpAnnouncement(statement: Statement): FrrAnnouncement | undefined {
+  const { text: line, block } = statement;
+  const family = getBgpFamily(statement);
+  const prefix = REDISTRIBUTE.test(line) ? OSPF[family].everything : /^network (\S+)/.exec(line)?.[1];
+  if (prefix === undefined) return undefined;
+  return {
+    daemon: 'bgpd',
+    prefix,
+    parentBlocks: [block, `address-family ipv${family} unicast`],
+    line,
+    ...readOptions(line, 0),
+    drainCommands: [block, 'bgp graceful-shutdown'],
+    restoreCommands: [block, 'no bgp graceful-shutdown'],
+  };
+}
+
+/** Redistributed routes have the metric 20, unless they say otherwise (DEFAULT_DEFAULT_METRIC in ospfd). */
+function readOspfAnnouncements(all: readonly Statement[], interfaces: FrrConfig['interfaces'], family: 4 | 6) {
+  const { daemon, router, keyword, everything } = OSPF[family];
+  const [cost] = matchLast(selectBlock(all, 'interface lo'), new RegExp(`^${keyword} cost (\\d+)`));
+  return all.flatMap(({ text: line, block }): FrrAnnouncement[] => {
+    const common = { daemon, parentBlocks: [block], line };
+    if (block === router && REDISTRIBUTE.test(line)) {
+      const drainCommands = [block, line.replace(/ metric \d+/, '').replace(REDISTRIBUTE, '$& metric 16777214')];
+      return [
+        { ...common, prefix: everything, ...readOptions(line, 20), drainCommands, restoreCommands: [block, line] },
+      ];
+    }
+    const addresses =
+      block === 'interface lo' ? [everything] : interfaces.find((i) => block === `interface ${i.name}`)?.addresses;
+    const network = block === router ? /^network (\S+) area /.exec(line)?.[1] : undefined;
+    return (line.startsWith(`${keyword} area `) ? (addresses ?? []) : [network ?? []].flat()).map((prefix) => ({
+      ...common,
+      prefix,
+      metric: Number(cost ?? 0),
+      drainCommands: ['interface lo', `${keyword} cost 65535`],
+      restoreCommands: ['interface lo', cost ? `${keyword} cost ${cost}` : `no ${keyword} cost 65535`],
+    }));
+  });
+}
