@@ -24,7 +24,7 @@ import {
 import { resolveOspf } from './ospf.ts';
 import type { Resolver } from './resolver.ts';
 
-/** Resolves the `ospf` and `bgp` sections. Other VIPs outside VRRP get their domain from frr.conf files and static routes. */
+/** Resolves the `ospf` and `bgp` sections. Other VIPs outside VRRP get their domain from frr.conf files and static routes, and name it. */
 export function resolveRouting(
   resolver: Resolver,
   { nodes, services, vrrp }: Pick<Lab, 'nodes' | 'services' | 'vrrp'>,
@@ -38,24 +38,22 @@ export function resolveRouting(
   ];
   const getVip = (name = '') => services.find((s) => s.name === name)?.vip ?? '';
   const listRemaining = () => services.filter(({ vip }) => !taken.some((name) => getVip(name) === vip));
-  const derive = (protocol: string, daemons: Parameters<typeof deriveDomains>[3]) =>
-    deriveDomains(resolver, nodes, listRemaining(), daemons).map((entry, i) => {
+  const derive = (daemons: Parameters<typeof deriveDomains>[3]) =>
+    deriveDomains(resolver, nodes, listRemaining(), daemons).map((entry) => {
       taken.push(...entry.addresses);
-      return [i === 0 ? protocol : `${protocol}${i + 1}`, entry] as const;
+      return [getVip(entry.addresses[0]), entry] as const;
     });
   const as = getDirectors({ nodes }).find(({ frr }) => frr?.localAs)?.frr?.localAs ?? 0;
-  const bgp = [...Object.entries(raw.bgp ?? {}), ...derive('bgp', { 4: 'bgpd', 6: 'bgpd' })].map(([name, entry]) => {
+  const bgp = [...Object.entries(raw.bgp ?? {}), ...derive({ 4: 'bgpd', 6: 'bgpd' })].map(([name, entry]) => {
     const declaration = { resolver, path: ['bgp', name], stated: raw.bgp?.[name] ?? {} };
     const domain = resolveBgp(resolver, name, { as, ...entry }, nodes, services);
     return completeBgpDomain(declaration, domain, nodes, getVip(entry.addresses[0]));
   });
-  const ospf = [...Object.entries(raw.ospf ?? {}), ...derive('ospf', { 4: 'ospfd', 6: 'ospf6d' })].map(
-    ([name, entry]) => {
-      const declaration = { resolver, path: ['ospf', name], stated: raw.ospf?.[name] ?? {} };
-      const domain = resolveOspf(resolver, name, entry, nodes, services);
-      return completeOspfDomain(declaration, domain, nodes, getVip(entry.addresses[0]));
-    },
-  );
+  const ospf = [...Object.entries(raw.ospf ?? {}), ...derive({ 4: 'ospfd', 6: 'ospf6d' })].map(([name, entry]) => {
+    const declaration = { resolver, path: ['ospf', name], stated: raw.ospf?.[name] ?? {} };
+    const domain = resolveOspf(resolver, name, entry, nodes, services);
+    return completeOspfDomain(declaration, domain, nodes, getVip(entry.addresses[0]));
+  });
   const remaining = listRemaining();
   const vips = [...new Set(remaining.map(({ vip }) => vip))];
   const staticDomains = vips.flatMap((vip) => resolveStaticDomain(nodes, remaining, vip) ?? []);

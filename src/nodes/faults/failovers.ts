@@ -211,7 +211,9 @@ export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[
     }
     const dataPlane = getTargetedDataPlane(lab, fault);
     const exits = ['kill', 'stop'].includes(fault.kind) && !dataPlane;
-    const restartTimeMs = isBgp(domain) && (exits || routing !== 'notified') ? domain.restartTimeMs : undefined;
+    // bgpd keeps the routes after a closed connection or an expired hold time (RFC 8538 §4), but not if BFD ends the session.
+    const timesOut = routing === 'silent-bfd-up' || (routing === 'silent' && !domain.bfd);
+    const restartTimeMs = isBgp(domain) && (exits || timesOut) ? domain.restartTimeMs : undefined;
     return [
       {
         ...(dataPlane ? { dataPlane } : {}),

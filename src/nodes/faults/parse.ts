@@ -83,7 +83,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   if (definition.targetKind === 'director' && node.kind !== 'director') return fail(`"${name}" is not a director`);
   const announces = getAnnouncingDomains(lab, name).length > 0;
   if (definition.targetKind === 'routing director' && !announces)
-    return fail(`"${name}" does not announce any VIP over OSPF or BGP`);
+    return fail(`"${name}" does not announce any VIP over OSPF or BGP with FRR`);
   const serves = services.some((s) => s.realServers.some((r) => r.node === name));
   if (
     (definition.targetKind === 'server' && !serves) ||

@@ -30,10 +30,10 @@ export function getDeletedVip({ amount = '' }: Fault): string {
   return parseAddress(amount)?.text ?? amount;
 }
 
-/** Returns the domains in which a director announces VIPs. */
+/** Returns the domains in which a director's FRR announces VIPs. */
 export function getAnnouncingDomains(
   { ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>,
   node: string,
 ): readonly (OspfDomain | BgpDomain)[] {
-  return [...ospf, ...bgp].filter((o) => o.members.includes(node));
+  return [...ospf, ...bgp.filter(({ program }) => !program)].filter((o) => o.members.includes(node));
 }

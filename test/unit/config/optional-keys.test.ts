@@ -118,6 +118,23 @@ const customCheckLab = (check: string) =>
     service: `reals: { rs: 1, rs2: 1 }, health: { interval: 1s, ${check} }`,
   });
 
+/** A lab in which a switch has a static route to the VIP. */
+const routedLab = (nextHop: string, sections = '') => `lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  sw: { kind: switch, lan: 10.0.0.4, routes: { 192.0.2.1/32: ${nextHop} } }
+  lb: { kind: director, lan: 10.0.0.1, programs: { bird: { command: bird -f } } }
+  rs: { kind: realserver, lan: 10.0.0.2 }
+services: { web: { vip: 192.0.2.1, port: 80, mode: dr, reals: { rs: 1 } } }
+${sections}`;
+const BGP_SECTION = 'bgp: { b: { on: [lan], as: 64512, addresses: [web] } }';
+const monitoredRouteCase = (timer: string): KeyCase => [
+  'whole',
+  routedLab('{ via: [10.0.0.1], bfd: {} }'),
+  routedLab(`{ via: [10.0.0.1], bfd: { ${timer} } }`),
+];
+
 /** A lab in which keepalived sets up SNAT, which cannot be combined with VRRP. */
 const keepalivedSnatLab = (rule: string) => `lab: x
 driver: dpvs
@@ -236,6 +253,7 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
     ', programs: { a: { command: x } }',
     ', programs: { a: { command: x, ready: /x } }',
   ],
+  'nodes.*.frr': ['lb', LIPS, `${LIPS}, frr: ./x.conf`],
   'nodes.*.keepalived': ['lb', LIPS, `${LIPS}, keepalived: ./x.conf`],
   'nodes.*.files': ['rs', '', ', files: { /root/x: ./x }'],
   services: ['service', undefined, 'reals: { rs: 1 }'],
@@ -370,6 +388,16 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
   'bgp.*.peer': ['bgp', '', ', peer: 64513'],
   'bgp.*.hold': ['bgp', '', ', hold: 9s'],
   'bgp.*.keepalive': ['bgp', '', ', keepalive: 5s'],
+  'bgp.*.standby': ['bgp', '', ', standby: [lb2]'],
+  'bgp.*.graceful_restart': ['bgp', '', ', graceful_restart: 30s'],
+  'bgp.*.program': [
+    'whole',
+    routedLab('[10.0.0.1]', BGP_SECTION),
+    routedLab('[10.0.0.1]', BGP_SECTION.replace('as:', 'program: bird, as:')),
+  ],
+  'nodes.*.routes.*.bfd.interval': monitoredRouteCase('interval: 100ms'),
+  'nodes.*.routes.*.bfd.multiplier': monitoredRouteCase('multiplier: 5'),
+  'ospf.*.standby': ['ospf', '', ', standby: [lb2]'],
   'bgp.*.bfd': ['bgp', '', ', bfd: {}'],
   'bgp.*.bfd.interval': ['bgp', ', bfd: {}', ', bfd: { interval: 100ms }'],
   'bgp.*.bfd.multiplier': ['bgp', ', bfd: {}', ', bfd: { multiplier: 5 }'],

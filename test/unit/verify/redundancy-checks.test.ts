@@ -77,8 +77,8 @@ describe('routing', () => {
 
   it.each([
     [['lb1', 'lb2'], '/etc/other', 'bgp.nexthops bgp.bfd bgp.pace'],
-    [['lb1', 'lb2'], '/etc/frr/frr.conf', 'bgp.nexthops bgp.pace'],
-    [['lb1', 'lb2', 'switch'], '/etc/frr/frr.conf', 'bgp.nexthops'],
+    [['lb1', 'lb2'], '/etc/frr/bgpd.conf', 'bgp.nexthops bgp.pace'],
+    [['lb1', 'lb2', 'switch'], '/etc/frr/bgpd.conf', 'bgp.nexthops'],
   ])('if %j have a custom %s, checks %s', (nodes, path, ids) => {
     const custom = nodes.reduce((l, name) => withNode(l, name, { files: { [path]: USER_FILE, '/a': USER_FILE } }), lab);
     expect(

@@ -141,7 +141,7 @@ function minWithdrawalMs(
   { domain, notified, dataPlane, restartTimeMs = 0, keepsForwarding }: Withdrawal,
 ): number {
   const { bfd } = domain;
-  if (keepsForwarding && !bfd) return restartTimeMs;
+  if (keepsForwarding) return restartTimeMs;
   // Other faults can reach the routers sooner, as a lost carrier or a closed BGP or BFD session.
   const isSilent = ['pause', 'hang', 'mute'].includes(kind) || (kind === 'kill' && !bfd && !isBgp(domain));
   if (!isSilent || notified || dataPlane) return 0;

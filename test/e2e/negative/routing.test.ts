@@ -1,0 +1,118 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, it } from 'vitest';
+import { keepReport } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks, writeBrokenLab } from '../../support/negative.ts';
+
+const PREFIX = 'routing-';
+const folder = setUpLabSuite('negative-routing', (lab) => lab.startsWith(PREFIX));
+
+interface RoutingCase {
+  readonly broken: string;
+  readonly lab: Parameters<typeof writeBrokenLab>[1];
+  /** A file of the lab, a pattern and its replacement. */
+  readonly edits?: readonly (readonly [string, RegExp, string])[];
+  /** Must match the results, which have the lines `VERDICT ID SUBJECT: ACTUAL`, or the error. */
+  readonly output: RegExp;
+}
+
+const STANDBY = { lab: 'dr-bgp-standby' };
+const STATED_STANDBY = '$&\nbgp: { wan: { on: [link1, link2], as: 64512, standby: [lb2], addresses: [web] } }';
+
+const CASES: readonly RoutingCase[] = [
+  {
+    broken: 'the frr.conf of a standby announces nothing',
+    lab: STANDBY,
+    edits: [['lb2.conf', /redistribute connected/, '']],
+    output: /^failed bgp.nexthops .* to lb1$/m,
+  },
+  {
+    broken: 'a filter drops the route of a standby',
+    lab: STANDBY,
+    edits: [['lb2.conf', /^route-map/m, 'route-map TO-SWITCH deny 5\n$&']],
+    output: /^failed bgp.nexthops .*no route from the standby lb2/m,
+  },
+  {
+    broken: 'the stated standby has the same MED',
+    lab: STANDBY,
+    edits: [
+      ['lb2.conf', /metric 100/, 'metric 0'],
+      ['lab.yaml', /^lab: .*/m, STATED_STANDBY],
+    ],
+    output: /^failed bgp.nexthops .* to lb1, lb2$/m,
+  },
+  {
+    broken: 'an OSPF standby announces nothing',
+    lab: { lab: 'dr-ospf-standby', node: 'lb2', setup: "sed -i '/network 198/d' /etc/frr/ospfd.conf" },
+    output: /^failed ospf.nexthops .*no route from the standby lb2/m,
+  },
+  {
+    broken: 'FRR does not know a statement',
+    lab: STANDBY,
+    edits: [['lb2.conf', /router-id/, 'routerid']],
+    output: /line 14: % Unknown command.*bgp routerid/,
+  },
+  {
+    broken: 'bgpd rejects a well-formed statement',
+    lab: STANDBY,
+    edits: [['lb2.conf', /timers 1 3/, '$&\n neighbor 172.20.0.9 timers 1 3']],
+    output: /line 17: .*neighbor 172.20.0.9 timers/,
+  },
+  {
+    broken: 'the switch is no helper for graceful restart',
+    lab: {
+      lab: 'dr-bgp-restart',
+      node: 'switch',
+      setup: "sed -i '/^router bgp/a bgp graceful-restart-disable' /etc/frr/bgpd.conf",
+      scenario: [{ fault: 'kill:lb1/bgpd' }],
+    },
+    output: /^failed failover.nexthops /m,
+  },
+  {
+    broken: 'a static gateway without BFD dies',
+    lab: { lab: 'dr-static', scenario: [{ fault: 'kill:lb1' }] },
+    output: /^failed fault.impact .*did not fully recover/m,
+  },
+  {
+    broken: 'a static route lacks a gateway',
+    lab: { lab: 'dr-static', node: 'switch', setup: 'ip route replace 198.51.100.7 via 172.20.0.2' },
+    output: /^failed static.nexthops .* to lb1$/m,
+  },
+  {
+    broken: 'the switch hashes on the destination address only',
+    lab: { lab: 'dr-static', node: 'switch', sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 } },
+    output: /^failed static.spread /m,
+  },
+  {
+    broken: 'the switch has slower BFD timers',
+    lab: {
+      lab: 'dr-static-bfd',
+      node: 'switch',
+      setup: "sed -i 's/receive-interval 600/receive-interval 900/' /etc/frr/frr.conf",
+    },
+    output: /^failed static.bfd .*interval 900 ms/m,
+  },
+  {
+    broken: 'the health check of BIRD never withdraws the VIP',
+    lab: { lab: 'dr-bird', scenario: [{ fault: { inject: 'cut:lb1@lan', outage: '5s' } }] },
+    edits: [['check.sh', /action=disable/, 'action=enable']],
+    output: /^failed fault.outage /m,
+  },
+];
+
+it.each(CASES.map((testCase, i) => ({ ...testCase, name: `${PREFIX}${i}` })))(
+  'the test fails when $broken',
+  async ({ lab, edits = [], output, name }) => {
+    const path = writeBrokenLab(folder, lab, name);
+    for (const [file, pattern, replacement] of edits) {
+      const target = join(dirname(path), file);
+      writeFileSync(target, readFileSync(target, 'utf8').replace(pattern, replacement));
+    }
+    const outcome = await runAndCollectChecks(path);
+    keepReport(outcome.report, name);
+    expect(outcome.output).toMatch(output);
+    expect(outcome.code).toBe(1);
+  },
+  NEGATIVE_TEST_TIMEOUT_MS,
+);
