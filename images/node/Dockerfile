@@ -29,7 +29,7 @@ RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d && chmod 755 /usr/sbin/policy-rc.d \
  && apt-get update -q \
  && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
-    iproute2 iputils-ping iputils-arping curl tcpdump ethtool kmod procps psmisc netcat-openbsd nano less wrk strace openssl \
+    iproute2 iputils-ping iputils-arping curl tcpdump ethtool kmod procps psmisc netcat-openbsd nano vim-tiny telnet less wrk strace openssl \
     keepalived ipvsadm nginx-light net-tools iptables nftables dropbear-bin \
     dnsmasq-base mariadb-client-core frr \
  && printf '[client]\nuser = lab\nskip-ssl\n' > /etc/mysql/my.cnf \
@@ -49,6 +49,8 @@ RUN mkdir -p /lab /lib/modules && chmod 755 /usr/local/lib/lab/*.sh \
  && usermod -aG frrvty,frr root && mkdir -p /run/frr && chown root:frr /run/frr && chmod 775 /run/frr && chown root:frr /etc/frr && chmod 755 /etc/frr && touch /etc/frr/vtysh.conf \
  && ln -s nodectl /usr/local/bin/guest-init && ln -s nodectl /usr/local/bin/svc \
  && ln -sf ../local/lib/lab/systemctl.sh /usr/bin/systemctl && ln -sf ../local/lib/lab/systemctl.sh /usr/sbin/service \
+ && for name in apt apt-get yum dnf apk; do ln -s ../lib/lab/package-manager.sh /usr/local/bin/$name; done \
+ && ln -s ../lib/lab/journalctl.sh /usr/local/bin/journalctl \
  && ln -s ../lib/lab/tcpdump.sh /usr/local/bin/tcpdump \
  && ln -s request /usr/local/bin/ask && ln -s udp-server /usr/local/bin/answer \
  && dpkg-query -W -f '${Package} ${Version}\n' keepalived ipvsadm nginx iproute2 tcpdump frr dnsmasq-base nftables wrk > /lab/versions \
