@@ -81,6 +81,8 @@ export interface Diagnosis {
   readonly evidence: readonly string[];
   /** The usual fix. */
   readonly fix: string;
+  /** The experiment that confirmed the cause. Without one, the cause is only likely. */
+  readonly confirmation?: string;
 }
 
 /** The result of a check: the expected and actual behaviour, and the evidence. */

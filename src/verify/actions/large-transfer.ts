@@ -10,12 +10,14 @@ import { getInterfaceMtu, getSegmentMtu } from '../../core/model/mtu.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
+import { shellCommand } from '../../core/util/shell.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
 import { getEgressSegment } from '../analysis/directors.ts';
 import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
 import { limitRequestCount } from '../analysis/requests.ts';
 import { findBaseline } from '../analysis/responses.ts';
+import { isTooBig } from '../analysis/traffic.ts';
 import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -97,14 +99,27 @@ async function transfer(testbed: Testbed, service: Service, options: RequestOpti
       uploads: [await sendExpecting(paddedStatus, getPaddingOptions(service, payloadBytes))],
     };
   }
-  const downloads = await send({ path: '/big' });
+  const downloads = [await send({ path: '/big' })];
+  // A server remembers the path MTU after one ICMP error, which would hide that other errors do not reach it.
+  const needsDiscovery = downloads.some((batch) => testbed.recording.packets(batch).some(isTooBig));
+  const servers = needsDiscovery ? getRealServers(service).map(({ node }) => node) : [];
+  const flush = shellCommand('ip route flush cache; ip -6 route flush cache');
+  while (
+    servers[0] &&
+    downloads.length <= countLargeRequests(lab, service) &&
+    downloads.at(-1)?.requests.every((r) => r.ok)
+  ) {
+    const faulty = testbed.recording.faultsAt().map(({ node }) => node);
+    await Promise.all(servers.map((node) => faulty.includes(node) || testbed.tryRun(node, flush)));
+    downloads.push(await send({ path: '/big', count: 1 }));
+  }
   const uploads = await send({ postBytes: payloadBytes });
   const isFinished = (recording: Recording) =>
     findTransfers(lab, uploads, recording.packets({ startUs: uploads.startUs })).every(
       (upload) => !upload.request.ok || isUploadAcknowledged(upload, payloadBytes),
     );
   await testbed.waitUntil(isFinished, uploads.timeoutMs);
-  return { payloadBytes, downloads: [downloads], uploads: [uploads] };
+  return { payloadBytes, downloads, uploads: [uploads] };
 }
 
 /** Sends large requests from a service's first client. */

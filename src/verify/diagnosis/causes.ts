@@ -3,12 +3,18 @@ export const USUAL_FIXES = {
   link: 'Bring the link up, with the VLAN ID and bond that the lab file declares.',
   mtu: 'Use the same MTU on every node of the segment.',
   address: 'Add the address. In DR and TUN mode, every real server needs the VIP on lo or on its tunnel device.',
+  prefix: 'Give the address the prefix of its subnet, or /32 for a VIP on lo.',
   'duplicate-address': 'Remove the address, so that only one node or network stack responds to it.',
   'dpvs-network': 'Correct the address or route with dpip, or the LIP with ipvsadm.',
   route: 'Add or correct the route. In NAT and Full-NAT mode, replies must return through the active director.',
   neighbour: 'Delete the static entry with `ip neigh del`.',
   'arp-ignore': 'Set arp_ignore to 1 on nodes and interfaces that must not reply for the address, and only there.',
+  'arp-announce': 'Set arp_announce to 2, so that ARP requests of the real server do not have the VIP as their sender.',
   forwarding: 'Enable IP forwarding.',
+  sysctl: 'Correct the sysctl.',
+  'icmp-scheduling': 'Set net.ipv4.vs.schedule_icmp and net.ipv4.vs.sloppy_tcp to 1 on every director.',
+  'foreign-vrrp': 'Give each cluster on a segment its own virtual_router_id.',
+  lint: '',
   'rp-filter': 'Set rp_filter to 0 for both `all` and the interface; the higher value applies.',
   'accept-local': 'Set accept_local to 1 on the interface that receives the replies.',
   redirects: 'Set send_redirects to 0 for both `all` and the interface.',
@@ -57,10 +63,21 @@ export const USUAL_FIXES = {
   routing: 'Use the same area, timers and BFD settings on both neighbours, and announce the VIP.',
   timers: 'Shorten these timers, or raise the limit.',
   expectation: 'Change what the scenario step expects.',
-  unknown: 'The recording shows no further cause. Start with the captures and logs that the failed check lists.',
+  unknown: 'Start with the captures and logs that the failed check lists.',
 } as const;
 
 export type Cause = keyof typeof USUAL_FIXES;
+
+/** A temporary change that tests whether a setting causes a failure. */
+export interface Correction {
+  /** Completes "with ... on NODE". */
+  readonly description: string;
+  /** Shell commands. `undo` must be harmless if `apply` has not run. */
+  readonly apply: string;
+  readonly undo: string;
+  /** Words by which the line that made the setting can be found in the user's scripts. */
+  readonly keywords?: readonly string[];
+}
 
 /** A setting that can cause a failure. It is reported only if a symptom points to its node and its kind of cause. */
 export interface Suspect {
@@ -71,6 +88,19 @@ export interface Suspect {
   /** The address, service or VRRP instance that it affects, if not all of them. */
   readonly scope?: string | undefined;
   readonly evidence?: string | undefined;
+  /** Replaces the usual fix. */
+  readonly fix?: string;
+  readonly correction?: Correction | undefined;
+  /** For a route: the address that it should reach. */
+  readonly destination?: string;
+}
+
+/** The settings whose correction made a failed request succeed, and whose return made it fail again. */
+export interface ConfirmedCause {
+  /** The index of the step that failed. */
+  readonly step: number;
+  readonly suspects: readonly Suspect[];
+  readonly confirmation: string;
 }
 
 /** What went wrong where, and the settings that can explain it, most likely first. */

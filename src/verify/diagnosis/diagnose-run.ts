@@ -5,9 +5,9 @@ import { parseUnexecutableScript } from '../../nodes/keepalived/log.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
-import { type Symptom, USUAL_FIXES } from './causes.ts';
+import { type ConfirmedCause, type Suspect, type Symptom, USUAL_FIXES } from './causes.ts';
 import { describeFailedCheck, explainFailedCheck } from './explain-check.ts';
-import { Incident, SNAPSHOT_ACTION_NAME } from './incident.ts';
+import { CONFIRM_ACTION_NAME, Incident, SNAPSHOT_ACTION_NAME } from './incident.ts';
 import type { OfflineSnapshot } from './node-settings.ts';
 import { traceFailedRequest } from './trace-request.ts';
 
@@ -27,11 +27,17 @@ export function diagnoseRun(
   const log = new EntryLog();
   const pending = [...results];
   const symptomsByStep: Symptom[][] = [];
+  const stepIndexes: number[] = [];
+  const experiment = entries.findLast((entry) => entry.kind === 'action' && entry.name === CONFIRM_ACTION_NAME);
+  const confirmed = (experiment?.kind === 'action' ? experiment.value : undefined) as ConfirmedCause | undefined;
   // A warning may be harmless, so it must not hide the cause of another failure.
   const warnings = new Map<string, Diagnosis>();
   for (const [index, entry] of entries.entries()) {
     log.append(entry);
-    if (entry.kind === 'step') symptomsByStep.push([]);
+    if (entry.kind === 'step') {
+      symptomsByStep.push([]);
+      stepIndexes.push(entry.step);
+    }
     if (entry.kind !== 'checkpoint') continue;
     for (const failure of pending.splice(0, entry.checks.length).filter(({ verdict }) => verdict === 'failed')) {
       const incident = new Incident(new Recording(lab, log, capture, entry), failure, findSnapshots(entries, index));
@@ -39,7 +45,9 @@ export function diagnoseRun(
       else symptomsByStep.at(-1)?.push(...listSymptoms(incident));
     }
   }
-  const diagnoses = symptomsByStep.flatMap((symptoms) => toDiagnosis(symptoms) ?? []);
+  const diagnoses = symptomsByStep
+    .flatMap((symptoms, i) => toDiagnosis(symptoms, confirmed?.step === stepIndexes[i] ? confirmed : undefined) ?? [])
+    .sort((a, b) => Number(!a.confirmation) - Number(!b.confirmation));
   const distinct = diagnoses.filter(({ cause, nodes }, i) =>
     diagnoses
       .slice(0, i)
@@ -63,7 +71,8 @@ function diagnoseWarnings(incident: Incident): Diagnosis {
   return { cause, nodes, summary, evidence: [actual], fix: USUAL_FIXES[cause] };
 }
 
-function listSymptoms(incident: Incident): readonly Symptom[] {
+/** Returns what went wrong in a failed check, the most specific observation first. */
+export function listSymptoms(incident: Incident): readonly Symptom[] {
   const { id } = incident.failure;
   try {
     const symptom = explainFailedCheck(incident);
@@ -87,23 +96,35 @@ function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: numb
   return latest?.kind === 'action' ? ((latest.value ?? []) as readonly OfflineSnapshot[]) : [];
 }
 
-/** Reports the first symptom that a setting explains, or else only what was observed. */
-function toDiagnosis(symptoms: readonly Symptom[]): Diagnosis | undefined {
+/** Reports the confirmed cause, or the first symptom that a setting explains, or else only what was observed. */
+function toDiagnosis(symptoms: readonly Symptom[], confirmed: ConfirmedCause | undefined): Diagnosis | undefined {
   const symptom = symptoms.find(({ suspects }) => suspects.length > 0) ?? symptoms[0];
   if (!symptom) return undefined;
-  const [culprit] = symptom.suspects;
+  const traced = symptoms.flatMap(({ suspects }) => suspects);
+  const [likely] = symptom.suspects;
+  // The trace words a suspect in terms of the failed request, and knows the other nodes that have it.
+  const isLikelyOne = ({ node, cause }: Suspect) => node === likely?.node && cause === likely.cause;
+  const isSame = likely?.correction
+    ? confirmed?.suspects.some(({ text }) => text === likely.text)
+    : confirmed?.suspects.some(isLikelyOne);
+  const culprit = confirmed && !isSame ? confirmed.suspects[0] : likely;
   if (!culprit) {
     const evidence = symptoms.slice(1, 3).map(({ observation }) => observation);
     return { cause: 'unknown', nodes: symptom.nodes, summary: symptom.observation, evidence, fix: USUAL_FIXES.unknown };
   }
-  const { cause, text, evidence } = culprit;
-  const matching = symptoms.flatMap(({ suspects }) => suspects).filter((suspect) => suspect.text === text);
-  const nodes = [...new Set(matching.map(({ node }) => node))].sort();
+  const { cause, text, fix = USUAL_FIXES[cause] } = culprit;
+  const findNodes = (text: string) =>
+    [...new Set([...traced, ...(confirmed?.suspects ?? [])].flatMap((s) => (s.text === text ? s.node : [])))].sort();
+  const others = new Set(
+    confirmed?.suspects.flatMap((s) => (s.text === text || (isSame && s.cause === cause) ? [] : s.text)),
+  );
+  const evidence = new Set([culprit, ...(confirmed?.suspects ?? [])].flatMap((suspect) => suspect.evidence ?? []));
   return {
     cause,
-    nodes,
-    summary: `On ${formatList(nodes)}, ${text}.`,
-    evidence: [symptom.observation, ...(evidence ? [evidence] : [])].map((sentence) => `${sentence}.`),
-    fix: USUAL_FIXES[cause],
+    nodes: [...new Set([text, ...others].flatMap(findNodes))].sort(),
+    summary: [text, ...others].map((one) => `On ${formatList(findNodes(one))}, ${one}.`).join(' '),
+    evidence: [symptom.observation, ...evidence].map((sentence) => `${sentence}.`),
+    fix,
+    ...(confirmed && { confirmation: confirmed.confirmation }),
   };
 }

@@ -1,5 +1,6 @@
 import {
   describeMacOwner,
+  findNodeByAddress,
   findRoutingDomain,
   getAnyService,
   getNode,
@@ -11,7 +12,7 @@ import { getDriver } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { getEffectiveTimeouts } from '../../nodes/drivers/timeouts.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';
-import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest } from '../analysis/traffic.ts';
+import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
 import { getOutageBudget } from '../prediction/damage.ts';
 import { listPhases } from '../prediction/phases.ts';
 import type { Cause, Suspect, Symptom } from './causes.ts';
@@ -49,6 +50,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend],
   [/^(service\.idle|run)$/, explainIdleTimeout],
   [/^cluster\./, explainTables, explainTableChange, explainElection],
+  [/^vrrp\.|\.master$/, explainForeignAdverts],
   [/^vrrp\.(id|adverts)/, onDirectors('vrrp-advert')],
   [/^(failover|expect)\.master/, explainMissingResignation],
   [/^vrrp\.|\.(master|garp)$/, explainElection],
@@ -83,15 +85,8 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^fault\.unreachable/, explainMissingOutage],
   [/\.localnode$/, explainSecondBalancing],
   [/^tun\.mtu/, onDirectors('path-mtu')],
-  [
-    /^traffic\.errors/,
-    (incident, mentionedNodes) =>
-      incident.findSuspects(
-        mentionedNodes,
-        incident.failure.actual.includes('redirect') ? 'redirects' : 'duplicate-address',
-      ),
-  ],
-  [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall')],
+  [/^traffic\.errors/, explainNetworkErrors],
+  [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall'), explainLostIcmp],
   [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],
@@ -247,19 +242,50 @@ function explainArpReplies(incident: Incident, mentionedNodes: readonly string[]
   const { step, service, snapshots, directors, instances } = incident;
   if (step?.kind === 'arp') {
     const holders = [...snapshots.values()].filter((snapshot) => findAddressDevices(snapshot, step.address).length > 0);
-    return incident.findSuspects(
-      holders.map(({ node }) => node),
-      'arp-ignore',
-    );
+    return holders.map(({ node, output }) => {
+      const [text = 'arp_ignore is 0'] = /^\S+arp_ignore = [1-9]/m.exec(output.sysctls) ?? [];
+      return { cause: 'arp-ignore', node, text: text.replace('=', 'is') };
+    });
   }
-  const findUnsuppressed = (nodes: readonly string[]) =>
-    incident.findSuspects(nodes, 'arp-ignore').filter(({ text }) => text.endsWith(' 0'));
+  const servers = mentionedNodes.filter((node) => service?.realServers.some((server) => server.node === node));
   return [
     ...incident.findSuspects(mentionedNodes, 'duplicate-address'),
-    ...findUnsuppressed(mentionedNodes.filter((node) => service?.realServers.some((server) => server.node === node))),
+    ...incident.findSuspects(servers, 'arp-ignore', 'arp-announce'),
     ...explainMissingVip(incident),
-    ...findUnsuppressed(instances.some(({ vmac }) => vmac) ? directors : []),
+    ...incident.findSuspects(instances.some(({ vmac }) => vmac) ? directors : [], 'arp-ignore'),
   ];
+}
+
+/** RFC 792. */
+const ICMP_REDIRECT = 5;
+
+function explainNetworkErrors(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {
+  const { recording } = incident;
+  const hasRedirect = recording
+    .packets({ startUs: recording.stepStartUs })
+    .some((p) => p.kind === 'icmp' && p.type === ICMP_REDIRECT);
+  return incident.findSuspects(mentionedNodes, hasRedirect ? 'redirects' : 'duplicate-address');
+}
+
+/** ECMP can deliver an ICMP error to a director that does not know the connection, and that drops it by default. */
+function explainLostIcmp(incident: Incident): readonly Suspect[] {
+  const { recording, directors } = incident;
+  const hasError = recording.packets({ startUs: recording.stepStartUs }).some(isTooBig);
+  const evidence = 'ECMP can deliver "packet too big" to a director that does not know the connection, which drops it';
+  return incident.findSuspects(hasError ? directors : [], 'icmp-scheduling').map((s) => ({ ...s, evidence }));
+}
+
+/** Finds a node outside an instance that advertises the instance's router ID. */
+function explainForeignAdverts({ lab, recording, instances }: Incident): readonly Suspect[] {
+  const adverts = recording.packets({}, 'control').filter((p) => p.kind === 'vrrp');
+  return instances.flatMap(({ name, id, segment, members }): Suspect[] => {
+    const node = adverts
+      .filter((p) => p.id === id && p.segment === segment)
+      .map((p) => findNodeByAddress(lab, p.src)?.name)
+      .find((sender) => sender && !members.some((member) => member.node === sender));
+    const text = `another VRRP instance uses virtual_router_id ${id}, which ${name} has too`;
+    return node ? [{ cause: 'foreign-vrrp', node, text }] : [];
+  });
 }
 
 /** Explains why established connections, or the assignment of clients to real servers, did not survive a fault. */

@@ -21,6 +21,7 @@ import type { Cause, Suspect } from './causes.ts';
 import { findMatchingRoutes, listNodeSuspects, type NodeSnapshot, type OfflineSnapshot } from './node-settings.ts';
 
 export const SNAPSHOT_ACTION_NAME = 'snapshot nodes';
+export const CONFIRM_ACTION_NAME = 'confirm the cause';
 
 /**
  * Returns the programs that a step expects to be down, because an earlier command left them stopped. An SNAT step
@@ -60,7 +61,8 @@ export class Incident {
   readonly directors: readonly string[];
   readonly snapshots: ReadonlyMap<string, NodeSnapshot>;
   readonly #stoppedPrograms: readonly Fault[];
-  readonly #suspects: readonly Suspect[];
+  /** Every setting that can affect the service, on any node. */
+  readonly suspects: readonly Suspect[];
 
   constructor(recording: Recording, failure: CheckResult, snapshots: readonly (NodeSnapshot | OfflineSnapshot)[]) {
     const { lab } = recording;
@@ -96,19 +98,19 @@ export class Incident {
       ...(service ? [service] : listServices(lab)).flatMap((s) => [s.name, s.vip]),
       `IPv${getAddressFamily(service?.vip ?? lab.snat.find((rule) => rule.name === failure.subject)?.to ?? '')}`,
     ];
-    this.#suspects = snapshots
+    this.suspects = snapshots
       .flatMap((snapshot) => ('output' in snapshot ? listNodeSuspects(lab, snapshot) : snapshot.differences))
       .filter(({ scope }) => scope === undefined || scopes.includes(scope))
       .filter((suspect) => !this.#isIntended(suspect));
   }
 
   /** Returns whether a setting is an expected effect of the step's fault, or of an earlier command. */
-  #isIntended({ node, cause, scope, text }: Suspect): boolean {
+  #isIntended({ node, cause, scope, text, correction }: Suspect): boolean {
     const { fault, lab } = this;
     if (this.#stoppedPrograms.some((p) => p.node === node && text === `${p.program} is stopped`)) return true;
     // A director withdraws its route by removing the VIP.
     if (fault && cause === 'address' && scope) return getRoutingDomains(lab).some((d) => d.members.includes(node));
-    const isFaultEffect = FAULT_EFFECTS.includes(cause) || (cause === 'link' && text.endsWith(' is down'));
+    const isFaultEffect = FAULT_EFFECTS.includes(cause) || (cause === 'link' && correction !== undefined);
     return isFaultEffect && this.recording.faultsAt().some((f) => f.node === node);
   }
 
@@ -119,7 +121,7 @@ export class Incident {
 
   /** Returns the suspects on some nodes, in the order of `causes`. */
   findSuspects(nodes: readonly string[], ...causes: readonly Cause[]): readonly Suspect[] {
-    return causes.flatMap((cause) => this.#suspects.filter((s) => s.cause === cause && nodes.includes(s.node)));
+    return causes.flatMap((cause) => this.suspects.filter((s) => s.cause === cause && nodes.includes(s.node)));
   }
 
   /** Returns a suspect for each node that has no usable route to an address, or whose route `isWrong`. */
@@ -128,10 +130,11 @@ export class Incident {
       const snapshot = this.snapshots.get(node);
       if (!snapshot || !getNetworkStack(this.lab, getNode(this.lab, node)).addresses) return [];
       const [route] = findMatchingRoutes(snapshot, address);
-      if (route === undefined) return [{ cause: 'route', node, text: `there is no route to ${address}` }];
+      const suspect = { cause: 'route', node, destination: address } as const;
+      if (route === undefined) return [{ ...suspect, text: `there is no route to ${address}` }];
       // A network prefix on lo makes all of its addresses local.
       const isBad = /^(blackhole|unreachable|prohibit|local \S+\/)/.test(route) || isWrong?.(route);
-      return isBad ? [{ cause: 'route', node, text: `packets to ${address} take the route "${route}"` }] : [];
+      return isBad ? [{ ...suspect, text: `packets to ${address} take the route "${route}"` }] : [];
     });
   }
 

@@ -1,5 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getLinks, getNode, getNodeMacs } from '../../core/model/lookup.ts';
+import { findNodeByAddress, getLinks, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { formatEndpoint, parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import type { NodeConfig } from '../../nodes/base/node-config.ts';
@@ -10,7 +10,7 @@ import { getNetworkStack } from '../../nodes/provision/files.ts';
 import type { Cause, Suspect } from './causes.ts';
 
 type NetworkSection = 'links' | 'addresses' | 'routes' | 'neighbours' | 'sysctls' | 'listeners' | 'programs';
-type FilterSection = 'iptables' | 'nftables' | 'filters' | 'denyList' | 'rpFilterDrops';
+type FilterSection = 'iptables' | 'nftables' | 'filters' | 'qdiscs' | 'rules' | 'denyList' | 'rpFilterDrops';
 
 /** A node's state at the time of a failure. */
 export interface NodeSnapshot {
@@ -24,7 +24,7 @@ export interface NodeSnapshot {
 /** What is known about a node that a fault has taken down. */
 export type OfflineSnapshot = Omit<NodeSnapshot, 'output'>;
 
-type Settings = Iterable<[cause: Cause, text: string, scope?: string | undefined]>;
+type Settings = Iterable<[cause: Cause, text: string, details?: Pick<Suspect, 'scope' | 'correction'>]>;
 
 /** Returns the configuration that the lab would generate for a node without custom files or scripts. */
 export function buildReferenceConfig(lab: Lab, { keepalived: _, ...node }: LabNode): NodeConfig {
@@ -32,28 +32,46 @@ export function buildReferenceConfig(lab: Lab, { keepalived: _, ...node }: LabNo
   return buildNodeConfig({ ...lab, nodes: lab.nodes.map((n) => (n.name === node.name ? plain : n)) }, plain);
 }
 
-/** Lists every setting of a node that can cause some kind of failure. */
+/** Lists every setting of a node that differs from what would work there, with a correction where one is known. */
 export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Suspect[] {
   const node = getNode(lab, snapshot.node);
   const reference = buildReferenceConfig(lab, node);
   const stack = getNetworkStack(lab, node);
-  const settings = [
-    ...(stack.addresses ? [...inspectLinks(node, stack, reference, snapshot), ...inspectSysctls(node, snapshot)] : []),
-    ...inspectAddresses(lab, node, reference, snapshot),
-    ...inspectFirewall(lab, snapshot),
-    ...inspectFilters(node.manual ? [] : reference.tc, snapshot),
+  const inspectKernel = () => [
+    ...inspectLinks(node, stack, reference, snapshot),
+    ...inspectSysctls(lab, node, reference, snapshot),
+    ...inspectRoutes(lab, node, reference, snapshot),
   ];
-  // `svc stop` sends SIGTERM, which gives exit code 0 or 143.
-  for (const [, name, code = '0'] of snapshot.output.programs.matchAll(/^(\S+) (?:stopped|ended (\d+))/gm))
-    settings.push(['program', `${name} ${['0', '143'].includes(code) ? 'is stopped' : `exited with code ${code}`}`]);
+  const settings = [
+    ...(stack.addresses ? inspectKernel() : []),
+    ...inspectAddresses(lab, node, reference, snapshot),
+    ...inspectIptables(lab, snapshot),
+    ...inspectNftables(lab, snapshot),
+    ...inspectFilters(node.manual ? [] : reference.tc, snapshot),
+    ...inspectPrograms(snapshot),
+  ];
   return [
     ...snapshot.differences,
-    ...settings.map(([cause, text, scope]) => ({ cause, node: node.name, text, scope })),
+    ...settings.map(([cause, text, details]) => ({ cause, node: node.name, text, ...details })),
   ];
+}
+
+function correct(description: string, apply: string, undo: string, ...keywords: readonly string[]) {
+  return { correction: { description, apply, undo: `{ ${undo}; } 2> /dev/null || true`, keywords } };
 }
 
 function isKernelForwarding(node: LabNode): boolean {
   return !node.driver || !getDriver(node).dataPlane;
+}
+
+function* inspectPrograms({ output }: NodeSnapshot): Settings {
+  // `svc stop` sends SIGTERM, which gives exit code 0 or 143.
+  for (const [, name, code = '0'] of output.programs.matchAll(/^(\S+) (?:stopped|ended (\d+))/gm))
+    yield [
+      'program',
+      `${name} ${['0', '143'].includes(code) ? 'is stopped' : `exited with code ${code}`}`,
+      correct(`${name} running`, `timeout 2 svc start ${name}`, `svc stop ${name}`),
+    ];
 }
 
 function* inspectLinks(
@@ -63,12 +81,18 @@ function* inspectLinks(
   { output }: NodeSnapshot,
 ): Settings {
   const findLink = (name: string) => output.links.split('\n').find((line) => line.split(/: |@/)[1] === name) ?? '';
+  const setLink = (name: string, value: string, old: string, ...keywords: readonly string[]) =>
+    correct(`${name} set to ${value}`, `ip link set ${name} ${value}`, `ip link set ${name} ${old}`, name, ...keywords);
   const tunnels = reference.ip.flatMap((line) => /^link set (\S+) up/.exec(line)?.[1] ?? []);
   for (const name of [...stack.links.map((link) => link.name), ...tunnels])
-    if (!/[<,]UP[,>]/.test(findLink(name))) yield ['link', `${name} is ${findLink(name) ? 'down' : 'missing'}`];
+    if (!findLink(name)) yield ['link', `${name} is missing`];
+    else if (!/[<,]UP[,>]/.test(findLink(name))) yield ['link', `${name} is down`, setLink(name, 'up', 'down', 'down')];
   for (const { name, mtu = 1500 } of node.interfaces) {
     const actual = Number(/ mtu (\d+)/.exec(findLink(name))?.[1]);
-    if (actual < mtu) yield ['mtu', `${name} has MTU ${actual} instead of ${mtu}`];
+    if (actual < mtu)
+      yield ['mtu', `${name} has MTU ${actual} instead of ${mtu}`, setLink(name, `mtu ${mtu}`, `mtu ${actual}`, 'mtu')];
+    if (findLink(name).includes('NOARP') && isKernelForwarding(node))
+      yield ['link', `ARP is turned off on ${name}`, setLink(name, 'arp on', 'arp off', 'arp')];
   }
   for (const device of stack.devices ? node.devices : []) {
     const id = /vlan protocol \S+ id (\d+)/.exec(findLink(device.name))?.[1];
@@ -77,91 +101,285 @@ function* inspectLinks(
     for (const name of device.kind === 'bond' || device.kind === 'bridge' ? device.over : [])
       if (!findLink(name).includes(` master ${device.name} `)) yield ['link', `${name} is not part of ${device.name}`];
   }
+  for (const [, name, options] of output.qdiscs.matchAll(
+    /^qdisc netem \S+ dev (\S+) root .*?(limit .*?)( seed .*)?$/gm,
+  ))
+    yield [
+      'firewall',
+      `${name} has the qdisc "netem ${options}"`,
+      correct(
+        `no qdisc on ${name}`,
+        `tc qdisc del dev ${name} root`,
+        `tc qdisc add dev ${name} root netem ${options}`,
+        'netem',
+      ),
+    ];
+}
+
+function listAddresses({ output }: NodeSnapshot) {
+  const rows = output.addresses.split('\n').map((line) => line.split(/[\s/]+/));
+  return rows.map(([, device = '', , address = '', prefix]) => ({ device, address, prefix: Number(prefix) }));
 }
 
 /** Returns the devices on which a node's kernel has an address. */
-export function findAddressDevices({ output }: NodeSnapshot, address: string): readonly string[] {
-  const rows = output.addresses.split('\n').map((line) => line.split(/[\s/]+/));
-  return rows.flatMap(([, device = '', , assigned]) => (assigned === address ? [device] : []));
+export function findAddressDevices(snapshot: NodeSnapshot, address: string): readonly string[] {
+  return listAddresses(snapshot).flatMap((row) => (row.address === address ? row.device : []));
 }
 
 function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snapshot: NodeSnapshot): Settings {
   const usesKernelStack = getNetworkStack(lab, node).addresses;
   const listStatic = (n: LabNode) => [...getLinks(n).flatMap((l) => l.addresses), ...n.lips].map((a) => a.address);
-  // DPVS keeps its LIPs to itself.
-  const own = listStatic(isKernelForwarding(node) ? node : { ...node, lips: [] });
-  const expected = [...own, ...reference.ip.flatMap((line) => /^addr \S+ (\S+)\//.exec(line)?.[1] ?? [])];
+  const expected = [
+    ...getLinks(node).flatMap(({ name, addresses }) => addresses.map((one) => ({ ...one, device: name }))),
+    ...reference.ip.flatMap((line) => {
+      const [, address, prefix, device = ''] = /^addr \S+ (\S+)\/(\d+) .*?dev (\S+)/.exec(line) ?? [];
+      return address ? { address, prefix: Number(prefix), device } : [];
+    }),
+  ];
+  const format = ({ address, prefix, device }: (typeof expected)[number]) => `${address}/${prefix} dev ${device}`;
+  const add = (row: (typeof expected)[number]) =>
+    `ip addr add ${format(row)}${row.address.includes(':') ? ' nodad' : ''}`;
+  const remove = (row: (typeof expected)[number]) => `ip addr del ${format(row)}`;
   const vips = lab.services.map((service) => service.vip);
-  for (const address of new Set([...expected, ...vips, ...lab.nodes.flatMap(listStatic)])) {
+  for (const address of new Set([...expected.map((row) => row.address), ...vips, ...lab.nodes.flatMap(listStatic)])) {
     const scope = vips.includes(address) ? address : undefined;
     const label = `${scope ? 'VIP' : 'address'} ${address}`;
-    const devices = findAddressDevices(snapshot, address);
-    if (!expected.includes(address)) {
+    const rows = listAddresses(snapshot).filter((row) => row.address === address);
+    const [wanted, [actual]] = [expected.find((row) => row.address === address), rows];
+    if (!wanted) {
       // VRRP moves a VIP between directors, but never puts it on lo.
-      const device = devices.find((name) => name === 'lo' || !(scope && node.driver && usesKernelStack));
-      if (device) yield ['duplicate-address', `${label} is configured on ${device}`, scope];
-    } else if (usesKernelStack && devices.length === 0) yield ['address', `the kernel is missing ${label}`, scope];
-    else if (scope && !node.driver && node.interfaces.some(({ name }) => devices.includes(name)))
-      yield ['duplicate-address', `${label} is configured on ${devices.join(' and ')} instead of only on lo`, scope];
+      const extra = rows.find(({ device }) => device === 'lo' || !(scope && node.driver && usesKernelStack));
+      const details = extra && correct(`${address} removed`, remove(extra), add(extra), address);
+      if (extra) yield ['duplicate-address', `${label} is configured on ${extra.device}`, { scope, ...details }];
+    } else if (!actual) {
+      const details = correct(
+        `${address}/${wanted.prefix} added to ${wanted.device}`,
+        add(wanted),
+        remove(wanted),
+        address,
+      );
+      if (usesKernelStack) yield ['address', `the kernel is missing ${label}`, { scope, ...details }];
+    } else if (rows.every((row) => format(row) !== format(wanted))) {
+      // The address exists throughout, so that the routes which depend on it remain.
+      const [apply, undo] = [`${add(wanted)} && ${remove(actual)}`, `${add(actual)} && ${remove(wanted)}`];
+      const details = { scope, ...correct(format(wanted), apply, undo, address) };
+      if (scope && !node.driver && node.interfaces.some(({ name }) => name === actual.device))
+        yield ['duplicate-address', `${label} is configured on ${actual.device} instead of only on lo`, details];
+      else if (actual.prefix !== wanted.prefix && !(scope && node.driver))
+        yield ['prefix', `${label} has the prefix /${actual.prefix} instead of /${wanted.prefix}`, details];
+    } else if (scope && !node.driver) {
+      const extra = rows.find(({ device }) => node.interfaces.some(({ name }) => name === device));
+      const details = extra && correct(`${address} removed from ${extra.device}`, remove(extra), add(extra), address);
+      const devices = rows.map(({ device }) => device).join(' and ');
+      if (extra)
+        yield [
+          'duplicate-address',
+          `${label} is configured on ${devices} instead of only on lo`,
+          { scope, ...details },
+        ];
+    }
   }
-  for (const [, address = '', mac = ''] of snapshot.output.neighbours.matchAll(/^(\S+) .*lladdr (\S+)/gm)) {
+  for (const [, address = '', device, mac = ''] of snapshot.output.neighbours.matchAll(
+    /^(\S+) dev (\S+) lladdr (\S+)/gm,
+  )) {
     const owner = findNodeByAddress(lab, address);
+    const entry = `${address} dev ${device}`;
     if (!owner || !getNodeMacs(owner).includes(mac))
-      yield ['neighbour', `a static neighbour entry maps ${address} to ${mac}`];
+      yield [
+        'neighbour',
+        `a static neighbour entry maps ${address} to ${mac}`,
+        correct(
+          'that entry deleted',
+          `ip neigh del ${entry}`,
+          `ip neigh replace ${entry} lladdr ${mac} nud permanent`,
+          address,
+          mac,
+        ),
+      ];
   }
 }
 
-/** Sysctls that cause a failure when they are 0. */
-const REQUIRED_SYSCTLS: readonly (readonly [Cause, name: string, scope?: string])[] = [
-  ['forwarding', 'net.ipv4.ip_forward', 'IPv4'],
-  ['forwarding', 'net.ipv6.conf.all.forwarding', 'IPv6'],
+/** Finds static routes and rules that the lab file does not have, and routes of the lab file that are missing. */
+function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output }: NodeSnapshot): Settings {
+  const toSubnet = (text: string, line: string) => formatDestination(text, line.includes('::') ? 6 : 4);
+  const actual = output.routes.split('\n').flatMap((line) => {
+    const route = line.replace(/ (scope|pref|linkdown)\b.*/, '').trim();
+    const [, to] = /^(?:blackhole |unreachable |prohibit )?(\S+)/.exec(route) ?? [];
+    // Routes of the kernel and of daemons have a protocol.
+    return to && !/ (table|proto) /.test(line) ? { to: toSubnet(to, line), route } : [];
+  });
+  const wanted = node.routes.flatMap(({ to, via, bfd }) => (bfd ? [] : { to: toSubnet(to, via ?? ''), via }));
+  const generated = reference.ip.filter((line) => line.startsWith('route ')).flatMap((line) => line.split(' '));
+  const floating = lab.vrrp.some(({ members }) => members.some((member) => member.node === node.name));
+  for (const { to, route } of actual) {
+    const own = wanted.find((one) => one.to === to);
+    const [remove, restore] = [`ip route del ${route}`, `ip route replace ${route}`];
+    if (own?.via && !route.includes(` via ${own.via} `)) {
+      const replacement = `${to} via ${own.via}`;
+      const details = correct(
+        `the route ${replacement}`,
+        `ip route replace ${replacement}`,
+        restore,
+        'route',
+        route.split(' ')[2] ?? '',
+      );
+      yield ['route', `the route "${route}" replaces ${replacement} of the lab file`, details];
+    } else if (!own && !generated.some((word) => toSubnet(word, word) === to) && !(floating && node.keepalived))
+      yield [
+        'route',
+        `the route "${route}" is not in the lab file`,
+        correct('that route deleted', remove, restore, 'route', to.replace(/\/(32|128)$/, '')),
+      ];
+  }
+  for (const { to, via } of wanted.filter((one) => one.via && !actual.some((route) => route.to === one.to))) {
+    const route = `${to} via ${via}`;
+    yield [
+      'route',
+      `the route ${route} is missing`,
+      correct('that route added', `ip route add ${route}`, `ip route del ${route}`, 'route', 'del'),
+    ];
+  }
+  for (const [, priority, rule] of output.rules.matchAll(/^(?!0:|3276[67]:)(\d+):\s+(.*\S)/gm))
+    if (!reference.ip.some((line) => line.startsWith('rule ')))
+      yield [
+        'route',
+        `the routing rule "${rule}" is not in the lab file`,
+        correct('that rule deleted', `ip rule del pref ${priority}`, `ip rule add pref ${priority} ${rule}`, 'ip rule'),
+      ];
+}
 
-  ['path-mtu', 'net.ipv4.vs.pmtu_disc'],
-  ['sloppy-tcp', 'net.ipv4.vs.sloppy_tcp'],
-];
+/** The kind of failure that a sysctl causes, by the last part of its name. */
+const SYSCTL_CAUSES: Readonly<Record<string, Cause>> = {
+  ip_forward: 'forwarding',
+  forwarding: 'forwarding',
+  rp_filter: 'rp-filter',
+  accept_local: 'accept-local',
+  send_redirects: 'redirects',
+  arp_ignore: 'arp-ignore',
+  arp_announce: 'arp-announce',
+  pmtu_disc: 'path-mtu',
+  sloppy_tcp: 'sloppy-tcp',
+  schedule_icmp: 'icmp-scheduling',
+};
 
-function* inspectSysctls(node: LabNode, { output }: NodeSnapshot): Settings {
-  const values = new Map(output.sysctls.split('\n').map((line) => line.split(' = ') as [string, string]));
-  for (const [cause, name, scope] of REQUIRED_SYSCTLS)
-    if (isKernelForwarding(node) && values.get(name) === '0') yield [cause, `${name} is 0`, scope];
+/** Returns the values with which a node works: those that the lab would set, and the kernel's defaults for the others. */
+function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, { output }: NodeSnapshot) {
+  const devices = ['all', ...getLinks(node).map((l) => l.name.replaceAll('.', '/')), 'tunl0'];
+  const perDevice = (key: string, value: string) => devices.map((device) => [`net.ipv4.conf.${device}.${key}`, value]);
+  const forwards = node.kind === 'switch' || (node.kind === 'director' && isKernelForwarding(node));
+  const isEcmpMember = getRoutingDomains(lab).some(({ members }) => members.includes(node.name));
+  const hasGlobalForwarding = /ip_forward = 1/.test(output.sysctls);
+  return new Map(
+    [
+      ...perDevice('send_redirects', '0').filter(() => forwards),
+      ...perDevice('arp_filter', '0'),
+      ...perDevice('arp_ignore', '0').filter(
+        () => !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
+      ),
+      ...(/Filter +[1-9]/.test(output.rpFilterDrops) ? perDevice('rp_filter', '0') : []),
+      ...(forwards
+        ? [
+            ['net.ipv4.ip_forward', '1'],
+            ['net.ipv6.conf.all.forwarding', '1'],
+          ]
+        : []),
+      ...(forwards && hasGlobalForwarding ? perDevice('forwarding', '1') : []),
+      ...(isEcmpMember ? ['sloppy_tcp', 'schedule_icmp'].map((key) => [`net.ipv4.vs.${key}`, '1']) : []),
+      ['net.ipv4.vs.pmtu_disc', '1'],
+      ['net.ipv4.vs.backup_only', '0'],
+      ...Object.entries(reference.sysctls).filter(([name]) => !name.endsWith('rp_filter')),
+    ].map(([name = '', value = '']) => [name, value]),
+  );
+}
+
+function* inspectSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapshot: NodeSnapshot): Settings {
+  const values = new Map(snapshot.output.sysctls.split('\n').map((line) => line.split(' = ') as [string, string]));
+  for (const [name, wanted] of getWorkingSysctls(lab, node, reference, snapshot)) {
+    const value = values.get(name);
+    if (value === undefined || value === wanted || name.includes('fib_multipath')) continue;
+    const key = name.slice(name.lastIndexOf('.') + 1);
+    const details = correct(
+      `${name}=${wanted}`,
+      `sysctl -qw ${name}=${wanted}`,
+      `sysctl -qw ${name}=${value}`,
+      key,
+      value,
+    );
+    const scope = /\.(conf|ip_forward)/.test(name) && key !== 'send_redirects' ? `IPv${name.charAt(7)}` : undefined;
+    yield [SYSCTL_CAUSES[key] ?? 'sysctl', `${name} is ${value}`, { scope, ...details }];
+  }
   for (const family of [4, 6]) {
     const prefix = `net.ipv${family}.fib_multipath_hash`;
     // Policy 3 hashes the configured fields, of which 0x10 is the source port (ip-sysctl).
     const name = `${prefix}_${values.get(`${prefix}_policy`) === '3' ? 'fields' : 'policy'}`;
     const value = Number(values.get(name));
     if (name.endsWith('fields') ? (value & 0x10) === 0 : value === 0)
-      yield ['ecmp-hash', `${name} is ${value}`, `IPv${family}`];
+      yield ['ecmp-hash', `${name} is ${value}`, { scope: `IPv${family}` }];
   }
-  const listEnabled = (key: string, devices = ['all', ...getLinks(node).map((l) => l.name.replaceAll('.', '/'))]) =>
-    devices
-      .map((device) => `net.ipv4.conf.${device}.${key}`)
-      .filter((name) => Number(values.get(name)) > 0)
-      .map((name) => `${name} is ${values.get(name)}`);
-  const activeDevices = ['all', ...new Set(output.addresses.match(/(?<=^\d+: )(?!lo )\S+/gm))];
-  if (/Filter +[1-9]/.test(output.rpFilterDrops))
-    for (const text of listEnabled('rp_filter', activeDevices)) yield ['rp-filter', text, 'IPv4'];
-  for (const text of listEnabled('send_redirects')) yield ['redirects', text];
-  if (listEnabled('accept_local').length === 0)
-    yield ['accept-local', 'accept_local is 0, so replies from its own VIP are dropped as martians', 'IPv4'];
-  yield ['arp-ignore', listEnabled('arp_ignore')[0] ?? 'arp_ignore is 0', 'IPv4'];
+  const isUnset = (key: string) => ![...values].some(([name, value]) => name.endsWith(key) && Number(value) > 0);
+  if (isUnset('accept_local'))
+    yield ['accept-local', 'accept_local is 0, so replies from its own VIP are dropped as martians', { scope: 'IPv4' }];
 }
 
-function* inspectFirewall(lab: Lab, { output }: NodeSnapshot): Settings {
-  for (const [, rule, target = ''] of output.iptables.matchAll(/^\[[1-9]\d*:\d+\] (.* -j (\w+).*)$/gm)) {
-    if (/DROP|REJECT/.test(target)) yield ['firewall', `the iptables rule "${rule}" drops packets`];
-    if (/NAT|MASQUERADE/.test(target) && !lab.services.some((s) => s.masquerades))
-      yield ['translation', `the iptables rule "${rule}" translates packets`];
+function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
+  let [program, table, chain, position] = ['iptables', '', '', 0];
+  for (const line of output.iptables.split('\n')) {
+    program = /^# Generated by (ip6?tables)/.exec(line)?.[1] ?? program;
+    table = /^\*(\w+)/.exec(line)?.[1] ?? table;
+    const command = `${program} -t ${table}`;
+    const [, policyChain] = /^:(\S+) DROP \[[1-9]/.exec(line) ?? [];
+    const setPolicy = (policy: string) => `${command} -P ${policyChain} ${policy}`;
+    if (policyChain)
+      yield [
+        'firewall',
+        `the iptables policy "-P ${policyChain} DROP" drops packets`,
+        correct('the policy ACCEPT', setPolicy('ACCEPT'), setPolicy('DROP'), policyChain, 'DROP'),
+      ];
+    const [, packets, name = '', match, target = ''] = /^\[(\d+):\d+\] -A (\S+) (.*?)-j (\w+.*)$/.exec(line) ?? [];
+    if (!line.includes('] -A ')) position = 0;
+    else [chain, position] = [line.split(' ')[2] ?? '', line.split(' ')[2] === chain ? position + 1 : 1];
+    if (!Number(packets)) continue;
+    // A rule without a target keeps its position.
+    const replace = (rule: string) => `${command} -R ${name} ${position} ${rule}`;
+    const rule = `${match}-j ${target}`;
+    const details = correct(
+      'that rule disabled',
+      replace(match ?? ''),
+      replace(rule),
+      'tables',
+      name,
+      target.split(' ')[0] ?? '',
+    );
+    if (/^(DROP|REJECT)/.test(target))
+      yield ['firewall', `the iptables rule "-A ${name} ${rule}" drops packets`, details];
+    if (/^(\w?NAT|MASQUERADE|REDIRECT)/.test(target) && !lab.services.some((s) => s.masquerades))
+      yield ['translation', `the iptables rule "-A ${name} ${rule}" translates packets`, details];
   }
-  for (const [, chain] of output.iptables.matchAll(/^:(\S+) DROP \[[1-9]/gm))
-    yield ['firewall', `the iptables policy "-P ${chain} DROP" drops packets`];
+}
+
+function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
   const ports = lab.services.flatMap((s) => [s, ...s.realServers]).map((s) => s.port);
   ports.push(...lab.nodes.flatMap((node) => node.serve.map((s) => s.port)));
-  const customRules = output.nftables.replace(/^table \w+ keepalived \{[\s\S]*?^\}/gm, '');
-  for (const [, rule = ''] of customRules.matchAll(/^\s*(.*\b(?:drop|reject)\b.*)$/gm)) {
+  let [table, chain] = ['', ''];
+  for (const line of output.nftables.split('\n')) {
+    const [, rule = '', handle] = /^\s*(.*?)(?: # handle (\d+))?$/.exec(line) ?? [];
+    table = /^table (\S+ \S+)/.exec(line)?.[1] ?? table;
+    chain = /^chain (\S+)/.exec(rule)?.[1] ?? chain;
+    // iptables-nft has its rules in these tables.
+    const isOwn = !table.endsWith(' keepalived') && !output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`);
     // A rule without a counter may never have matched.
     const port = /dport (\d+) /.exec(rule)?.[1];
-    if (!rule.includes('packets 0 ') && (!port || ports.includes(Number(port))))
-      yield ['firewall', `nftables has the rule "${rule}"`];
+    if (!isOwn || !/\b(drop|reject)\b/.test(rule) || rule.includes('packets 0 ')) continue;
+    if (port && !ports.includes(Number(port))) continue;
+    const quote = (text: string) => `'${text.replaceAll("'", '')}'`;
+    const set = (text: string) =>
+      `nft ${quote(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
+    const [apply, undo] = handle ? [set('counter'), set(rule)] : [set('policy accept'), set('policy drop')];
+    yield [
+      'firewall',
+      `nftables has the rule "${rule}"`,
+      correct('that rule disabled', apply, undo, rule.includes('drop') ? 'drop' : 'reject'),
+    ];
   }
   for (const [, client] of output.denyList.matchAll(/:\d+ +(\S+)/g))
     yield ['firewall', `${client} is on the deny list of DPVS`];
@@ -186,6 +404,12 @@ function* inspectFilters(referenceCommands: readonly string[], { output }: NodeS
   const missing = expected.filter((filter) => !actual.includes(filter));
   const filter = missing.find((f) => f.includes(' nat')) ?? missing[0];
   if (filter) yield ['translation', `the tc filter "${filter}" is missing`];
+}
+
+/** Returns the destination of a route as ADDRESS/PREFIX, or the text itself if it is none. */
+function formatDestination(text: string, family: 4 | 6): string {
+  const subnet = parseDestination(text, family);
+  return subnet ? `${subnet.address.text}/${subnet.prefix}` : text;
 }
 
 /** Returns the routes of the local and main tables that match an address, most specific first. */

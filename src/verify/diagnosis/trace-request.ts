@@ -296,7 +296,7 @@ function explainSilentServer(incident: Incident, { frame, to }: RequestHop): rea
     return gateway !== undefined && ![...incident.snapshots.values()].some(isHeld);
   };
   return [
-    ...incident.findSuspects([to], 'link', 'address', 'rp-filter', 'program'),
+    ...incident.findSuspects([to], 'link', 'address', 'prefix', 'rp-filter', 'program'),
     ...(isClosed ? [{ cause: 'listener' as const, node: to, text }] : []),
     ...incident.findBadRoutes([to], frame.src),
     ...incident.findSuspects([to], 'firewall'),
@@ -330,7 +330,12 @@ function explainLostReply(incident: Incident, hop: RequestHop, balancer: string 
   const isDetour = isDirect && lab.nodes.some((node) => node.name === from && findSubnetLink(node, frame.dst));
   if ((kind === 'director' || kind === 'switch') && to !== fault?.node && !isDetour) {
     const isMartian = kind === 'director' && frame.src === service?.vip;
-    return [...explainRouter(incident, hop), ...(isMartian ? incident.findSuspects([to], 'accept-local') : [])];
+    const detours = incident.findSuspects([from], 'route').filter(() => !isDirect && kind === 'switch');
+    return [
+      ...detours,
+      ...explainRouter(incident, hop),
+      ...(isMartian ? incident.findSuspects([to], 'accept-local') : []),
+    ];
   }
   return [
     ...incident.findSuspects(incident.directors, 'vrrp-address'),

@@ -7,6 +7,7 @@ import type { Testbed } from '../collect/testbed.ts';
 import { getEvaluationDelayMs } from '../collect/testbed.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
+import { addExperiment, createConfirmAction, type Experiment } from './confirm-cause.ts';
 import { needsSnapshot, snapshotNodesAction } from './snapshot-nodes.ts';
 
 /** The shortest time between two runs of a repeated action. */
@@ -18,6 +19,7 @@ const MIN_REPEAT_MS = 100;
  */
 export async function runScenario(testbed: Testbed, bail: boolean, results: CheckResult[]): Promise<void> {
   const { lab, emit } = testbed;
+  const experiments: Experiment[] = [];
   for (const [index, step] of lab.scenario.entries()) {
     const { title, repetitions, stages } = planStep(lab, step);
     emit({ type: 'step', lab: lab.name, title });
@@ -27,12 +29,17 @@ export async function runScenario(testbed: Testbed, bail: boolean, results: Chec
         for (const result of await runStage(testbed, stage, title, results)) {
           results.push(result);
           emit({ type: 'check', lab: lab.name, result });
+          if (result.verdict === 'failed') addExperiment(experiments, testbed.recording, result);
         }
       // A failed undo is tried once more at the end of the test, then reported.
       await testbed.changes.undoAll('step');
     }
-    if (bail && results.some((r) => r.verdict === 'failed')) return;
+    if (bail && results.some((r) => r.verdict === 'failed')) break;
   }
+  // Only now, when every verdict is final, may the lab be changed.
+  if (experiments.length === 0) return;
+  await runAction(testbed, createConfirmAction(experiments));
+  await testbed.changes.undoAll('step');
 }
 
 async function runStage(

@@ -14,16 +14,18 @@ const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = 
   addresses: 'ip -o addr',
   routes: 'ip -o -4 route show table all; ip -o -6 route show table all | sed s,default,::/0,',
   neighbours: 'ip neigh show nud permanent',
-  sysctls: `cd /proc/sys; conf='net/ipv4/conf/*'; sysctl -e $conf/rp_filter $conf/accept_local $conf/arp_ignore \
-    $conf/send_redirects net/ipv4/ip_forward net/ipv6/conf/all/forwarding net/ipv?/fib_multipath_hash_[pf]* \
-    net/ipv4/vs/pmtu_disc net/ipv4/vs/sloppy_tcp`,
+  sysctls: `cd /proc/sys; conf='net/ipv4/conf/*'; sysctl -e $conf/rp_filter $conf/accept_local $conf/arp_[iaf][gni]* \
+    $conf/send_redirects $conf/forwarding net/ipv4/ip_forward net/ipv4/ip_nonlocal_bind net/ipv6/conf/all/forwarding \
+    net/ipv?/fib_multipath_hash_[pf]* net/ipv4/vs/[bcps]*`,
   rpFilterDrops: 'nstat -asz TcpExtIPReversePathFilter',
   listeners: 'ss -Hlntu',
   programs: 'svc status',
-  nftables: 'rules=$(nft list ruleset); echo "$rules"',
+  nftables: 'rules=$(nft -a list ruleset); echo "$rules"',
   iptables: '[ -z "$rules" ] && [ ! -e /proc/net/ip_tables_names ] || { iptables-save -c; ip6tables-save -c; }',
   filters: `for dev in $(tc qdisc | grep -E 'clsact|ingress' | cut -d' ' -f5); do for hook in ingress egress; do
     tc -s filter show dev "$dev" $hook | sed "s/^filter/& dev $dev $hook/"; done; done`,
+  qdiscs: 'tc qdisc | grep netem',
+  rules: 'ip rule',
   denyList: 'command -v dpip > /dev/null && timeout 2 ipvsadm -B',
   keepalived: 'cat /etc/keepalived/keepalived.conf',
   frr: "grep -H '' /etc/frr/*.conf",
@@ -49,7 +51,7 @@ export function needsSnapshot(recording: Recording): boolean {
   return !latest || recording.entries('fault').some(({ timeUs }) => timeUs > latest.startUs);
 }
 
-async function snapshotNode(testbed: Testbed, node: LabNode): Promise<NodeSnapshot> {
+export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<NodeSnapshot> {
   const command = shellCommand('for part; do eval "$part" || true; printf "\\f"; done', ...Object.values(COMMANDS));
   // In a guest kernel, these processes would otherwise delay keepalived's adverts.
   const parts = (await testbed.run(node.name, ['nice', ...command])).split('\f');

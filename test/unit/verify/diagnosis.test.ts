@@ -75,6 +75,8 @@ function createSnapshot(lab: Lab, name: string, { conf = ['', ''], ...changes }:
       iptables: '',
       nftables: '',
       filters: '',
+      qdiscs: '',
+      rules: '',
       denyList: '',
       rpFilterDrops: '',
       ...changes,

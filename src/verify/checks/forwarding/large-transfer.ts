@@ -99,10 +99,12 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
       });
     const actual = rounds.map((round) => round.description).join('; then ');
     const lossyRounds = rounds.filter((round) => round.lossy.length > 0).length;
-    const needsAnother = ok ? lossyRounds === 1 : packets.some(isTooBig);
+    // A datagram or an upload can be lost to path MTU discovery. A download must recover by itself.
+    const { downloads, uploads } = latest.value;
+    const hasDownloads = downloads.every((batch) => batch.requests.every((request) => request.ok));
+    const needsAnother = ok ? lossyRounds === 1 : packets.some(isTooBig) && hasDownloads;
     if (needsAnother && rounds.length < ROUNDS) return { verdict: 'inconclusive', actual };
     const evidence = describeFrames(rounds.flatMap((round) => round.lossy).flatMap((t) => [...t.sent, ...t.received]));
-    const { downloads, uploads } = latest.value;
     const hasLargeResponse =
       oneWay || [...downloads, ...uploads].some((b) => b.requests.some((r) => r.bytes >= MIN_LARGE_RESPONSE_BYTES));
     const untested = ok &&

@@ -1,0 +1,322 @@
+// Confirms the cause of a failure by experiment: correct a setting, repeat the failed request, and undo the correction.
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { CheckResult } from '../../core/events.ts';
+import { listExpectedClients } from '../../core/model/client-addresses.ts';
+import type { Fault } from '../../core/model/fault.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  describeMacOwner,
+  findSubnetLink,
+  getAddressFamily,
+  getDirectors,
+  getNode,
+  getNodeAddresses,
+  listServices,
+} from '../../core/model/lookup.ts';
+import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/list.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import { createCommandChange } from '../../deploy/changes.ts';
+import { injectFault } from '../../deploy/faults/active.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
+import type { Action } from '../actions/action.ts';
+import { getLargeRequestBytes, getPaddingOptions } from '../actions/large-transfer.ts';
+import { createCacheFlushAction } from '../actions/neighbours.ts';
+import { sendBatch } from '../actions/requests.ts';
+import { findAddressClaims } from '../analysis/directors.ts';
+import { limitRequestCount, type RequestOptions } from '../analysis/requests.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import type { ConfirmedCause, Suspect } from '../diagnosis/causes.ts';
+import { listSymptoms } from '../diagnosis/diagnose-run.ts';
+import { CONFIRM_ACTION_NAME, Incident } from '../diagnosis/incident.ts';
+import { listNodeSuspects } from '../diagnosis/node-settings.ts';
+import { getOutageBudget } from '../prediction/damage.ts';
+import { listPhases } from '../prediction/phases.ts';
+import type { Recording } from '../recording/recording.ts';
+import { snapshotNode, snapshotNodesAction } from './snapshot-nodes.ts';
+
+const MAX_DURATION_MS = 10_000;
+/** No trial starts unless this much time is left, which covers three timeouts and undoing the corrections. */
+const MAX_TRIAL_MS = 1200;
+const REQUEST_TIMEOUT_MS = 200;
+const REQUEST_COUNT = 20;
+const MAX_EXPERIMENTS = 3;
+
+/** A failure to reproduce, and the corrections to try. */
+export interface Experiment {
+  readonly step: number;
+  readonly check: string;
+  readonly service: Service;
+  /** The faults that were active, and how long the cluster may take to react to them. */
+  readonly faults: readonly Fault[];
+  readonly reactionMs: number;
+  /** The nodes on which the scenario has broken something on purpose. */
+  readonly faultyNodes: readonly string[];
+  /** Differences from what would work, most likely first. */
+  readonly differences: readonly Suspect[];
+  /** Other gateways for a route that the trace blames. They could also bypass the cause, so they are tried last. */
+  readonly alternatives: readonly Suspect[];
+}
+
+/** Repeats what failed. Returns what succeeds now, such as "20 of 20 requests succeed", or undefined if it fails. */
+type Trial = () => Promise<string | undefined>;
+
+/** Plans an experiment for a check that has just failed, unless an earlier one covers it. */
+export function addExperiment(experiments: Experiment[], recording: Recording, failure: CheckResult): void {
+  const { lab, step } = recording;
+  const snapshots = recording.results(snapshotNodesAction).at(-1)?.value;
+  if (!step || !snapshots || experiments.length >= MAX_EXPERIMENTS || /^(configuration|run$)/.test(failure.id)) return;
+  const incident = new Incident(recording, failure, snapshots);
+  const service =
+    incident.target ??
+    listServices(lab).find(({ vip }) => incident.instances.some((v) => v.addresses.some((a) => a.address === vip)));
+  const faults = recording.faultsAt();
+  const isCovered = (other: Experiment) =>
+    other.service.name === service?.name && other.faults.at(-1) === faults.at(-1);
+  if (!service || getServiceApp(service).oneWay || experiments.some(isCovered)) return;
+  const symptoms = listSymptoms(incident);
+  const traced = symptoms.flatMap(({ suspects }) => suspects);
+  const nodes = symptoms.flatMap((symptom) => symptom.nodes);
+  const rank = (suspect: Suspect) => (traced.includes(suspect) ? 0 : 2) + (nodes.includes(suspect.node) ? 0 : 1);
+  const phases = step.kind === 'fault' ? listPhases(lab, step).filter((p) => !p.heals && faults.includes(p.fault)) : [];
+  experiments.push({
+    step: lab.scenario.indexOf(step),
+    check: failure.id,
+    service,
+    faults,
+    reactionMs: Math.max(0, ...phases.map((phase) => getOutageBudget(phase, service)?.ms ?? 0)),
+    faultyNodes: lab.nodes.flatMap(({ name }) => (incident.isFaulty(name) ? name : [])),
+    differences: incident.suspects.filter(({ correction }) => correction).sort((a, b) => rank(a) - rank(b)),
+    alternatives: traced.flatMap((suspect) => listAlternativeRoutes(lab, suspect)),
+  });
+}
+
+/** Returns a correction for each router that a node could use for the destination of a suspected route. */
+function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
+  const { node, destination } = suspect;
+  if (!destination) return [];
+  const routers = lab.nodes.filter(({ name, kind }) => name !== node && (kind === 'director' || kind === 'switch'));
+  const gateways = [
+    ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)),
+    ...routers.flatMap(getNodeAddresses),
+  ];
+  return gateways
+    .filter((via) => getAddressFamily(via) === getAddressFamily(destination) && findSubnetLink(getNode(lab, node), via))
+    .filter((via) => !listServices(lab).some(({ vip }) => vip === via))
+    .map((via) => {
+      const route = `${destination} via ${via}`;
+      const undo = `ip route del ${route} 2> /dev/null || true`;
+      return { ...suspect, correction: { description: `a route to ${route}`, apply: `ip route add ${route}`, undo } };
+    });
+}
+
+/** Runs experiments until one confirms a cause, for at most 10 s. It must follow the last verdict of the run. */
+export function createConfirmAction(experiments: readonly Experiment[]): Action<ConfirmedCause | undefined> {
+  const run = async (testbed: Testbed) => {
+    const { clock } = testbed;
+    const startMs = clock.nowMs();
+    let deadlineMs = startMs + MAX_DURATION_MS;
+    const hasTime = (ms = 0) => clock.nowMs() + ms + MAX_TRIAL_MS < deadlineMs;
+    await testbed.probes.setPaused(true);
+    for (const experiment of experiments) {
+      const { faults, reactionMs, differences, alternatives } = experiment;
+      // Waiting for a failover costs next to nothing in virtual time.
+      if (clock.isVirtual) deadlineMs += reactionMs;
+      if (differences.length + alternatives.length === 0 || !hasTime(reactionMs + 2 * MAX_TRIAL_MS)) continue;
+      testbed.emit({ type: 'wait', lab: testbed.lab.name, text: 'experiments that confirm the cause' });
+      try {
+        for (const fault of faults) {
+          if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'running') testbed.unwatchNode(fault.node);
+          await injectFault(testbed, fault);
+        }
+        await clock.sleep(reactionMs, testbed.signal);
+        const confirmed = await runExperiment(testbed, experiment, hasTime);
+        // Healing a fault would take most of the remaining time.
+        if (confirmed || faults[0]) return confirmed;
+      } catch (error) {
+        if (error instanceof ObservationError) return undefined;
+        throw error;
+      }
+    }
+    return undefined;
+  };
+  return { name: CONFIRM_ACTION_NAME, run };
+}
+
+async function runExperiment(testbed: Testbed, experiment: Experiment, hasTime: () => boolean) {
+  const { lab } = testbed;
+  let trial: Trial | undefined;
+  for (const candidate of listTrials(testbed, experiment))
+    if (!trial && hasTime() && !(await candidate())) trial = candidate;
+  if (!trial) return undefined;
+  const failingTrial = trial;
+  const outcomes = new Map<string, string | undefined>();
+  const tryCorrections = async (groups: readonly (readonly Suspect[])[]) => {
+    const key = JSON.stringify(
+      groups
+        .flat()
+        .map(({ node, correction }) => [node, correction?.apply])
+        .sort(),
+    );
+    if (!outcomes.has(key) && hasTime()) outcomes.set(key, await withCorrections(testbed, groups.flat(), failingTrial));
+    return outcomes.get(key);
+  };
+  const groups = groupByCorrection(await findCurrentDifferences(testbed, experiment));
+  let needed = groups[0] && (await tryCorrections(groups)) ? await minimize(groups, tryCorrections) : undefined;
+  // One correction can break what another repairs.
+  for (const group of [...groups.slice(0, 2), ...groupByCorrection(experiment.alternatives), ...groups.slice(2)])
+    if (!needed && (await tryCorrections([group]))) needed = [group];
+  // Without time to finish, `needed` may still hold innocent settings. The lab may also have recovered by itself.
+  const outcome = needed && hasTime() && (await tryCorrections(needed));
+  if (!needed || !outcome || (await failingTrial())) return undefined;
+  const changes = needed.map(
+    (group) => `${group[0]?.correction?.description} on ${formatList(group.map((s) => s.node))}`,
+  );
+  const suspects = needed.flat().map(({ correction, ...suspect }): Suspect => {
+    const evidence = findSourceLine(lab, suspect.node, correction?.keywords);
+    return evidence ? { ...suspect, evidence } : suspect;
+  });
+  return { step: experiment.step, suspects, confirmation: `with ${formatList(changes)}, ${outcome}` };
+}
+
+/** Returns the differences that still exist. A later step may have changed or restarted a node. */
+async function findCurrentDifferences(
+  testbed: Testbed,
+  { differences, faults }: Experiment,
+): Promise<readonly Suspect[]> {
+  const { lab } = testbed;
+  const isUp = (node: string) => faults.every((fault) => fault.node !== node || isNodeResponsive(fault));
+  const nodes = [...new Set(differences.map(({ node }) => node))].filter(isUp);
+  const snapshots = await Promise.all(nodes.map((node) => snapshotNode(testbed, getNode(lab, node))));
+  const current = snapshots.flatMap((snapshot) => listNodeSuspects(lab, snapshot));
+  const identify = ({ node, text }: Suspect) => `${node} ${text.replace(/ packets \d+ bytes \d+/, '')}`;
+  return differences.flatMap((suspect) => {
+    const correction = current.find((other) => identify(other) === identify(suspect))?.correction;
+    return correction ? { ...suspect, correction } : [];
+  });
+}
+
+/** Groups the nodes that have the same mistake. */
+function groupByCorrection(suspects: readonly Suspect[]): readonly (readonly Suspect[])[] {
+  const groups = new Map<string, Suspect[]>();
+  for (const suspect of suspects) {
+    const key = `${suspect.correction?.description} ${suspect.destination ?? suspect.text}`;
+    groups.set(key, [...(groups.get(key) ?? []).filter(({ node }) => node !== suspect.node), suspect]);
+  }
+  return [...groups.values()];
+}
+
+/**
+ * Returns a part of `items` that is sufficient, and from which nothing can be left out. All of them together must be
+ * sufficient. Earlier items are preferred (Junker, "QuickXplain", AAAI 2004).
+ */
+export async function minimize<T>(
+  items: readonly T[],
+  isSufficient: (items: readonly T[]) => Promise<unknown>,
+  base: readonly T[] = [],
+): Promise<readonly T[]> {
+  if (items.length === 1) return items;
+  const [first, second] = [items.slice(0, items.length >> 1), items.slice(items.length >> 1)];
+  if (await isSufficient([...base, ...first])) return minimize(first, isSufficient, base);
+  const ofSecond = await minimize(second, isSufficient, [...base, ...first]);
+  if (await isSufficient([...base, ...ofSecond])) return ofSecond;
+  return [...(await minimize(first, isSufficient, [...base, ...ofSecond])), ...ofSecond];
+}
+
+function withCorrections(testbed: Testbed, suspects: readonly Suspect[], trial: Trial): Promise<string | undefined> {
+  const nodes = [...new Set(suspects.map(({ node }) => node))];
+  const listCorrections = (node: string) => suspects.flatMap((s) => (s.node === node && s.correction) || []);
+  const changes = nodes.map((node) => {
+    const undo = listCorrections(node).map((correction) => correction.undo);
+    return createCommandChange(`an experiment on ${node}`, node, shellCommand('eval "$1"', undo.reverse().join('\n')));
+  });
+  // Routes need the links and addresses that other corrections restore.
+  const isRoute = (command: string) => Number(command.startsWith('ip route'));
+  const buildScript = (node: string) =>
+    listCorrections(node)
+      .map(({ apply }) => apply)
+      .sort((a, b) => isRoute(a) - isRoute(b))
+      .join('\n');
+  return testbed.changes.withChanges(
+    changes,
+    (executor) => Promise.all(nodes.map((node) => executor.tryRun(node, shellCommand('eval "$1"', buildScript(node))))),
+    trial,
+  );
+}
+
+/** Lists the ways in which a failure can be repeated, the most direct first. */
+function listTrials(testbed: Testbed, { check, service, faults, faultyNodes }: Experiment): readonly Trial[] {
+  const { lab } = testbed;
+  const isSound = (node: string) => !faultyNodes.includes(node);
+  const flush = () =>
+    createCacheFlushAction(lab.nodes.flatMap(({ name }) => (faults.some((f) => f.node === name) ? [] : name))).run(
+      testbed,
+    );
+  const directors = getDirectors(lab).map(({ name }) => name).filter(isSound);
+  const count = limitRequestCount(service, REQUEST_COUNT);
+  const clients = listExpectedClients(lab, service).flatMap(({ name }) => (isSound(name) ? name : []));
+  const send = async (options: RequestOptions = {}) => {
+    await flush();
+    const all = clients.map((client) =>
+      sendBatch(testbed, service, { client, count, timeoutMs: REQUEST_TIMEOUT_MS, ...options }),
+    );
+    const requests = (await Promise.all(all)).flatMap((batch) => batch.requests);
+    return requests.length > 0 && requests.every(({ ok }) => ok)
+      ? `${requests.length} of ${requests.length}`
+      : undefined;
+  };
+
+  const sendRequests: Trial = async () => (await send())?.concat(' requests succeed');
+  const sendLargeRequests: Trial = async () => {
+    const postBytes = getLargeRequestBytes(lab, service) ?? 0;
+    if (getServiceApp(service).largeResponseBytes === undefined)
+      return (await send({ ...getPaddingOptions(service, postBytes), count: 4 }))?.concat(' large requests succeed');
+    // Each download starts with empty caches, so that it needs path MTU discovery.
+    for (let i = 0; i < 8; i++) if (!(await send({ path: '/big', count: 2 }))) return undefined;
+    return `${16 * clients.length} of ${16 * clients.length} large responses arrive`;
+  };
+  const countOwners: Trial = async () => {
+    const startUs = await testbed.sync();
+    if (!(await send())) return undefined;
+    const claims = findAddressClaims(testbed.recording.packets({ startUs }, 'control'), [service.vip]);
+    const owners = [...new Set(claims.map(({ srcMac }) => describeMacOwner(lab, srcMac)))];
+    return owners.length === 1 && directors.includes(owners[0] ?? '')
+      ? `only ${owners[0]} claims ${service.vip}`
+      : undefined;
+  };
+  // A failed health check hides its server from the requests, and takes too long to recover.
+  const health = isVirtualService(service) && service.protocol === 'tcp' ? service.health : undefined;
+  const servers = getRealServers(service).filter(({ node }) => isSound(node));
+  const connectToServers: Trial = async () => {
+    await flush();
+    const connections = directors.flatMap((director) =>
+      servers.map(({ address, port }) =>
+        testbed.tryRun(director, ['timeout', '0.3', 'nc', '-z', address, String(health?.port ?? port)]),
+      ),
+    );
+    const endpoints = formatList(servers.map(({ address, port }) => formatEndpoint(address, health?.port ?? port)));
+    return (await Promise.all(connections)).every(({ code }) => code === 0)
+      ? `the health checks can connect to ${endpoints}`
+      : undefined;
+  };
+
+  if (/\.(mtu|integrity)$/.test(check)) return [sendLargeRequests];
+  const concernsOwner = /^(vip|dr|tun)\.|^service\.servers/.test(check);
+  return [...(health ? [connectToServers] : []), sendRequests, ...(concernsOwner ? [countOwners] : [])];
+}
+
+/** Returns where the user made a setting, as a sentence. */
+function findSourceLine(lab: Lab, name: string, keywords: readonly string[] = []): string | undefined {
+  const { setup, sysctls } = getNode(lab, name);
+  const matches = (text: string) => keywords.length > 0 && keywords.every((word) => text.includes(word));
+  const lines = readFileText(setup).split('\n');
+  const index = lines.findLastIndex((line) => matches(line.replace(/#.*/, '')));
+  if (setup && index >= 0) return `${setup.path}:${index + 1} has "${lines[index]?.trim()}"`;
+  return Object.entries(sysctls).some((entry) => matches(entry.join('=')))
+    ? `The lab file sets it in \`sysctls\` of ${name}`
+    : undefined;
+}
