@@ -40,7 +40,7 @@ export interface ConfiguredTable {
 
 /** Reads the text of a director's keepalived.conf, following includes into the node's files. */
 export function parseConfiguredTable(
-  node: Pick<LabNode, 'name' | 'files' | 'configId' | 'environment'>,
+  node: Pick<LabNode, 'name' | 'files' | 'configId' | 'environment' | 'driver'>,
   text: string,
 ): ConfiguredTable {
   const { name, files, configId: host = name, environment } = node;
@@ -56,14 +56,15 @@ export function parseConfiguredTable(
   return {
     digest: computeDigest([text, services]),
     settings: { tcp: toSeconds(timeouts?.tcpMs), tcpfin: toSeconds(timeouts?.finMs), udp: toSeconds(timeouts?.udpMs) },
-    services: services.map(toConfiguredService),
+    services: services.map((service) => toConfiguredService(service, node.driver !== 'dpvs')),
   };
 }
 
-function toConfiguredService(service: VirtualServerConfig): ConfiguredService {
+/** @param listsHashFlags Whether the table shows the flags of sh and mh. DPVS's ipvsadm does not. */
+function toConfiguredService(service: VirtualServerConfig, listsHashFlags: boolean): ConfiguredService {
   const { mark, vip, port, protocol, scheduler, persistence, realServers } = service;
   const family = (mark === undefined ? vip : (realServers[0]?.address ?? vip)).family;
-  const hasNamedFlags = ['sh', 'mh'].includes(scheduler);
+  const hasNamedFlags = listsHashFlags && ['sh', 'mh'].includes(scheduler);
   return {
     ...(mark === undefined
       ? { protocol, address: vip.text, port }
