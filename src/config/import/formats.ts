@@ -11,6 +11,8 @@ const FOREIGN_FORMATS: readonly (readonly [description: string, pattern: RegExp]
 
 /** Names the format of a file that `lab import` cannot read, or returns undefined if it may be able to. */
 export function describeForeignFormat(text: string): string | undefined {
+  if (/^(frr (version|defaults)|router (bgp|ospf))\b/m.test(text))
+    return 'this is a frr.conf, from which no topology can be inferred; name it in `frr` of a director or switch in a lab file';
   if (/^[^#!\n]*<%/m.test(text))
     return 'this is an ERB template, not a configuration; import the rendered file instead';
   const [description] = FOREIGN_FORMATS.find(([, pattern]) => pattern.test(text)) ?? [];
