@@ -10,6 +10,7 @@ import {
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { nodeBuildsSchema } from './builds.ts';
 import { dpvsNodeKeys } from './dpvs.ts';
+import { bfdSchema } from './ospf.ts';
 import {
   addressListSchema,
   addressSchema,
@@ -128,6 +129,20 @@ const pageSchema = z
   )
   .meta({ description: 'The content, `{ status, text }` or `{ file }`' });
 
+const gatewaysSchema = z
+  .array(addressSchema('A gateway'), expecting('a list of gateways'))
+  .min(1, { error: 'expected at least one gateway' })
+  .meta({ description: 'Gateways, over which connections are spread' });
+
+const nextHopSchema = z.union(
+  [
+    stringSchema('a gateway address, a segment, a device, or blackhole', 'The next hop or device', (v) => v !== ''),
+    gatewaysSchema,
+    z.strictObject({ via: gatewaysSchema, bfd: bfdSchema('BFD, with which a switch stops using a failed director') }),
+  ],
+  expecting('a gateway address, a segment, a device, blackhole, a list of gateways, or { via: [GATEWAY], bfd: {} }'),
+);
+
 const programSchema = z
   .strictObject(
     {
@@ -199,14 +214,13 @@ export const nodeSchema = z
             'The destination',
             (v) => v === 'default' || parseSubnet(v) !== undefined || parseAddress(v) !== undefined,
           ),
-          stringSchema(
-            'a gateway address, a segment, a device, or blackhole',
-            'The next hop or device',
-            (v) => v !== '',
-          ),
+          nextHopSchema,
           expecting('routes: { default: 192.168.100.1 }'),
         )
-        .meta({ description: 'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`' })
+        .meta({
+          description:
+            'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`, or to several gateways (ECMP)',
+        })
         .optional(),
       lips: z
         .array(
@@ -286,6 +300,9 @@ export const nodeSchema = z
       nginx: pathSchema("Your nginx.conf, or a file of its conf.d. Debian's nginx runs it unchanged").optional(),
       backup_of: nodeNameSchema(
         "The director whose files this one uses. Its keepalived.conf gets this node's addresses and a lower priority",
+      ).optional(),
+      frr: pathSchema(
+        'Your frr.conf, used unchanged on a director or switch. It supplies the timers and standbys of `bgp` and `ospf`, or the whole section',
       ).optional(),
       builds: nodeBuildsSchema.optional(),
       config_id: stringSchema(
