@@ -130,6 +130,10 @@ function withValue(
   return { ...source, shadowed: undefined, value: JSON.parse(JSON.stringify(value)), createDiagnostic };
 }
 
+function isGuessedLink(source: LabSource, node: string, segment: string): boolean {
+  return source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true;
+}
+
 /** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
 function readDirectors(
   source: LabSource,
@@ -215,9 +219,14 @@ function readDirectors(
       '';
     return readPeer(original, text, { host: node.name, marks });
   });
+  // A real server at 127.0.0.1 must not get a guessed address: the other directors know it under its real one.
+  const facts = machines.map(({ name, addresses, ...rest }) => {
+    const guessed = getNode({ nodes }, name).interfaces.filter(({ segment }) => isGuessedLink(source, name, segment));
+    return { ...rest, name, addresses: addresses.filter(({ dev }) => !guessed.some((link) => link.name === dev)) };
+  });
   return {
     errors,
-    cluster: errors[0] || notes.diagnostics.count > 0 ? undefined : buildCluster(sources, machines, notes),
+    cluster: errors[0] || notes.diagnostics.count > 0 ? undefined : buildCluster(sources, facts, notes),
   };
 }
 
@@ -354,8 +363,7 @@ export function deriveLab(
     accepted: [file['untested'] ?? []].flat().map(String),
     notes,
     openFolder: (path) => new ConfigFolder(path, access.allowOutside),
-    isGuessedLink: (node, segment) =>
-      source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true,
+    isGuessedLink: (node, segment) => isGuessedLink(source, node, segment),
   };
   const balanced = [...deriveVirtualServices(context), ...deriveSnatRules(context)];
   const hasProxy = cluster.directors.some(({ proxy }) => proxy);

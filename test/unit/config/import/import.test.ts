@@ -413,17 +413,6 @@ virtual_server 10.0.0.100 80 { protocol TCP
     expect(warnings).toEqual([]);
   });
 
-  it('maps real server 127.0.0.1 to the address that the lab gives a single director', () => {
-    const { lab } = importFixture({
-      'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
-  lb_kind DR
-  real_server 127.0.0.1 80 { }
-  real_server 10.0.0.2 80 { }
-}`,
-    });
-    expect(lab.services[0]?.realServers.map((r) => r.node)).toEqual(['lb1', 'rs1']);
-  });
-
   it('allows a real server to be the sorry server', () => {
     const { lab, warnings } = importFixture({
       'k.conf': `virtual_server 10.0.0.100 80 { protocol TCP
@@ -645,6 +634,7 @@ describe('reports unsupported service settings with their location', () => {
       /k\.conf:3 \/opt\/x, by a script that only tests that the server is reachable/,
     ],
     ['real_server 10.0.0.2 80 { uthreshold 9 }', /k\.conf:3: .*uthreshold/],
+    ['real_server 127.0.0.1 80 { }', /k\.conf:3: real_server 127\.0\.0\.1 is the director itself/],
     [
       'persistence_engine sip\nreal_server 10.0.0.2 80 { }',
       /k\.conf:3: .*persistence_engine sip: .* only SIP messages/,
