@@ -55,9 +55,9 @@ import type { LabSource, YamlPath } from '../source.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
 import { deriveDirectorKeys, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
 import { buildBackend, deriveProxyServices, withProxy } from './proxies.ts';
-import { deriveScenario, withDependencySteps } from './scenario.ts';
+import { deriveScenario, hasFixedMaster, withDependencySteps } from './scenario.ts';
 import type { ScriptPlan } from './scripts.ts';
-import { getStandInPath, planScripts } from './scripts.ts';
+import { findMissingTrackers, getStandInPath, planScripts } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
 import { deriveInstances } from './vrrp.ts';
 
@@ -542,7 +542,15 @@ function completeLab(
       verdict: 'inconclusive',
       actual: `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`,
     });
-  const findings = [...context.findings, ...collect('findings'), ...untestable];
+  const findings = [
+    ...context.findings.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
+    ...collect('findings'),
+    ...findMissingTrackers(
+      resolved.vrrp.filter((vrrp) => !hasFixedMaster(vrrp)),
+      plans,
+    ),
+    ...untestable,
+  ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
   const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key]));
   const supplies = collect('supplies').filter(
@@ -590,7 +598,7 @@ function completeLab(
     const own = notes
       .getWarnings()
       .filter((note, i, all) => note.kind === kind && all.findIndex(({ text }) => text === note.text) === i);
-    const texts = [...(lab.caveats?.[kind] ?? []), ...first, ...own.map(formatImportWarning)];
+    const texts = [...(tested.caveats?.[kind] ?? []), ...first, ...own.map(formatImportWarning)];
     return texts.length > MAX_CAVEATS
       ? [...texts.slice(0, MAX_CAVEATS), `and ${texts.length - MAX_CAVEATS} more`]
       : texts;

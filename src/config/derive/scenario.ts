@@ -29,6 +29,7 @@ import { findServerProgram } from '../../nodes/faults/server-effects.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../nodes/stand-ins.ts';
 import { listTakeoverPrograms } from '../import/directors.ts';
+import type { CheckerConfig } from '../keepalived/config-model.ts';
 import { matchesLabService } from '../keepalived/custom-configs.ts';
 import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../steps/expectation.ts';
@@ -176,7 +177,7 @@ function listRoutedRequests(lab: Lab): readonly Expectation[] {
 }
 
 /** Lists the real servers that have a health check, with the program whose failure it notices. Otherwise it notices that of the host. */
-function listCheckedServers({ cluster, lab }: ScenarioContext) {
+function listCheckedServers({ cluster, lab, standIns }: ScenarioContext) {
   return cluster.services
     .filter(({ config }) =>
       lab.services.some((s) => s.health && s.vip === config.vip.text && s.protocol === config.protocol),
@@ -195,7 +196,20 @@ function listCheckedServers({ cluster, lab }: ScenarioContext) {
         const program = checksProgram && !node.container ? findServerProgram(lab, service, node.name) : undefined;
         // A director's trackers may react to its programs too.
         if (node.kind === 'director' && (!program || lab.vrrp.some((v) => v.trackerDelayMs !== undefined))) return [];
-        return { node: node.name, service, program, isChecked: server.checkers.length > 0 };
+        // A check of another port, or the stand-in of a script, fails once the server runs no program at all.
+        const needsPort = ({ kind, target }: CheckerConfig) =>
+          kind === 'misc'
+            ? config.protocol === 'tcp' &&
+              [...standIns.values()].flat().includes(getStandInPath(getCommandProgram(stripShell(target))) ?? '')
+            : ['tcp', 'http', 'ssl', 'dns'].includes(kind);
+        const all = node.kind !== 'director' && server.checkers.some(needsPort) ? listNodePrograms(lab, node) : [];
+        return {
+          node: node.name,
+          service,
+          program,
+          programs: program ? [program] : all,
+          isChecked: server.checkers.length > 0,
+        };
       }),
     );
 }
@@ -428,7 +442,7 @@ function buildQuorumSteps(service: VirtualService, context: ScenarioContext): re
       .filter((r, i) => r.weight > 0 && realServers.slice(i).reduce((sum, { weight }) => sum + weight, 0) >= minWeight)
       .map((r) => r.node),
   );
-  const stoppable = listCheckedServers(context).filter((server) => server.service === service && server.program);
+  const stoppable = listCheckedServers(context).filter((server) => server.service === service && server.programs[0]);
   const stops = [...failing].flatMap((node) => stoppable.find((server) => server.node === node) ?? []);
   const sorryNodes = isLocal ? getDirectors(lab).map((d) => d.name) : sorry && [sorry.node];
   if (sorryNodes?.some((node) => failing.has(node)) || stops.length < failing.size) {
@@ -454,7 +468,7 @@ function buildQuorumSteps(service: VirtualService, context: ScenarioContext): re
       : [],
   );
   return [
-    ...stops.map(({ node, program = '' }) => createCommandStep(node, 'stop', program)),
+    ...stops.flatMap(({ node, programs }) => programs.map((program) => createCommandStep(node, 'stop', program))),
     {
       kind: 'check',
       expect: by[0]
@@ -462,7 +476,7 @@ function buildQuorumSteps(service: VirtualService, context: ScenarioContext): re
         : { kind: 'unreachable', service: name, ...timing },
     },
     ...lacking.map((expect): Step => ({ kind: 'check', expect, isUnprobed: true })),
-    ...stops.map(({ node, program = '' }) => createCommandStep(node, 'start', program)),
+    ...stops.flatMap(({ node, programs }) => programs.map((program) => createCommandStep(node, 'start', program))),
     { kind: 'check', expect: { kind: 'responds', service: name, by: all, ...timing } },
   ];
 }
@@ -517,6 +531,7 @@ function buildSnatTakeoverSteps(lab: Lab): readonly Step[] {
 export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[]): Lab {
   if (!lab.hasDerivedScenario) return lab;
   const injected = lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
+  const assumed = new Set(lab.caveats?.assumed);
   const steps = groupByMaster(lab).flatMap(([master, instances]) =>
     [...new Set(dependencies.map(({ fault }) => fault))].flatMap((fault) => {
       const names = dependencies.flatMap((dependency) => (dependency.fault === fault ? dependency.instances : []));
@@ -526,12 +541,15 @@ export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[
         !vrrp.services[0] &&
         lab.vrrp.some((v) => names.includes(v.name) && v.segment === vrrp.segment && getMaster(v) !== master);
       const moving = instances.filter((vrrp) => names.includes(vrrp.name) || isMirror(vrrp));
+      for (const { name } of moving.filter((vrrp) => !names.includes(vrrp.name)))
+        assumed.add(`${name} serves the same program as the other instance on its segment, although it tracks nothing`);
       const text = fault.replace('NODE', master);
       return moving[0] && !injected.includes(text) ? createFaultStep(lab, text, expectHandover(moving)) : [];
     }),
   );
   const end = lab.scenario.findIndex((step) => step.isUnprobed);
-  return { ...lab, scenario: lab.scenario.toSpliced(end < 0 ? lab.scenario.length : end, 0, ...steps) };
+  const scenario = lab.scenario.toSpliced(end < 0 ? lab.scenario.length : end, 0, ...steps);
+  return { ...lab, scenario, caveats: { ...lab.caveats, assumed: [...assumed] } };
 }
 
 /** Returns a lab with what its scripts were seen to need, and with the steps that take it away. */

@@ -213,3 +213,24 @@ describe('configuration.clean', () => {
   it('puts a statement with an effect first', () =>
     expect(evaluate([1, 4])).toMatchObject({ verdict: 'failed', actual: expect.stringMatching(/priorty.*lvs_id/) }));
 });
+
+describe('a backup without the tracker of its master', () => {
+  const render = (lines: string) =>
+    renderPair((priority) =>
+      priority === 150
+        ? `vrrp_track_process app {\n  process appd\n}\n${renderInstance(priority, `${lines}\n  track_process {\n    app\n  }`)}`
+        : renderInstance(priority, lines),
+    );
+
+  it('fails if it can stay master', () =>
+    expect(listVerdicts(importFixture(render('nopreempt')).lab)).toEqual(['failed script.works instance FRONT']));
+
+  it('is accepted if the master preempts', () => expect(listVerdicts(importFixture(render('')).lab)).toEqual([]));
+});
+
+it('tests the sorry server of a service whose health check uses another port', () => {
+  const conf = renderVirtualServer('sorry_server 10.40.0.30 80').replaceAll('connect_timeout 1', 'connect_port 8080');
+  expect(importFixture({ 'k.conf': conf }).lab.scenario).toContainEqual(
+    expect.objectContaining({ expect: expect.objectContaining({ kind: 'responds', by: ['sorry1'] }) }),
+  );
+});
