@@ -30,6 +30,8 @@ export interface DeriveContext {
   readonly nodes: readonly LabNode[];
   /** The subjects that the lab file lists as `untested`. */
   readonly accepted: readonly string[];
+  /** The name of the proxy's processes, if it is not the usual one. */
+  readonly proxyProcess: string | undefined;
   readonly notes: ImportNotes;
   /** Opens the folder of one of the user's files. */
   readonly openFolder: (file: string) => ConfigFolder;

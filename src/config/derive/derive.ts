@@ -361,6 +361,7 @@ export function deriveLab(
     cluster,
     nodes: resolveTopology(source, file, overrides)?.nodes ?? declared.nodes,
     accepted: [file['untested'] ?? []].flat().map(String),
+    proxyProcess: /^\w[\w.-]*$/.exec(String(file['proxy_process'] ?? ''))?.[0],
     notes,
     openFolder: (path) => new ConfigFolder(path, access.allowOutside),
     isGuessedLink: (node, segment) => isGuessedLink(source, node, segment),

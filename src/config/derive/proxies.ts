@@ -7,6 +7,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/list.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
 import { getPortKind } from '../../nodes/apps/app.ts';
 import type { NodeExtension } from '../../nodes/stand-ins.ts';
 import { buildWebServer, createFile, extendNode, SAFE_NAME, SAFE_PATH } from '../../nodes/stand-ins.ts';
@@ -184,8 +185,11 @@ export function formatAccountCommand(user: string, group = user): readonly strin
 }
 
 /** Returns a director that runs its proxy on the user's files. */
-export function withProxy(node: LabNode, proxy: ProxyConfig, { notes }: DeriveContext): LabNode {
-  const { program, command, check, listeners, logSocket, accounts } = proxy;
+export function withProxy(node: LabNode, proxy: ProxyConfig, { notes, proxyProcess }: DeriveContext): LabNode {
+  const { program, check, listeners, logSocket, accounts } = proxy;
+  // A process gets the name of the link through which it was started.
+  const link = proxyProcess && `/usr/local/sbin/${proxyProcess}`;
+  const command = link ? proxy.command.replace(/^\S+/, link) : proxy.command;
   const missing = proxy.missingFiles.flatMap(({ path, kind }) =>
     kind !== 'own' && SAFE_PATH.test(path) && !node.files[path] ? { path, kind } : [],
   );
@@ -212,7 +216,7 @@ export function withProxy(node: LabNode, proxy: ProxyConfig, { notes }: DeriveCo
   const syslog = logSocket &&
     SAFE_PATH.test(logSocket) && {
       name: 'syslog',
-      command: `rm -f ${logSocket}; [ ${logSocket} = /dev/log ] || ln -sf ${logSocket} /dev/log; umask 0; exec nc -dklUu ${logSocket} >> /var/log/syslog`,
+      command: `[ ${logSocket} = /dev/log ] || ln -sf ${logSocket} /dev/log; exec ${scriptCommand('syslog', logSocket).join(' ')} >> /var/log/syslog`,
       ready: [],
     };
   const files = [...proxy.files].map(([path, file]) => [
@@ -228,6 +232,7 @@ export function withProxy(node: LabNode, proxy: ProxyConfig, { notes }: DeriveCo
         { name: program, command, ready, check, configPaths: [...proxy.files.keys()] },
       ],
       preparation: [
+        ...(link ? [`ln -sf /usr/sbin/${program} ${link}`] : []),
         ...accounts.flatMap(({ user, group }) => formatAccountCommand(user, group)),
         `mkdir -p /run/${program} ${[...new Set(folders)].join(' ')}`,
         ...(missing.some(({ kind }) => kind === 'bundle' || kind === 'certificate') ? [certificate] : []),

@@ -283,23 +283,32 @@ export function findMissingTrackers(
 }
 
 /** Supplies the processes and files that keepalived watches itself. */
-function planWatchedItems({ name, config, proxy }: ImportedDirector, { cluster, notes }: DeriveContext) {
+function planWatchedItems({ name, config, proxy }: ImportedDirector, context: DeriveContext) {
+  const { cluster, notes, proxyProcess = proxy?.program } = context;
   const items = [...config.trackers.values()]
     .map((tracker) => ({ ...tracker, instances: listTrackingInstances(tracker, name, cluster.sharedInstances) }))
     .filter(({ instances }) => instances[0]);
   const processes = items.filter(({ kind, target }) => kind === 'process' && SAFE_NAME.test(target));
   const files = items.filter(({ kind, target }) => kind === 'file' && SAFE_PATH.test(target));
   for (const { target, location } of files) notes.replace(location, `whatever writes ${target}, by the scenario`);
+  if (proxy && processes[0] && !processes.some(({ target }) => target === proxyProcess))
+    notes.assume(
+      processes[0].location,
+      `${processes[0].target} is not ${proxy.program}; if it is, add \`proxy_process: ${processes[0].target}\` to the lab file`,
+    );
+  const getProgram = (target: string) => (proxy && target === proxyProcess ? proxy.program : target);
   const getWeight = (tracker: TrackerConfig) =>
     config.instances.flatMap(({ tracked }) => tracked).find((item) => getTrackerKey(item) === getTrackerKey(tracker))
       ?.weight ?? tracker.weight;
   return {
     files: Object.fromEntries(files.map(({ target }) => [target, createFile('0\n')])),
     supplies: processes.flatMap(({ target, quorum }): Supply | [] =>
-      target === proxy?.program ? [] : { kind: 'process', name: target, count: Math.min(quorum, MAX_IDLE_PROCESSES) },
+      proxy && target === proxyProcess
+        ? []
+        : { kind: 'process', name: target, count: Math.min(quorum, MAX_IDLE_PROCESSES) },
     ),
     dependencies: [
-      ...processes.map(({ target, instances }) => ({ instances, fault: `disable:NODE/${target}` })),
+      ...processes.map(({ target, instances }) => ({ instances, fault: `disable:NODE/${getProgram(target)}` })),
       // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
       ...files.map((file) => ({
         instances: file.instances,

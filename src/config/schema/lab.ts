@@ -100,6 +100,12 @@ export const labFileSchema = z
       from_files: booleanSchema(
         "Derive the services, VRRP instances and default scenario from the directors' files, and supply what those need. Values in this file are then assertions (default: true with `haproxy`, `nginx`, `ipvsadm` or `backup_of`, or if every director has `keepalived` and this file has no `vrrp`, `scenario` or service with a mode)",
       ).optional(),
+      proxy_process: stringSchema(
+        'a process name of up to 15 characters',
+        'The name under which HAProxy or nginx runs on your directors, if you have renamed the program',
+        () => true,
+        /^\w[\w.-]{0,14}$/,
+      ).optional(),
       kernel: kernelSchema.optional(),
       clock: enumSchema(
         'Clock of `lab test` and `lab measure` (default real). Virtual time skips every wait; `auto` uses it if the lab supports it and gains from it',

@@ -651,6 +651,7 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
 /** For each key that has its effect when the directors' files are read: the keys of lb2 and of the lab, with it. */
 const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: string]>> = {
   from_files: ['keepalived: b.conf', 'from_files: false'],
+  proxy_process: ['keepalived: b.conf, nginx: nginx.conf', 'proxy_process: l4lb'],
   'nodes.*.backup_of': ['backup_of: lb1'],
   'nodes.*.ipvsadm': ['ipvsadm: rules'],
   'nodes.*.haproxy': ['keepalived: b.conf, haproxy: haproxy.cfg'],
