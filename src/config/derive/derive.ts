@@ -55,9 +55,9 @@ import type { LabSource, YamlPath } from '../source.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
 import { deriveDirectorKeys, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
 import { buildBackend, deriveProxyServices, withProxy } from './proxies.ts';
-import { deriveScenario, withDependencySteps } from './scenario.ts';
+import { deriveScenario, hasFixedMaster, withDependencySteps } from './scenario.ts';
 import type { ScriptPlan } from './scripts.ts';
-import { getStandInPath, planScripts } from './scripts.ts';
+import { findMissingTrackers, getStandInPath, planScripts } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
 import { deriveInstances } from './vrrp.ts';
 
@@ -128,6 +128,10 @@ function withValue(
   };
   // Keys without a value would count as present.
   return { ...source, shadowed: undefined, value: JSON.parse(JSON.stringify(value)), createDiagnostic };
+}
+
+function isGuessedLink(source: LabSource, node: string, segment: string): boolean {
+  return source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true;
 }
 
 /** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
@@ -215,9 +219,14 @@ function readDirectors(
       '';
     return readPeer(original, text, { host: node.name, marks });
   });
+  // A real server at 127.0.0.1 must not get a guessed address: the other directors know it under its real one.
+  const facts = machines.map(({ name, addresses, ...rest }) => {
+    const guessed = getNode({ nodes }, name).interfaces.filter(({ segment }) => isGuessedLink(source, name, segment));
+    return { ...rest, name, addresses: addresses.filter(({ dev }) => !guessed.some((link) => link.name === dev)) };
+  });
   return {
     errors,
-    cluster: errors[0] || notes.diagnostics.count > 0 ? undefined : buildCluster(sources, machines, notes),
+    cluster: errors[0] || notes.diagnostics.count > 0 ? undefined : buildCluster(sources, facts, notes),
   };
 }
 
@@ -352,10 +361,10 @@ export function deriveLab(
     cluster,
     nodes: resolveTopology(source, file, overrides)?.nodes ?? declared.nodes,
     accepted: [file['untested'] ?? []].flat().map(String),
+    proxyProcess: /^\w[\w.-]*$/.exec(String(file['proxy_process'] ?? ''))?.[0],
     notes,
     openFolder: (path) => new ConfigFolder(path, access.allowOutside),
-    isGuessedLink: (node, segment) =>
-      source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true,
+    isGuessedLink: (node, segment) => isGuessedLink(source, node, segment),
   };
   const balanced = [...deriveVirtualServices(context), ...deriveSnatRules(context)];
   const hasProxy = cluster.directors.some(({ proxy }) => proxy);
@@ -534,7 +543,15 @@ function completeLab(
       verdict: 'inconclusive',
       actual: `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`,
     });
-  const findings = [...context.findings, ...collect('findings'), ...untestable];
+  const findings = [
+    ...context.findings.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
+    ...collect('findings'),
+    ...findMissingTrackers(
+      resolved.vrrp.filter((vrrp) => !hasFixedMaster(vrrp)),
+      plans,
+    ),
+    ...untestable,
+  ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
   const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key]));
   const supplies = collect('supplies').filter(
@@ -582,7 +599,7 @@ function completeLab(
     const own = notes
       .getWarnings()
       .filter((note, i, all) => note.kind === kind && all.findIndex(({ text }) => text === note.text) === i);
-    const texts = [...(lab.caveats?.[kind] ?? []), ...first, ...own.map(formatImportWarning)];
+    const texts = [...(tested.caveats?.[kind] ?? []), ...first, ...own.map(formatImportWarning)];
     return texts.length > MAX_CAVEATS
       ? [...texts.slice(0, MAX_CAVEATS), `and ${texts.length - MAX_CAVEATS} more`]
       : texts;
