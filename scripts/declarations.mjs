@@ -11,7 +11,7 @@ const RELATIVE_IMPORT = /(from |import\()['"](\.[^'"]*)\.ts['"]/g;
 
 const tempDir = mkdtempSync(join(tmpdir(), 'lvslab-types-'));
 try {
-  await $({ stdio: 'inherit' })`node_modules/.bin/tsc -p tsconfig.library.json --outDir ${tempDir}`;
+  await $({ stdio: 'inherit' })`node_modules/.bin/tsc -p .config/tsconfig.library.json --outDir ${tempDir}`;
   rmSync(OUTPUT_DIR, { recursive: true, force: true });
   const reachable = new Set(ENTRY_POINTS);
   for (const file of reachable) {

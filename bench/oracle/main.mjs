@@ -1,7 +1,7 @@
 // Tests generated labs and compares each verdict with an independent witness. With tshark, it also compares outages.
 // Exits with code 1 on a false pass, or if an outage differs from the capture by more than its stated error.
 //
-// Usage: npm run bench:oracle -- [--from SEED] [--count N] [--jobs N] [--out FOLDER]
+// Usage: npm run bench -- oracle [--from SEED] [--count N] [--jobs N] [--out FOLDER]
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -135,6 +135,10 @@ ${listeners.join('')}${ports.some(({ portKind }) => portKind.startsWith('tls')) 
         }
         location = /big { root /lab/www; }
 ${ownPages.join('')}        location / {
+            root /var/www/html;
+            try_files $uri $uri/index.html @default;
+        }
+        location @default {
             return 200 "Your ip:port : $client\\nI am ${name}, asked at $asked\\n${texts}";
         }
     }

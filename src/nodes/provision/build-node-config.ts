@@ -31,6 +31,11 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
     : config;
 }
 
+/** Returns whether a node is left for the user to configure in a shell. */
+export function isBlank({ manual, setup, preparation, container }: LabNode): boolean {
+  return manual && !setup && !preparation && container === undefined;
+}
+
 /** A user's configuration may track a program on the director. Its first check must not race with that program's start. */
 function startKeepalivedAfter(config: NodeConfig, programs: readonly string[]): NodeConfig {
   const { keepalived, ...others } = config.programs;
@@ -51,7 +56,7 @@ function buildRootCapabilities(lab: Lab, node: LabNode): NodeConfig {
   return {
     ...EMPTY_NODE_CONFIG,
     capabilities:
-      node.setup || node.programs || node.preparation || runsCustomCommand(node, lab.scenario)
+      node.manual || node.setup || node.programs || node.preparation || runsCustomCommand(node, lab.scenario)
         ? fullCapabilities
         : ['DAC_OVERRIDE'],
   };

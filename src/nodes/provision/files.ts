@@ -3,12 +3,13 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getLinks, getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode, Route, UserFile } from '../../core/model/node.ts';
 import { listStepFaults } from '../../core/model/step.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
 import { buildDevicesConfig, buildMtuCommands } from '../base/devices.ts';
 import { buildAddressCommand, EMPTY_NODE_CONFIG, LATE_SETUP_FILES, type NodeFile } from '../base/node-config.ts';
 import { getFullKernelScope, type KernelNetworkScope } from '../drivers/driver.ts';
 import { getDriver, requiredHugePagesMb } from '../drivers/index.ts';
 import type { Kernel } from '../kernels/kernel.ts';
-import { buildNodeConfig } from './build-node-config.ts';
+import { buildNodeConfig, isBlank } from './build-node-config.ts';
 
 /** User files are staged here, under their final paths, until the guest kernel has mounted its file systems. */
 const STAGING_FOLDER = '/lab/files';
@@ -16,6 +17,12 @@ const STAGING_FOLDER = '/lab/files';
 const SETUP_SCRIPT_PATH = '/lab/setup.sh';
 /** The file with the script's name from the lab file, for messages. */
 const SETUP_NAME_PATH = '/lab/setup.name';
+
+/** Sends the messages of daemons that are started by hand to the node's log, and enables Debian's default site. */
+const BLANK_NODE_PREPARATION = [
+  `setsid -f ${scriptCommand('syslog', '/dev/log').join(' ')} < /dev/null > /proc/1/fd/1 2>&1`,
+  'ln -sf ../sites-available/default /etc/nginx/sites-enabled/',
+];
 
 /** Holds the files that faults of the scenario install. */
 export const FAULT_FILES_FOLDER = '/lab/reload-configs/';
@@ -72,6 +79,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   const hosts = lab.nodes.flatMap((n) => (n.hostnames ? `${getNodeAddresses(n)[0]} ${n.hostnames.join(' ')}` : []));
   const preparation = [
     ...hosts.map((line) => `grep -qxF '${line}' /etc/hosts || echo '${line}' >> /etc/hosts`),
+    ...(isBlank(node) ? BLANK_NODE_PREPARATION : []),
     ...(node.preparation ?? []),
   ];
   return {

@@ -4,7 +4,7 @@ import { setUpLabSuite } from '../../support/docker.ts';
 
 const folder = setUpLabSuite('negative-generated', (lab) => lab.startsWith('oracle-'));
 
-// `npm run bench:oracle` tests 80 labs.
+// `npm run bench -- oracle` tests 80 labs.
 it('passes no generated lab in which curl sees a failure', { timeout: 1_200_000 }, async () => {
   const { stdout, exitCode } = await $({
     nothrow: true,
