@@ -25,6 +25,7 @@ virtual_server ${VIP} 80 {
 
 const folder = setUpLabSuite(LAB, (lab) => lab === LAB);
 const type = (node: string, commands: string) => runLab(['exec', LAB, node, '--', 'bash', '-ec', commands]);
+const readLog = async () => (await runLabOk(['logs', LAB, 'lb'])).stdout;
 
 beforeAll(async () => {
   const nodes = {
@@ -48,13 +49,13 @@ it('builds a cluster with the package manager, systemctl and service', async () 
   expect(await type('blank', server)).toMatchObject({ code: 0 });
   expect(await type('lb', director)).toMatchObject({ code: 0 });
   await expect.poll(() => type('client', `curl -sm 1 ${VIP}`), { timeout: 20_000 }).toMatchObject({ stdout: 'hello\n' });
-  expect(await runLabOk(['logs', LAB, 'lb'])).toContain('Entering MASTER STATE');
+  expect(await readLog()).toContain('Entering MASTER STATE');
   expect(await type('lb', 'systemctl stop keepalived; systemctl is-active keepalived')).toMatchObject({ code: 3 });
 });
 
 it('logs the syslog messages of a daemon', async () => {
   await type('lb', 'logger -t mine started by hand');
-  await expect.poll(() => runLabOk(['logs', LAB, 'lb']), { timeout: 10_000 }).toContain('mine: started by hand');
+  await expect.poll(readLog, { timeout: 10_000 }).toContain('mine: started by hand');
 });
 
 it("serves /var/www/html on a real server of the lab, and the lab's page elsewhere", async () => {
