@@ -65,8 +65,8 @@ const rules = [
     to: { dependencyTypes: ['core'] },
   },
   {
-    name: 'only-app-uses-the-importer',
-    from: { path: '^src/', pathNot: '^src/(app|config/import)/' },
+    name: 'only-app-and-config-use-the-importer',
+    from: { path: '^src/', pathNot: '^src/(app|config)/' },
     to: { path: '^src/config/import/' },
   },
   {
