@@ -5,7 +5,25 @@ import { type Diagnostic, redactDiagnostic } from '../diagnostic.ts';
 import { type CustomConfigs, readCustomConfigs } from '../keepalived/custom-configs.ts';
 import { type ConfigLocation, toDisplayPath } from '../keepalived/source-location.ts';
 import type { LabFile } from '../read.ts';
-import { lintRules } from './index.ts';
+import type { LintRule } from './rule.ts';
+import { dpvsRules } from './rules/dpvs.ts';
+import { healthRules } from './rules/health.ts';
+import { keepalivedConfRules } from './rules/keepalived-conf.ts';
+import { routeRules } from './rules/routes.ts';
+import { scriptRules } from './rules/scripts.ts';
+import { serviceRules } from './rules/services.ts';
+import { vrrpRules } from './rules/vrrp.ts';
+
+/** Every rule by its ID. */
+const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
+  ...vrrpRules,
+  ...keepalivedConfRules,
+  ...serviceRules,
+  ...healthRules,
+  ...routeRules,
+  ...scriptRules,
+  ...dpvsRules,
+};
 
 const IGNORE_DIRECTIVES = ['lint_ignore', ...getOldNames('lintComment', 'lint_ignore')].join('|');
 
@@ -107,4 +125,29 @@ function findDeprecatedComments(file: string, lines: readonly string[]): readonl
       ];
     });
   });
+}
+
+/** Generates the Markdown reference of all lint rules. */
+export function renderLintReference(): string {
+  const sections = LINT_RULE_IDS.map((id) => {
+    const { title, reason, fix } = lintRules[id];
+    return `## ${id}\n\n${title.charAt(0).toUpperCase()}${title.slice(1)}.\n\n${reason}\n\n**Fix:** ${fix}\n`;
+  });
+  return `# Lint rules
+
+\`lab validate\`, \`lab import\`, \`lab up\` and \`lab test\` warn about settings in a lab file or a director's
+keepalived.conf that are valid but probably unintended. Warnings do not affect the exit code.
+To suppress a rule for the whole lab, list its ID with a reason:
+
+    lint_ignore:
+      equal-priorities: this lab shows that the first master keeps the role
+
+To suppress a single warning in either file, add a comment on the same line or the line above:
+
+    # lint_ignore slow-health: these servers never time out
+    health: { tcp: 3s, interval: 1s }
+
+This page is generated from the rules in \`src/config/lint/\` by \`npx vitest run test/unit/config/lint.test.ts -u\`.
+
+${sections.join('\n')}`;
 }

@@ -1,5 +1,7 @@
-import type { LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
@@ -28,7 +30,6 @@ export interface LintFinding {
 
 /** Detects a configuration that is valid but probably unintended. */
 export interface LintRule {
-  readonly id: LintRuleId;
   /** A short heading. */
   readonly title: string;
   /** Why the problem matters, with a source. */
@@ -46,4 +47,33 @@ export function locateKey(...path: YamlPath): LintLocation {
 /** Returns the location of a value in the lab file. */
 export function locateValue(...path: YamlPath): LintLocation {
   return { path, anchor: 'value' };
+}
+
+/** Returns the directors that run upstream keepalived. A fork may behave differently. */
+export function getUpstreamDirectors(lab: Lab): readonly LabNode[] {
+  return getDirectors(lab).filter((node) => !node.manual && !getDriver(node).keepalivedFork);
+}
+
+/** Returns the custom configurations that upstream keepalived reads. */
+export function getUpstreamConfigs({ lab, configs }: LintSubject): readonly DirectorConfig[] {
+  return getUpstreamDirectors(lab).flatMap(({ name }) => configs.get(name) ?? []);
+}
+
+/** Returns whether upstream keepalived reads a configuration that is generated from the lab file. */
+export function hasGeneratedConfig({ lab, configs }: LintSubject): boolean {
+  return getUpstreamDirectors(lab).some(({ name }) => !configs.has(name));
+}
+
+/** Creates a finding on a line of one of the user's files. */
+export function reportAt(configLine: ConfigLocation, message: string): LintFinding {
+  return { location: { configLine }, message };
+}
+
+/** Finds the sysctls in the lab file whose dotted name matches and that have this value. */
+export function findSysctls({ nodes }: Lab, pattern: RegExp, value: number) {
+  return nodes.flatMap((node) =>
+    Object.entries(node.sysctls)
+      .filter(([key, text]) => pattern.test(key.replaceAll('/', '.')) && Number(text) === value)
+      .map(([key]) => ({ node, location: locateKey('nodes', node.name, 'sysctls', key) })),
+  );
 }

@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { listLabNames } from '../../../src/config/discovery.ts';
-import { renderLintReference } from '../../../src/config/lint/index.ts';
-import { lintLab } from '../../../src/config/lint/lint.ts';
+import { lintLab, renderLintReference } from '../../../src/config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../../src/config/read.ts';
 import { LINT_RULE_IDS, type LintRuleId } from '../../../src/core/model/keywords.ts';
 

@@ -1,3 +1,5 @@
+// Rules about DPVS.
+
 import { getDirectors } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { modes } from '../../../core/modes/index.ts';
@@ -16,8 +18,7 @@ function runsDpvs(node: LabNode): boolean {
   return node.driver === 'dpvs';
 }
 
-export const synproxyDirectReplyRule: LintRule = {
-  id: 'synproxy-direct-reply',
+const synproxyDirectReplyRule: LintRule = {
   title: 'synproxy with direct routing or tunnelling',
   reason:
     'With synproxy, DPVS must see the SYN-ACK of the real server and translate its sequence numbers. In dr and tun modes the real server replies past the director, so no connection is established (iqiyi/dpvs issue 1030).',
@@ -36,8 +37,7 @@ export const synproxyDirectReplyRule: LintRule = {
       })),
 };
 
-export const proxyServerFirstRule: LintRule = {
-  id: 'proxy-server-first',
+const proxyServerFirstRule: LintRule = {
   title: 'the PROXY protocol with a server that speaks first',
   reason:
     "DPVS inserts the PROXY header into the client's first data. If the client waits for a greeting, as with SMTP, SSH or MySQL, the server waits for the header and neither proceeds (iqiyi/dpvs issue 1001).",
@@ -51,8 +51,7 @@ export const proxyServerFirstRule: LintRule = {
       })),
 };
 
-export const uoaUnreadRule: LintRule = {
-  id: 'uoa-unread',
+const uoaUnreadRule: LintRule = {
   title: 'UOA headers that real servers do not read',
   reason:
     "With `uoa_mode opp`, which is DPVS's default, the first three datagrams of each flow use IP protocol 248. A real server without DPVS's UOA module rejects them (observed with DPVS 1.10.2).",
@@ -66,8 +65,7 @@ export const uoaUnreadRule: LintRule = {
       })),
 };
 
-export const dpvsForwardingRule: LintRule = {
-  id: 'dpvs-forwarding',
+const dpvsForwardingRule: LintRule = {
   title: 'IP forwarding beside DPVS on packet sockets',
   reason:
     "A packet socket only gets a copy of each packet. A kernel that forwards would route DPVS's packets a second time and send ICMP redirects (observed with DPVS 1.10.2). The lab therefore turns IPv4 forwarding off on each of these interfaces, which Linux does not allow for IPv6.",
@@ -83,8 +81,7 @@ export const dpvsForwardingRule: LintRule = {
       ),
 };
 
-export const dpvsFlowRulesRule: LintRule = {
-  id: 'dpvs-flow-rules',
+const dpvsFlowRulesRule: LintRule = {
   title: 'flow rules on a virtual NIC',
   reason:
     'Unless dpvs.conf has `flow_enable off`, DPVS installs a flow rule in the NIC for each LIP. Packet sockets and virtio have no flow rules, so the LIP does not respond (observed with DPVS 1.10.2).',
@@ -100,8 +97,7 @@ export const dpvsFlowRulesRule: LintRule = {
     ),
 };
 
-export const dpvsMissingPortRule: LintRule = {
-  id: 'dpvs-missing-port',
+const dpvsMissingPortRule: LintRule = {
   title: 'a dpvs.conf with fewer ports than the director',
   reason:
     'DPVS exits if dpvs.conf does not have a `device` for each of its ports (netif_port_init in netif.c). The lab replaces `netif_defs` with its own ports, so a test does not show this.',
@@ -116,4 +112,13 @@ export const dpvsMissingPortRule: LintRule = {
           }
         : [];
     }),
+};
+
+export const dpvsRules = {
+  'synproxy-direct-reply': synproxyDirectReplyRule,
+  'proxy-server-first': proxyServerFirstRule,
+  'uoa-unread': uoaUnreadRule,
+  'dpvs-forwarding': dpvsForwardingRule,
+  'dpvs-flow-rules': dpvsFlowRulesRule,
+  'dpvs-missing-port': dpvsMissingPortRule,
 };

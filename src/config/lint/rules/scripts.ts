@@ -1,11 +1,48 @@
-import { getNode, getNodeVrrpInstances, getVrrpMember } from '../../../core/model/lookup.ts';
+// Rules about the programs that keepalived runs.
+
+import { getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import { VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
 import { listKeepalivedScripts } from '../../../nodes/keepalived/scripts.ts';
 import { getTrackerKey } from '../../keepalived/read-trackers.ts';
-import { getCommandProgram, stripShell } from '../../keepalived/statements.ts';
-import { type LintFinding, type LintLocation, type LintRule, locateKey } from '../rule.ts';
-import { getUpstreamDirectors } from '../upstream-keepalived.ts';
+import { findStatements, getCommandProgram, readStringArg, stripShell } from '../../keepalived/statements.ts';
+import type { ConfigStatement } from '../../keepalived/syntax-tree.ts';
+import {
+  getUpstreamConfigs,
+  getUpstreamDirectors,
+  type LintFinding,
+  type LintLocation,
+  type LintRule,
+  locateKey,
+  reportAt,
+} from '../rule.ts';
+
+/** A pipe, list or redirection outside single quotes. */
+const SHELL_OPERATOR = /\|\|?|&&|;|\s\d?[<>]/;
+
+const scriptWithoutShellRule: LintRule = {
+  title: 'shell syntax in a tracked script or a MISC_CHECK',
+  reason:
+    'keepalived runs the first word of a script with the other words as its arguments, without a shell. In `netstat -ltn | grep :5432`, grep never runs and only the exit code of netstat counts, so the check may never fail. *Evidence:* with keepalived 2.3.3, that script succeeds while nothing listens on the port.',
+  fix: 'Move the command to a script file, or write `script "/usr/bin/sh -c \'COMMAND\'"`.',
+  find: ({ configs }) =>
+    [...configs].flatMap(([node, { trackers, programs }]) => {
+      const scripts = [
+        ...[...trackers.values()].flatMap(({ kind, name, target, location }) =>
+          kind === 'script' ? { subject: `script "${name}"`, target, location } : [],
+        ),
+        ...programs.flatMap(({ statement: { tokens, location } }) =>
+          tokens[0] === 'misc_path' ? { subject: 'misc_path', target: tokens.slice(1).join(' '), location } : [],
+        ),
+      ];
+      return scripts.flatMap(({ subject, target, location }) => {
+        const [operator] = SHELL_OPERATOR.exec(target.replaceAll(/'[^']*'|"[^"]*"/g, '')) ?? [];
+        // keepalived falls back to a shell if the first word is not a program.
+        if (operator === undefined || !/^[\w/.-]+\s/.test(target)) return [];
+        const message = `${subject} on ${node} runs without a shell, so "${operator.trim()}" and what follows are only arguments: the result may be wrong`;
+        return reportAt(location, message);
+      });
+    }),
+};
 
 /** A tracked command, or with `isProcess` the name of a process that keepalived watches itself. */
 interface TrackedTarget {
@@ -42,8 +79,7 @@ function findProcessTrackers(node: LabNode, tracked: readonly TrackedTarget[]): 
   );
 }
 
-export const processTrackerRule: LintRule = {
-  id: 'process-tracker',
+const processTrackerRule: LintRule = {
   title: 'a tracker that only tests whether a process exists',
   reason:
     '`killall -0`, `pidof`, `pgrep` and vrrp_track_process succeed as long as the process exists. HAProxy 3.0.11 still exists during a soft stop, when it refuses connections, and while its worker is suspended. *Evidence:* in lab haproxy-keepalived, such a VIP stays on a director that does not respond.',
@@ -73,8 +109,7 @@ export const processTrackerRule: LintRule = {
   ],
 };
 
-export const scriptTimeoutRule: LintRule = {
-  id: 'script-timeout',
+const scriptTimeoutRule: LintRule = {
   title: 'a tracked script that sleeps until it is killed',
   reason:
     'keepalived kills a script that runs for longer than its `timeout`, which defaults to its `interval`, and counts that as a failure. A script that restarts a program, sleeps and then stops keepalived never reaches its last step. Only its weight can then move the VIP. *Evidence:* with keepalived 2.3.3 and `interval 2`, the line after `sleep 2` never runs.',
@@ -87,39 +122,12 @@ export const scriptTimeoutRule: LintRule = {
         const sleep = [...script.matchAll(/^[ \t]*sleep (\d+)s?\b/gm)].find(([, s]) => Number(s) * 1000 >= limitMs);
         if (!sleep) return [];
         const message = `script "${name}" on ${node} sleeps for ${sleep[1]} s, but keepalived kills it after ${limitMs / 1000} s: the commands after the sleep never run`;
-        return { location: { configLine: location }, message };
+        return reportAt(location, message);
       }),
     ),
 };
 
-export const ownerStartupDelayRule: LintRule = {
-  id: 'owner-startup-delay',
-  title: 'a startup delay that the address owner skips',
-  reason:
-    'In keepalived 2.3.3, an instance with priority 255 that tracks a script becomes master as soon as the script succeeds, without waiting for vrrp_startup_delay (`startup`). Version 2.4.3 waits.',
-  fix: 'Use a priority of 254 or less, or upgrade keepalived.',
-  find: ({ lab, configs }) =>
-    getUpstreamDirectors(lab).flatMap((node) => {
-      const describe = (name: string) =>
-        `${node.name} has priority 255 in ${name} and tracks a script, so keepalived 2.3.3 skips the startup delay`;
-      const custom = configs.get(node.name)?.instances;
-      if (custom)
-        return custom
-          .filter((i) => i.priority === VRRP_OWNER_PRIORITY && i.startupDelayMs > 0)
-          .filter((i) => i.tracked.some(({ kind }) => kind === 'script'))
-          .map((i): LintFinding => ({ location: { configLine: i.location }, message: describe(i.name) }));
-      const instances = getNodeVrrpInstances(lab, node);
-      // The longest delay applies to all instances of a director.
-      if (instances.every((v) => v.startupDelayMs === 0)) return [];
-      return instances
-        .filter((v) => getVrrpMember(v, node.name).priority === VRRP_OWNER_PRIORITY)
-        .filter((v) => v.track.some((t) => 'script' in t))
-        .map((v) => ({ location: locateKey('vrrp', v.name, 'priorities', node.name), message: describe(v.name) }));
-    }),
-};
-
-export const scriptLibraryPathRule: LintRule = {
-  id: 'script-library-path',
+const scriptLibraryPathRule: LintRule = {
   title: 'scripts that inherit LD_LIBRARY_PATH from keepalived',
   reason:
     'keepalived 2.3.3 passes LD_LIBRARY_PATH on to its scripts, but 2.4.3 removes it and keeps PATH (core/notify.c). A script that needs those libraries starts to fail after an upgrade.',
@@ -136,4 +144,32 @@ export const scriptLibraryPathRule: LintRule = {
         location: locateKey('nodes', name, 'environment', 'LD_LIBRARY_PATH'),
         message: `keepalived 2.4.3 does not pass LD_LIBRARY_PATH on to the scripts of ${name}`,
       })),
+};
+
+const scriptDefinedLateRule: LintRule = {
+  title: 'a script that is defined below the instance that tracks it',
+  reason:
+    'keepalived 2.3.3 looks a script up when it reads track_script (alloc_track_script in vrrp_track.c). If the vrrp_script comes later, it logs one line and runs the instance without it.',
+  fix: 'Move the vrrp_script above the instances and sync groups that track it.',
+  find: (subject) =>
+    getUpstreamConfigs(subject).flatMap(({ tree }) =>
+      tree.flatMap(({ block = [] }, index) => {
+        const defines = (statements: readonly ConfigStatement[], name: string | undefined) =>
+          statements.some((statement) => readStringArg([statement], 'vrrp_script') === name);
+        return findStatements(block, 'track_script')
+          .flatMap((tracked) => tracked.block ?? [])
+          .filter(({ tokens: [name] }) => !defines(tree.slice(0, index), name) && defines(tree.slice(index), name))
+          .map((item) =>
+            reportAt(item.location, `script "${item.tokens[0]}" is defined further down, so it is not tracked`),
+          );
+      }),
+    ),
+};
+
+export const scriptRules = {
+  'script-without-shell': scriptWithoutShellRule,
+  'process-tracker': processTrackerRule,
+  'script-timeout': scriptTimeoutRule,
+  'script-library-path': scriptLibraryPathRule,
+  'script-defined-late': scriptDefinedLateRule,
 };

@@ -1,21 +1,71 @@
+// Rules about the paths of requests, replies and ICMP errors.
+
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findRoute,
   findRoutingDomain,
   findSubnetLink,
+  findUnusedClients,
   findVrrpInstanceByAddress,
   getAddressFamily,
   getDirectors,
   getNode,
+  getNodeAddresses,
+  getRoutingDomains,
   getServiceClients,
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
+import { getSegmentMtu } from '../../../core/model/mtu.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
-import { getForwardingPath, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
+import { getForwardingPath, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
+import { buildWalkthroughsByMode, type PathLeg } from '../../../nodes/paths/packet-path.ts';
 import { buildNodeConfig } from '../../../nodes/provision/build-node-config.ts';
-import { type LintFinding, type LintRule, locateKey, locateValue } from '../rule.ts';
+import { findSysctls, type LintFinding, type LintRule, locateKey, locateValue } from '../rule.ts';
+
+/**
+ * Returns whether the lab file is the only source of a node's routes. Routers learn VIP routes through OSPF or BGP;
+ * directors learn none.
+ */
+function hasOnlyDeclaredRoutes(lab: Lab, name: string): boolean {
+  const node = getNode(lab, name);
+  return (
+    !node.manual &&
+    node.setup === undefined &&
+    node.keepalived === undefined &&
+    node.frr === undefined &&
+    node.container === undefined &&
+    !getRoutingDomains(lab).some((d) => d.routers.includes(name))
+  );
+}
+
+/** Finds the clients that cannot reach any VIP, each paired with a VIP of its address family. */
+function findUnroutedClients(lab: Lab): readonly { readonly node: string; readonly to: string }[] {
+  return findUnusedClients(lab).flatMap((n) => {
+    const families = getNodeAddresses(n).map(getAddressFamily);
+    const service = lab.services.find((s) => families.includes(getAddressFamily(s.vip)));
+    return service ? [{ node: n.name, to: service.vip }] : [];
+  });
+}
+
+const noRouteRule: LintRule = {
+  title: 'a node without a route',
+  reason:
+    'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
+  fix: "Use the segment's prefix length for the address, or add a route.",
+  find: ({ lab }) => {
+    const unrouted = lab.services
+      .flatMap((service) => buildWalkthroughsByMode(lab, service, []).flat())
+      .flatMap(({ legs }) => legs.flatMap((leg) => leg.unrouted ?? []));
+    const missingRoutes = [...unrouted, ...findUnroutedClients(lab)].filter(({ node }) =>
+      hasOnlyDeclaredRoutes(lab, node),
+    );
+    return missingRoutes
+      .filter(({ node }, i) => missingRoutes.findIndex((other) => other.node === node) === i)
+      .map(({ node, to }) => ({ location: locateKey('nodes', node), message: `${node} has no route to ${to}` }));
+  },
+};
 
 /** The path from a real server to a client's source address, on which a director must translate replies. */
 interface ReturnPath {
@@ -53,8 +103,7 @@ function hasSpecificGatewayRoute(node: LabNode, to: string): boolean {
   return route?.via !== undefined && route.to !== 'default' && !route.to.endsWith('/0');
 }
 
-export const natClientSegmentRule: LintRule = {
-  id: 'nat-client-segment',
+const natClientSegmentRule: LintRule = {
   title: "NAT with real servers on the client's segment",
   reason:
     "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
@@ -74,8 +123,7 @@ export const natClientSegmentRule: LintRule = {
     ),
 };
 
-export const asymmetricRouteRule: LintRule = {
-  id: 'asymmetric-route',
+const asymmetricRouteRule: LintRule = {
   title: 'a default route that bypasses the director',
   reason:
     "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
@@ -111,13 +159,11 @@ export const asymmetricRouteRule: LintRule = {
         const consequence = usesEcmp
           ? `which has no entry for ${service.name} (NAT) connections that the routers send to another director: those get no response`
           : `even when ${bypassed.join(' or ')} has the VIP of ${service.name} (NAT): after a failover, clients get no response`;
-        return [
-          {
-            node: realServer.name,
-            location: locateKey('nodes', realServer.name),
-            message: `${realServer.name} replies through one director (${onPath.join(' or ')}), ${consequence}`,
-          },
-        ];
+        return {
+          node: realServer.name,
+          location: locateKey('nodes', realServer.name),
+          message: `${realServer.name} replies through one director (${onPath.join(' or ')}), ${consequence}`,
+        };
       }),
     ]),
 };
@@ -142,8 +188,7 @@ function findMissingSysctls(lab: Lab, director: LabNode, family: 4 | 6): readonl
     .map(({ name }) => name);
 }
 
-export const replyDroppedRule: LintRule = {
-  id: 'reply-dropped',
+const replyDroppedRule: LintRule = {
   title: 'replies from the VIP routed through the director that has it',
   reason:
     'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
@@ -162,13 +207,11 @@ export const replyDroppedRule: LintRule = {
                 const description = `${node} replies from ${service.vip} (${service.name}, ${service.mode.toUpperCase()}) through ${name}`;
                 return missing.length === 0
                   ? []
-                  : [
-                      {
-                        node,
-                        location: locateKey('nodes', node),
-                        message: `${description}, which also has that address and drops the packets without ${missing.join(' and ')}`,
-                      },
-                    ];
+                  : {
+                      node,
+                      location: locateKey('nodes', node),
+                      message: `${description}, which also has that address and drops the packets without ${missing.join(' and ')}`,
+                    };
               }),
           ),
         ),
@@ -178,3 +221,70 @@ export const replyDroppedRule: LintRule = {
 function getDefaultRouteKey(to: string): string {
   return getAddressFamily(to) === 4 ? 'default' : '::/0';
 }
+
+/** The minimum overhead of a tunnel over IPv6. */
+const IPV6_HEADER_BYTES = 40;
+
+/** Returns the smallest segment MTU along a path. */
+function getPathMtu(lab: Lab, hops: PathLeg['hops']): number {
+  return Math.min(...hops.map((h) => getSegmentMtu(lab, h.segment)));
+}
+
+const tunnelMtuRule: LintRule = {
+  title: 'an IPv6 tunnel with a smaller MTU beyond the director',
+  reason:
+    'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
+  fix: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
+  find: ({ lab }) =>
+    lab.services
+      .filter((s) => getAddressFamily(s.vip) === 6 && splitServiceByMode(s).some(isTunnelled))
+      .flatMap((service) => {
+        const parts = splitServiceByMode(service);
+        const paths = buildWalkthroughsByMode(lab, service, []).flatMap((modePaths, i) =>
+          isTunnelled(parts[i] ?? service) ? modePaths : [],
+        );
+        const blocked = paths.find(({ legs }) => {
+          const [requestLeg, tunnelLeg] = legs.filter((leg) => leg.direction === 'request');
+          const [firstHop, ...laterHops] = tunnelLeg?.hops ?? [];
+          if (!requestLeg || !firstHop || laterHops.length === 0) return false;
+          const pathMtu = getPathMtu(lab, laterHops);
+          return (
+            pathMtu < getSegmentMtu(lab, firstHop.segment) &&
+            getPathMtu(lab, requestLeg.hops) + IPV6_HEADER_BYTES > pathMtu
+          );
+        });
+        if (!blocked) return [];
+        return {
+          location: locateKey('services', service.name),
+          message: `the path to ${blocked.realServer.node} has a smaller MTU than the director's segment: large requests to ${service.name} will hang`,
+        };
+      }),
+};
+
+function isTunnelled({ mode }: Pick<VirtualService, 'mode'>): boolean {
+  return modes[mode].forwardingPath.outer !== 'none';
+}
+
+const ecmpSocketHashRule: LintRule = {
+  title: "an ECMP router that reuses the hash of the client's socket",
+  reason:
+    "With `fib_multipath_hash_policy` 1, Linux reuses the hash that a packet already has (fib_multipath_hash in route.c). If the router shares its kernel with the client, as containers do, that is the hash of the client's socket. It changes at every retransmission timeout, which can move the connection to another director.",
+  fix: 'Remove the sysctl. Routers default to policy 3 with `fib_multipath_hash_fields` 55, which hashes the same fields.',
+  find: ({ lab }) =>
+    findSysctls(lab, /^net\.ipv4\.fib_multipath_hash_policy$/, 1)
+      .filter(({ node }) => ['auto', 'host'].includes(node.kernel))
+      .filter(({ node }) => getRoutingDomains(lab).some(({ routers }) => routers.includes(node.name)))
+      .map(({ node, location }) => ({
+        location,
+        message: `with hash policy 1, ${node.name} can send a retransmission to another director`,
+      })),
+};
+
+export const routeRules = {
+  'no-route': noRouteRule,
+  'nat-client-segment': natClientSegmentRule,
+  'asymmetric-route': asymmetricRouteRule,
+  'reply-dropped': replyDroppedRule,
+  'tunnel-mtu': tunnelMtuRule,
+  'ecmp-socket-hash': ecmpSocketHashRule,
+};

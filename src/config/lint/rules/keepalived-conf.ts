@@ -1,3 +1,5 @@
+// Rules about a keepalived.conf that differs from the lab file, or that keepalived reads otherwise than it appears.
+
 import { getForwardingMode, getPreferredMasters } from '../../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
@@ -6,12 +8,14 @@ import { formatMs } from '../../../core/net/duration.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
+import type { KeywordRejection } from '../../keepalived/notes.ts';
+import { findLastStatement, findStatements, readStringArg } from '../../keepalived/statements.ts';
+import type { ConfigStatement } from '../../keepalived/syntax-tree.ts';
 import { formatLabDuration } from '../../keepalived/time-format.ts';
 import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from '../elections.ts';
-import type { LintFinding, LintRule, LintSubject } from '../rule.ts';
+import { getUpstreamConfigs, type LintFinding, type LintRule, type LintSubject, reportAt } from '../rule.ts';
 
-export const configMismatchRule: LintRule = {
-  id: 'config-mismatch',
+const configMismatchRule: LintRule = {
   title: 'keepalived.conf does not match the lab file',
   reason:
     'A director with a custom keepalived.conf runs the services and instances defined there, but `contract` steps verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
@@ -113,10 +117,7 @@ function compareStartupDelay({ lab, configs }: LintSubject): readonly LintFindin
     if (!vrrp || !configured || configured.startupDelayMs <= vrrp.startupDelayMs) return [];
     const description = `${node} waits ${formatMs(configured.startupDelayMs)} after startup (vrrp_startup_delay or vrrp_delay_after_boot)`;
     return [
-      {
-        location: { configLine: configured.location },
-        message: `${description}; set startup: ${formatLabDuration(configured.startupDelayMs)}`,
-      },
+      reportAt(configured.location, `${description}; set startup: ${formatLabDuration(configured.startupDelayMs)}`),
     ];
   });
 }
@@ -128,12 +129,7 @@ function compareServices({ lab, configs }: LintSubject): readonly LintFinding[] 
       const differences =
         configured && !configured.importBlocker ? describeServiceDifferences(configured, service) : [];
       return configured && differences.length > 0
-        ? [
-            {
-              location: { configLine: configured.location },
-              message: `${service.name} on ${node}: ${differences.join('; ')}`,
-            },
-          ]
+        ? [reportAt(configured.location, `${service.name} on ${node}: ${differences.join('; ')}`)]
         : [];
     }),
   );
@@ -248,3 +244,120 @@ function compareRealServer(
       : [`${name} has weight ${configured.weight}, not ${realServer.weight}`]),
   ];
 }
+
+/** Creates a `find` function for the keywords that keepalived rejects for a given reason. */
+function createKeywordFinder(reason: KeywordRejection): LintRule['find'] {
+  return (subject) =>
+    subject.rejectedKeywords.filter((r) => r.reason === reason).map(({ location, text }) => reportAt(location, text));
+}
+
+const multipleKeywordsRule: LintRule = {
+  title: 'two keywords on one line of keepalived.conf',
+  reason:
+    'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
+  fix: 'Put each keyword on a separate line.',
+  find: createKeywordFinder('multiple'),
+};
+
+const unknownKeywordRule: LintRule = {
+  title: 'a keyword that is not valid in its block',
+  reason:
+    'keepalived accepts each keyword only in certain blocks, and skips an unknown block entirely. Its configuration test then fails, and the director does not start. An unknown scheduler or forwarding method falls back to the default, and both are case-sensitive: `rr` must be lower case and `DR` upper case (check_parser.c).',
+  fix: 'Use the keyword as documented for this block in keepalived.conf(5).',
+  find: createKeywordFinder('unknown'),
+};
+
+const HASH_FLAGS = ['sh-port', 'sh-fallback', 'mh-port', 'mh-fallback'];
+
+function findIgnoredSettings({ tokens, block = [] }: ConfigStatement): readonly LintFinding[] {
+  const schedulerIndex = block.findIndex(({ tokens: [keyword] }) => keyword === 'lvs_sched' || keyword === 'lb_algo');
+  const earlyFlags = findStatements(block.slice(0, Math.max(0, schedulerIndex)), ...HASH_FLAGS);
+  const granularities = tokens[1] === 'group' ? findStatements(block, 'persistence_granularity') : [];
+  const zeroRetries = [block, ...findStatements(block, 'real_server').map((server) => server.block ?? [])]
+    .flatMap((statements) => findStatements(statements, 'retry'))
+    .filter((retry) => retry.tokens[1] === '0');
+  const replyLengths = findStatements(block, 'real_server')
+    .flatMap((server) => findStatements(server.block ?? [], 'UDP_CHECK'))
+    .filter((checker) => readStringArg(checker.block ?? [], 'require_reply') === undefined)
+    .flatMap((checker) => findStatements(checker.block ?? [], 'min_reply_length', 'max_reply_length'));
+  return [
+    ...earlyFlags.map((flag) =>
+      reportAt(flag.location, `${flag.tokens[0]} is ignored because it comes before the scheduler`),
+    ),
+    ...granularities.map((granularity) =>
+      reportAt(
+        granularity.location,
+        'persistence_granularity is ignored with a group: clients persist by single address',
+      ),
+    ),
+    ...zeroRetries.map((retry) => reportAt(retry.location, 'retry 0 is ignored outside a checker')),
+    ...replyLengths.map((limit) =>
+      reportAt(limit.location, `${limit.tokens[0]} is ignored unless require_reply has a pattern`),
+    ),
+  ];
+}
+
+function findIgnoredInitialState({ block = [] }: ConfigStatement): readonly LintFinding[] {
+  const isNegative = Number(readStringArg(block, 'weight')) < 0;
+  return (isNegative ? findStatements(block, 'init_fail') : []).map((statement) =>
+    reportAt(
+      statement.location,
+      'init_fail is ignored with a negative weight: the priority drops only after the first run',
+    ),
+  );
+}
+
+const ignoredSettingRule: LintRule = {
+  title: 'a setting that keepalived ignores where it is',
+  reason:
+    'keepalived 2.3.3 ignores the flags of sh and mh above `lvs_sched`, `retry 0` in a virtual_server or real_server, `persistence_granularity` in a virtual_server that uses a group, the reply lengths of a UDP_CHECK without a reply pattern, and `init_fail` with a negative weight. keepalived.conf(5) mentions none of these restrictions.',
+  fix: 'Move the flags below the scheduler and `retry 0` into the checker. To use a granularity, write one virtual_server for each address. Give `require_reply` the pattern `XX`, which matches any byte. Use `init_fail` with a positive weight.',
+  find: (subject) =>
+    getUpstreamConfigs(subject).flatMap(({ tree }) => [
+      ...findStatements(tree, 'virtual_server').flatMap(findIgnoredSettings),
+      ...findStatements(tree, 'vrrp_script').flatMap(findIgnoredInitialState),
+    ]),
+};
+
+function findImpliedServiceSettings(service: ConfigStatement): readonly LintFinding[] {
+  const { block = [] } = service;
+  const granularities = findLastStatement(block, 'persistence_timeout')
+    ? []
+    : findStatements(block, 'persistence_granularity');
+  const hasMethod = (s: ConfigStatement) => findLastStatement(s.block ?? [], 'lvs_method', 'lb_kind') !== undefined;
+  const lacksMethod = !hasMethod(service) && !findStatements(block, 'real_server').every(hasMethod);
+  return [
+    ...granularities.map((granularity) =>
+      reportAt(granularity.location, 'persistence_granularity alone makes the service persistent for 360 s'),
+    ),
+    ...(lacksMethod
+      ? [reportAt(service.location, 'without lvs_method, keepalived uses NAT and its --config-test fails')]
+      : []),
+  ];
+}
+
+function findImpliedPriority({ tokens, block = [] }: ConfigStatement): readonly LintFinding[] {
+  const state = findLastStatement(block, 'state');
+  if (state?.tokens[1] !== 'MASTER' || findLastStatement(block, 'priority')) return [];
+  return [reportAt(state.location, `without a priority, state MASTER gives ${tokens[1]} priority 255, not 100`)];
+}
+
+const impliedSettingRule: LintRule = {
+  title: 'an omitted setting with a surprising default',
+  reason:
+    'In keepalived 2.3.3, `state MASTER` without `priority` makes the director the address owner, which ignores weights and nopreempt. `persistence_granularity` without `persistence_timeout` turns persistence on. A real server without `lvs_method` uses NAT, and fails `keepalived --config-test`.',
+  fix: 'Set `priority`, `persistence_timeout` or `lvs_method` explicitly. To end persistence, remove the granularity too.',
+  find: (subject) =>
+    getUpstreamConfigs(subject).flatMap(({ tree }) => [
+      ...findStatements(tree, 'vrrp_instance').flatMap(findImpliedPriority),
+      ...findStatements(tree, 'virtual_server').flatMap(findImpliedServiceSettings),
+    ]),
+};
+
+export const keepalivedConfRules = {
+  'config-mismatch': configMismatchRule,
+  'multiple-keywords': multipleKeywordsRule,
+  'unknown-keyword': unknownKeywordRule,
+  'ignored-setting': ignoredSettingRule,
+  'implied-setting': impliedSettingRule,
+};

@@ -1,0 +1,338 @@
+// Rules about what a service forwards, and how it chooses a real server.
+
+import {
+  getMaglevWeights,
+  HASH_ENTRIES,
+  MAGLEV_WEIGHT_BITS,
+  minSourceHashShares,
+} from '../../../core/model/hash-shares.ts';
+import { findRoutingDomain, getNode, getRealServerName, getService, isFtp } from '../../../core/model/lookup.ts';
+import {
+  dropsClientsWhenDrained,
+  getSchedulableServers,
+  remapsOthersWhenDrained,
+} from '../../../core/model/scheduling.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
+import { listStepFaults } from '../../../core/model/step.ts';
+import { describeMatchingModes, modes } from '../../../core/modes/index.ts';
+import { formatEndpoint } from '../../../core/net/cidr.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { getServiceApp } from '../../../nodes/apps/index.ts';
+import { findDoubleBalancedInstances } from '../../../nodes/base/realserver.ts';
+import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
+import { maxConnectionLingerMs } from '../../../nodes/drivers/timeouts.ts';
+import type { DirectorConfig } from '../../keepalived/config-model.ts';
+import { matchesLabService } from '../../keepalived/custom-configs.ts';
+import { findSysctls, getUpstreamDirectors, type LintRule, type LintSubject, locateKey, reportAt } from '../rule.ts';
+
+const mappedPortRule: LintRule = {
+  title: 'port mapping in a mode that does not rewrite ports',
+  reason:
+    'In DR and TUN modes the director does not modify the packet, so it arrives with its original destination port. A real_server port that differs from the virtual_server port affects only health checks (ipvsadm(8), -r).',
+  fix: 'Make the real server listen on the service port, or use NAT, which maps ports.',
+  find: ({ configs }) =>
+    [...configs].flatMap(([node, { services }]) =>
+      services.flatMap(({ vip, port, realServers }) =>
+        realServers
+          .filter(
+            (realServer) =>
+              port !== 0 && (realServer.declaredPort || port) !== port && !modes[realServer.mode].mapsPorts,
+          )
+          .map((realServer) =>
+            reportAt(
+              realServer.statement.location,
+              `${node} forwards ${formatEndpoint(vip.text, port)} to port ${realServer.declaredPort} of ${realServer.address.text} in ${realServer.mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`,
+            ),
+          ),
+      ),
+    ),
+};
+
+const opsRepliesRule: LintRule = {
+  title: 'one-packet scheduling in a mode that translates replies',
+  reason:
+    'With one-packet scheduling (`ops`, `ipvsadm -o`), the director keeps no connection entry. It needs that entry to give a reply the VIP as its source address, so the client never accepts a reply.',
+  fix: `Remove \`ops\`, or use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'real-server', 'or')}. If the service sends no replies, set \`app: syslog\`.`,
+  find: ({ lab }) =>
+    lab.services
+      .filter((service) => service.ops && !getServiceApp(service).oneWay)
+      .flatMap(({ name, mode, realServers }) => {
+        const translating = realServers
+          .map((realServer) => realServer.mode ?? mode)
+          .find((used) => modes[used].forwardingPath.replySender === 'director');
+        if (!translating) return [];
+        return {
+          location: locateKey('services', name, 'ops'),
+          message: `clients of ${name} get no replies: one-packet scheduling keeps no connection entry, which ${translating} needs to translate them`,
+        };
+      }),
+};
+
+/** Returns whether keepalived runs a script on state changes, which might disable balancing on a backup. */
+function hasNotifyScript({ programs }: DirectorConfig): boolean {
+  return programs.some(({ statement }) => /^(vrrp_)?notify/.test(statement.tokens[0] ?? ''));
+}
+
+const balancedTwiceRule: LintRule = {
+  title: 'a backup director that is also a real server and balances packets again',
+  reason:
+    'In DR and TUN modes, packets reach a real server still addressed to the VIP. A backup director has the same service in its table, so it balances them a second time. A packet can bounce between master and backup until its hop limit expires (ipvs-sysctl.rst, backup_only). *Evidence:* in lab dr-localnode with a keepalived.conf that does not prevent this, `dr.localnode` shows a connection bouncing 60 times.',
+  fix: 'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
+  find: ({ lab, configs }) =>
+    [...configs].flatMap(([name, conf]) => {
+      const node = getNode(lab, name);
+      if (hasNotifyScript(conf) || node.setup !== undefined) return [];
+      const instances = findDoubleBalancedInstances(lab, node).filter((v) => v.members.length > 1);
+      const services = new Set(instances.flatMap((v) => v.services));
+      return [...services]
+        .map((service) => getService(lab, service))
+        .filter((s) => s.entry?.kind !== 'mark' && s.realServers.some((r) => r.node === name))
+        .map((s) => ({
+          location: locateKey('services', s.name, 'reals', name),
+          message: `${name} is both a director and a real server of ${s.name}: as a backup, it may forward packets back to the master`,
+        }));
+    }),
+};
+
+const ftpAddressRule: LintRule = {
+  title: 'FTP servers behind NAT',
+  reason:
+    'An FTP server tells the client over the control connection where to open the data connection. By default it advertises its own address. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',
+  fix: 'Configure the FTP servers to advertise the VIP (`pasv_address` in vsftpd, `MasqueradeAddress` in ProFTPD), or use DR or tunnel mode, where they accept connections on the VIP.',
+  find: ({ lab }) =>
+    lab.services
+      .filter((s) => isFtp(s) && getServiceModes(s).some((m) => modes[m].forwardingPath.target === 'real'))
+      .map((s) => ({
+        location: locateKey('services', s.name, 'port'),
+        message: `the FTP servers of ${s.name} advertise their own addresses for data connections, which clients cannot reach`,
+      })),
+};
+
+/** Warn if a server may get less than this fraction of the share that its weight implies. */
+const MIN_SHARE_RATIO = 0.5;
+
+const hashDrainedRule: LintRule = {
+  title: 'a drained real server with sh, dh or mh',
+  reason:
+    'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c). It makes no difference whether an operator or inhibit_on_failure sets the weight.',
+  fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining or inhibiting it.',
+  find: ({ lab }) => {
+    const drained = lab.scenario.flatMap(listStepFaults).flatMap(({ kind, node }) => (kind === 'drain' ? node : []));
+    return lab.services
+      .filter((s) => dropsClientsWhenDrained(s) && getSchedulableServers(s).length > 0)
+      .flatMap((s) => {
+        const affected = s.scheduler === 'dh' ? `if ${s.vip} hashes to it, clients get` : 'its clients get';
+        if (s.health?.inhibit) {
+          const message = `a failed real server stays in the ${s.scheduler} hash table with weight 0: ${affected} no response`;
+          return [{ location: locateKey('services', s.name, 'health', 'inhibit'), message }];
+        }
+        return s.realServers.flatMap((r) => {
+          const isLeftOut = s.scheduler === 'mh' && r.weight === 0;
+          if (isLeftOut || (r.weight > 0 && !drained.includes(r.node))) return [];
+          const state = r.weight === 0 ? 'has weight 0' : 'is drained in the scenario';
+          const location = locateKey('services', s.name, 'reals', getRealServerName(r));
+          return {
+            location,
+            message: `${r.node} ${state} but stays in the ${s.scheduler} hash table: ${affected} no response`,
+          };
+        });
+      });
+  },
+};
+
+const hashWeightsRule: LintRule = {
+  title: 'weights too large for the sh hash table',
+  reason: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,
+  fix: 'Divide the weights by their greatest common divisor: use 1 and 2 instead of 100 and 200.',
+  find: ({ lab }) =>
+    lab.services
+      .filter((s) => s.scheduler === 'sh')
+      .flatMap((s) => {
+        const totalWeight = s.realServers.reduce((sum, r) => sum + r.weight, 0);
+        const shares = minSourceHashShares(s);
+        const underserved = s.realServers.filter(
+          (r, i) => (shares[i] ?? 0) < (MIN_SHARE_RATIO * r.weight) / totalWeight,
+        );
+        if (underserved.length === 0) return [];
+        return {
+          location: locateKey('services', s.name, 'reals'),
+          message: `the weights of ${s.name} add up to ${totalWeight}, but the sh table has ${HASH_ENTRIES} buckets: ${underserved.map((r) => r.node).join(' or ')} may get few clients or none`,
+        };
+      }),
+};
+
+const hashRemapRule: LintRule = {
+  title: 'weights above 1 with sh and fallback',
+  reason:
+    'The sh scheduler gives each real server in turn as many buckets as its weight, and a drained server one. Draining a server with a weight above 1 therefore shifts the table, and clients of the other servers move too (ip_vs_sh_reassign in ip_vs_sh.c).',
+  fix: 'Use weights of 1, or scheduler mh, whose table does not change when a server is drained.',
+  find: ({ lab }) =>
+    lab.services
+      // With two servers, the clients of the remaining one have nowhere to move.
+      .filter((s) => s.fallsBack && !s.hashesPort && getSchedulableServers(s).length > 2)
+      .flatMap((s) => {
+        const names = s.realServers.filter((r) => remapsOthersWhenDrained(s, r)).map(getRealServerName);
+        if (names.length === 0) return [];
+        return {
+          location: locateKey('services', s.name, 'reals'),
+          message: `${s.name} uses sh with weights above 1 (${names.join(', ')}): draining such a server also moves clients of the other servers`,
+        };
+      }),
+};
+
+/** Warn if a server's share of clients differs by this factor from the one that its weight implies. */
+const MAX_MAGLEV_SHARE_ERROR = 1.5;
+
+function toShares(weights: readonly number[]): readonly number[] {
+  const total = weights.reduce((sum, weight) => sum + weight, 0);
+  return weights.map((weight) => weight / total);
+}
+
+const mhWeightsRule: LintRule = {
+  title: 'weights too far apart for mh',
+  reason: `The mh scheduler keeps the ${MAGLEV_WEIGHT_BITS} highest bits of the largest weight, scales the others to match, and rounds none down to 0 (ip_vs_mh_shift_weight in ip_vs_mh.c). Beside a weight of 10000, weight 1 gets 2.5% of the clients instead of 0.01%.`,
+  fix: `Use weights from 1 to ${2 ** MAGLEV_WEIGHT_BITS - 1}.`,
+  find: ({ lab }) =>
+    (getUpstreamDirectors(lab).length > 0 ? lab.services : [])
+      .filter((s) => s.scheduler === 'mh')
+      .flatMap((s) => {
+        const servers = getSchedulableServers(s);
+        const weights = servers.map((r) => r.weight);
+        const [expectedShares, actualShares] = [toShares(weights), toShares(getMaglevWeights(weights))];
+        return servers.flatMap((server, i) => {
+          const [expected = 0, actual = 0] = [expectedShares[i], actualShares[i]];
+          if (Math.max(actual / expected, expected / actual) < MAX_MAGLEV_SHARE_ERROR) return [];
+          const name = getRealServerName(server);
+          const format = (share: number) => `${Number((100 * share).toPrecision(2))}%`;
+          return {
+            location: locateKey('services', s.name, 'reals', name),
+            message: `mh gives ${name} about ${format(actual)} of the clients, although its weight implies ${format(expected)}`,
+          };
+        });
+      }),
+};
+
+/** Explains why the directors of an sh service may have added its real servers in different orders. */
+function explainOrderMismatch({ lab, configs }: LintSubject, service: VirtualService): string | undefined {
+  const directors = getUpstreamDirectors(lab);
+  const orders = directors.flatMap(({ name }) => {
+    const servers = configs.has(name)
+      ? configs
+          .get(name)
+          ?.services.find((s) => matchesLabService(s, service))
+          ?.realServers.map((r) => r.address.text)
+      : service.realServers.map((r) => r.address);
+    return servers ? { name, order: servers.join(), members: servers.toSorted().join() } : [];
+  });
+  const [first] = orders;
+  const other = orders.find(({ order, members }) => members === first?.members && order !== first.order);
+  if (first && other)
+    return `${first.name} and ${other.name} list the real servers of ${service.name} in different orders`;
+  const isSpread = (findRoutingDomain(lab, service.name)?.members.length ?? 0) > 1;
+  return isSpread && service.health && !service.health.inhibit && service.realServers.length > 1
+    ? `each director reorders the real servers of ${service.name} when one returns to its table`
+    : undefined;
+}
+
+const hashOrderRule: LintRule = {
+  title: 'directors whose sh tables can differ',
+  reason:
+    'The sh scheduler fills its table in the order in which real servers were added (ip_vs_sh_reassign in ip_vs_sh.c). Directors with different orders send most clients to different servers, so clients move whenever they reach another director. A server that a health check removes and adds again changes its place. The mh table hardly depends on the order.',
+  fix: 'Use scheduler mh. Alternatively, list the servers in the same order everywhere, and keep them in the table with `inhibit` and `fallback`.',
+  find: (subject) =>
+    subject.lab.services
+      .filter((s) => s.scheduler === 'sh')
+      .flatMap((s) => {
+        const cause = explainOrderMismatch(subject, s);
+        if (cause === undefined) return [];
+        const message = `${cause}, so sh can send the same client to different servers`;
+        return { location: locateKey('services', s.name, 'scheduler'), message };
+      }),
+};
+
+/** Warn below this capacity, which a single busy client can exhaust. */
+const MIN_CONCURRENT_CONNECTIONS = 32;
+
+const ovfLowWeightsRule: LintRule = {
+  title: 'ovf weights that allow only a few connections',
+  reason:
+    'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',
+  fix: 'Set each weight to the number of connections that the real server can handle, or use wlc.',
+  find: ({ lab }) =>
+    lab.services
+      .filter((s) => s.scheduler === 'ovf' && getSchedulableServers(s).length > 0)
+      .flatMap((s) => {
+        const capacity = getSchedulableServers(s).reduce((sum, r) => sum + r.weight + 1, 0);
+        if (capacity >= MIN_CONCURRENT_CONNECTIONS) return [];
+        return {
+          location: locateKey('services', s.name, 'reals'),
+          message: `with ovf, the weights of ${s.name} allow only ${capacity} concurrent connections; further clients get no response`,
+        };
+      }),
+};
+
+/** Warn if the limit allows a lower rate of new connections than this. */
+const MIN_CONNECTIONS_PER_SECOND = 10;
+
+const limitCountsInactiveRule: LintRule = {
+  title: 'a connection limit exhausted by closed connections',
+  reason:
+    "Closed connections count towards a real server's limit until they expire (ip_vs_conn.c): after two minutes in nat mode, otherwise after `timeouts.fin`. A connection limit is therefore also a rate limit.",
+  fix: 'Size the limit for all connections in that period, or shorten the period in dr or tun mode: `timeouts: { fin: 5s, ... }`.',
+  find: ({ lab }) =>
+    lab.services.flatMap((s) => {
+      const lingerMs = maxConnectionLingerMs(lab, s);
+      return s.realServers.flatMap((r) => {
+        const { limit } = r;
+        if (limit === undefined || limit.upper >= (MIN_CONNECTIONS_PER_SECOND * lingerMs) / 1000) return [];
+        return {
+          location: locateKey('services', s.name, 'reals', getRealServerName(r)),
+          message: `closed connections count towards the limit for ${formatMs(lingerMs)}: ${getRealServerName(r)} gets at most ${limit.upper} connections in that period`,
+        };
+      });
+    }),
+};
+
+const connMaxZeroRule: LintRule = {
+  title: 'a connection table without room',
+  reason:
+    'Once the IPVS table has `net.ipv4.vs.conn_max` connections, Linux 7.2 drops new flows without a log line or an ICMP error. A value of 0 does not mean unlimited.',
+  fix: 'Remove the sysctl, or set it well above the expected number of connections, including closed ones.',
+  find: ({ lab }) =>
+    findSysctls(lab, /^net\.ipv4\.vs\.conn_max$/, 0).map(({ node, location }) => ({
+      location,
+      message: `with conn_max 0, ${node.name} drops every new connection`,
+    })),
+};
+
+/** ipvsadm prints a firewall mark as a signed 32-bit number. */
+const MAX_PRINTABLE_MARK = 2 ** 31 - 1;
+
+const highFwmarkRule: LintRule = {
+  title: 'a firewall mark that ipvsadm cannot restore',
+  reason: `ipvsadm 1.31 lists and saves marks above ${MAX_PRINTABLE_MARK} as negative numbers, which ipvsadm-restore rejects.`,
+  fix: 'Use a smaller mark.',
+  find: ({ lab }) =>
+    lab.services
+      .filter(({ entry }) => entry?.kind === 'mark' && entry.mark > MAX_PRINTABLE_MARK)
+      .map(({ name }) => ({
+        location: locateKey('services', name, 'mark'),
+        message: `ipvsadm saves the mark of ${name} as a negative number and cannot restore it`,
+      })),
+};
+
+export const serviceRules = {
+  'mapped-port': mappedPortRule,
+  'ops-replies': opsRepliesRule,
+  'balanced-twice': balancedTwiceRule,
+  'ftp-address': ftpAddressRule,
+  'hash-drained': hashDrainedRule,
+  'hash-weights': hashWeightsRule,
+  'hash-remap': hashRemapRule,
+  'mh-weights': mhWeightsRule,
+  'hash-order': hashOrderRule,
+  'ovf-low-weights': ovfLowWeightsRule,
+  'limit-counts-inactive': limitCountsInactiveRule,
+  'conn-max-zero': connMaxZeroRule,
+  'high-fwmark': highFwmarkRule,
+};

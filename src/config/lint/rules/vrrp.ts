@@ -1,0 +1,392 @@
+// Rules about VRRP elections and the addresses that they move.
+
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  findEgressLink,
+  getAddressFamily,
+  getForwardingMode,
+  getNode,
+  getNodeAddresses,
+  getNodeVrrpInstances,
+  getVrrpMember,
+  hasAddress,
+  isIpvsSysctlEnabled,
+  isPointToPoint,
+} from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
+import { isSelected } from '../../../core/model/step.ts';
+import { VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
+import { masterDownIntervalMs } from '../../../core/model/vrrp-timers.ts';
+import { modes } from '../../../core/modes/index.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { getPossibleSuccessors, predictFailovers } from '../../../nodes/faults/failovers.ts';
+import type { ConfiguredAddress, VrrpInstanceConfig } from '../../keepalived/config-model.ts';
+import { isVipUnmanaged } from '../../keepalived/unmanaged-vip.ts';
+import { type ElectionCandidate, getVrrpElections } from '../elections.ts';
+import {
+  getUpstreamDirectors,
+  type LintFinding,
+  type LintRule,
+  type LintSubject,
+  locateKey,
+  locateValue,
+  reportAt,
+} from '../rule.ts';
+
+const equalPrioritiesRule: LintRule = {
+  title: 'directors with equal priorities',
+  reason:
+    'A backup preempts a running master only if its priority is higher. With equal priorities, the first master keeps the role; the higher address breaks the tie only between two masters (RFC 5798 §6.4.3). Backups with equal priorities take over simultaneously, and both announce the addresses.',
+  fix: 'Give each director a different priority, unless it does not matter which one is master.',
+  find: (subject) =>
+    getVrrpElections(subject).flatMap(({ name, candidates }) =>
+      candidates.flatMap(({ node, priority, locations }, i) => {
+        const previous = candidates[i - 1];
+        if (previous?.priority !== priority) return [];
+        const consequence =
+          candidates[0]?.priority === priority
+            ? 'whichever becomes master first keeps the role'
+            : 'both take over at the same time';
+        return {
+          location: locations.priority,
+          message: `${previous.node} and ${node} have priority ${priority} in ${name}: ${consequence}`,
+        };
+      }),
+    ),
+};
+
+const trackWeightRule: LintRule = {
+  title: 'a track weight too small to cause a failover',
+  reason:
+    "When a tracked item fails, the master's priority drops by its weight. A backup takes over only if the result is below its own priority (keepalived.conf(5), vrrp_script and track_interface).",
+  fix: 'Make the weight larger than the difference between the priorities, or remove it so that the instance enters the FAULT state.',
+  find: (subject) =>
+    getVrrpElections(subject).flatMap(({ name, candidates: [best, next] }) =>
+      !best || !next
+        ? []
+        : best.weightedTracks
+            .filter(({ priorityDrop }) => best.priority - priorityDrop >= next.priority)
+            .map(({ label, priorityDrop, location }) => ({
+              location,
+              message: `a failure of ${label} lowers ${best.node}'s priority in ${name} by ${priorityDrop}, from ${best.priority} to ${best.priority - priorityDrop}, which is not below ${next.node}'s ${next.priority}: there is no failover`,
+            })),
+    ),
+};
+
+const trackedPeerLinkRule: LintRule = {
+  title: 'a direct link between two directors that both depend on',
+  reason:
+    'When two directors are connected back to back, both lose carrier if either loses power or the link breaks. An instance that runs on that link, or tracks it without a weight, enters the FAULT state on both (keepalived.conf(5), track_interface), so neither has the addresses. *Evidence:* keepalived 2.3.3 tracking such a segment has no master until the link is restored.',
+  fix: "Put a switch between the directors, or run the instance on the clients' segment. Track the link with a weight, or not at all.",
+  find: ({ lab }) =>
+    lab.vrrp.flatMap((vrrp) => {
+      const { name, segment, members, track } = vrrp;
+      const dependencies = [
+        { segment, location: locateValue('vrrp', name, 'on') },
+        ...track.flatMap((t, i) =>
+          'segment' in t && t.weight === 0
+            ? [{ segment: t.segment, location: locateValue('vrrp', name, 'track', i) }]
+            : [],
+        ),
+      ];
+      const names = members.map((m) => m.node);
+      return dependencies
+        .filter((d) => isPointToPoint(lab, d.segment, names))
+        .map((d) => ({
+          location: d.location,
+          message: `only ${names.join(' and ')} are on ${d.segment}: if one goes down, the other loses carrier and ${name} has no master`,
+        }));
+    }),
+};
+
+const nopreemptWeightRule: LintRule = {
+  title: 'a track weight combined with nopreempt',
+  reason:
+    "With nopreempt (`preempt: false`), a backup never takes over from a running master, however low the master's priority falls. A weight therefore has no effect (keepalived.conf(5), nopreempt).",
+  fix: 'Remove the weight so that the master enters the FAULT state and steps down, or enable preemption.',
+  find: (subject) =>
+    getVrrpElections(subject).flatMap(({ name, candidates: [best, ...others] }) =>
+      !best || others.length === 0 || others.some((o) => o.preempt)
+        ? []
+        : best.weightedTracks.map(({ label, location }) => ({
+            location,
+            message: `${others.map((o) => o.node).join(' and ')} cannot preempt in ${name}: ${best.node} stays master when ${label} fails`,
+          })),
+    ),
+};
+
+const nopreemptMasterRule: LintRule = {
+  title: 'nopreempt with state MASTER',
+  reason:
+    'keepalived logs a message and ignores nopreempt if the instance starts with state MASTER. The director takes the addresses back as soon as it recovers (keepalived.conf(5), nopreempt).',
+  fix: 'Use state BACKUP on every director; the priority determines the initial master.',
+  find: (subject) =>
+    getVrrpElections(subject).flatMap(({ name, candidates }) =>
+      candidates
+        .filter((c) => c.startsAsMaster && !c.preempt)
+        .map(({ node, locations }) => ({
+          location: locations.preempt,
+          message: `${node} starts ${name} with state MASTER, so nopreempt has no effect: it preempts when it returns`,
+        })),
+    ),
+};
+
+const preemptDelayRule: LintRule = {
+  title: 'a track weight combined with preempt_delay',
+  reason:
+    "preempt_delay (`preempt: 30s`) delays every preemption, even when the master's priority has dropped because a tracked item failed. Clients stay on the unhealthy master until the delay expires. *Evidence:* with a delay of 10 seconds, keepalived 2.3.3 takes over 10 seconds after a track script fails.",
+  fix: 'Remove the weight so that the master enters the FAULT state and steps down. Alternatively, delay failback with `startup` for a restarted director and `rise` for a track script.',
+  find: ({ lab }) =>
+    lab.vrrp
+      .filter((v) => v.preemptDelayMs > 0 && v.members.length > 1)
+      .flatMap(({ name, preemptDelayMs, track }) =>
+        track.flatMap(({ weight }, i) =>
+          weight === 0
+            ? []
+            : {
+                location: locateValue('vrrp', name, 'track', i),
+                message: `when this tracked item fails, the next director of ${name} still waits ${formatMs(preemptDelayMs)} before it takes over`,
+              },
+        ),
+      ),
+};
+
+const advertIntervalMismatchRule: LintRule = {
+  title: 'mismatched advert intervals',
+  reason:
+    "In VRRP version 2, a director discards adverts whose interval differs from its own (RFC 3768 §7.1), so both become master. In version 3, a backup adopts the master's interval (RFC 5798 §6.4.2), so the failover time depends on which director is master. Until it receives an advert, it uses its own interval, so a much faster backup can take the VIP whenever it starts or reloads.",
+  fix: 'Use the same advert_int on every director of an instance.',
+  find: (subject) =>
+    getVrrpElections(subject).flatMap(({ name, candidates: [best, ...others] }) =>
+      others
+        .filter((o) => best !== undefined && o.advertIntervalMs !== best.advertIntervalMs)
+        .map((backup) => ({
+          location: backup.locations.advert,
+          message: `${backup.node} sends ${name} adverts every ${formatMs(backup.advertIntervalMs)}, but ${best?.node} every ${formatMs(best?.advertIntervalMs ?? 0)}: ${describeEffect(backup, best?.advertIntervalMs ?? 0)}`,
+        })),
+    ),
+};
+
+function describeEffect(backup: ElectionCandidate, masterIntervalMs: number): string {
+  if (backup.version === 2) return "they discard each other's adverts, and both become master";
+  return masterDownIntervalMs(backup, backup.priority) < masterIntervalMs
+    ? `${backup.node} can time out between two adverts and take the VIP when it starts or reloads`
+    : 'the failover time depends on which one is master';
+}
+
+const advertsRejectedRule: LintRule = {
+  title: "directors that reject each other's adverts",
+  reason:
+    "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass, and only if all directors use unicast or all use the same multicast group (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
+  fix: "Use the same settings on every director of an instance, and list the other directors' addresses in unicast_peer.",
+  find: (subject) =>
+    getVrrpElections(subject).flatMap(({ name, candidates: [best, ...others] }) =>
+      !best
+        ? []
+        : others.flatMap((other) => {
+            const finding =
+              findAuthenticationMismatch(name, best, other) ??
+              findSettingMismatch(name, best, other) ??
+              findMissingUnicastPeer(subject, name, best, other);
+            return finding ? [finding] : [];
+          }),
+    ),
+};
+
+/** Finds the first setting that must match between two directors but does not. */
+function findSettingMismatch(name: string, best: ElectionCandidate, other: ElectionCandidate): LintFinding | undefined {
+  for (const [i, { label, value, secret, location }] of other.advertSettings.entries()) {
+    const expected = best.advertSettings[i]?.value;
+    if (value === expected) continue;
+    const values = secret ? '' : ` (${value}, not ${expected})`;
+    return {
+      location,
+      message: `${other.node} has a different ${label} in ${name} than ${best.node}${values}: they reject each other's adverts, and both become master`,
+    };
+  }
+  return undefined;
+}
+
+/** Finds auth_hmac or auth_type AH on only one of two directors. A password is among the advert settings. */
+function findAuthenticationMismatch(name: string, a: ElectionCandidate, b: ElectionCandidate): LintFinding | undefined {
+  const signer = [a, b].find(({ authentication }) => authentication === 'auth_hmac' || authentication === 'AH');
+  if (!signer || a.authentication === b.authentication) return undefined;
+  return {
+    location: signer.locations.instance,
+    message: `${signer.node} uses ${signer.authentication} in ${name}, but ${(signer === a ? b : a).node} does not: they reject each other's adverts, and both become master`,
+  };
+}
+
+/** Finds a director whose unicast peers do not include the other director. */
+function findMissingUnicastPeer(
+  { lab }: LintSubject,
+  name: string,
+  first: ElectionCandidate,
+  second: ElectionCandidate,
+): LintFinding | undefined {
+  for (const [from, to] of [
+    [first, second],
+    [second, first],
+  ] as const) {
+    const receiver = getNode(lab, to.node);
+    // A setup script may add more addresses.
+    const addressesAreKnown = receiver.setup === undefined && !receiver.manual;
+    if (from.peers.length === 0 || !addressesAreKnown || from.peers.some((p) => getNodeAddresses(receiver).includes(p)))
+      continue;
+    return {
+      location: from.locations.peers,
+      message: `${from.node} sends ${name} adverts to ${from.peers.join(' and ')}, not to an address of ${to.node}: ${to.node} receives none and also becomes master`,
+    };
+  }
+  return undefined;
+}
+
+const vipDroppedRule: LintRule = {
+  title: 'a VIP whose packets keepalived drops',
+  reason:
+    'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* on a kernel with netfilter, no request gets a response.',
+  fix: 'Remove vrrp_strict, or add accept to the instance.',
+  find: ({ configs }) =>
+    [...configs].flatMap(([node, { instances }]) =>
+      instances.flatMap(({ name, noAcceptLocation, priority }) =>
+        // The address owner always accepts packets for its addresses (RFC 5798 §5.2.4).
+        noAcceptLocation === undefined || priority === VRRP_OWNER_PRIORITY
+          ? []
+          : reportAt(noAcceptLocation, `${node} drops packets to the addresses of ${name} while it is master`),
+      ),
+    ),
+};
+
+const vipUnmanagedRule: LintRule = {
+  title: 'a service on an address that no VRRP instance manages',
+  reason:
+    'A virtual_server only fills the IPVS table. Unless the director also has its address, nothing replies to ARP for it, and it does not move in a failover (keepalived.conf(5), virtual_ipaddress).',
+  fix: 'Add the address to the virtual_ipaddress block of an instance, or move the service to one of its addresses.',
+  find: ({ lab, configs }) =>
+    [...configs].flatMap(([node, config]) =>
+      config.services
+        .filter((service) => isVipUnmanaged(config, service) && !hasAddress(getNode(lab, node), service.vip.text))
+        .map(({ vip, location }) =>
+          reportAt(location, `no instance of ${node} manages ${vip.text}, the address of this service`),
+        ),
+    ),
+};
+
+const vipAsSourceRule: LintRule = {
+  title: 'an IPv6 VIP that the master uses as its source address',
+  reason:
+    'A node uses its most recently added IPv6 address as the source for that subnet, unless the address is deprecated. keepalived automatically deprecates only /128 VIPs (keepalived.conf(5), preferred_lft), so the master sends health checks from the VIP. In dr and tun modes the real servers also have that address and reply to themselves, so the master removes them all. *Evidence:* with `2001:db8:10::80/64`, keepalived 2.3.3 sends its checks from the VIP and gets no response.',
+  fix: 'Omit the prefix length from the VIP, or add `preferred_lft 0` after it.',
+  find: ({ lab, configs }) =>
+    [...configs].flatMap(([name, { instances }]) =>
+      instances.flatMap((instance) =>
+        instance.vips.flatMap((vip) => {
+          const server = findServerCheckedFromVip(lab, getNode(lab, name), instance, vip);
+          if (server === undefined) return [];
+          const message = `as master, ${name} checks ${server} from ${vip.address.text}, which ${server} also has: the replies never reach the director`;
+          return [reportAt(vip.location, message)];
+        }),
+      ),
+    ),
+};
+
+/** Finds a real server that has the VIP and that the master would check from that same address. */
+function findServerCheckedFromVip(
+  lab: Lab,
+  node: LabNode,
+  instance: VrrpInstanceConfig,
+  { address, dev, usableAsSource }: ConfiguredAddress,
+): string | undefined {
+  // Health checks do not leave through a vmac or IPvlan device.
+  if (address.family === 4 || !usableAsSource || instance.vmac || instance.ipvlan) return undefined;
+  const device = dev ?? instance.device;
+  return lab.services
+    .filter((s) => s.vip === address.text && s.health)
+    .flatMap((s) => s.realServers.filter((r) => modes[getForwardingMode(s, r)].forwardingPath.target === 'vip'))
+    .find(
+      (r) =>
+        r.node !== node.name && getAddressFamily(r.address) === 6 && findEgressLink(node, r.address)?.name === device,
+    )?.node;
+}
+
+/** Schedulers with which every director picks the same real server for a connection. */
+const DETERMINISTIC_SCHEDULERS = ['sh', 'mh'];
+
+/** Returns whether a director can forward connections it has no entry for. Assumed true with a custom configuration. */
+function canAdoptConnections(director: LabNode, service: VirtualService): boolean {
+  if (director.setup !== undefined || director.keepalived !== undefined || director.manual) return true;
+  // IPVS schedules any unknown datagram, but by default only SYN packets for TCP.
+  const schedulesMidFlow = service.protocol === 'udp' || isIpvsSysctlEnabled(director, 'sloppy_tcp');
+  return schedulesMidFlow && (DETERMINISTIC_SCHEDULERS.includes(service.scheduler) || service.realServers.length === 1);
+}
+
+const unsyncedRule: LintRule = {
+  title: 'connections that are not synchronized between directors',
+  reason:
+    'A director knows only the connections it scheduled. Unless the sync daemon replicates them (ipvsadm(8), --start-daemon), the new master resets established connections after a failover, and persistent clients may reach a different real server. Without the daemon, connections survive only with a hashing scheduler and `net.ipv4.vs.sloppy_tcp: 1` (ipvs-sysctl.rst).',
+  fix: 'Set `syncdaemon: true` on the VRRP instance (supported by IPVS but not DPVS), or expect connections to break.',
+  find: ({ lab }) =>
+    lab.vrrp.some((v) => v.syncDaemon)
+      ? []
+      : lab.scenario.flatMap((step, i): readonly LintFinding[] => {
+          if (step.kind !== 'fault') return [];
+          const service = lab.services.find((s) => isSelected(step, s));
+          const [fault] = step.faults;
+          const expectsPersistence = step.expectsSameServer && service?.persistence !== undefined;
+          if (!service || (step.flow !== 'survives' && !expectsPersistence)) return [];
+          const expectationKey = step.flow === 'survives' ? 'flow' : 'sticky';
+          const successors = predictFailovers(lab, fault)
+            .filter((m) => m.vrrp.addresses.some((a) => a.address === service.vip))
+            .flatMap(getPossibleSuccessors)
+            .filter((d) => !canAdoptConnections(d, service));
+          if (successors.length === 0) return [];
+          const expectation =
+            expectationKey === 'flow' ? 'established connections survive' : 'clients keep their real servers after';
+          return {
+            location: locateKey('scenario', i, 'fault', expectationKey),
+            message: `${expectation} ${fault.text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but no sync daemon runs`,
+          };
+        }),
+};
+
+const ownerStartupDelayRule: LintRule = {
+  title: 'a startup delay that the address owner skips',
+  reason:
+    'In keepalived 2.3.3, an instance with priority 255 that tracks a script becomes master as soon as the script succeeds, without waiting for vrrp_startup_delay (`startup`). Version 2.4.3 waits.',
+  fix: 'Use a priority of 254 or less, or upgrade keepalived.',
+  find: ({ lab, configs }) =>
+    getUpstreamDirectors(lab).flatMap((node) => {
+      const describe = (name: string) =>
+        `${node.name} has priority 255 in ${name} and tracks a script, so keepalived 2.3.3 skips the startup delay`;
+      const custom = configs.get(node.name)?.instances;
+      if (custom)
+        return custom
+          .filter((i) => i.priority === VRRP_OWNER_PRIORITY && i.startupDelayMs > 0)
+          .filter((i) => i.tracked.some(({ kind }) => kind === 'script'))
+          .map((i) => reportAt(i.location, describe(i.name)));
+      const instances = getNodeVrrpInstances(lab, node);
+      // The longest delay applies to all instances of a director.
+      if (instances.every((v) => v.startupDelayMs === 0)) return [];
+      return instances
+        .filter((v) => getVrrpMember(v, node.name).priority === VRRP_OWNER_PRIORITY)
+        .filter((v) => v.track.some((t) => 'script' in t))
+        .map((v) => ({ location: locateKey('vrrp', v.name, 'priorities', node.name), message: describe(v.name) }));
+    }),
+};
+
+export const vrrpRules = {
+  'equal-priorities': equalPrioritiesRule,
+  'track-weight': trackWeightRule,
+  'tracked-peer-link': trackedPeerLinkRule,
+  'nopreempt-weight': nopreemptWeightRule,
+  'nopreempt-master': nopreemptMasterRule,
+  'preempt-delay': preemptDelayRule,
+  'advert-interval-mismatch': advertIntervalMismatchRule,
+  'adverts-rejected': advertsRejectedRule,
+  'vip-dropped': vipDroppedRule,
+  'vip-unmanaged': vipUnmanagedRule,
+  'vip-as-source': vipAsSourceRule,
+  unsynced: unsyncedRule,
+  'owner-startup-delay': ownerStartupDelayRule,
+};
