@@ -15,9 +15,6 @@ services:
 vrrp:
   VI: { on: lan, id: 1, priorities: { lb1: 100, lb2: 80 }, addresses: [web] }
 
-lint_ignore:
-  slow-health: a box that is lost is a lost server, too, and the failover test allows for both
-
 scenario:
   - contract: web
   - fault: { inject: kill:lb1 }

@@ -42,6 +42,7 @@ import type { FirewallMark } from '../keepalived/marks.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes } from '../keepalived/notes.ts';
 import { preprocessConfig } from '../keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../keepalived/read-director.ts';
+import { flattenTree, hasNoBreakSpace } from '../keepalived/statements.ts';
 import { formatLabDuration } from '../keepalived/time-format.ts';
 import { validateSchema } from '../load.ts';
 import type { ProxyProgram } from '../proxy/proxy-config.ts';
@@ -448,6 +449,13 @@ export function deriveLab(
     file: source.file,
     message: `${subject}: ${actual}`,
   }));
+  // Without a lab, no lint rule can name this cause.
+  const misread = cluster.directors.flatMap(({ config }) => flattenTree(config.tree)).find(hasNoBreakSpace)?.location;
+  if (misread)
+    reasons.unshift({
+      file: formatConfigLocation(misread),
+      message: 'keepalived ignores this line and any other that is indented with no-break spaces (U+00A0)',
+    });
   return fail([
     {
       file: source.file,

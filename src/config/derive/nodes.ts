@@ -161,7 +161,9 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
       const neighbour =
         source?.text ?? link?.addresses.find(({ address }) => getAddressFamily(address) === peer.family)?.address;
       notes.replace(undefined, `the BFD peer ${peer.text}, by keepalived on ${node.name}`);
-      return `bfd_instance B${i} {\n  neighbor_ip ${neighbour}\n  source_ip ${peer.text}\n${isMultihop ? '  multihop\n' : ''}}\n`;
+      // The peer works with any hop limit, so that a director with the one that routers require is not rejected.
+      const options = `  hoplimit 255\n  max_hops 255\n${isMultihop ? '  multihop\n' : ''}`;
+      return `bfd_instance B${i} {\n  neighbor_ip ${neighbour}\n  source_ip ${peer.text}\n${options}}\n`;
     });
     const programs = [
       {

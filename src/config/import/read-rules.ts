@@ -110,8 +110,8 @@ export function readIpvsadmRules(
   const rules = parseRules(file, text);
   const needsDpvs = rules.some((rule) => usesDpvsOption(rule.options) || parseDpipCommand(rule.text));
   // A transcript runs without its prompts and output. The output of ipvsadm-save has no commands.
-  const commands = rules.flatMap((rule) => (/^(\S*\/)?(ipvsadm|dpip) /.test(rule.text) ? `${rule.text}\n` : []));
-  const script = needsDpvs && (isShellScript(text) ? text : commands.join(''));
+  const commands = rules.filter((rule) => /^(\S*\/)?(ipvsadm|dpip) /.test(rule.text));
+  const script = needsDpvs && (isShellScript(text) ? text : joinCommands(commands));
   const isRun = Boolean(script);
   const table = new Map<string, TableEntry>();
   // An init script removes the table again in its `stop` branch.
@@ -160,6 +160,13 @@ export function readIpvsadmRules(
     script: script || undefined,
     driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };
+}
+
+/** Joins commands to a script in which each keeps its line number, so that messages about the script fit the user's file. */
+function joinCommands(commands: readonly Rule[]): string {
+  const lines: string[] = [];
+  for (const { text, location } of commands) lines[Math.max(lines.length, location.line - 1)] = text;
+  return Array.from(lines, (line = '') => `${line}\n`).join('');
 }
 
 function readLips({ lists }: TableEntry): readonly ConfiguredAddress[] {

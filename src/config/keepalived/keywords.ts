@@ -1,6 +1,7 @@
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
 import type { ImportNotes } from './notes.ts';
+import { hasNoBreakSpace } from './statements.ts';
 import type { ConfigStatement } from './syntax-tree.ts';
 
 /**
@@ -204,6 +205,10 @@ export function reportUnsupportedKeywords(
     const versions = describeKeywordVersions(keyword);
     if (versions) notes.remark(statement.location, `${versions}; choose the version with --keepalived`);
     if (versions || [...known, ...DPVS_KEYWORDS, ...UNSUPPORTED_DPVS_KEYWORDS].includes(keyword)) continue;
+    if (hasNoBreakSpace(statement)) {
+      notes.remark(statement.location, 'keepalived ignores this line because it has a no-break space (U+00A0)');
+      continue;
+    }
     const suggestion = REPLACEMENTS[block]?.[keyword] ?? findClosestMatch(keyword, known);
     const text = `unknown keyword "${keyword}" in ${block.replaceAll('_configuration', ' configuration')}${suggestion === undefined ? '' : `; did you mean "${suggestion}"?`}`;
     // Without a close match, the keyword may belong to another keepalived version.

@@ -17,6 +17,7 @@ import {
   findLastStatement,
   findStatements,
   isKeywordEnabled,
+  mentionsKeyword,
   readAddressArg,
   readDurationArgMs,
   readNumberArg,
@@ -109,7 +110,7 @@ function readVirtualServer(
   const engine = findLastStatement(block, 'persistence_engine');
   const hysteresis = findLastStatement(block, 'hysteresis');
   const protocol = readStringArg(block, 'protocol')?.toLowerCase();
-  if (protocol === undefined && endpoints.some((p) => !p.marked))
+  if (!mentionsKeyword(block, 'protocol') && endpoints.some((p) => !p.marked))
     notes.remark(
       location,
       'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service',

@@ -19,6 +19,16 @@ export function findStatements(
   return block.filter((s) => keywords.includes(s.tokens[0] ?? ''));
 }
 
+/** Returns whether a no-break space (U+00A0) has become part of a statement's keyword, which keepalived then rejects. */
+export function hasNoBreakSpace({ tokens: [keyword = ''] }: ConfigStatement): boolean {
+  return keyword.includes('\u00a0');
+}
+
+/** Returns whether a block has one of these keywords as a reader sees it, even if a no-break space hides it from keepalived. */
+export function mentionsKeyword(block: readonly ConfigStatement[], ...keywords: readonly string[]): boolean {
+  return block.some(({ tokens }) => keywords.includes(tokens.join(' ').trim().split(/\s/)[0] ?? ''));
+}
+
 /** Returns a keyword's first argument. */
 export function readStringArg(block: readonly ConfigStatement[], ...keywords: readonly string[]): string | undefined {
   return findLastStatement(block, ...keywords)?.tokens[1];

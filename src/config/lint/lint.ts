@@ -1,11 +1,19 @@
+import { dirname, resolve } from 'node:path';
 import { describeDeprecation, getAliases, getOldNames } from '../../core/deprecations.ts';
 import { LINT_RULE_IDS, type LintRuleId } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
+import { getDirectors, getNode, getRealServerName, hasAddress } from '../../core/model/lookup.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { type Diagnostic, redactDiagnostic } from '../diagnostic.ts';
-import { type CustomConfigs, readCustomConfigs } from '../keepalived/custom-configs.ts';
+import { isFile } from '../discovery.ts';
+import { type CustomConfigs, matchesLabService, readCustomConfigs } from '../keepalived/custom-configs.ts';
 import { type ConfigLocation, toDisplayPath } from '../keepalived/source-location.ts';
+import { findLastStatement, flattenTree } from '../keepalived/statements.ts';
 import type { LabFile } from '../read.ts';
-import type { LintRule } from './rule.ts';
+import type { LabSource, YamlPath } from '../source.ts';
+import { getVrrpElections } from './elections.ts';
+import { forwardsInKernel, type LintFinding, type LintLocation, type LintRule, type LintSubject } from './rule.ts';
 import { dpvsRules } from './rules/dpvs.ts';
 import { healthRules } from './rules/health.ts';
 import { keepalivedConfRules } from './rules/keepalived-conf.ts';
@@ -38,30 +46,90 @@ export interface LintWarning extends Diagnostic {
 
 /**
  * Returns a lab's lint warnings, except those suppressed globally or inline. Ordered by rule, then by position in the
- * lab.
+ * lab. A resolved lab is enough. Without `source`, a warning about the lab file has no line, and that file's comments
+ * suppress nothing.
  */
-export function lintLab({ lab, source, folder }: LabFile): readonly LintWarning[] {
+export function lintLab({
+  lab,
+  source,
+  folder = dirname(lab.origin?.file ?? ''),
+}: Pick<LabFile, 'lab'> & Partial<LabFile>): readonly LintWarning[] {
   const configs = readCustomConfigs(lab, folder);
   const subject = { lab, configs: configs.directors, rejectedKeywords: configs.rejectedKeywords };
   const redactor = collectLabSecrets(lab);
+  const describe = ({ location: own, message }: LintFinding): readonly [Diagnostic, readonly string[]] => {
+    const location = ('path' in own && !declaresEntry(source, own.path) && locateInConfigs(subject, own.path)) || own;
+    if ('path' in location)
+      return source
+        ? [source.createDiagnostic(location.path, message, location.anchor), source.lines]
+        : [{ file: toDisplayPath(lab.origin?.file ?? 'lab.yaml'), message }, []];
+    const { file, line } = location.configLine;
+    const lines = getConfigLines(configs, file) ?? getUserFileLines(lab, file);
+    // A path from the lab file starts at its folder, and one that was derived at the working directory.
+    const path = isFile(resolve(folder, file)) ? resolve(folder, file) : file;
+    return [createLineDiagnostic({ file: path, line }, lines, message), lines];
+  };
+  const usesKernel = getDirectors(lab).some(forwardsInKernel);
   return LINT_RULE_IDS.filter((id) => lab.lintSuppressions?.[id] === undefined).flatMap((id) => {
-    const { reason, fix, find } = lintRules[id];
+    const { reason, fix, isKernelOnly, find } = lintRules[id];
     const suppression = `lint_ignore: { ${id}: "the reason" }`;
-    const warnings = find(subject).flatMap(({ location, message }) => {
-      const isInLabFile = 'path' in location;
-      const diagnostic = isInLabFile
-        ? source.createDiagnostic(location.path, message, location.anchor)
-        : createLineDiagnostic(configs, location.configLine, message);
-      const lines = isInLabFile ? source.lines : getConfigLines(configs, location.configLine.file);
-      return isSuppressedInline(lines, diagnostic.location?.line ?? 0, id)
-        ? []
-        : [{ ...redactDiagnostic(diagnostic, redactor), id, reason, fix, suppression }];
-    });
+    const warnings = (isKernelOnly && !usesKernel ? [] : find(subject))
+      .map(describe)
+      .filter(([{ location }, lines]) => !isSuppressedInline(lines, location?.line ?? 0, id))
+      .map(([diagnostic]) => ({ ...redactDiagnostic(diagnostic, redactor), id, reason, fix, suppression }));
     // Members of a virtual_server_group share source lines, so remove duplicates.
     const toKey = ({ file, location, message }: LintWarning) =>
       `${file}:${location?.line}:${location?.column} ${message}`;
     return warnings.filter((a, i) => warnings.findIndex((b) => toKey(a) === toKey(b)) === i);
   });
+}
+
+/** Returns whether the lab file has the service, instance or node that a path leads into. */
+function declaresEntry(source: LabSource | undefined, [section = '', name = '']: YamlPath): boolean {
+  return (source?.value as Record<string, Record<string, unknown> | undefined>)?.[section]?.[name] !== undefined;
+}
+
+/** The keywords of a virtual_server that the keys of a service are derived from. */
+const SERVICE_KEYWORDS: Readonly<Record<string, readonly string[]>> = {
+  scheduler: ['lvs_sched', 'lb_algo'],
+  persistence: ['persistence_timeout'],
+  inhibit: ['inhibit_on_failure'],
+  quorum: ['quorum'],
+  sorry: ['sorry_server'],
+  ops: ['ops'],
+  synproxy: ['syn_proxy'],
+  proxy_protocol: ['proxy_protocol'],
+};
+
+/** Finds the line of a keepalived.conf that corresponds to a path into a real server, service or VRRP instance of the lab. */
+function locateInConfigs(subject: LintSubject, [section, name, ...keys]: YamlPath): LintLocation | undefined {
+  if (section === 'nodes') {
+    const node = getNode(subject.lab, String(name));
+    const server = [...subject.configs.values()]
+      .flatMap(({ services }) => services.flatMap((s) => s.realServers))
+      .find(({ address }) => node.kind === 'realserver' && hasAddress(node, address.text));
+    return server && { configLine: server.statement.location };
+  }
+  if (section === 'vrrp')
+    return getVrrpElections(subject)
+      .flatMap((election) => (election.name === name ? election.candidates : []))
+      .map(({ locations }) => locations.instance)
+      .find((location) => 'configLine' in location);
+  const service = subject.lab.services.find((s) => section === 'services' && s.name === name);
+  const mark = service?.entry?.kind === 'mark' ? service.entry.mark : Number.NaN;
+  for (const { services, tree } of subject.configs.values()) {
+    const configured = service && services.find((s) => s.mark === mark || matchesLabService(s, service));
+    if (!configured) continue;
+    const key = String(keys.at(-1));
+    const { block = [] } = tree.find(({ location }) => location === configured.location) ?? {};
+    const address = service.realServers.find((r) => keys[0] === 'reals' && getRealServerName(r) === key)?.address;
+    const statement =
+      findLastStatement(flattenTree(block), ...(keys[0] === 'reals' ? [] : (SERVICE_KEYWORDS[key] ?? []))) ??
+      configured.realServers.find((r) => r.address.text === address)?.statement ??
+      (keys[0] === 'health' ? configured.realServers.flatMap((r) => r.checkers)[0]?.statement : undefined);
+    return { configLine: (statement ?? configured).location };
+  }
+  return undefined;
 }
 
 /** Returns whether a suppression comment with a reason is on the line, or in the comment block above it. */
@@ -73,18 +141,21 @@ function isSuppressedInline(lines: readonly string[], line: number, id: LintRule
   return lines.slice(start, line).some((text) => suppression.test(text));
 }
 
-function getConfigLines({ files }: CustomConfigs, file: string): readonly string[] {
-  return (
-    files
-      .find((f) => f.localPath === file)
-      ?.bytes.toString('utf8')
-      .split(/\r?\n/) ?? []
-  );
+function getConfigLines({ files }: CustomConfigs, file: string): readonly string[] | undefined {
+  return files
+    .find((f) => f.localPath === file)
+    ?.bytes.toString('utf8')
+    .split(/\r?\n/);
 }
 
-/** Creates a diagnostic that spans one line of a keepalived configuration. */
-function createLineDiagnostic(configs: CustomConfigs, { file, line }: ConfigLocation, message: string): Diagnostic {
-  const text = getConfigLines(configs, file)[line - 1]?.trimEnd() ?? '';
+function getUserFileLines({ nodes }: Lab, path: string): readonly string[] {
+  const files = nodes.flatMap(({ setup, frr, files }) => [setup, frr?.file, ...Object.values(files)]);
+  return readFileText(files.find((file) => file?.path === path)).split(/\r?\n/);
+}
+
+/** Creates a diagnostic that spans one of the lines of a file. */
+function createLineDiagnostic({ file, line }: ConfigLocation, lines: readonly string[], message: string): Diagnostic {
+  const text = lines[line - 1]?.trimEnd() ?? '';
   const indent = text.length - text.trimStart().length;
   return {
     file: toDisplayPath(file),
@@ -101,7 +172,7 @@ export function findDeprecations({ lab, source, folder }: LabFile): readonly Dia
     ...source.deprecations,
     ...findDeprecatedComments(source.file, source.lines),
     ...configs.files.flatMap(({ localPath }) =>
-      findDeprecatedComments(toDisplayPath(localPath), getConfigLines(configs, localPath)),
+      findDeprecatedComments(toDisplayPath(localPath), getConfigLines(configs, localPath) ?? []),
     ),
   ];
 }
@@ -135,14 +206,14 @@ export function renderLintReference(): string {
   });
   return `# Lint rules
 
-\`lab validate\`, \`lab import\`, \`lab up\` and \`lab test\` warn about settings in a lab file or a director's
-keepalived.conf that are valid but probably unintended. Warnings do not affect the exit code.
+\`lab validate\`, \`lab import\`, \`lab up\` and \`lab test\` warn about settings in a lab file or in your own
+files that are valid but probably unintended. Warnings do not affect the exit code.
 To suppress a rule for the whole lab, list its ID with a reason:
 
     lint_ignore:
       equal-priorities: this lab shows that the first master keeps the role
 
-To suppress a single warning in either file, add a comment on the same line or the line above:
+To suppress a single warning in any of these files, add a comment on the same line or the line above:
 
     # lint_ignore slow-health: these servers never time out
     health: { tcp: 3s, interval: 1s }

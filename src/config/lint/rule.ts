@@ -1,7 +1,11 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
+import { getSegmentMtu } from '../../core/model/mtu.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import { listStepFaults } from '../../core/model/step.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
+import { buildWalkthroughsByMode, type PathLeg } from '../../nodes/paths/packet-path.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
@@ -16,7 +20,10 @@ export interface LintSubject {
   readonly rejectedKeywords: ImportNotes['rejectedKeywords'];
 }
 
-/** Where a finding is: in the lab file, or on a line of a keepalived.conf. */
+/**
+ * Where a finding is: in the lab file, or on a line of one of the user's files. For a file other than a
+ * keepalived configuration, `configLine.file` is its `UserFile.path`.
+ */
 export type LintLocation =
   | { readonly path: YamlPath; readonly anchor: 'key' | 'value' }
   | { readonly configLine: ConfigLocation };
@@ -36,6 +43,8 @@ export interface LintRule {
   readonly reason: string;
   /** How to fix the problem. */
   readonly fix: string;
+  /** Set if it describes the kernel's forwarding, and so does not apply to a lab whose directors all run DPVS. */
+  readonly isKernelOnly?: true;
   find(subject: LintSubject): readonly LintFinding[];
 }
 
@@ -47,6 +56,11 @@ export function locateKey(...path: YamlPath): LintLocation {
 /** Returns the location of a value in the lab file. */
 export function locateValue(...path: YamlPath): LintLocation {
   return { path, anchor: 'value' };
+}
+
+/** Returns whether the kernel forwards a director's traffic. */
+export function forwardsInKernel(director: LabNode): boolean {
+  return getDriver(director).dataPlane === undefined;
 }
 
 /** Returns the directors that run upstream keepalived. A fork may behave differently. */
@@ -64,9 +78,29 @@ export function hasGeneratedConfig({ lab, configs }: LintSubject): boolean {
   return getUpstreamDirectors(lab).some(({ name }) => !configs.has(name));
 }
 
+/** Lists the nodes that the scenario drains. */
+export function listDrainedNodes({ scenario }: Lab): readonly string[] {
+  return scenario.flatMap(listStepFaults).flatMap(({ kind, node }) => (kind === 'drain' ? node : []));
+}
+
 /** Creates a finding on a line of one of the user's files. */
 export function reportAt(configLine: ConfigLocation, message: string): LintFinding {
   return { location: { configLine }, message };
+}
+
+/** Returns the smallest segment MTU along a path, in bytes. */
+export function getPathMtu(lab: Lab, hops: PathLeg['hops']): number {
+  return Math.min(...hops.map((h) => getSegmentMtu(lab, h.segment)));
+}
+
+/**
+ * Returns the path MTU between a service's client and its director, in bytes, if only an ICMP error can reveal it: both
+ * of their own segments allow larger packets.
+ */
+export function findHiddenPathMtu(lab: Lab, service: VirtualService): number | undefined {
+  const hops = buildWalkthroughsByMode(lab, service, [])[0]?.[0]?.legs[0]?.hops ?? [];
+  const pathMtu = getPathMtu(lab, hops);
+  return pathMtu < getPathMtu(lab, [...hops.slice(0, 1), ...hops.slice(-1)]) ? pathMtu : undefined;
 }
 
 /** Finds the sysctls in the lab file whose dotted name matches and that have this value. */

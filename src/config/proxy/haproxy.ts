@@ -43,7 +43,7 @@ function splitWords(text: string): readonly string[] {
   return words.flatMap((word) => (word.startsWith('#') ? [] : unquote(word)));
 }
 
-function parseSections(files: readonly LocalFile[]): readonly Section[] {
+function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[]): readonly Section[] {
   const sections: Section[] = [];
   for (const { path, bytes } of files)
     for (const [i, text] of bytes.toString().split('\n').entries()) {
@@ -71,6 +71,18 @@ function findLines({ lines }: Pick<Section, 'lines'>, start: RegExp): readonly (
 function listServerOptions(section: Section, own: readonly string[]): readonly string[] {
   const all = [...findLines(section, /^default-server /).flat(), ...own.slice(3)];
   return all.filter((option) => !all.includes(`no-${option}`));
+}
+
+/** Lists the servers of the given files, each with its own options and those of `default-server`. */
+export function listHaproxyServers(files: readonly Pick<LocalFile, 'path' | 'bytes'>[]) {
+  return parseSections(files).flatMap((section) =>
+    section.lines
+      .filter(({ words }) => words[0] === 'server')
+      .map(({ words, location }) => {
+        const options = listServerOptions(section, words);
+        return { name: words[1], location, options, weight: Number(getValue(options, 'weight') ?? 1) };
+      }),
+  );
 }
 
 function readBackend(section: Section, isTlsForwarded: boolean): Backend {

@@ -50,8 +50,8 @@ export function isNginxConfig(text: string): boolean {
 }
 
 /** Parses a file into directives, and replaces each `include` with those of the files that it finds. */
-function parseDirectives(
-  file: LocalFile,
+export function parseDirectives(
+  file: Pick<LocalFile, 'path' | 'bytes'>,
   include: (pattern: string) => readonly ConfigStatement[],
 ): readonly ConfigStatement[] {
   const root: ConfigStatement[] = [];

@@ -321,6 +321,78 @@ const lintTwoArmDpvsConf = (devices: string) =>
     'd.conf': `netif_defs {\n${devices}\n}\n`,
   });
 
+const DRAIN = 'scenario:\n  - fault: drain:rs1\n';
+const conhashLab = (weights: string) =>
+  fallbackLab('conhash', weights).replace(', fallback: true', '').replace('10.0.0.1 }', '10.0.0.1, driver: dpvs }');
+/** A Full-NAT service with an IPv6 VIP, whose client is behind a link with this MTU. */
+const nat64Lab = (mtu: number, lan = '10.0.0.0/24') => `lab: x
+driver: dpvs
+segments: { far: "fd01::/64", mid: { subnet: "fd02::/64", mtu: ${mtu} }, wan: "fd03::/64", lan: ${lan} }
+nodes:
+  c: { kind: client, far: "fd01::9", routes: { "::/0": "fd01::1" } }
+  r1: { kind: switch, far: "fd01::1", mid: "fd02::1", routes: { "::/0": "fd02::2" } }
+  r2: { kind: switch, mid: "fd02::2", wan: "fd03::2", routes: { "fd01::/64": "fd02::1" } }
+  lb: { kind: director, wan: "fd03::1", lan: 10.0.0.1, lips: [10.0.0.200], routes: { "::/0": "fd03::2" } }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+services:
+  web: { vip: "fd03::100", port: 80, mode: fnat, reals: { rs: 1 } }
+`;
+/** Directors behind an ECMP router, whose client is behind a link with this MTU. */
+const narrowEcmpLab = (mtu: number, { director = '', router = '' } = {}) =>
+  ecmpLab('dr', '172.16.0.9')
+    .replace('net: 10.0.0.0/24', `far: 10.8.0.0/24, net: { subnet: 10.0.0.0/24, mtu: ${mtu} }`)
+    .replace(/ {2}c: .*/, '  c: { kind: client, far: 10.8.0.9, routes: { default: 10.8.0.1 } }')
+    .replace('l2: 10.2.0.1', `$&, lan: 172.16.0.9, routes: { default: 10.0.0.2 }${router}`)
+    .replace('services:', '  cpe: { kind: switch, far: 10.8.0.1, net: 10.0.0.2, routes: { default: 10.0.0.1 } }\n$&')
+    .replaceAll('kind: director', `$&${director}`);
+/** A lab whose services and instances come from its director's file, which the given key names. */
+const derivedLab = (key: string) => `lab: x
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1, ${key} }
+`;
+const lintDpvsCommands = (server: string, prompt = '') =>
+  lintYaml(derivedLab('ipvsadm: ./s.sh'), {
+    's.sh': `${prompt}dpip addr add 10.0.0.100/32 dev dpdk0
+
+${prompt}ipvsadm -A -t 10.0.0.100:80 -s rr
+${prompt}ipvsadm -a -t 10.0.0.100:80 -r ${server}
+${prompt}ipvsadm -P -t 10.0.0.100:80 -z 10.0.0.200 -F dpdk0
+`,
+  });
+const lintHaproxy = (defaults: string, server: string) =>
+  lintYaml(derivedLab('haproxy: ./h.cfg'), {
+    'h.cfg': `defaults\n  ${defaults}\nlisten web\n  bind :80\n  server a 10.0.0.3:80 ${server}\n`,
+  });
+const lintUpstream = (method: string, ...weights: readonly number[]) =>
+  lintYaml(derivedLab('nginx: ./n.conf'), {
+    'n.conf': `upstream pool {
+  ${method};
+${weights.map((weight, i) => `  server 10.0.0.${3 + i} weight=${weight};\n`).join('')}}
+server {
+  location / { proxy_pass http://pool; }
+}
+`,
+  });
+/** A pair whose directors serve the VIP themselves. */
+const proxyPairLab = (expected: string) =>
+  failoverLab(`vip: 10.0.0.100, ${expected}`)
+    .replace(/services:\n.*\n/, '')
+    .replace('[web]', '[10.0.0.100]')
+    .replaceAll('kind: director', '$&, serve: [80/tcp]');
+const lintBfd = (lines: string) => lintCustomConf('priority 80', `bfd_instance B {\n${lines}\n}\n`);
+const lintScriptFile = (command: string, text: string) =>
+  lintTracking(scriptBlock(command), undefined, ', files: { /c.sh: ./c.sh }', { 'c.sh': text });
+/** Lints a director that announces a VIP of its keepalived.conf with its own frr.conf. */
+const lintFrr = (vip: string, announcement: string, rest = '') =>
+  lintYaml(ecmpLab('dr').replace('l2: 10.2.0.2', `$&${KEEPALIVED}, frr: ./f.conf`), {
+    'k.conf': `static_ipaddress {\n${vip}\n}\n`,
+    'f.conf': `router bgp 64512\nneighbor 10.2.0.1 remote-as 64512\naddress-family ipv4 unicast\n${announcement}\nexit-address-family\nexit\n${rest}`,
+  });
+const lintBandwidth = (mbps: number) =>
+  lintFrr('192.0.2.1 dev lo', 'network 192.0.2.1/32', `route-map M permit 1\nset extcommunity bandwidth ${mbps}\n`);
+
 /** For each rule: inputs that trigger it, with the expected location, and similar inputs that do not. */
 const CASES: Readonly<
   Record<
@@ -458,10 +530,15 @@ const CASES: Readonly<
   },
   'slow-health': {
     invalid: [
-      [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 3s, interval: 1s }' })), 'lab.yaml:9 health'],
+      [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 5s, interval: 1s }' })), 'lab.yaml:9 health'],
       [() => lintTcpCheck(' 80', 'connect_timeout 3'), 'k.conf:10 TCP_CHECK {'],
     ],
-    valid: [() => lintYaml(vrrpPairLab({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' }))],
+    valid: [
+      () => lintYaml(vrrpPairLab({ service: ', health: { tcp: 500ms, interval: 1s, retry: 0 }' })),
+      () => lintYaml(vrrpPairLab({ service: ', health: { tcp: 1s, interval: 2s }' })),
+      () =>
+        lintYaml(vrrpPairLab({ service: ', health: { tcp: 1s, interval: 2s }', vrrp: ', version: 3, advert: 100ms' })),
+    ],
   },
   'config-mismatch': {
     invalid: [
@@ -1065,6 +1142,114 @@ const CASES: Readonly<
     invalid: [[() => lintHashPolicy(1), 'lab.yaml:5 net.ipv4.fib_multipath_hash_policy']],
     valid: [() => lintHashPolicy(3), () => lintHashPolicy(1, 'kernel: uml,')],
   },
+  'dpvs-persistent-drain': {
+    invalid: [
+      [() => lintYaml(dpvsLab('', ', persistence: 60s') + DRAIN), 'lab.yaml:9 persistence'],
+      [() => lintYaml(dpvsLab('', `, persistence: 60s, ${INHIBIT}`)), 'lab.yaml:9 persistence'],
+    ],
+    valid: [
+      () => lintYaml(dpvsLab('', `, persistence: 60s, ${HEALTH}`)),
+      () => lintYaml(dpvsLab('', `, ${INHIBIT}`) + DRAIN),
+      () => lintYaml(persistentInhibitLab('') + DRAIN),
+    ],
+  },
+  'conhash-weights': {
+    invalid: [[() => lintYaml(conhashLab('{ rs1: 100, rs2: 100, rs3: 30 }')), 'lab.yaml:10 rs3']],
+    valid: [
+      () => lintYaml(conhashLab('{ rs1: 100, rs2: 100, rs3: 100 }')),
+      () => lintYaml(conhashLab('{ rs1: 200, rs2: 100, rs3: 100 }')),
+      () => lintYaml(conhashLab('{ rs1: 100, rs2: 30, rs3: 0 }')),
+    ],
+  },
+  'nat64-path-mtu': {
+    invalid: [
+      [() => lintYaml(nat64Lab(1400)), 'lab.yaml:11 web'],
+      [() => lintYaml(nat64Lab(1400, '{ subnet: 10.0.0.0/24, mtu: 1381 }')), 'lab.yaml:11 web'],
+    ],
+    valid: [
+      () => lintYaml(nat64Lab(1500)),
+      () => lintYaml(nat64Lab(1400, '{ subnet: 10.0.0.0/24, mtu: 1380 }')),
+      () => lintYaml(nat64Lab(1400, '"fd04::/64"').replace(/10\.0\.0\.(\d+)/g, '"fd04::$1"')),
+    ],
+  },
+  'real-server-port': {
+    invalid: [
+      [() => lintDpvsCommands('10.0.0.3 -b'), 's.sh:4 ipvsadm -a -t 10.0.0.100:80 -r 10.0.0.3 -b'],
+      [() => lintDpvsCommands('10.0.0.3 -b', '$ '), 's.sh:4 ipvsadm -a -t 10.0.0.100:80 -r 10.0.0.3 -b'],
+    ],
+    valid: [() => lintDpvsCommands('10.0.0.3:80 -b'), () => lintDpvsCommands('10.0.0.3 -g')],
+  },
+  'ecmp-icmp': {
+    invalid: [[() => lintYaml(narrowEcmpLab(1400)), 'lab.yaml:11 web']],
+    valid: [
+      () => lintYaml(narrowEcmpLab(1500)),
+      () => lintYaml(narrowEcmpLab(1400, { director: ', sysctls: { net.ipv4.vs.schedule_icmp: 1 }' })),
+      () => lintYaml(narrowEcmpLab(1400, { router: ', sysctls: { net.ipv4.fib_multipath_hash_policy: 0 }' })),
+      () => lintYaml(narrowEcmpLab(1400, { director: ', driver: dpvs' })),
+      () => lintYaml(narrowEcmpLab(1400).replace('as: 64512', '$&, standby: [lb2]')),
+    ],
+  },
+  'vip-not-redistributed': {
+    invalid: [
+      [
+        () => lintFrr('192.0.2.1 dev lo noprefixroute', 'redistribute connected'),
+        'k.conf:2 192.0.2.1 dev lo noprefixroute',
+      ],
+    ],
+    valid: [
+      () => lintFrr('192.0.2.1 dev lo', 'redistribute connected'),
+      () => lintFrr('192.0.2.1 dev lo noprefixroute', 'network 192.0.2.1/32'),
+    ],
+  },
+  'bgp-bandwidth': {
+    invalid: [[() => lintBandwidth(40_000), 'f.conf:8 set extcommunity bandwidth 40000']],
+    valid: [() => lintBandwidth(25_000)],
+  },
+  'haproxy-agent-weight': {
+    invalid: [
+      [() => lintHaproxy('default-server agent-check', 'agent-port 81'), 'h.cfg:5 server a 10.0.0.3:80 agent-port 81'],
+    ],
+    valid: [
+      () => lintHaproxy('default-server weight 100', 'agent-check agent-port 81'),
+      () => lintHaproxy('mode http', 'check'),
+    ],
+  },
+  'nginx-random-two': {
+    invalid: [[() => lintUpstream('random two', 3, 1), 'n.conf:1 upstream pool {']],
+    valid: [
+      () => lintUpstream('random two', 3, 3),
+      () => lintUpstream('random two', 3, 1, 1),
+      () => lintUpstream('random', 3, 1),
+    ],
+  },
+  'proxy-flow-survives': {
+    invalid: [[() => lintYaml(proxyPairLab('flow: survives')), 'lab.yaml:11 flow']],
+    valid: [
+      () => lintYaml(proxyPairLab('flow: breaks')),
+      () => lintYaml(proxyPairLab('flow: survives').replace('kill:lb1', 'kill:lb2')),
+      () => lintYaml(failoverLab('flow: survives')),
+    ],
+  },
+  'bfd-multihop': {
+    invalid: [[() => lintBfd('neighbor_ip 10.7.0.1\nmultihop'), 'k.conf:9 multihop']],
+    valid: [() => lintBfd('neighbor_ip 10.7.0.1\nmultihop\nmax_hops 2'), () => lintBfd('neighbor_ip 10.0.0.3')],
+  },
+  'bfd-hop-limit': {
+    invalid: [[() => lintBfd('neighbor_ip fd00::3'), 'k.conf:8 neighbor_ip fd00::3']],
+    valid: [() => lintBfd('neighbor_ip fd00::3\nhoplimit 255'), () => lintBfd('neighbor_ip 10.0.0.3')],
+  },
+  'no-break-space': {
+    invalid: [[() => lintService('\u00a0 lvs_sched rr\n\u00a0\u00a0lvs_method DR'), 'k.conf:8 lvs_sched rr']],
+    valid: [() => lintService('lvs_sched rr # round\u00a0robin')],
+  },
+  'script-format': {
+    invalid: [
+      [() => lintScriptFile('/c.sh', '#!/bin/sh\r\ntrue\r\n'), 'c.sh:1 #!/bin/sh'],
+      [() => lintScriptFile('/c.sh', 'true\n'), 'c.sh:1 true'],
+      [() => lintScriptFile('/usr/bin/sh /c.sh', 'true\r\n'), 'c.sh:1 true'],
+    ],
+    valid: [() => lintScriptFile('/c.sh', '#!/bin/sh\ntrue\n'), () => lintScriptFile('/usr/bin/sh /c.sh', 'true\n')],
+  },
   'no-route': {
     invalid: [
       [() => lintYaml(ospfLab()), 'lab.yaml:6 lb'],
@@ -1115,7 +1300,7 @@ describe('linter', () => {
     const suppression = 'lint_ignore: { equal-priorities: whoever is master stays it }\n';
     const yaml = vrrpPairLab({
       priorities: '{ lb1: 90, lb2: 90 }',
-      service: ', health: { tcp: 3s, interval: 1s }',
+      service: ', health: { tcp: 5s, interval: 1s }',
       more: suppression,
     });
     expect(lintYaml(yaml)).toEqual(['slow-health lab.yaml:9 health']);
@@ -1123,7 +1308,7 @@ describe('linter', () => {
 
   it('suppresses one warning with a comment that gives a reason on or above its line', () => {
     const yaml = (above = '') =>
-      vrrpPairLab({ priorities: '{ lb1: 90, lb2: 90 }', service: `, health: { tcp: 3s, interval: 1s }` }).replace(
+      vrrpPairLab({ priorities: '{ lb1: 90, lb2: 90 }', service: `, health: { tcp: 5s, interval: 1s }` }).replace(
         '  web:',
         `${above}  web:`,
       );
@@ -1154,6 +1339,54 @@ describe('linter', () => {
         '@lb1 x\nvrrp_instance V {\n  virtual_router_id 1\n  priority 100\n  virtual_ipaddress { 10.0.0.100 }\n}\n',
     };
     expect(lintYaml(vrrpPairLab({ lb2 }), files)).toEqual(['equal-priorities a.conf:4 priority 100']);
+  });
+
+  it.each([
+    ['hash-drained', poolLab('mh', `{ rs1: 1, rs2: 1 }, ${INHIBIT}`)],
+    ['mh-weights', poolLab('mh', '{ rs1: 10000, rs2: 1 }')],
+    ['inhibit-persistent', persistentInhibitLab('')],
+    ['reply-dropped', drGatewayLab()],
+    ['tunnel-mtu', tunnelMtuLab(1800)],
+  ])('applies %s to kernel LVS, but not to DPVS', (id, yaml) => {
+    expect(lintYaml(yaml).join()).toContain(id);
+    expect(lintYaml(`driver: dpvs\n${yaml}`).join()).not.toContain(id);
+  });
+
+  const lintDerivedService = (lines: string) =>
+    lintYaml(derivedLab('keepalived: ./k.conf'), {
+      'k.conf': `virtual_server 10.0.0.100 80 {\n${lines}\nreal_server 10.0.0.3 80 {\nTCP_CHECK {\n}\n}\n}\n`,
+    });
+  const readLastLab = () => {
+    const parsed = readLabFile(join(folder, 'lab.yaml'));
+    if (!parsed.ok) throw new Error(parsed.error.map(formatDiagnostic).join('\n'));
+    return parsed.value;
+  };
+
+  it("points at the line of the user's file from which a setting is derived", () => {
+    const settings = 'protocol TCP\nlvs_method DR\nlvs_sched mh\ninhibit_on_failure';
+    expect(lintDerivedService(settings)).toEqual(['hash-drained k.conf:5 inhibit_on_failure']);
+    expect(lintDerivedService(`${settings} # lint_ignore hash-drained: servers return at once`)).toEqual([]);
+  });
+
+  it('names the lines with no-break spaces, and does not ask for the settings on them', () => {
+    const lines = '\u00a0 lvs_sched rr\ndelay_loop 1\n\u00a0 lvs_method DR\n\u00a0\u00a0protocol TCP';
+    expect(lintDerivedService(lines)).toEqual([
+      'no-break-space k.conf:2 lvs_sched rr',
+      // keepalived falls back to NAT.
+      'nat-client-segment k.conf:6 real_server 10.0.0.3 80 {',
+    ]);
+    expect(lintLab(readLastLab())[0]?.message).toContain('lines 2 and 4 to 5 have no-break spaces (U+00A0)');
+    expect(readLastLab().remarks.join()).not.toMatch(/add protocol|unknown keyword/);
+  });
+
+  it('names no-break spaces that leave nothing to test', () => {
+    const files = { 'k.conf': 'virtual_server 10.0.0.100 80 {\n\u00a0\u00a0real_server 10.0.0.3 80 {\n}\n}\n' };
+    expect(() => lintYaml(derivedLab('keepalived: ./k.conf'), files)).toThrow(/k\.conf:2: .* no-break spaces/);
+  });
+
+  it('needs only the resolved lab', () => {
+    lintYaml(persistentInhibitLab(''));
+    expect(lintLab({ lab: readLastLab().lab }).map(({ id }) => id)).toEqual(['inhibit-persistent']);
   });
 
   it('matches the generated rule reference', () =>

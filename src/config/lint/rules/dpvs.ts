@@ -1,16 +1,26 @@
 // Rules about DPVS.
 
-import { getDirectors } from '../../../core/model/lookup.ts';
+import {
+  getAddressFamily,
+  getDirectors,
+  getNode,
+  getRealServerFamily,
+  getRealServerName,
+} from '../../../core/model/lookup.ts';
+import { DEFAULT_MTU } from '../../../core/model/mtu.ts';
 import type { LabNode } from '../../../core/model/node.ts';
+import { gcd, getSchedulableServers } from '../../../core/model/scheduling.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
+import { stripShellComments } from '../../../core/util/shell.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { IPV4_FORWARDING_SYSCTLS } from '../../../nodes/base/node-config.ts';
+import { IPV4_FORWARDING_SYSCTLS, readFileText } from '../../../nodes/base/node-config.ts';
 import { DPVS_CONF } from '../../../nodes/drivers/dpvs/conf.ts';
 import { countDevices, findSetting } from '../../../nodes/drivers/dpvs/custom-conf.ts';
 import { isVirtio } from '../../../nodes/drivers/dpvs/ports.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
-import { type LintRule, locateKey } from '../rule.ts';
+import { findHiddenPathMtu, type LintRule, listDrainedNodes, locateKey, reportAt } from '../rule.ts';
 
 const FORWARDING_SYSCTLS = [...IPV4_FORWARDING_SYSCTLS, 'net.ipv6.conf.all.forwarding'];
 
@@ -114,6 +124,109 @@ const dpvsMissingPortRule: LintRule = {
     }),
 };
 
+/** Says what sets the weight of one of a service's real servers to 0, if the lab shows that anything does. */
+function describeDrain({ health, passiveHealth, realServers }: VirtualService, drained: readonly string[]) {
+  if (health?.inhibit || passiveHealth) return 'a failed health check sets the weight of a real server to 0';
+  if (health?.probe.kind === 'misc' && health.probe.dynamic) return 'the health check sets a weight of 0';
+  const server = realServers.find(({ node }) => drained.includes(node));
+  return server && `the scenario drains ${server.node}`;
+}
+
+const dpvsPersistentDrainRule: LintRule = {
+  title: 'weight 0 in a persistent service of DPVS',
+  reason:
+    'DPVS 1.9.10 and 1.10.2 treat every persistent service as if it had `expire_quiescent` (dp_vs_sched_persist in ip_vs_core.c). When a real server gets weight 0, its open connections are reset. Its clients stay bound to it, and their new connections are dropped.',
+  fix: 'Use scheduler mh instead of persistence. With `expire_quiescent_template` in the `conn` block of dpvs.conf, new connections move to another server, but open ones are still reset.',
+  find: ({ lab }) => {
+    const directors = getDirectors(lab).filter(runsDpvs);
+    const locksOut = directors.some(
+      ({ dpvsConf, files }) => !/^\s*expire_quiescent_template\b/m.test(readFileText(dpvsConf ?? files[DPVS_CONF])),
+    );
+    return lab.services.flatMap((service) => {
+      const cause = directors[0] && service.persistence && describeDrain(service, listDrainedNodes(lab));
+      if (!cause) return [];
+      return {
+        location: locateKey('services', service.name, 'persistence'),
+        message: `${service.name} is persistent, so when ${cause}, DPVS on ${directors.map((d) => d.name).join(' and ')} resets that server's connections${locksOut ? ' and locks out its clients' : ''}`,
+      };
+    });
+  },
+};
+
+const conhashWeightsRule: LintRule = {
+  title: 'conhash weights whose common divisor can change',
+  reason:
+    "A server's share of the conhash ring is its weight divided by the greatest common divisor of all weights. When that divisor changes, DPVS 1.10.2 rebuilds all shares (dp_vs_conhash_edit_dest in ip_vs_conhash.c). *Evidence:* with weights 100, 100, 100 and 30, draining the last server moved 563 of the other servers' 906 clients.",
+  fix: 'Use equal weights, or scheduler mh.',
+  find: ({ lab }) =>
+    lab.services
+      // With two servers, the clients of the remaining one have nowhere to move.
+      .filter((s) => s.scheduler === 'conhash' && getSchedulableServers(s).length > 2)
+      .flatMap((service) => {
+        const servers = getSchedulableServers(service);
+        const getDivisor = (without?: RealServer) =>
+          servers.reduce((divisor, r) => (r === without ? divisor : gcd(divisor, r.weight)), 0);
+        return servers
+          .filter((server) => getDivisor(server) !== getDivisor())
+          .map((server) => ({
+            location: locateKey('services', service.name, 'reals', getRealServerName(server)),
+            message: `if ${getRealServerName(server)} gets weight 0, the common divisor of the weights changes from ${getDivisor()} to ${getDivisor(server)}: conhash moves clients of the other servers too`,
+          }));
+      }),
+};
+
+/** How much longer the IPv6 header is than that of IPv4. */
+const NAT64_OVERHEAD_BYTES = 20;
+
+const nat64PathMtuRule: LintRule = {
+  title: 'NAT64 behind a link with a smaller MTU',
+  reason:
+    'DPVS 1.10.2 does not translate ICMPv6 "packet too big" for an IPv4 real server (xmit_inbound_icmp in ip_vs_core.c; iqiyi/dpvs pull request 608). The server keeps sending packets that do not fit, so small responses arrive and large ones never do.',
+  fix: "Use IPv6 real servers, or give the real servers' segment an MTU that is 20 bytes below the smallest one on the path to a client.",
+  find: ({ lab }) =>
+    lab.services
+      .filter((s) => getAddressFamily(s.vip) === 6 && getRealServerFamily(s) === 4)
+      .flatMap((service) => {
+        const mtu = findHiddenPathMtu(lab, service);
+        const serverMtus = service.realServers.map(({ node, address }) => {
+          const link = getNode(lab, node).interfaces.find((i) => i.addresses.some((a) => a.address === address));
+          return link?.mtu ?? DEFAULT_MTU;
+        });
+        if (mtu === undefined || Math.max(...serverMtus) + NAT64_OVERHEAD_BYTES <= mtu) return [];
+        const directors = getDirectors(lab).map(({ name }) => name);
+        return {
+          location: locateKey('services', service.name),
+          message: `the path to the clients of ${service.name} has an MTU of ${mtu}, but DPVS on ${directors.join(' and ')} does not pass "packet too big" on to IPv4 real servers: large responses will hang`,
+        };
+      }),
+};
+
+/** Matches the argument of ipvsadm's `-r` if it is an address without a port. It may end in a loop's variable. */
+const SERVER_WITHOUT_PORT =
+  /\s(?:-r|--real-server)[\s=]+["']?(\d[\d.]*\.(?:\d+|\$\{?\w+\}?)|\[[\da-f:]+\])["']?(?=[\s;]|$)/i;
+
+const realServerPortRule: LintRule = {
+  title: 'a Full-NAT real server without a port',
+  reason:
+    "In Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c). Older versions used the service's port, which is why some guides omit it.",
+  fix: 'Write `-r ADDRESS:PORT`.',
+  find: ({ lab }) =>
+    lab.nodes
+      .flatMap((node) => (runsDpvs(node) && node.setup) || [])
+      .flatMap((script) =>
+        readFileText(script)
+          .split('\n')
+          .map(stripShellComments)
+          .flatMap((command, i) => {
+            const [, address] = SERVER_WITHOUT_PORT.exec(command) ?? [];
+            if (!address || !/ipvsadm\s+(-a|--add-server)\s.*(?<=\s)(-b|--fullnat)\b/.test(command)) return [];
+            const [, port = 'PORT'] = /\s(?:-[tu]|--\w+-service)[\s=]+\S+:(\d+)/.exec(command) ?? [];
+            const message = `in Full-NAT, ipvsadm gives ${address} port 0, which refuses every connection; write -r ${address}:${port}`;
+            return reportAt({ file: script.path, line: i + 1 }, message);
+          }),
+      ),
+};
+
 export const dpvsRules = {
   'synproxy-direct-reply': synproxyDirectReplyRule,
   'proxy-server-first': proxyServerFirstRule,
@@ -121,4 +234,8 @@ export const dpvsRules = {
   'dpvs-forwarding': dpvsForwardingRule,
   'dpvs-flow-rules': dpvsFlowRulesRule,
   'dpvs-missing-port': dpvsMissingPortRule,
+  'dpvs-persistent-drain': dpvsPersistentDrainRule,
+  'conhash-weights': conhashWeightsRule,
+  'nat64-path-mtu': nat64PathMtuRule,
+  'real-server-port': realServerPortRule,
 };

@@ -32,10 +32,12 @@ import {
   reportAt,
 } from '../rule.ts';
 
+/** Ordinary checks, such as one every 2 s with a retry, are slower than a failover too, but stay below this. */
+const MAX_ORDINARY_DETECTION_MS = 10_000;
+
 const slowHealthRule: LintRule = {
   title: 'a health check slower than the failover',
-  reason:
-    'An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director.',
+  reason: `An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director. The rule accepts up to ${formatMs(MAX_ORDINARY_DETECTION_MS)} in any case.`,
   fix: 'Use a shorter interval, a shorter timeout or fewer retries, or accept the delay if servers rarely stop responding.',
   find: ({ lab, configs }) =>
     lab.services.flatMap((service) => {
@@ -45,7 +47,7 @@ const slowHealthRule: LintRule = {
       const failoverMs = masterDownIntervalMs(vrrp, next.priority);
       return getCheckTimers(service, configs).flatMap(({ location, timers }) => {
         const detection = getSilentServerBudget(timers);
-        if (detection.ms <= failoverMs) return [];
+        if (detection.ms <= Math.max(failoverMs, MAX_ORDINARY_DETECTION_MS)) return [];
         return [
           {
             location,
@@ -165,6 +167,7 @@ const inhibitPersistentRule: LintRule = {
   reason:
     'With inhibit_on_failure (`inhibit: true`), a failed server stays in the table with weight 0. The kernel keeps sending its persistent clients to it, and every retry renews the persistence template. They move to another server only with `net.ipv4.vs.expire_quiescent_template: 1` (ipvs-sysctl.rst).',
   fix: 'Set that sysctl on the directors, or remove `inhibit`.',
+  isKernelOnly: true,
   find: ({ lab }) =>
     lab.services
       .filter((s) => pinsClientsToDeadServers(lab, s))

@@ -5,11 +5,19 @@ import type { RealServer, VirtualService } from '../../../core/model/service.ts'
 import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
+import { formatList } from '../../../core/text/list.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import type { KeywordRejection } from '../../keepalived/notes.ts';
-import { findLastStatement, findStatements, readStringArg } from '../../keepalived/statements.ts';
+import {
+  findLastStatement,
+  findStatements,
+  flattenTree,
+  hasNoBreakSpace,
+  mentionsKeyword,
+  readStringArg,
+} from '../../keepalived/statements.ts';
 import type { ConfigStatement } from '../../keepalived/syntax-tree.ts';
 import { formatLabDuration } from '../../keepalived/time-format.ts';
 import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from '../elections.ts';
@@ -321,10 +329,10 @@ const ignoredSettingRule: LintRule = {
 
 function findImpliedServiceSettings(service: ConfigStatement): readonly LintFinding[] {
   const { block = [] } = service;
-  const granularities = findLastStatement(block, 'persistence_timeout')
+  const granularities = mentionsKeyword(block, 'persistence_timeout')
     ? []
     : findStatements(block, 'persistence_granularity');
-  const hasMethod = (s: ConfigStatement) => findLastStatement(s.block ?? [], 'lvs_method', 'lb_kind') !== undefined;
+  const hasMethod = (s: ConfigStatement) => mentionsKeyword(s.block ?? [], 'lvs_method', 'lb_kind');
   const lacksMethod = !hasMethod(service) && !findStatements(block, 'real_server').every(hasMethod);
   return [
     ...granularities.map((granularity) =>
@@ -338,7 +346,7 @@ function findImpliedServiceSettings(service: ConfigStatement): readonly LintFind
 
 function findImpliedPriority({ tokens, block = [] }: ConfigStatement): readonly LintFinding[] {
   const state = findLastStatement(block, 'state');
-  if (state?.tokens[1] !== 'MASTER' || findLastStatement(block, 'priority')) return [];
+  if (state?.tokens[1] !== 'MASTER' || mentionsKeyword(block, 'priority')) return [];
   return [reportAt(state.location, `without a priority, state MASTER gives ${tokens[1]} priority 255, not 100`)];
 }
 
@@ -354,10 +362,36 @@ const impliedSettingRule: LintRule = {
     ]),
 };
 
+const noBreakSpaceRule: LintRule = {
+  title: 'no-break spaces in keepalived.conf',
+  reason:
+    'Text that is copied from a web page is often indented with no-break spaces (U+00A0). keepalived splits lines only at ASCII white space, so it sees an unknown keyword and ignores the line. *Evidence:* with such a `protocol TCP`, keepalived 2.3.3 creates a UDP service.',
+  fix: "Replace them with ordinary spaces: `sed -i 's/\\xc2\\xa0/ /g' keepalived.conf`.",
+  find: ({ configs }) => {
+    const locations = [...configs.values()]
+      .flatMap(({ tree }) => flattenTree(tree).filter(hasNoBreakSpace))
+      .map(({ location }) => location);
+    return [...new Set(locations.map(({ file }) => file))].map((file) => {
+      const lines = [...new Set(locations.flatMap((location) => (location.file === file ? location.line : [])))];
+      const subject = lines.length === 1 ? 'this line has' : `lines ${formatLineRanges(lines)} have`;
+      const message = `${subject} no-break spaces (U+00A0), as after a copy from a web page: keepalived ignores the settings there`;
+      return reportAt({ file, line: lines[0] ?? 1 }, message);
+    });
+  },
+};
+
+/** Formats ascending line numbers, as in "3 and 12 to 14". */
+function formatLineRanges(lines: readonly number[]): string {
+  const ends = lines.filter((line) => !lines.includes(line + 1));
+  const starts = lines.filter((line) => !lines.includes(line - 1));
+  return formatList(starts.map((start, i) => (start === ends[i] ? `${start}` : `${start} to ${ends[i]}`)));
+}
+
 export const keepalivedConfRules = {
   'config-mismatch': configMismatchRule,
   'multiple-keywords': multipleKeywordsRule,
   'unknown-keyword': unknownKeywordRule,
   'ignored-setting': ignoredSettingRule,
   'implied-setting': impliedSettingRule,
+  'no-break-space': noBreakSpaceRule,
 };

@@ -1,5 +1,7 @@
 // Rules about the paths of requests, replies and ICMP errors.
 
+import { listNextHops } from '../../../core/model/bgp.ts';
+import { announcesVip } from '../../../core/model/frr.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findRoute,
@@ -13,6 +15,7 @@ import {
   getNodeAddresses,
   getRoutingDomains,
   getServiceClients,
+  isIpvsSysctlEnabled,
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
 import { getSegmentMtu } from '../../../core/model/mtu.ts';
@@ -20,9 +23,21 @@ import type { LabNode } from '../../../core/model/node.ts';
 import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
-import { buildWalkthroughsByMode, type PathLeg } from '../../../nodes/paths/packet-path.ts';
+import { readFileText } from '../../../nodes/base/node-config.ts';
+import { buildWalkthroughsByMode } from '../../../nodes/paths/packet-path.ts';
 import { buildNodeConfig } from '../../../nodes/provision/build-node-config.ts';
-import { findSysctls, type LintFinding, type LintRule, locateKey, locateValue } from '../rule.ts';
+import { parseStatements } from '../../frr/statements.ts';
+import { findStatements, flattenTree } from '../../keepalived/statements.ts';
+import {
+  findHiddenPathMtu,
+  findSysctls,
+  getPathMtu,
+  type LintFinding,
+  type LintRule,
+  locateKey,
+  locateValue,
+  reportAt,
+} from '../rule.ts';
 
 /**
  * Returns whether the lab file is the only source of a node's routes. Routers learn VIP routes through OSPF or BGP;
@@ -193,6 +208,7 @@ const replyDroppedRule: LintRule = {
   reason:
     'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
   fix: "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
+  isKernelOnly: true,
   find: ({ lab }) =>
     dedupeByNode(
       lab.services
@@ -225,16 +241,12 @@ function getDefaultRouteKey(to: string): string {
 /** The minimum overhead of a tunnel over IPv6. */
 const IPV6_HEADER_BYTES = 40;
 
-/** Returns the smallest segment MTU along a path. */
-function getPathMtu(lab: Lab, hops: PathLeg['hops']): number {
-  return Math.min(...hops.map((h) => getSegmentMtu(lab, h.segment)));
-}
-
 const tunnelMtuRule: LintRule = {
   title: 'an IPv6 tunnel with a smaller MTU beyond the director',
   reason:
     'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
   fix: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
+  isKernelOnly: true,
   find: ({ lab }) =>
     lab.services
       .filter((s) => getAddressFamily(s.vip) === 6 && splitServiceByMode(s).some(isTunnelled))
@@ -280,6 +292,75 @@ const ecmpSocketHashRule: LintRule = {
       })),
 };
 
+const ecmpIcmpRule: LintRule = {
+  title: 'ICMP errors that ECMP sends to another director',
+  reason:
+    'If a response is too large for a link, the ICMP error goes to the VIP. A router that hashes ports can pick another director for it than for the connection. That director has no entry and drops it, so the real server keeps sending packets that do not fit (ipvs-sysctl.rst, schedule_icmp). *Evidence:* with two directors and a link of 1400 bytes, 9 of 16 downloads time out.',
+  fix: 'Set `net.ipv4.vs.schedule_icmp: 1` and `net.ipv4.vs.sloppy_tcp: 1` on every director, and use scheduler mh so that all pick the same real server.',
+  isKernelOnly: true,
+  find: ({ lab }) =>
+    lab.services.flatMap((service) => {
+      const domain = findRoutingDomain(lab, service.name);
+      if (!domain || service.protocol !== 'tcp' || listNextHops(domain).length < 2) return [];
+      // With policy 0, Linux hashes an ICMP error by the addresses of the packet that it quotes (ip-sysctl).
+      const policy = new RegExp(`^net\\.ipv${getAddressFamily(service.vip)}\\.fib_multipath_hash_policy$`);
+      if (findSysctls(lab, policy, 0).some(({ node }) => domain.routers.includes(node.name))) return [];
+      // A setup script may set the sysctl.
+      const dropping = listNextHops(domain)
+        .map((name) => getNode(lab, name))
+        .filter((node) => !node.setup && !node.manual && !isIpvsSysctlEnabled(node, 'schedule_icmp'));
+      const mtu = dropping[0] && findHiddenPathMtu(lab, service);
+      if (mtu === undefined) return [];
+      return {
+        location: locateKey('services', service.name),
+        message: `the path to the clients of ${service.name} has an MTU of ${mtu}, and ECMP can send the ICMP error to a director that does not know the connection: without net.ipv4.vs.schedule_icmp on ${dropping.map((node) => node.name).join(' and ')}, large responses can hang`,
+      };
+    }),
+};
+
+const vipNotRedistributedRule: LintRule = {
+  title: 'a VIP that `redistribute connected` skips',
+  reason:
+    'FRR 10.3 and 10.7.1 have no connected route for a /32 or /128 address with `noprefixroute`, so `redistribute connected` does not announce it.',
+  fix: 'Remove `noprefixroute`, or announce the VIP with a `network` statement.',
+  find: ({ lab, configs }) =>
+    [...configs].flatMap(([name, { tree }]) =>
+      findStatements(flattenTree(tree), 'virtual_ipaddress', 'virtual_ipaddress_excluded', 'static_ipaddress')
+        .flatMap(({ block = [] }) => block.filter(({ tokens }) => tokens.includes('noprefixroute')))
+        .flatMap(({ tokens: [text = ''], location }) => {
+          const [vip = '', prefix] = text.split('/');
+          const isHostAddress = prefix === undefined || prefix === (getAddressFamily(vip) === 4 ? '32' : '128');
+          const announcements = getNode(lab, name).frr?.announcements.filter((a) => announcesVip(a, vip)) ?? [];
+          const isSkipped = announcements[0] && announcements.every((a) => a.line.startsWith('redistribute connected'));
+          return isHostAddress && isSkipped
+            ? reportAt(location, `FRR on ${name} does not redistribute ${vip}, because it has noprefixroute`)
+            : [];
+        }),
+    ),
+};
+
+/** The largest bandwidth that fits into 32 bits as bytes per second. */
+const MAX_LINK_BANDWIDTH_MBPS = Math.floor(2 ** 32 / 125_000);
+
+const bgpBandwidthRule: LintRule = {
+  title: 'a BGP link bandwidth that wraps',
+  reason: `In FRR 10.3, a link bandwidth above ${MAX_LINK_BANDWIDTH_MBPS} Mbit/s wraps around, so a director with 40 Gbit/s gets fewer clients than one with 10 Gbit/s. FRR 10.7.1 is not affected.`,
+  fix: 'Divide the bandwidths of all directors by the same number, since only their ratio matters.',
+  find: ({ lab }) =>
+    lab.nodes
+      .flatMap(({ frr }) => frr?.file ?? [])
+      .flatMap((file) =>
+        parseStatements(readFileText(file))
+          .filter(({ text }) => Number(/^set extcommunity bandwidth (\d+)/.exec(text)?.[1]) > MAX_LINK_BANDWIDTH_MBPS)
+          .map(({ lineNumber }) =>
+            reportAt(
+              { file: file.path, line: lineNumber },
+              'this bandwidth wraps around in FRR 10.3, so the route gets too small a share of the clients',
+            ),
+          ),
+      ),
+};
+
 export const routeRules = {
   'no-route': noRouteRule,
   'nat-client-segment': natClientSegmentRule,
@@ -287,4 +368,7 @@ export const routeRules = {
   'reply-dropped': replyDroppedRule,
   'tunnel-mtu': tunnelMtuRule,
   'ecmp-socket-hash': ecmpSocketHashRule,
+  'ecmp-icmp': ecmpIcmpRule,
+  'vip-not-redistributed': vipNotRedistributedRule,
+  'bgp-bandwidth': bgpBandwidthRule,
 };

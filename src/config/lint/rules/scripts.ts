@@ -2,8 +2,10 @@
 
 import { getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
+import { readFileText } from '../../../nodes/base/node-config.ts';
 import { listKeepalivedScripts } from '../../../nodes/keepalived/scripts.ts';
 import { getTrackerKey } from '../../keepalived/read-trackers.ts';
+import { explainUnexecutable } from '../../keepalived/script-format.ts';
 import { findStatements, getCommandProgram, readStringArg, stripShell } from '../../keepalived/statements.ts';
 import type { ConfigStatement } from '../../keepalived/syntax-tree.ts';
 import {
@@ -53,7 +55,7 @@ interface TrackedTarget {
 
 /** Returns the text of the file that a command runs, or an empty string if the lab does not supply it. */
 function readScript({ files }: LabNode, command: string): string {
-  return Buffer.from(files[getCommandProgram(stripShell(command))]?.base64 ?? '', 'base64').toString();
+  return readFileText(files[getCommandProgram(stripShell(command))]);
 }
 
 /** Matches a test for a process, whose name is the group. A lint rule cannot run the script. */
@@ -166,10 +168,32 @@ const scriptDefinedLateRule: LintRule = {
     ),
 };
 
+const scriptFormatRule: LintRule = {
+  title: 'a script with Windows line endings or without a #! line',
+  reason:
+    'The kernel executes a script only if it starts with `#!` and the path of an interpreter, and it takes a carriage return for part of that path (execve(2)). keepalived 2.3.3 counts a script that it cannot execute as successful, so the check never fails. If a shell is named before the script, the carriage return becomes part of the last word of each line.',
+  fix: "Start the file with `#!/bin/sh`, and convert its line endings: `sed -i 's/\\r$//' FILE`.",
+  find: ({ lab, configs }) =>
+    [...configs].flatMap(([node, { programs }]) =>
+      programs.flatMap(({ path, statement: { tokens } }) => {
+        const file = getNode(lab, node).files[path];
+        if (!file || file.external) return [];
+        const [script, start] = [readFileText(file), { file: file.path, line: 1 }];
+        if (getCommandProgram(tokens.slice(1).join(' ')) !== path)
+          return /^.*\r\n/.test(script)
+            ? reportAt(start, `the shell misreads ${path}: it has Windows line endings`)
+            : [];
+        const defect = explainUnexecutable(script);
+        return defect ? reportAt(start, `keepalived cannot execute ${path}: ${defect}`) : [];
+      }),
+    ),
+};
+
 export const scriptRules = {
   'script-without-shell': scriptWithoutShellRule,
   'process-tracker': processTrackerRule,
   'script-timeout': scriptTimeoutRule,
   'script-library-path': scriptLibraryPathRule,
   'script-defined-late': scriptDefinedLateRule,
+  'script-format': scriptFormatRule,
 };

@@ -6,14 +6,21 @@ import {
   MAGLEV_WEIGHT_BITS,
   minSourceHashShares,
 } from '../../../core/model/hash-shares.ts';
-import { findRoutingDomain, getNode, getRealServerName, getService, isFtp } from '../../../core/model/lookup.ts';
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  findRoutingDomain,
+  getDirectors,
+  getNode,
+  getRealServerName,
+  getService,
+  isFtp,
+} from '../../../core/model/lookup.ts';
 import {
   dropsClientsWhenDrained,
   getSchedulableServers,
   remapsOthersWhenDrained,
 } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
-import { listStepFaults } from '../../../core/model/step.ts';
 import { describeMatchingModes, modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -23,7 +30,18 @@ import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
 import { maxConnectionLingerMs } from '../../../nodes/drivers/timeouts.ts';
 import type { DirectorConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
-import { findSysctls, getUpstreamDirectors, type LintRule, type LintSubject, locateKey, reportAt } from '../rule.ts';
+import { findStatements, flattenTree, readStringArg } from '../../keepalived/statements.ts';
+import { listHaproxyServers } from '../../proxy/haproxy.ts';
+import { parseDirectives } from '../../proxy/nginx.ts';
+import {
+  findSysctls,
+  getUpstreamDirectors,
+  type LintRule,
+  type LintSubject,
+  listDrainedNodes,
+  locateKey,
+  reportAt,
+} from '../rule.ts';
 
 const mappedPortRule: LintRule = {
   title: 'port mapping in a mode that does not rewrite ports',
@@ -116,8 +134,9 @@ const hashDrainedRule: LintRule = {
   reason:
     'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c). It makes no difference whether an operator or inhibit_on_failure sets the weight.',
   fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining or inhibiting it.',
+  isKernelOnly: true,
   find: ({ lab }) => {
-    const drained = lab.scenario.flatMap(listStepFaults).flatMap(({ kind, node }) => (kind === 'drain' ? node : []));
+    const drained = listDrainedNodes(lab);
     return lab.services
       .filter((s) => dropsClientsWhenDrained(s) && getSchedulableServers(s).length > 0)
       .flatMap((s) => {
@@ -192,8 +211,9 @@ const mhWeightsRule: LintRule = {
   title: 'weights too far apart for mh',
   reason: `The mh scheduler keeps the ${MAGLEV_WEIGHT_BITS} highest bits of the largest weight, scales the others to match, and rounds none down to 0 (ip_vs_mh_shift_weight in ip_vs_mh.c). Beside a weight of 10000, weight 1 gets 2.5% of the clients instead of 0.01%.`,
   fix: `Use weights from 1 to ${2 ** MAGLEV_WEIGHT_BITS - 1}.`,
+  isKernelOnly: true,
   find: ({ lab }) =>
-    (getUpstreamDirectors(lab).length > 0 ? lab.services : [])
+    lab.services
       .filter((s) => s.scheduler === 'mh')
       .flatMap((s) => {
         const servers = getSchedulableServers(s);
@@ -321,6 +341,48 @@ const highFwmarkRule: LintRule = {
       })),
 };
 
+/** Lists each director's files in one of its folders, such as those of a proxy. */
+function listDirectorFiles(lab: Lab, folder: string) {
+  return getDirectors(lab).map(({ files }) =>
+    Object.entries(files).flatMap(([target, { path, base64 }]) =>
+      target.startsWith(folder) ? { path, bytes: Buffer.from(base64, 'base64') } : [],
+    ),
+  );
+}
+
+const haproxyAgentWeightRule: LintRule = {
+  title: 'an HAProxy agent that scales a weight of 1',
+  reason:
+    "An agent's percentage scales the configured weight, which defaults to 1, and HAProxy 3.0.11 rounds the result down. Any answer below 100% therefore gives weight 0.",
+  fix: 'Set `weight 100` on the servers. If the agent never answers with a percentage, suppress this warning.',
+  find: ({ lab }) =>
+    listDirectorFiles(lab, '/etc/haproxy/')
+      .flatMap(listHaproxyServers)
+      .filter(({ options, weight }) => options.includes('agent-check') && weight === 1)
+      .map(({ name, location }) =>
+        reportAt(location, `${name} has weight 1, so it gets no new clients once its agent answers less than 100%`),
+      ),
+};
+
+const nginxRandomTwoRule: LintRule = {
+  title: '`random two` in nginx with two servers of different weights',
+  reason:
+    'With `random two`, nginx 1.26.3 and 1.30.6 draw two servers by weight, and take the second if both are idle. With only two servers, that is usually the lighter one.',
+  fix: 'Use `least_conn`, or `random` without `two`.',
+  find: ({ lab }) =>
+    listDirectorFiles(lab, '/etc/nginx/')
+      .flat()
+      .flatMap((file) => findStatements(flattenTree(parseDirectives(file, () => [])), 'upstream'))
+      .flatMap(({ tokens: [, name], block = [], location }) => {
+        const weights = findStatements(block, 'server')
+          .filter(({ tokens }) => !tokens.includes('down'))
+          .map(({ tokens }) => tokens.find((token) => token.startsWith('weight=')) ?? 'weight=1');
+        return readStringArg(block, 'random') === 'two' && weights.length === 2 && weights[0] !== weights[1]
+          ? reportAt(location, `while its two servers are idle, ${name} gives each the share of the other's weight`)
+          : [];
+      }),
+};
+
 export const serviceRules = {
   'mapped-port': mappedPortRule,
   'ops-replies': opsRepliesRule,
@@ -335,4 +397,6 @@ export const serviceRules = {
   'limit-counts-inactive': limitCountsInactiveRule,
   'conn-max-zero': connMaxZeroRule,
   'high-fwmark': highFwmarkRule,
+  'haproxy-agent-weight': haproxyAgentWeightRule,
+  'nginx-random-two': nginxRandomTwoRule,
 };

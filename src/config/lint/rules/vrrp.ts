@@ -1,8 +1,10 @@
-// Rules about VRRP elections and the addresses that they move.
+// Rules about VRRP elections, the addresses that they move, and BFD.
 
+import { listDeclaredPorts } from '../../../core/model/derived-services.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findEgressLink,
+  findNodeByAddress,
   getAddressFamily,
   getForwardingMode,
   getNode,
@@ -14,17 +16,21 @@ import {
   isPointToPoint,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
+import type { Service, VirtualService } from '../../../core/model/service.ts';
 import { isSelected } from '../../../core/model/step.ts';
 import { VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
 import { masterDownIntervalMs } from '../../../core/model/vrrp-timers.ts';
 import { modes } from '../../../core/modes/index.ts';
+import { parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getPossibleSuccessors, predictFailovers } from '../../../nodes/faults/failovers.ts';
 import type { ConfiguredAddress, VrrpInstanceConfig } from '../../keepalived/config-model.ts';
+import { findLastStatement, findStatements, isKeywordEnabled, readStringArg } from '../../keepalived/statements.ts';
 import { isVipUnmanaged } from '../../keepalived/unmanaged-vip.ts';
 import { type ElectionCandidate, getVrrpElections } from '../elections.ts';
 import {
+  forwardsInKernel,
+  getUpstreamConfigs,
   getUpstreamDirectors,
   type LintFinding,
   type LintRule,
@@ -247,6 +253,7 @@ const vipDroppedRule: LintRule = {
   reason:
     'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* on a kernel with netfilter, no request gets a response.',
   fix: 'Remove vrrp_strict, or add accept to the instance.',
+  isKernelOnly: true,
   find: ({ configs }) =>
     [...configs].flatMap(([node, { instances }]) =>
       instances.flatMap(({ name, noAcceptLocation, priority }) =>
@@ -278,6 +285,7 @@ const vipAsSourceRule: LintRule = {
   reason:
     'A node uses its most recently added IPv6 address as the source for that subnet, unless the address is deprecated. keepalived automatically deprecates only /128 VIPs (keepalived.conf(5), preferred_lft), so the master sends health checks from the VIP. In dr and tun modes the real servers also have that address and reply to themselves, so the master removes them all. *Evidence:* with `2001:db8:10::80/64`, keepalived 2.3.3 sends its checks from the VIP and gets no response.',
   fix: 'Omit the prefix length from the VIP, or add `preferred_lft 0` after it.',
+  isKernelOnly: true,
   find: ({ lab, configs }) =>
     [...configs].flatMap(([name, { instances }]) =>
       instances.flatMap((instance) =>
@@ -329,7 +337,7 @@ const unsyncedRule: LintRule = {
   find: ({ lab }) =>
     lab.vrrp.some((v) => v.syncDaemon)
       ? []
-      : lab.scenario.flatMap((step, i): readonly LintFinding[] => {
+      : lab.scenario.flatMap((step, i) => {
           if (step.kind !== 'fault') return [];
           const service = lab.services.find((s) => isSelected(step, s));
           const [fault] = step.faults;
@@ -345,7 +353,7 @@ const unsyncedRule: LintRule = {
             expectationKey === 'flow' ? 'established connections survive' : 'clients keep their real servers after';
           return {
             location: locateKey('scenario', i, 'fault', expectationKey),
-            message: `${expectation} ${fault.text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but no sync daemon runs`,
+            message: `${expectation} ${fault.text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but ${successors.some(forwardsInKernel) ? 'no sync daemon runs' : 'DPVS cannot do that'}`,
           };
         }),
 };
@@ -375,6 +383,71 @@ const ownerStartupDelayRule: LintRule = {
     }),
 };
 
+const proxyFlowSurvivesRule: LintRule = {
+  title: 'connections to a proxy that are expected to survive a failover',
+  reason:
+    'A connection to HAProxy, nginx or any other program ends in a socket on that director. The new master has no such socket and resets it. The sync daemon does not help, because it copies only the entries of IPVS (ipvsadm(8), --start-daemon).',
+  fix: 'Expect `flow: breaks`, and make the clients reconnect.',
+  find: ({ lab }) =>
+    lab.scenario.flatMap((step, i) => {
+      if (step.kind !== 'fault' || step.flow !== 'survives') return [];
+      const [fault] = step.faults;
+      const isProxied = ({ vip, port, protocol }: Service) =>
+        protocol === 'tcp' && listDeclaredPorts(lab, vip).some((own) => own.port === port && own.protocol === protocol);
+      const movedVips = predictFailovers(lab, fault).flatMap(({ vrrp }) => vrrp.addresses.map((a) => a.address));
+      const service = lab.blackBoxServices?.find(
+        (s) => isSelected(step, s) && movedVips.includes(s.vip) && isProxied(s),
+      );
+      if (!service) return [];
+      return {
+        location: locateKey('scenario', i, 'fault', 'flow'),
+        message: `the connections of ${service.name} end in a program on ${fault.node}, so they cannot survive ${fault.text}: clients must reconnect`,
+      };
+    }),
+};
+
+/** Lists the bfd_instance blocks of the custom configurations. */
+function listBfdInstances(subject: LintSubject) {
+  return getUpstreamConfigs(subject)
+    .flatMap(({ tree }) => findStatements(tree, 'bfd_instance'))
+    .map(({ tokens: [, name], block = [] }) => ({ name, block, isMultihop: isKeywordEnabled(block, 'multihop') }));
+}
+
+const bfdMultihopRule: LintRule = {
+  title: 'multihop BFD that accepts no hops',
+  reason:
+    'keepalived discards a BFD packet whose TTL has dropped by more than `max_hops`, which defaults to 0 (keepalived.conf(5)). In version 2.3.3, `multihop` does not change that, so a session across a router never comes up.',
+  fix: 'Set `max_hops` to the number of routers between the two ends.',
+  find: (subject) =>
+    listBfdInstances(subject)
+      .filter(({ block, isMultihop }) => isMultihop && (readStringArg(block, 'max_hops') ?? '0') === '0')
+      .flatMap(({ name, block }) =>
+        findStatements(block, 'multihop').map(({ location }) =>
+          reportAt(
+            location,
+            `without max_hops, ${name} discards every packet that has passed a router, and stays down`,
+          ),
+        ),
+      ),
+};
+
+const bfdHopLimitRule: LintRule = {
+  title: 'IPv6 BFD with a hop limit that routers reject',
+  reason:
+    'Single-hop BFD requires a hop limit of 255 (RFC 5881 §5). Over IPv6, keepalived 2.3.3 sends 64 by default, and the session stays down with FRR and BIRD.',
+  fix: 'Add `hoplimit 255` to the bfd_instance. If the neighbour is keepalived too, change both ends or neither.',
+  find: (subject) =>
+    listBfdInstances(subject).flatMap(({ name, block, isMultihop }) => {
+      const neighbour = findLastStatement(block, 'neighbor_ip', 'neighbour_ip');
+      const address = parseAddress(neighbour?.tokens[1] ?? '');
+      const hopLimit = readStringArg(block, 'hoplimit', 'ttl') ?? '64';
+      if (!neighbour || address?.family !== 6 || isMultihop || hopLimit === '255') return [];
+      // The keepalived of another director accepts the hop limit that it sends itself.
+      if (findNodeByAddress(subject.lab, address.text)?.kind === 'director') return [];
+      return reportAt(neighbour.location, `${name} sends hop limit ${hopLimit}, but FRR and BIRD accept only 255`);
+    }),
+};
+
 export const vrrpRules = {
   'equal-priorities': equalPrioritiesRule,
   'track-weight': trackWeightRule,
@@ -389,4 +462,7 @@ export const vrrpRules = {
   'vip-as-source': vipAsSourceRule,
   unsynced: unsyncedRule,
   'owner-startup-delay': ownerStartupDelayRule,
+  'proxy-flow-survives': proxyFlowSurvivesRule,
+  'bfd-multihop': bfdMultihopRule,
+  'bfd-hop-limit': bfdHopLimitRule,
 };
