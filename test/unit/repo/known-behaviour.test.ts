@@ -5,11 +5,15 @@ import { parse } from 'yaml';
 import { readLab } from '../../../src/config/read.ts';
 import { LINT_RULE_IDS } from '../../../src/core/model/keywords.ts';
 
-const rows = readFileSync('docs/known-behaviour.md', 'utf8')
-  .split('\n')
-  .filter((line) => line.startsWith('|'))
-  .slice(2)
-  .map((line) => line.split('|').slice(1, -1));
+const [rows = [], observations = []] = readFileSync('docs/known-behaviour.md', 'utf8')
+  .split('## Other observations')
+  .map((section) =>
+    section
+      .split('\n')
+      .filter((line) => line.startsWith('|'))
+      .slice(2)
+      .map((line) => line.split('|').slice(1, -1)),
+  );
 
 /** Returns whether a link leads to what its text names: a lint rule, a step's `covers` label or the title of a test. */
 function isValidLink(text: string, target: string): boolean {
@@ -29,8 +33,13 @@ it('gives a version, a source and a rule or test for each known behaviour', () =
   expect(rows.filter((cells) => !/\]\(|`test\/\S+`/.test(cells[3] ?? ''))).toEqual([]);
 });
 
+it('gives a version and a source for each other observation', () => {
+  expect(observations.length).toBeGreaterThan(0);
+  expect(observations.filter((cells) => cells.filter((cell) => cell.trim() !== '').length !== 3)).toEqual([]);
+});
+
 it('links only to rules, steps and tests that exist', () => {
-  const links = rows.flatMap((cells) => [...cells.join().matchAll(/\[([^\]]+)\]\(([^)]+)\)/g)]);
+  const links = [...rows, ...observations].flatMap((cells) => [...cells.join().matchAll(/\[([^\]]+)\]\(([^)]+)\)/g)]);
   expect(links.filter(([, text = '', target = '']) => !isValidLink(text, target)).map(([link]) => link)).toEqual([]);
 });
 
