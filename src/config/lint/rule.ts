@@ -1,5 +1,11 @@
-import type { LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
+import { getSegmentMtu } from '../../core/model/mtu.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import { listStepFaults } from '../../core/model/step.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import { buildWalkthroughsByMode, type PathLeg } from '../../nodes/paths/packet-path.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { ConfigLocation } from '../keepalived/source-location.ts';
@@ -14,7 +20,10 @@ export interface LintSubject {
   readonly rejectedKeywords: ImportNotes['rejectedKeywords'];
 }
 
-/** Where a finding is: in the lab file, or on a line of a keepalived.conf. */
+/**
+ * Where a finding is: in the lab file, or on a line of one of the user's files. For a file other than a
+ * keepalived configuration, `configLine.file` is its `UserFile.path`.
+ */
 export type LintLocation =
   | { readonly path: YamlPath; readonly anchor: 'key' | 'value' }
   | { readonly configLine: ConfigLocation };
@@ -28,13 +37,14 @@ export interface LintFinding {
 
 /** Detects a configuration that is valid but probably unintended. */
 export interface LintRule {
-  readonly id: LintRuleId;
   /** A short heading. */
   readonly title: string;
   /** Why the problem matters, with a source. */
   readonly reason: string;
   /** How to fix the problem. */
   readonly fix: string;
+  /** Set if it describes the kernel's forwarding, and so does not apply to a lab whose directors all run DPVS. */
+  readonly isKernelOnly?: true;
   find(subject: LintSubject): readonly LintFinding[];
 }
 
@@ -46,4 +56,58 @@ export function locateKey(...path: YamlPath): LintLocation {
 /** Returns the location of a value in the lab file. */
 export function locateValue(...path: YamlPath): LintLocation {
   return { path, anchor: 'value' };
+}
+
+/** Returns whether the kernel forwards a director's traffic. */
+export function forwardsInKernel(director: LabNode): boolean {
+  return getDriver(director).dataPlane === undefined;
+}
+
+/** Returns the directors that run upstream keepalived. A fork may behave differently. */
+export function getUpstreamDirectors(lab: Lab): readonly LabNode[] {
+  return getDirectors(lab).filter((node) => !node.manual && !getDriver(node).keepalivedFork);
+}
+
+/** Returns the custom configurations that upstream keepalived reads. */
+export function getUpstreamConfigs({ lab, configs }: LintSubject): readonly DirectorConfig[] {
+  return getUpstreamDirectors(lab).flatMap(({ name }) => configs.get(name) ?? []);
+}
+
+/** Returns whether upstream keepalived reads a configuration that is generated from the lab file. */
+export function hasGeneratedConfig({ lab, configs }: LintSubject): boolean {
+  return getUpstreamDirectors(lab).some(({ name }) => !configs.has(name));
+}
+
+/** Lists the nodes that the scenario drains. */
+export function listDrainedNodes({ scenario }: Lab): readonly string[] {
+  return scenario.flatMap(listStepFaults).flatMap(({ kind, node }) => (kind === 'drain' ? node : []));
+}
+
+/** Creates a finding on a line of one of the user's files. */
+export function reportAt(configLine: ConfigLocation, message: string): LintFinding {
+  return { location: { configLine }, message };
+}
+
+/** Returns the smallest segment MTU along a path, in bytes. */
+export function getPathMtu(lab: Lab, hops: PathLeg['hops']): number {
+  return Math.min(...hops.map((h) => getSegmentMtu(lab, h.segment)));
+}
+
+/**
+ * Returns the path MTU between a service's client and its director, in bytes, if only an ICMP error can reveal it: both
+ * of their own segments allow larger packets.
+ */
+export function findHiddenPathMtu(lab: Lab, service: VirtualService): number | undefined {
+  const hops = buildWalkthroughsByMode(lab, service, [])[0]?.[0]?.legs[0]?.hops ?? [];
+  const pathMtu = getPathMtu(lab, hops);
+  return pathMtu < getPathMtu(lab, [...hops.slice(0, 1), ...hops.slice(-1)]) ? pathMtu : undefined;
+}
+
+/** Finds the sysctls in the lab file whose dotted name matches and that have this value. */
+export function findSysctls({ nodes }: Lab, pattern: RegExp, value: number) {
+  return nodes.flatMap((node) =>
+    Object.entries(node.sysctls)
+      .filter(([key, text]) => pattern.test(key.replaceAll('/', '.')) && Number(text) === value)
+      .map(([key]) => ({ node, location: locateKey('nodes', node.name, 'sysctls', key) })),
+  );
 }
