@@ -11,11 +11,11 @@ import { acquireLabLock, type LockedLabState } from '../../deploy/lab-lock.ts';
 import type { LabDeployment, RunningLab } from '../../deploy/lab-state.ts';
 import { createTakenDownFailure, type DeployOptions, type LabUpResult, prepareLab } from '../../deploy/lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
-import { observeScripts } from '../../deploy/scripts/observe.ts';
 import { acquireTestLock } from '../../deploy/test-lock.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { prepareReloadConfirmation } from '../../verify/actions/confirm-reload.ts';
+import { observeScripts } from '../../verify/scripts/observe.ts';
 import type { LabOptions } from './load-lab.ts';
 import { noteMissingCapabilities, withAttachments } from './reload-lab.ts';
 

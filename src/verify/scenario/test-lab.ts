@@ -17,7 +17,6 @@ import type { RunningLab } from '../../deploy/lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
-import { observeScripts } from '../../deploy/scripts/observe.ts';
 import { acquireTestLock } from '../../deploy/test-lock.ts';
 import { startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
@@ -37,6 +36,7 @@ import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts
 import { formatJunit } from '../results/report.ts';
 import type { Report } from '../results/report-types.ts';
 import { redactLab, SAVED_LAB_FILE } from '../results/saved-lab.ts';
+import { observeScripts } from '../scripts/observe.ts';
 import type { ClockOptions } from './choose-clock.ts';
 import { createSeed, suggestVirtualTime, usesVirtualTime } from './choose-clock.ts';
 import { describeEnvironment } from './environment.ts';

@@ -8,7 +8,6 @@ import { pluralize } from '../../../core/text/pluralize.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { ensureLabImages } from '../../../deploy/lifecycle.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
-import { observeScripts } from '../../../deploy/scripts/observe.ts';
 import { TRIALS_FILE } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { writeSummaryFile } from '../../../report/write-summary.ts';
@@ -19,6 +18,7 @@ import { createSeed, usesVirtualTime } from '../../../verify/scenario/choose-clo
 import type { Exploration } from '../../../verify/scenario/explore.ts';
 import { explore } from '../../../verify/scenario/explore.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
+import { observeScripts } from '../../../verify/scripts/observe.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { withReportFolder } from '../report-folder.ts';

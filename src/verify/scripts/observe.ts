@@ -9,15 +9,15 @@ import { findNodeByAddress, getNode, getVrrpMemberNames } from '../../core/model
 import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { formatList } from '../../core/text/list.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import { faultInjectors } from '../../deploy/faults/injectors.ts';
+import type { DeployOptions } from '../../deploy/lifecycle.ts';
+import { bringUp, takeDown } from '../../deploy/lifecycle.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { listNodePrograms, parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { buildIdleProgram, extendNode, findListeningProgram, withSupplies } from '../../nodes/stand-ins.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { LabExecutor } from '../executor.ts';
-import { faultInjectors } from '../faults/injectors.ts';
-import type { DeployOptions } from '../lifecycle.ts';
-import { bringUp, takeDown } from '../lifecycle.ts';
 import {
   listMissingPrograms,
   listNetworkLookups,

@@ -4,8 +4,8 @@ import { posix } from 'node:path';
 import { getNode } from '../../core/model/lookup.ts';
 import type { UserScript } from '../../core/model/user-files.ts';
 import { shellCommand } from '../../core/util/shell.ts';
+import type { LabExecutor } from '../../deploy/executor.ts';
 import { withEnvironment } from '../../nodes/base/node-config.ts';
-import type { LabExecutor } from '../executor.ts';
 
 /** One run of a script. */
 export interface ScriptRun {
