@@ -1,3 +1,5 @@
+import type { LintRuleId } from '../../core/model/keywords.ts';
+
 /** The kinds of cause that a diagnosis can name, each with its usual fix. */
 export const USUAL_FIXES = {
   link: 'Bring the link up, with the VLAN ID and bond that the lab file declares.',
@@ -15,6 +17,7 @@ export const USUAL_FIXES = {
   'icmp-scheduling': 'Set net.ipv4.vs.schedule_icmp and net.ipv4.vs.sloppy_tcp to 1 on every director.',
   'foreign-vrrp': 'Give each cluster on a segment its own virtual_router_id.',
   lint: '',
+  script: 'Correct the script.',
   'rp-filter': 'Set rp_filter to 0 for both `all` and the interface; the higher value applies.',
   'accept-local': 'Set accept_local to 1 on the interface that receives the replies.',
   redirects: 'Set send_redirects to 0 for both `all` and the interface.',
@@ -88,7 +91,8 @@ export interface Suspect {
   /** The address, service or VRRP instance that it affects, if not all of them. */
   readonly scope?: string | undefined;
   readonly evidence?: string | undefined;
-  /** Replaces the usual fix. */
+  /** For the cause `lint`: the rule that warns, and its fix. */
+  readonly rule?: LintRuleId;
   readonly fix?: string;
   readonly correction?: Correction | undefined;
   /** For a route: the address that it should reach. */

@@ -1,5 +1,6 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, Diagnosis } from '../../core/events.ts';
+import type { LintRuleId } from '../../core/model/keywords.ts';
 import { formatList } from '../../core/text/list.ts';
 import { parseUnexecutableScript } from '../../nodes/keepalived/log.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
@@ -14,6 +15,22 @@ import { traceFailedRequest } from './trace-request.ts';
 /** The checks that fail when a request gets no response. */
 const REQUEST_CHECKS =
   /^service\.(?!integrity|affinity|idle)|\.(responds|outage|impact|clients|requests|replies|retransmissions|spread)$|^snat\./;
+
+/** The lint rules that predict a failure with certainty, each with a test for that failure. */
+const PREDICTING_RULES: Readonly<Partial<Record<LintRuleId, (incident: Incident) => boolean>>> = {
+  'no-break-space': ({ failure }) => /^(configuration|table|service)\./.test(failure.id),
+  'mapped-port': ({ failure }) => /^(configuration\.clean|table\.servers)/.test(failure.id),
+  'real-server-port': ({ failure }) => /^(table|service)\./.test(failure.id),
+  'uoa-unread': ({ failure }) => REQUEST_CHECKS.test(failure.id),
+  'hash-drained': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
+  'dpvs-persistent-drain': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
+  'nat64-path-mtu': ({ failure }) => /\.(mtu|integrity)$/.test(failure.id),
+  'proxy-flow-survives': ({ failure }) => Boolean(failure.metrics?.flowsBroken),
+};
+
+function findWarnings(incident: Incident): readonly Suspect[] {
+  return incident.suspects.filter(({ rule }) => rule && PREDICTING_RULES[rule]?.(incident));
+}
 
 /**
  * Names the causes of a run's failures: one for the first step that failed, and one for each later step that failed
@@ -64,6 +81,8 @@ export function diagnoseRun(
 function diagnoseWarnings(incident: Incident): Diagnosis {
   const { nodes } = describeFailedCheck(incident);
   const { actual } = incident.failure;
+  const warned = toDiagnosis([{ ...describeFailedCheck(incident), suspects: findWarnings(incident) }], undefined);
+  if (warned?.cause === 'lint') return warned;
   // `actual` has the form "NODE: WARNING; NODE: WARNING".
   const [, first] = actual.split(new RegExp(`(?:^|; )(?:${nodes.join('|')}): `));
   const summary = `On ${formatList(nodes)}, loading the configuration gave the warning "${first ?? actual}".`;
@@ -76,6 +95,8 @@ export function listSymptoms(incident: Incident): readonly Symptom[] {
   const { id } = incident.failure;
   try {
     const symptom = explainFailedCheck(incident);
+    const warnings = findWarnings(incident);
+    if (warnings[0]) return [{ ...symptom, suspects: warnings }, symptom];
     // Most faults lose a few requests, which says nothing about why established connections broke.
     const isAboutConnections = /\.(outage|impact)$/.test(id) && symptom.suspects.length > 0;
     const isExplained = isAboutConnections || symptom.suspects[0]?.cause === 'reply-source';

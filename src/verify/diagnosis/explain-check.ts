@@ -48,6 +48,7 @@ const explainTables: Explainer = (incident) => {
 /** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend],
+  [/^script\./, ({ directors, failure }) => directors.map((node) => ({ cause: 'script', node, text: `${failure.subject} does not work: ${failure.actual}` }))],
   [/^(service\.idle|run)$/, explainIdleTimeout],
   [/^cluster\./, explainTables, explainTableChange, explainElection],
   [/^vrrp\.|\.master$/, explainForeignAdverts],

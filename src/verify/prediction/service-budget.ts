@@ -63,7 +63,9 @@ export function getServerOutageBudget(lab: Lab, service: VirtualService, fault: 
 export function getFailureDetectionBudget(lab: Lab, service: VirtualService, fault: Fault): Budget | undefined {
   const serving = faultDefinitions[fault.kind].getServerEffect(fault);
   // Whether the test client is among those affected is random.
-  if (serving === 'draining' && dropsClientsWhenDrained(service)) return undefined;
+  // DPVS rebuilds its table without a server of weight 0 (dp_vs_mh_permutate in src/ipvs/ip_vs_mh.c).
+  const usesKernel = getDirectors(lab).some((node) => !getDriver(node).dataPlane);
+  if (serving === 'draining' && usesKernel && dropsClientsWhenDrained(service)) return undefined;
   if (serving === 'draining') return { ms: 0, description: 'a drained server keeps its connections' };
   const { health } = service;
   if (!health || leavesServerUnaffected(lab, service, fault)) return undefined;

@@ -1,3 +1,5 @@
+import { lintLab } from '../../config/lint/lint.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
@@ -41,7 +43,15 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
       const keepalived = Buffer.from(node.keepalived?.base64 ?? '', 'base64').toString();
       return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived, frr: '' }) };
     });
-    return (await Promise.all(snapshots)).flat();
+    const warnings = lintLab({ lab: testbed.lab }).map(({ id, message, fix, file, location }) => {
+      const evidence = location && `See ${file}:${location.line}`;
+      return { cause: 'lint', rule: id, text: message, evidence, fix } as const;
+    });
+    const directors = getDirectors(testbed.lab).map(({ name }) => name);
+    return (await Promise.all(snapshots)).flat().map(({ differences, ...snapshot }) => {
+      const own = directors.includes(snapshot.node) ? warnings.map((w) => ({ ...w, node: snapshot.node })) : [];
+      return { ...snapshot, differences: [...differences, ...own] };
+    });
   },
 };
 

@@ -84,3 +84,34 @@ it('names a track weight that is too small for a failover', async () => {
   const file = buildPairLab('weight', 'stop:lb1/nginx', {}, { track: [{ script: '/usr/bin/pidof nginx', weight: 2 }] });
   await expectSingleCause(writeLab(folder, file), ['lb1'], /track weight lowers the priority to 100/);
 });
+
+it.each([
+  ['a prefix', 'rs2', 'ip addr add 10.41.0.3/8 dev eth0; ip addr del 10.41.0.3/24 dev eth0', /prefix \/8/, /^with 10\.41\.0\.3\/24/],
+  ['a route', 'rs2', 'ip route add 10.40.0.0/24 via 10.41.0.12', /is not in the lab file|take the route/, /deleted on rs2/],
+  ['a sysctl of the backup', 'lb2', 'sysctl -w net.ipv4.conf.eth1.forwarding=0', /eth1\.forwarding is 0/, /forwarding=1 on lb2, 20 of 20/],
+] as const)('confirms %s by experiment, and names its line', async (name, node, command, setting, confirmation) => {
+  const server = (host: number) => ({ kind: 'realserver', back: `10.41.0.${host}`, routes: { default: '10.41.0.1' } });
+  const instance = (on: string, id: number, address: string) => ({ on, id, sync: 'pair', priorities: { lb1: 150, lb2: 100 }, addresses: [address] });
+  const nodes = {
+    client: { kind: 'client', front: '10.40.0.9' },
+    lb1: { kind: 'director', front: '10.40.0.11', back: '10.41.0.11' },
+    lb2: { kind: 'director', front: '10.40.0.12', back: '10.41.0.12' },
+    rs1: server(2),
+    rs2: server(3),
+  };
+  const file: LabFile = {
+    lab: `${PREFIX}${name.split(' ')[1]}`,
+    segments: { front: '10.40.0.0/24', back: '10.41.0.0/24' },
+    nodes: { ...nodes, [node]: { ...nodes[node], setup: './setup.sh' } },
+    services: { web: { vip: '10.40.0.100', port: 80, mode: 'nat', reals: { rs1: 1, rs2: 1 } } },
+    vrrp: { OUT: instance('front', 40, 'web'), IN: instance('back', 41, '10.41.0.1') },
+    scenario: [{ contract: 'web' }, ...(node === 'lb2' ? [{ fault: 'kill:lb1' }] : [])],
+  };
+  const { diagnoses, output } = await runAndCollectChecks(writeLab(folder, file, { 'setup.sh': `${command}\n` }));
+  expect(diagnoses[0], output).toMatchObject({
+    nodes: [node],
+    summary: expect.stringMatching(setting),
+    confirmation: expect.stringMatching(confirmation),
+    evidence: expect.arrayContaining([expect.stringContaining('setup.sh:1')]),
+  });
+});

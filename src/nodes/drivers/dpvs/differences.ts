@@ -1,5 +1,5 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNodeAddresses, getNodeVrrpInstances, getServiceLips } from '../../../core/model/lookup.ts';
+import { getLinks, getNodeAddresses, getNodeVrrpInstances, getServiceLips } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
@@ -26,7 +26,9 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
   return [
     ...expected.addresses.flatMap((a) => {
       const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);
-      if (!actual) return [`${a.port} is missing ${a.address}`];
+      // The commands of a manual director need not give it the address that the lab file has for it.
+      const isOptional = node.manual && getLinks(node).some((l) => l.addresses.some((o) => a.address.startsWith(`${o.address}/`)));
+      if (!actual) return isOptional ? [] : [`${a.port} is missing ${a.address}`];
       // DPVS adds the route to an IPv4 subnet along with the address, but lets it be deleted separately.
       const [address = '', prefix] = a.address.split('/');
       const subnet = toNetworkCidr(address, Number(prefix));
