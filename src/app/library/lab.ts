@@ -10,7 +10,6 @@ import { formatUpCommand } from '../../deploy/diagnose.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
 import { injectPersistentFault } from '../../deploy/faults/persistent.ts';
-import { startLab } from '../../deploy/faults/start.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { takeDown } from '../../deploy/lifecycle.ts';
 import { requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
@@ -42,6 +41,7 @@ import {
   type UpOptions,
 } from './options.ts';
 import { reloadRunningLab } from './reload-lab.ts';
+import { startLab } from './start-lab.ts';
 
 const DEFAULT_BOOT_TIMEOUT_MS = 60_000;
 

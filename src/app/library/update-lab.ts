@@ -5,7 +5,6 @@ import { getNode } from '../../core/model/lookup.ts';
 import { applyEdit } from '../../deploy/edit/apply-edit.ts';
 import { describeNodeEdit, type EditPlan, listNodes, planEdit } from '../../deploy/edit/plan-edit.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
-import { startLab } from '../../deploy/faults/start.ts';
 import { describeJournalEntry, type JournalEntry, readJournal } from '../../deploy/journal.ts';
 import { acquireLabLock, type LockedLabState } from '../../deploy/lab-lock.ts';
 import type { LabDeployment, RunningLab } from '../../deploy/lab-state.ts';
@@ -18,6 +17,7 @@ import { prepareReloadConfirmation } from '../../verify/actions/confirm-reload.t
 import { observeScripts } from '../../verify/scripts/observe.ts';
 import type { LabOptions } from './load-lab.ts';
 import { noteMissingCapabilities, withAttachments } from './reload-lab.ts';
+import { startLab } from './start-lab.ts';
 
 type UpdateOptions = DeployOptions & { readonly signal: AbortSignal };
 

@@ -1,10 +1,10 @@
 import type { Lab } from '../../core/model/lab.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import { healFault, listActiveFaults, reinjectFaults } from '../../deploy/faults/active.ts';
+import { bringUp, type DeployOptions, type LabUpResult } from '../../deploy/lifecycle.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { LabExecutor } from '../executor.ts';
-import { bringUp, type DeployOptions, type LabUpResult } from '../lifecycle.ts';
-import { observeScripts } from '../scripts/observe.ts';
-import { healFault, listActiveFaults, reinjectFaults } from './active.ts';
+import { observeScripts } from '../../verify/scripts/observe.ts';
 
 /**
  * Like `bringUp`, but also clears the faults that had killed a restarted node and re-injects its other active faults.
