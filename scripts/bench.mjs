@@ -9,6 +9,8 @@ if (script) {
   process.exitCode = spawnSync(process.execPath, [script, ...options], { stdio: 'inherit' }).status ?? 1;
 } else {
   const names = new Set(readdirSync('bench').map((entry) => entry.replace(/\.mjs$/, '')));
-  process.stderr.write(`usage: npm run bench -- NAME [OPTION...]\nnames: ${[...names].filter(findScript).join(', ')}\n`);
+  process.stderr.write(
+    `usage: npm run bench -- NAME [OPTION...]\nnames: ${[...names].filter(findScript).join(', ')}\n`,
+  );
   process.exitCode = 2;
 }

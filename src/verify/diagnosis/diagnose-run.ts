@@ -25,7 +25,7 @@ const PREDICTING_RULES: Readonly<Partial<Record<LintRuleId, (incident: Incident)
   'hash-drained': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
   'dpvs-persistent-drain': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
   'nat64-path-mtu': ({ failure }) => /\.(mtu|integrity)$/.test(failure.id),
-  'proxy-flow-survives': ({ failure }) => Boolean(failure.metrics?.flowsBroken),
+  'proxy-flow-survives': ({ failure }) => Boolean(failure.metrics?.['flowsBroken']),
 };
 
 function findWarnings(incident: Incident): readonly Suspect[] {

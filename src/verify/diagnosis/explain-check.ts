@@ -1,9 +1,9 @@
 import {
   describeMacOwner,
-  findNodeByAddress,
   findRoutingDomain,
   getAnyService,
   getNode,
+  getNodeMacs,
   getRoutingDomains,
 } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
@@ -48,7 +48,11 @@ const explainTables: Explainer = (incident) => {
 /** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend],
-  [/^script\./, ({ directors, failure }) => directors.map((node) => ({ cause: 'script', node, text: `${failure.subject} does not work: ${failure.actual}` }))],
+  [
+    /^script\./,
+    ({ directors, failure }) =>
+      directors.map((node) => ({ cause: 'script', node, text: `${failure.subject} does not work: ${failure.actual}` })),
+  ],
   [/^(service\.idle|run)$/, explainIdleTimeout],
   [/^cluster\./, explainTables, explainTableChange, explainElection],
   [/^vrrp\.|\.master$/, explainForeignAdverts],
@@ -282,7 +286,7 @@ function explainForeignAdverts({ lab, recording, instances }: Incident): readonl
   return instances.flatMap(({ name, id, segment, members }): Suspect[] => {
     const node = adverts
       .filter((p) => p.id === id && p.segment === segment)
-      .map((p) => findNodeByAddress(lab, p.src)?.name)
+      .map((p) => lab.nodes.find((sender) => getNodeMacs(sender).includes(p.srcMac))?.name)
       .find((sender) => sender && !members.some((member) => member.node === sender));
     const text = `another VRRP instance uses virtual_router_id ${id}, which ${name} has too`;
     return node ? [{ cause: 'foreign-vrrp', node, text }] : [];

@@ -256,7 +256,9 @@ function listTrials(testbed: Testbed, { check, service, faults, faultyNodes }: E
     createCacheFlushAction(lab.nodes.flatMap(({ name }) => (faults.some((f) => f.node === name) ? [] : name))).run(
       testbed,
     );
-  const directors = getDirectors(lab).map(({ name }) => name).filter(isSound);
+  const directors = getDirectors(lab)
+    .map(({ name }) => name)
+    .filter(isSound);
   const count = limitRequestCount(service, REQUEST_COUNT);
   const clients = listExpectedClients(lab, service).flatMap(({ name }) => (isSound(name) ? name : []));
   const send = async (options: RequestOptions = {}) => {

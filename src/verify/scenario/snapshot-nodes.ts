@@ -1,6 +1,6 @@
 import { lintLab } from '../../config/lint/lint.ts';
-import { getDirectors } from '../../core/model/lookup.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';

@@ -48,7 +48,9 @@ it('builds a cluster with the package manager, systemctl and service', async () 
     systemctl enable --now keepalived; systemctl status keepalived`;
   expect(await type('blank', server)).toMatchObject({ code: 0 });
   expect(await type('lb', director)).toMatchObject({ code: 0 });
-  await expect.poll(() => type('client', `curl -sm 1 ${VIP}`), { timeout: 20_000 }).toMatchObject({ stdout: 'hello\n' });
+  await expect
+    .poll(() => type('client', `curl -sm 1 ${VIP}`), { timeout: 20_000 })
+    .toMatchObject({ stdout: 'hello\n' });
   expect(await readLog()).toContain('Entering MASTER STATE');
   expect(await type('lb', 'systemctl stop keepalived; systemctl is-active keepalived')).toMatchObject({ code: 3 });
 });
@@ -68,5 +70,8 @@ it('says how to add a package, and a unit', async () => {
     code: 100,
     stderr: expect.stringContaining('packages: [haproxy]'),
   });
-  expect(await type('blank', 'systemctl start redis')).toMatchObject({ code: 5, stderr: expect.stringContaining('`programs`') });
+  expect(await type('blank', 'systemctl start redis')).toMatchObject({
+    code: 5,
+    stderr: expect.stringContaining('`programs`'),
+  });
 });

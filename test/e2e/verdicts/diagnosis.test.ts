@@ -86,12 +86,36 @@ it('names a track weight that is too small for a failover', async () => {
 });
 
 it.each([
-  ['a prefix', 'rs2', 'ip addr add 10.41.0.3/8 dev eth0; ip addr del 10.41.0.3/24 dev eth0', /prefix \/8/, /^with 10\.41\.0\.3\/24/],
-  ['a route', 'rs2', 'ip route add 10.40.0.0/24 via 10.41.0.12', /is not in the lab file|take the route/, /deleted on rs2/],
-  ['a sysctl of the backup', 'lb2', 'sysctl -w net.ipv4.conf.eth1.forwarding=0', /eth1\.forwarding is 0/, /forwarding=1 on lb2, 20 of 20/],
+  [
+    'a prefix',
+    'rs2',
+    'ip addr add 10.41.0.3/8 dev eth0; ip addr del 10.41.0.3/24 dev eth0',
+    /prefix \/8/,
+    /^with 10\.41\.0\.3\/24/,
+  ],
+  [
+    'a route',
+    'rs2',
+    'ip route add 10.40.0.0/24 via 10.41.0.12',
+    /is not in the lab file|take the route/,
+    /deleted on rs2/,
+  ],
+  [
+    'a sysctl of the backup',
+    'lb2',
+    'sysctl -w net.ipv4.conf.eth1.forwarding=0',
+    /eth1\.forwarding is 0/,
+    /forwarding=1 on lb2, 20 of 20/,
+  ],
 ] as const)('confirms %s by experiment, and names its line', async (name, node, command, setting, confirmation) => {
   const server = (host: number) => ({ kind: 'realserver', back: `10.41.0.${host}`, routes: { default: '10.41.0.1' } });
-  const instance = (on: string, id: number, address: string) => ({ on, id, sync: 'pair', priorities: { lb1: 150, lb2: 100 }, addresses: [address] });
+  const instance = (on: string, id: number, address: string) => ({
+    on,
+    id,
+    sync: 'pair',
+    priorities: { lb1: 150, lb2: 100 },
+    addresses: [address],
+  });
   const nodes = {
     client: { kind: 'client', front: '10.40.0.9' },
     lb1: { kind: 'director', front: '10.40.0.11', back: '10.41.0.11' },

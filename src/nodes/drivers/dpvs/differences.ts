@@ -27,7 +27,8 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
     ...expected.addresses.flatMap((a) => {
       const actual = actualAddresses.find((h) => h.port === a.port && h.address === a.address);
       // The commands of a manual director need not give it the address that the lab file has for it.
-      const isOptional = node.manual && getLinks(node).some((l) => l.addresses.some((o) => a.address.startsWith(`${o.address}/`)));
+      const isOptional =
+        node.manual && getLinks(node).some((l) => l.addresses.some((o) => a.address.startsWith(`${o.address}/`)));
       if (!actual) return isOptional ? [] : [`${a.port} is missing ${a.address}`];
       // DPVS adds the route to an IPv4 subnet along with the address, but lets it be deleted separately.
       const [address = '', prefix] = a.address.split('/');
