@@ -8,7 +8,7 @@ inputs:
     description: Space-separated lab names (folders in labs/) or paths to lab files. Defaults to all labs in the repository's labs/
     default: ''
   shard:
-    description: Shard to test, such as 2/8. A shard without labs fails
+    description: Shard to test, such as 2/8
     default: ''
   args:
     description: Extra space-separated arguments for `lab test`

@@ -21,6 +21,7 @@ services:
     environment: &environment
       LAB_REGISTRY:
       NO_COLOR:
+      XDG_STATE_HOME: /work/.state # keeps the reports of runs without --report when the container is removed
     cap_drop: &drop [ALL]
     cap_add: &add [SETUID, SETGID, SETPCAP]
     security_opt: &security ['no-new-privileges:true']

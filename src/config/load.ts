@@ -86,7 +86,8 @@ function reportIssue(source: LabSource, issue: Issue, diagnostics: DiagnosticCol
     for (const key of keys)
       addError(
         [...path, key],
-        () => `unknown key "${key}"${suggestMissingSpace(key, known) || didYouMean(key, known)}`,
+        () =>
+          `unknown key "${key}"${suggestMissingSpace(key, known) || didYouMean(key, known) || suggestLabKey(key, known)}`,
         'key',
       );
     return;
@@ -237,4 +238,22 @@ function reportUnknownNodeKeys(source: LabSource, segments: unknown, diagnostics
         ),
       );
   }
+}
+
+/** The lab file's keys for the keywords of keepalived.conf that have a different name. */
+const KEYS_BY_KEYWORD = new Map([
+  ['lb_algo', 'scheduler'],
+  ['lvs_sched', 'scheduler'],
+  ['lb_kind', 'mode'],
+  ['lvs_method', 'mode'],
+  ['real_server', 'reals'],
+  ['virtual_server', 'services'],
+  ['vrrp_instance', 'vrrp'],
+  ['virtual_router_id', 'id'],
+  ['virtual_ipaddress', 'addresses'],
+]);
+
+function suggestLabKey(keyword: string, known: readonly string[]): string {
+  const key = KEYS_BY_KEYWORD.get(keyword);
+  return key !== undefined && known.includes(key) ? `; did you mean "${key}"?` : '';
 }

@@ -22,6 +22,8 @@ export type Event =
   /** Starts one run of a repeated test. `total` is the total number of runs, if known. */
   | { readonly type: 'run'; readonly lab: string; readonly run: number; readonly total?: number }
   | { readonly type: 'step'; readonly lab: string; readonly title: string }
+  /** The current step has reported all its checks. An interrupt or an error ends a step without this event. */
+  | { readonly type: 'step-end'; readonly lab: string }
   | { readonly type: 'wait'; readonly lab: string; readonly text: string }
   /** A fault was injected or healed. `timeUs` is in microseconds on the engine's wall clock. */
   | {
@@ -79,8 +81,10 @@ export interface Diagnosis {
   readonly summary: string;
   /** The observations that support it, one sentence each. */
   readonly evidence: readonly string[];
-  /** The usual fix. */
+  /** The usual fix, or an empty string if none is known. */
   readonly fix: string;
+  /** The experiment that proved the cause, such as `with net.ipv4.ip_forward=1 on lb2, 20 of 20 requests succeed`. */
+  readonly confirmation?: string;
 }
 
 /** The result of a check: the expected and actual behaviour, and the evidence. */

@@ -21,6 +21,7 @@ const METRICS = {
   firstAdvertMs: { name: 'first advert', unit: 'ms' },
   convergenceMs: { name: 'routes', unit: 'ms' },
   latencyMs: { name: 'latency', unit: 'ms' },
+  latencyP95Ms: { name: 'latency p95', unit: 'ms' },
   requestsPerSecond: { name: 'requests per second', unit: '', isHigherBetter: true },
   errors: { name: 'errors', unit: '' },
   p50Ms: { name: 'latency p50', unit: 'ms' },

@@ -45,6 +45,7 @@ const diagnosisSchema = z.object({
   summary: z.string(),
   evidence: z.array(z.string()),
   fix: z.string(),
+  confirmation: z.string().exactOptional(),
 });
 /** The fields common to reports of all versions. */
 const attemptSchema = z.looseObject({

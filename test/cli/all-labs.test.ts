@@ -82,6 +82,6 @@ describe('lab test --bundled', () => {
   it("selects a bundled lab that a project's lab hides", async () => {
     // Only the bundled vrrp has a fault.
     const args = ['test', '--bundled', '--grep', '^vrrp .*killed', '--shard', '2/2'];
-    expect((await runLab(args, { cwd: hiding, env })).stderr).toContain('(1 in total)');
+    expect((await runLab(args, { cwd: hiding, env })).stdout).toContain('(1 in total)');
   });
 });

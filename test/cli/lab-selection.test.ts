@@ -48,10 +48,10 @@ describe('lab test', () => {
     expect([code, stderr]).toEqual([2, expect.stringMatching(expectedMessage)]);
   });
 
-  it('reports an empty shard, records it and exits with 2', async () => {
+  it('reports an empty shard, records it and exits with 0', async () => {
     const dir = join(folder, 'shard');
-    const { code, stderr } = await runLabTest(['vrrp', 'dr-one-arm', '--shard', '3/3', '--report', dir]);
-    expect([code, stderr]).toEqual([2, 'lab: nothing to test: shard 3 of 3 has no labs (2 in total)\n']);
+    const { code, stdout } = await runLabTest(['vrrp', 'dr-one-arm', '--shard', '3/3', '--report', dir]);
+    expect([code, stdout]).toEqual([0, 'shard 3 of 3 has no labs (2 in total)\n']);
     expect(JSON.parse(readFileSync(join(dir, 'shard.json'), 'utf8'))).toEqual({
       shard: { index: 3, of: 3 },
       labs: [],

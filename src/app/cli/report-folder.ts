@@ -1,7 +1,10 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Failure } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
+import { toReportWriteError } from '../../core/util/safe-files.ts';
+import { writeHtml } from '../../report/page/write.ts';
 import { findResultsFiles } from '../../report/read.ts';
 import { createSavedReport, finishSavedReport, setLastReport } from '../../report/saved-reports.ts';
 
@@ -33,6 +36,8 @@ export async function withReportFolder<T>(
   const report = requested ?? saved ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
   try {
     return await work({ report, discardPassedRuns: requested === undefined });
+  } catch (error) {
+    throw toReportWriteError(error, report);
   } finally {
     attempt(() => {
       if (!existsSync(report) || findResultsFiles(report).length === 0) {
@@ -42,5 +47,24 @@ export async function withReportFolder<T>(
       if (saved !== undefined) finishSavedReport(saved);
       if ((requested ?? saved) !== undefined) setLastReport(report);
     });
+  }
+}
+
+/** Returns whether an error says that the report is incomplete for lack of space. No page can be made of such a report. */
+export function isReportFolderFull(error: unknown): error is Failure {
+  return error instanceof Failure && error.reason === 'report-folder-full';
+}
+
+/**
+ * Writes report.html if there is a report folder. Returns an error message instead of throwing, so that it cannot mask
+ * a test failure.
+ */
+export function tryWriteHtmlReport(folder: string | undefined, emit: EventSink): string | undefined {
+  if (folder === undefined) return undefined;
+  try {
+    emit({ type: 'note', text: `page: ${writeHtml(folder)}` });
+    return undefined;
+  } catch (error) {
+    return `cannot write report.html: ${(toReportWriteError(error, folder) as Error).message}`;
   }
 }

@@ -3,6 +3,7 @@ import { Failure } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
 import { type Display, openDisplay, silentDisplay } from '../../report/terminal/display.ts';
+import type { FormatOptions } from '../../report/terminal/format.ts';
 import type { OutputChannel } from '../../report/terminal/print.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
@@ -22,7 +23,7 @@ export const INTERRUPTED = new Failure('interrupted', {});
  * Later signals are ignored, because an incomplete cleanup is worse than a slow one.
  */
 export async function withSession<T>(
-  options: { quiet?: boolean; stream?: OutputChannel; verbose?: boolean | undefined },
+  options: FormatOptions & { quiet?: boolean; stream?: OutputChannel },
   work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
   const engine = createDockerEngine();

@@ -52,5 +52,13 @@ export function parseForwardTarget(lab: Lab, spec: string): ForwardTarget {
 function parseEndpoint(text: string): Service | undefined {
   const [, host = '', port] = /^\[?(.+?)\]?:([1-9]\d*)$/.exec(text) ?? [];
   const address = parseAddress(host);
-  return address && { name: text, vip: address.text, port: Number(port), protocol: 'tcp', app: 'http' };
+  return (
+    address && {
+      name: text,
+      vip: address.text,
+      port: Number(port),
+      protocol: 'tcp',
+      app: port === '443' ? 'https' : 'http',
+    }
+  );
 }

@@ -26,6 +26,15 @@ const formatConsole = (text: string) =>
     .map((line) => line && `\n    ${line}`)
     .join('');
 
+function getConnectionHint(code: string, socketGroup: string | undefined): string {
+  if (code === 'ENOENT')
+    return 'start Docker or Podman, or set DOCKER_HOST to its socket; to install one, see https://docs.docker.com/engine/install/';
+  if (code !== 'EACCES') return 'start the engine, or point DOCKER_HOST at another one';
+  return socketGroup === undefined
+    ? 'you may not use this socket; run as its owner, or point DOCKER_HOST at a rootless engine'
+    : `the socket belongs to the group ${socketGroup}; join it with \`sudo usermod -aG ${socketGroup} $USER\` and log in again`;
+}
+
 /** The messages about the machine, its container engine, images and settings. */
 export const ENGINE_FAILURE_MESSAGES = {
   'link-setup-failed': (details: { output: string }) =>
@@ -95,10 +104,10 @@ export const ENGINE_FAILURE_MESSAGES = {
       `cannot reach the engine at ${details.address} over SSH: ${details.output}`,
       'check that `ssh` can connect and that the server allows socket forwarding (AllowStreamLocalForwarding)',
     ),
-  'no-engine': (details: { address: string; code: string }) =>
+  'no-engine': (details: { address: string; code: string; socketGroup?: string | undefined }) =>
     environmentError(
       `cannot connect to the container engine at ${details.address} (${details.code})`,
-      'start Docker, or point DOCKER_HOST at another engine; run `lab doctor` for details',
+      getConnectionHint(details.code, details.socketGroup),
     ),
   'no-port': (details: { port: number; code: string }) =>
     environmentError(

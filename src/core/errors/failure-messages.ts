@@ -96,6 +96,11 @@ const FAILURE_MESSAGES = {
       `${details.path}: ${details.output}`,
       'check the permissions and free disk space, or choose another location',
     ),
+  'report-folder-full': (details: { folder: string }) =>
+    environmentError(
+      `the report folder ${details.folder} is full, so its report is incomplete`,
+      'free some space, or choose another folder with --report',
+    ),
   'file-exists': (details: { file: string }) =>
     usageError(`${details.file} already exists`, 'nothing was changed; choose another name or --dir'),
   'cannot-replay': (details: { folder: string; reason: string }) =>
@@ -150,7 +155,7 @@ const FAILURE_MESSAGES = {
           `nothing to test: the scenario of "${details.lab}" has no checks`,
           'add a step to `scenario`, or use `lab up` to start the lab without testing it',
         ),
-  'no-labs-selected': (details: { reason: string }) => usageError(`nothing to test: ${details.reason}`),
+  'no-failed-labs': () => usageError('nothing to test: no lab failed when it was last tested'),
   'stale-lab': (details: { lab: string; file: string; changed: readonly string[]; upCommand: string }) =>
     usageError(
       `the running lab "${details.lab}" differs from ${details.file}: ${details.changed.join(', ')}`,

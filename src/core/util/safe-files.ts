@@ -21,6 +21,12 @@ export function toFileAccessFailure({ code, syscall, path, message }: NodeJS.Err
   return new Failure('no-access', { path, output: message.replace(/^[A-Z]+: /, '').replace(/, [^,]*$/, '') });
 }
 
+/** Converts an error about a full disk or an exhausted quota to a Failure that names a report's folder. Returns others unchanged. */
+export function toReportWriteError(error: unknown, folder: string): unknown {
+  const { code = '' } = (error ?? {}) as Partial<NodeJS.ErrnoException>;
+  return ['ENOSPC', 'EDQUOT'].includes(code) ? new Failure('report-folder-full', { folder }) : error;
+}
+
 /**
  * Creates a folder and its parents. Node's recursive mkdir hangs in some locations, such as /proc.
  * @throws Failure if the folder cannot be created.

@@ -2,7 +2,7 @@ import { createLogUpdate } from 'log-update';
 import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/columns.ts';
-import { createEventFormatter, sanitizeEvent } from './format.ts';
+import { EventFormatter, type FormatOptions, sanitizeEvent } from './format.ts';
 import type { OutputChannel } from './print.ts';
 import { createStyle, type Style } from './style.ts';
 
@@ -12,13 +12,8 @@ export interface Display {
   close(): void;
 }
 
-export interface DisplayOptions {
-  /** Show the details of passed checks, and each blocked check. */
-  readonly verbose?: boolean | undefined;
-}
-
 /** Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. */
-export function openDisplay(channel: OutputChannel, options: DisplayOptions = {}): Display {
+export function openDisplay(channel: OutputChannel, options: FormatOptions = {}): Display {
   return createDisplay(process[channel], options);
 }
 
@@ -26,13 +21,13 @@ export function openDisplay(channel: OutputChannel, options: DisplayOptions = {}
  * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
  * cursor movement.
  */
-export function createDisplay(stream: NodeJS.WriteStream, { verbose = false }: DisplayOptions = {}): Display {
+export function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Display {
   const style = createStyle(stream);
-  if (stream.isTTY && !process.env['CI']) return new LiveDisplay(stream, style, verbose);
-  const format = createEventFormatter(style, verbose);
+  const formatter = new EventFormatter(style, options);
+  if (stream.isTTY && !process.env['CI']) return new LiveDisplay(stream, style, formatter);
   return {
     emit: (raw) => {
-      for (const line of format(sanitizeEvent(raw))) stream.write(`${line}\n`);
+      for (const line of formatter.format(sanitizeEvent(raw))) stream.write(`${line}\n`);
     },
     close: () => undefined,
   };
@@ -58,13 +53,13 @@ interface RunningCheck {
 }
 
 /**
- * Prints permanent lines above a status block that is redrawn in place. The block lists nodes, running checks and the
- * current wait, with elapsed times and timeouts.
+ * Prints permanent lines above a status block that is redrawn in place. The block lists nodes, the current step, its running
+ * checks and its wait, with elapsed times and timeouts.
  */
 class LiveDisplay implements Display {
   readonly #stream: NodeJS.WriteStream;
   readonly #style: Style;
-  readonly #format: ReturnType<typeof createEventFormatter>;
+  readonly #formatter: EventFormatter;
   readonly #rows = new Map<string, Row>();
   readonly #checks: RunningCheck[] = [];
   #waiting: { text: string; startedAtMs: number } | undefined;
@@ -72,12 +67,12 @@ class LiveDisplay implements Display {
   readonly #liveArea: ReturnType<typeof createLogUpdate>;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(stream: NodeJS.WriteStream, style: Style, verbose: boolean) {
+  constructor(stream: NodeJS.WriteStream, style: Style, formatter: EventFormatter) {
     this.#stream = stream;
     // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
     this.#liveArea = createLogUpdate(stream, { showCursor: true });
     this.#style = style;
-    this.#format = createEventFormatter(style, verbose);
+    this.#formatter = formatter;
   }
 
   readonly emit = (raw: Event): void => {
@@ -95,7 +90,7 @@ class LiveDisplay implements Display {
       for (const [name, row] of this.#rows) this.#stream.write(`${this.#formatRow(name, row)}\n`);
       this.#rows.clear();
     }
-    if (event.type !== 'node') for (const line of this.#format(event)) this.#stream.write(`${line}\n`);
+    if (event.type !== 'node') for (const line of this.#formatter.format(event)) this.#stream.write(`${line}\n`);
     this.#draw();
     if ((this.#rows.size > 0 || this.#waiting || this.#checks.length > 0) && !this.#timer) {
       this.#timer = setInterval(() => this.#draw(), REFRESH_MS);
@@ -145,6 +140,7 @@ class LiveDisplay implements Display {
 
   #draw(): void {
     const lines = [...this.#rows].map(([name, row]) => this.#formatRow(name, row));
+    lines.push(...this.#formatter.heldLines);
     if (this.#waiting)
       lines.push(
         `  … ${this.#waiting.text.slice(0, this.#textWidth)} ${this.#style.dim(formatMs(performance.now() - this.#waiting.startedAtMs))}`,

@@ -13,7 +13,7 @@ import {
   getWorstRunVerdict,
   groupReportsByLab,
 } from '../../verify/results/history.ts';
-import { summarizeOutages } from '../../verify/results/outage-statistics.ts';
+import { RECOVERY_OUTAGE_IDS, summarizeOutages } from '../../verify/results/outage-statistics.ts';
 import type { Report, RunHistory, RunVerdict } from '../../verify/results/report-types.ts';
 import type { Style } from './style.ts';
 
@@ -57,13 +57,32 @@ function formatCheckLine({ verdict, id, subject, value, actual }: CheckResult, s
   return `  ${formatVerdict(verdict, style)} ${style.bold(id)} ${subject}${note && `  ${style.dim(note)}`}`;
 }
 
+const MAX_SHOWN_FRAMES = 3;
+
+/** Shortens each tshark filter in a text to its first frames and a count. The report has the complete filter. */
+export function abbreviateFrames(text: string): string {
+  return text.replaceAll(/frame\.number in \{([\d.,]+)\}/g, (filter, list: string) => {
+    const ranges = list.split(',').map((range) => {
+      const [first = 0, last = first] = range.split('..').map(Number);
+      return { first, length: last - first + 1 };
+    });
+    const count = ranges.reduce((sum, { length }) => sum + length, 0);
+    if (count <= MAX_SHOWN_FRAMES) return filter;
+    const numbers = ranges.flatMap(({ first, length }) =>
+      Array.from({ length: Math.min(length, MAX_SHOWN_FRAMES) }, (_, i) => first + i),
+    );
+    return `frame.number in {${numbers.slice(0, MAX_SHOWN_FRAMES).join(',')}}, ${MAX_SHOWN_FRAMES} of ${count} frames`;
+  });
+}
+
 function formatCheckDetails(result: CheckResult, style: Style): string[] {
   const lines = [
     formatCheckLine(result, style),
     `       expected  ${result.expected}`,
     `       actual    ${result.actual}`,
   ];
-  if (result.evidence.length > 0) lines.push(`       evidence  ${style.dim(result.evidence.join(', '))}`);
+  if (result.evidence.length > 0)
+    lines.push(`       evidence  ${style.dim(abbreviateFrames(result.evidence.join(', ')))}`);
   if (result.reproduce && result.verdict !== 'passed') lines.push(`       reproduce ${result.reproduce}`);
   return lines;
 }
@@ -103,6 +122,12 @@ function formatSkippedLabs(reports: readonly Report[]): readonly string[] {
     const names = reports.filter((r) => r.skipReason === reason).map((r) => r.lab);
     return escapeToSingleLine(`skipped ${pluralize(names.length, 'lab')} (${reason}): ${names.sort().join(', ')}`);
   });
+}
+
+/** Summarises the runs of several labs, or of a matrix. The last line has the total. */
+export function formatBatchSummary(reports: readonly Report[], elapsedMs: number): string {
+  const format = reports.some(({ cell }) => cell !== undefined) ? formatMatrixSummary : formatLabsSummary;
+  return format(reports, sumCounts(reports.map((r) => r.counts)), elapsedMs);
 }
 
 /** Formats one line per lab, the history of flaky checks, the skipped labs, and a total. */
@@ -165,13 +190,25 @@ function formatLongestOutage(all: readonly CheckResult[]): string {
   return `outage ${range}${hasOthers ? ` (${escapeToSingleLine(longest.subject)})` : ''}`;
 }
 
-/** Summarises repeated runs of one lab. */
+/** Summarises one run in a line: `web: 12 passed, 0 failed in 3.21 s`. */
+export function formatRunSummary({
+  lab,
+  counts,
+  interrupted,
+  ms,
+  virtualTime,
+}: Pick<Report, 'lab' | 'counts' | 'interrupted' | 'ms' | 'virtualTime'>): string {
+  const virtual = virtualTime ? ` (${formatMs(virtualTime.ms)} of virtual time, seed ${virtualTime.seed})` : '';
+  return `${lab}: ${formatCounts(counts)}${interrupted ? ', interrupted' : ''} in ${formatMs(ms)}${virtual}`;
+}
+
+/** Summarises repeated runs of one lab. The last line has their verdicts. */
 export function formatRunHistory(runs: readonly Report[]): string {
   const lab = runs[0]?.lab ?? '';
   const history = buildRunHistory(runs);
   const errors = runs.flatMap(({ error }, i) => (error === undefined ? [] : [`  run ${i + 1} ended early: ${error}`]));
-  const head = `${lab}${history.flaky ? ' is flaky: it' : ''} ${describeRunHistory(history)}`;
-  return [head, ...formatFlakyChecks(lab, history), ...errors].join('\n');
+  const total = `${lab}${history.flaky ? ' is flaky: it' : ''} ${describeRunHistory(history)}`;
+  return [...formatFlakyChecks(lab, history), ...errors, total].join('\n');
 }
 
 function formatFlakyChecks(
@@ -184,33 +221,117 @@ function formatFlakyChecks(
   );
 }
 
+export interface FormatOptions {
+  /** Show every check with its details, instead of one line for each step that passes. */
+  readonly verbose?: boolean | undefined;
+  /** Omit the summary of a run, because the command prints it as its verdict. */
+  readonly omitsSummary?: boolean | undefined;
+}
+
 /**
- * Returns a formatter for sanitised events. Unless `verbose` is set, passed checks and measurements get one line each,
- * and the blocked checks of a step share one line. The reason for consecutive skipped checks is printed once.
+ * Formats sanitised events. A step's title and faults are held back until a check needs attention. If none does, the step
+ * becomes a single line when it ends. Its blocked checks share one line, and consecutive skipped checks share one reason.
  */
-export function createEventFormatter(style: Style, verbose = false): (event: Event) => readonly string[] {
-  let skipReason: string | undefined;
-  const blocked: CheckResult[] = [];
-  return (event) => {
-    if (event.type === 'step' || event.type === 'lab' || event.type === 'summary')
-      return [...formatBlockedChecks(blocked.splice(0), style), ...formatEvent(event, style)];
-    if (event.type !== 'check') return formatEvent(event, style);
-    const { verdict, actual } = event.result;
-    if (verdict === 'blocked' && !verbose) {
-      blocked.push(event.result);
+export class EventFormatter {
+  readonly #style: Style;
+  readonly #options: FormatOptions;
+  /** The current step, while nothing of it has been printed. */
+  #held: { readonly title: string; readonly lines: string[]; readonly results: CheckResult[] } | undefined;
+  readonly #blocked: CheckResult[] = [];
+  #skipReason: string | undefined;
+
+  constructor(style: Style, options: FormatOptions) {
+    this.#style = style;
+    this.#options = options;
+  }
+
+  /** The title and faults of the current step, if they have not been printed. */
+  get heldLines(): readonly string[] {
+    return this.#held?.lines ?? [];
+  }
+
+  /** Returns the lines to print for an event. */
+  format(event: Event): readonly string[] {
+    const lines = event.type === 'summary' && this.#options.omitsSummary ? [] : formatEvent(event, this.#style);
+    switch (event.type) {
+      case 'step': {
+        const previous = this.#endStep(false);
+        if (this.#options.verbose) return [...previous, ...lines];
+        this.#held = { title: event.title, lines: [...lines], results: [] };
+        return previous;
+      }
+      case 'step-end':
+      case 'lab':
+      case 'summary':
+        return [...this.#endStep(event.type === 'step-end'), ...lines];
+      case 'fault':
+        this.#held?.lines.push(...lines);
+        return this.#held ? [] : lines;
+      case 'check':
+        return this.#formatCheck(event.result, lines);
+      default:
+        return lines;
+    }
+  }
+
+  #formatCheck(result: CheckResult, details: readonly string[]): readonly string[] {
+    const { verdict, actual } = result;
+    const { verbose } = this.#options;
+    const isRepeatedSkip = verdict === 'skipped' && actual === this.#skipReason;
+    this.#skipReason = verdict === 'skipped' ? actual : undefined;
+    if (!verbose && (verdict === 'passed' || verdict === 'measured')) {
+      this.#held?.results.push(result);
       return [];
     }
-    const hasDetails = {
-      passed: verbose,
-      measured: verbose,
-      failed: true,
-      inconclusive: true,
-      blocked: false,
-      skipped: actual !== skipReason,
-    }[verdict];
-    skipReason = verdict === 'skipped' ? actual : undefined;
-    return hasDetails ? formatEvent(event, style) : [formatCheckLine(event.result, style)];
-  };
+    if (verdict === 'blocked' && !verbose) {
+      this.#blocked.push(result);
+      return this.#release();
+    }
+    const isBrief = verdict === 'blocked' || isRepeatedSkip;
+    return [...this.#release(), ...(isBrief ? [formatCheckLine(result, this.#style)] : details)];
+  }
+
+  /** Returns the held lines, and holds no more until the next step. */
+  #release(): readonly string[] {
+    const lines = this.heldLines;
+    this.#held = undefined;
+    return lines;
+  }
+
+  #endStep(isComplete: boolean): readonly string[] {
+    const step = this.#held;
+    const lines = this.#release();
+    if (!step) return formatBlockedChecks(this.#blocked.splice(0), this.#style);
+    if (!isComplete) return [...lines, `  ${formatVerdict('blocked', this.#style)} the step did not finish`];
+    const verdict = step.results.some((result) => result.verdict === 'passed') ? 'passed' : 'measured';
+    const note = describeMeasurements(step.results);
+    return [`${formatVerdict(verdict, this.#style)} ${step.title}${note && `  ${this.#style.dim(note)}`}`];
+  }
+}
+
+/**
+ * Describes what the clients saw in a step: the longest outage with its budget, the longest on recovery if there was one, and
+ * the last value of each other check that describes damage or load.
+ */
+function describeMeasurements(results: readonly CheckResult[]): string {
+  const getOutageMs = ({ metrics }: CheckResult) => metrics?.['outageMs'] ?? 0;
+  const outages = results
+    .filter(({ metrics }) => metrics?.['outageMs'] !== undefined)
+    .sort((a, b) => getOutageMs(b) - getOutageMs(a));
+  const describeOutage = ({ value, metrics }: CheckResult) =>
+    metrics?.['budgetMs'] === undefined ? value : `${value} (budget ${formatMs(metrics['budgetMs'])})`;
+  const fault = outages.find(({ id }) => !RECOVERY_OUTAGE_IDS.includes(id));
+  const recovery = outages.find((result) => RECOVERY_OUTAGE_IDS.includes(result.id) && getOutageMs(result) > 0);
+  const others = results.filter(
+    (r) => !outages.includes(r) && (r.verdict === 'measured' || r.id === 'fault.unreachable' || r.series),
+  );
+  return [
+    fault && describeOutage(fault),
+    ...new Map(others.map(({ id, value }) => [id, value])).values(),
+    recovery && `on recovery, ${describeOutage(recovery)}`,
+  ]
+    .filter((text) => text !== undefined)
+    .join('; ');
 }
 
 function formatBlockedChecks(blocked: readonly CheckResult[], style: Style): readonly string[] {
@@ -239,6 +360,7 @@ function formatEvent(event: Event, style: Style): readonly string[] {
       return [`${style.bold(event.lab)} ${event.state}: ${event.detail} ${style.dim(`in ${formatMs(event.ms)}`)}`];
     case 'step':
       return [style.bold(event.title)];
+    case 'step-end':
     case 'wait':
     case 'checking':
       return [];
@@ -249,9 +371,7 @@ function formatEvent(event: Event, style: Style): readonly string[] {
     case 'check':
       return formatCheckDetails(event.result, style);
     case 'summary':
-      return [
-        `${style.bold(event.lab)}: ${formatCounts(event.counts)}${event.interrupted ? ', interrupted' : ''} in ${formatMs(event.ms)}${event.virtualTime ? ` (${formatMs(event.virtualTime.ms)} of virtual time, seed ${event.virtualTime.seed})` : ''}`,
-      ];
+      return [formatRunSummary({ ...event, lab: style.bold(event.lab) })];
     case 'progress':
       return event.done > 0 ? [`[${event.done}/${event.total}] ${event.text}`] : [];
     default:

@@ -33,6 +33,11 @@ export function redraw(text: string, colorize: (line: string, style: Style) => s
   process.stdout.write(`\x1b[H${lines.join('\n')}\n\x1b[J`);
 }
 
+/** Like `print`, with a style if stdout is a terminal. */
+export function printStyled(text: string, style: keyof Style): void {
+  write('stdout', createStyle(process.stdout)[style](escapeUnprintable(text)));
+}
+
 /** Writes to stderr, escaping control characters. */
 export function printError(text: string): void {
   write('stderr', escapeUnprintable(text));

@@ -12,7 +12,7 @@ import { realClock } from '../../core/util/clock.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { buildCreateOptions, type EngineTraits } from './create-options.ts';
 import { DockerStore } from './docker-store.ts';
-import { type EngineEndpoint, resolveEngineEndpoint } from './endpoint.ts';
+import { type EngineEndpoint, findSocketGroup, resolveEngineEndpoint } from './endpoint.ts';
 import type {
   Container,
   ContainerEvent,
@@ -121,7 +121,7 @@ class DockerEngine implements Engine {
       if (statusCode !== undefined)
         throw toEngineError(statusCode, message, container === undefined ? undefined : this.#owners.get(container));
       if (code !== undefined && CONNECTION_ERROR_CODE.test(code)) {
-        throw new Failure('no-engine', { address: this.address, code });
+        throw new Failure('no-engine', { address: this.address, code, socketGroup: findSocketGroup(this.address) });
       }
       throw error;
     }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { constants, existsSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
@@ -42,5 +42,16 @@ function tryReadJson<T>(file: string): T | undefined {
     return JSON.parse(readFileSync(file, 'utf8')) as T;
   } catch {
     return undefined; // missing or malformed
+  }
+}
+
+/** Returns the name of the group whose members may use an engine's Unix socket. Undefined if that is none or root's. */
+export function findSocketGroup(address: string): string | undefined {
+  try {
+    const { gid, mode } = statSync(address.replace(/^unix:\/\//, ''));
+    if (gid === 0 || (mode & constants.S_IWGRP) === 0) return undefined;
+    return new RegExp(`^([^:\\n]+):[^:\\n]*:${gid}:`, 'm').exec(readFileSync('/etc/group', 'utf8'))?.[1];
+  } catch {
+    return undefined;
   }
 }

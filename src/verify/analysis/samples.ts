@@ -133,13 +133,14 @@ export function measureOutage(
   };
 }
 
-/** Returns the median time from a connection attempt to its response, before and after a change. */
+/** Returns the time from a connection attempt to its response: the median before a change, and percentiles after it. */
 export function measureLatency(requests: readonly ProbeSample[], { startUs, endUs }: TimeRange) {
-  const getMedianMs = (samples: readonly ProbeSample[]) =>
-    computeDistribution(samples.filter((s) => s.ok).map((s) => (s.end - s.at) / 1000))?.median;
-  const latencyBeforeMs = getMedianMs(requests.filter((s) => s.end < startUs));
-  const latencyMs = getMedianMs(requests.filter((s) => s.at >= endUs));
-  return latencyBeforeMs === undefined || latencyMs === undefined ? undefined : { latencyBeforeMs, latencyMs };
+  const summarize = (samples: readonly ProbeSample[]) =>
+    computeDistribution(samples.filter((s) => s.ok).map((s) => (s.end - s.at) / 1000));
+  const before = summarize(requests.filter((s) => s.end < startUs));
+  const after = summarize(requests.filter((s) => s.at >= endUs));
+  if (!before || !after) return undefined;
+  return { latencyBeforeMs: before.median, latencyMs: after.median, latencyP95Ms: after.p95, latencyMaxMs: after.max };
 }
 
 /** Counts the held connections that were open at `changeUs`, and those that broke. Undefined if there was none. */

@@ -15,7 +15,7 @@ import {
   PRIVATE_MODES,
   writeRestricted,
 } from '../../core/util/permissions.ts';
-import { ensureFolder, prepareOutputPath } from '../../core/util/safe-files.ts';
+import { ensureFolder, prepareOutputPath, toReportWriteError } from '../../core/util/safe-files.ts';
 
 /**
  * The evidence folder of a test run. Data is written as it arrives, so it survives an interruption. Write errors do not
@@ -68,7 +68,7 @@ export class Evidence {
         this.#paths.delete(name);
       }
     } catch (error) {
-      this.writeError ??= error;
+      this.writeError ??= toReportWriteError(error, this.folder);
     }
   }
 
@@ -101,7 +101,7 @@ export class Evidence {
     try {
       work();
     } catch (error) {
-      this.writeError ??= error;
+      this.writeError ??= toReportWriteError(error, this.folder);
     }
   }
 

@@ -11,20 +11,28 @@ interface MetricDefinition {
 }
 
 const FAULT_IDS = ['failover.outage', 'fault.outage', 'fault.impact'];
-const HEAL_IDS = ['return.outage', 'heal.outage'];
+/** The checks of the outage when a fault is healed. */
+export const RECOVERY_OUTAGE_IDS = ['return.outage', 'heal.outage'];
 
 /** The metrics collected from each run, and the checks that report them. */
 const METRICS: readonly MetricDefinition[] = [
   { ids: ['failover.master'], metric: 'firstAdvertMs', name: 'first advert' },
   { ids: FAULT_IDS, metric: 'firstLossMs', name: 'first loss' },
   { ids: FAULT_IDS, metric: 'outageMs', name: 'outage' },
-  { ids: FAULT_IDS, metric: 'latencyBeforeMs', name: 'latency before' },
-  { ids: FAULT_IDS, metric: 'latencyMs', name: 'latency' },
+  { ids: FAULT_IDS, metric: 'latencyBeforeMs', name: 'latency p50 before' },
+  { ids: FAULT_IDS, metric: 'latencyMs', name: 'latency p50' },
+  { ids: FAULT_IDS, metric: 'latencyP95Ms', name: 'latency p95' },
+  { ids: FAULT_IDS, metric: 'latencyMaxMs', name: 'latency max' },
   { ids: FAULT_IDS, metric: 'splitBrainMs', name: 'two masters' },
   { ids: FAULT_IDS, metric: 'flowsBroken', denominator: 'flows', name: 'held connections broken' },
   { ids: ['return.master'], metric: 'firstAdvertMs', name: 'first advert on failback' },
-  { ids: HEAL_IDS, metric: 'outageMs', name: 'outage on recovery' },
-  { ids: HEAL_IDS, metric: 'flowsBroken', denominator: 'flows', name: 'held connections broken on recovery' },
+  { ids: RECOVERY_OUTAGE_IDS, metric: 'outageMs', name: 'outage on recovery' },
+  {
+    ids: RECOVERY_OUTAGE_IDS,
+    metric: 'flowsBroken',
+    denominator: 'flows',
+    name: 'held connections broken on recovery',
+  },
 ];
 /** One metric across all runs. */
 export interface MetricDistribution {

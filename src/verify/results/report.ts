@@ -9,10 +9,22 @@ export function listResultDetails({ expected, actual, reproduce }: CheckResult):
   return [`expected: ${expected}`, `actual: ${actual}`, ...(reproduce ? [`reproduce: ${reproduce}`] : [])];
 }
 
-/** Returns a diagnosis as lines: its summary, then `label: text`. */
-export function listDiagnosisDetails({ summary, nodes, evidence, fix }: Diagnosis): readonly string[] {
-  const location = nodes.length > 0 ? [`node: ${nodes.join(', ')}`] : [];
-  return [summary, ...location, ...evidence.map((line) => `evidence: ${line}`), `fix: ${fix}`];
+/** Returns a diagnosis as lines: its summary, then `label: text`. A cause that no experiment confirmed is marked as likely. */
+export function listDiagnosisDetails({
+  cause,
+  summary,
+  nodes,
+  evidence,
+  fix,
+  confirmation,
+}: Diagnosis): readonly string[] {
+  return [
+    confirmation === undefined && cause !== 'unknown' ? `(likely) ${summary}` : summary,
+    ...(nodes.length > 0 ? [`node: ${nodes.join(', ')}`] : []),
+    ...evidence.map((line) => `evidence: ${line}`),
+    ...(confirmation === undefined ? [] : [`confirmed: ${confirmation}`]),
+    ...(fix === '' ? [] : [`fix: ${fix}`]),
+  ];
 }
 
 function buildOutput(lines: readonly string[]): readonly XmlElement[] {

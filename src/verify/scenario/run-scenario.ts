@@ -31,6 +31,7 @@ export async function runScenario(testbed: Testbed, bail: boolean, results: Chec
       // A failed undo is tried once more at the end of the test, then reported.
       await testbed.changes.undoAll('step');
     }
+    emit({ type: 'step-end', lab: lab.name });
     if (bail && results.some((r) => r.verdict === 'failed')) return;
   }
 }

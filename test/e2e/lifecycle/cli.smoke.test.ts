@@ -93,7 +93,7 @@ describe('lab test fnat-keepalived', () => {
 
   it('exits with 130 on SIGINT, marks the report as interrupted and removes the lab', async () => {
     const report = join(folder, 'interrupted');
-    const { child, done } = spawnLab(['test', 'fnat-keepalived', '--name', 'slice', '--report', report]);
+    const { child, done } = spawnLab(['test', 'fnat-keepalived', '--name', 'slice', '--verbose', '--report', report]);
     await new Promise<void>((resolve) =>
       child.stdout?.on('data', (chunk: Buffer) => chunk.toString().includes('vrrp.master') && resolve()),
     );

@@ -133,7 +133,7 @@ describe('a step', () => {
       await runLabOk(['up', writeLab(folder, file), '--no-wait']);
       for (const patterns of interruptPoints)
         for (const signal of ['SIGINT', 'SIGKILL'] as const)
-          await expectCleanAfterInterrupt(name, ['test', name], signal, patterns);
+          await expectCleanAfterInterrupt(name, ['test', name, '--verbose'], signal, patterns);
       await runLabOk(['test', name, '--retries', '2']);
       await runLabOk(['down', name]);
     },
@@ -210,7 +210,7 @@ describe('the next test', () => {
       await runLabOk(['up', path, '--recreate']);
       await runLabOk(['fault', NAME, 'mute:spare']);
       const argument = givenBy === 'name' ? NAME : dirname(path);
-      await interrupt(['test', argument], 'SIGKILL', [FAULT_LINE]);
+      await interrupt(['test', argument, '--verbose'], 'SIGKILL', [FAULT_LINE]);
       expect((await runLabOk(['fault', NAME])).stdout).toBe(`mute:spare\n${inject}\n`);
 
       const { stdout } = await runLabOk(['test', argument]);

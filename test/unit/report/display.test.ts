@@ -1,7 +1,8 @@
 import xterm from '@xterm/headless';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type CheckResult, countResults, type Event, type Verdict } from '../../../src/core/events.ts';
-import { createDisplay, type DisplayOptions } from '../../../src/report/terminal/display.ts';
+import { createDisplay } from '../../../src/report/terminal/display.ts';
+import { abbreviateFrames, type FormatOptions } from '../../../src/report/terminal/format.ts';
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setInterval', 'performance'] });
@@ -37,7 +38,7 @@ const EVENTS: readonly Event[] = [
 ];
 const DETAIL_LINES = ['       expected  much', '       actual    little'];
 
-async function renderEvents(options: DisplayOptions, isTTY = true) {
+async function renderEvents(options: FormatOptions, isTTY = true) {
   const { stream, visibleLines } = createFakeTerminal(isTTY);
   const display = createDisplay(stream, options);
   for (const event of EVENTS) display.emit(event);
@@ -50,11 +51,11 @@ async function renderEvents(options: DisplayOptions, isTTY = true) {
   return { running, first, all: await visibleLines() };
 }
 
-it('shows running checks with elapsed time and timeout, then a line per result and details of failures', async () => {
+it('shows running checks with elapsed time and timeout, then the details of failures', async () => {
   const { running, first, all } = await renderEvents({});
   expect(running).toEqual(['web works', '  · dr.source web 1.50 s of 3.00 s', '  · traffic.errors web 1.50 s']);
-  expect(first).toEqual(['web works', '  pass dr.source web', '  · traffic.errors web 1.50 s']);
-  expect(all).toEqual(['web works', '  pass dr.source web', '  FAIL traffic.errors web', ...DETAIL_LINES]);
+  expect(first).toEqual(['web works', '  · traffic.errors web 1.50 s']);
+  expect(all).toEqual(['web works', '  FAIL traffic.errors web', ...DETAIL_LINES]);
 });
 
 it.each([
@@ -79,29 +80,87 @@ it.each([true, false])('prints the reason for skipped checks once (TTY: %s)', as
   expect(await visibleLines()).toEqual(['  skip dr.source web', ...DETAIL_LINES, '  skip traffic.errors web']);
 });
 
-it.each([true, false])(
-  'shows values, the reproduce command and one line for blocked checks (TTY: %s)',
-  async (isTTY) => {
+it.each([true, false])('shows the reproduce command and one line for blocked checks (TTY: %s)', async (isTTY) => {
+  const { stream, visibleLines } = createFakeTerminal(isTTY);
+  const display = createDisplay(stream);
+  const results = [
+    { ...makeResult('failover.outage', 'passed'), value: 'outage 3.21 s', reproduce: 'curl a' },
+    { ...makeResult('traffic.errors', 'failed'), reproduce: 'curl b' },
+    { ...makeResult('dr.source', 'blocked'), actual: 'blocked by traffic.errors web' },
+    makeResult('return.outage', 'measured'),
+    { ...makeResult('dr.bypass', 'blocked'), actual: 'blocked by traffic.errors web' },
+  ];
+  for (const result of results) display.emit({ type: 'check', lab: 'x', result });
+  display.emit({ type: 'summary', lab: 'x', counts: countResults(results), ms: 5, interrupted: false });
+  display.close();
+  expect(await visibleLines()).toEqual([
+    '  FAIL traffic.errors web',
+    ...DETAIL_LINES,
+    '       reproduce curl b',
+    '  ---- 2 checks blocked by traffic.errors web',
+    'x: 1 passed, 1 failed, 2 blocked, 1 measured in 5 ms',
+  ]);
+});
+
+describe.each([true, false])('a step (TTY: %s)', (isTTY) => {
+  const END: Event = { type: 'step-end', lab: 'x' };
+  const makeOutage = (id: string, outageMs: number, budgetMs: number): CheckResult => ({
+    ...makeResult(id, 'passed'),
+    value: `outage ${outageMs} ms`,
+    metrics: { outageMs, budgetMs },
+  });
+  async function renderStep(results: readonly CheckResult[], end: Event = END) {
     const { stream, visibleLines } = createFakeTerminal(isTTY);
-    const display = createDisplay(stream);
-    const results = [
-      { ...makeResult('failover.outage', 'passed'), value: 'outage 3.21 s', reproduce: 'curl a' },
-      { ...makeResult('traffic.errors', 'failed'), reproduce: 'curl b' },
-      { ...makeResult('dr.source', 'blocked'), actual: 'blocked by traffic.errors web' },
-      makeResult('return.outage', 'measured'),
-      { ...makeResult('dr.bypass', 'blocked'), actual: 'blocked by traffic.errors web' },
-    ];
+    const display = createDisplay(stream, { omitsSummary: true });
+    display.emit({ type: 'step', lab: 'x', title: 'web works' });
+    display.emit({ type: 'fault', lab: 'x', text: 'lb1 is killed', timeUs: 1 });
     for (const result of results) display.emit({ type: 'check', lab: 'x', result });
-    display.emit({ type: 'summary', lab: 'x', counts: countResults(results), ms: 5, interrupted: false });
+    display.emit(end);
     display.close();
-    expect(await visibleLines()).toEqual([
-      '  pass failover.outage web  outage 3.21 s',
-      '  FAIL traffic.errors web',
-      ...DETAIL_LINES,
-      '       reproduce curl b',
-      '  info return.outage web  little',
-      '  ---- 2 checks blocked by traffic.errors web',
-      'x: 1 passed, 1 failed, 2 blocked, 1 measured in 5 ms',
+    return visibleLines();
+  }
+
+  it('that passes is one line, with the longest outages and their budgets', async () => {
+    const results = [
+      makeResult('dr.source', 'passed'),
+      makeOutage('failover.outage', 100, 200),
+      makeOutage('failover.outage', 300, 400),
+      makeOutage('return.outage', 25, 500),
+    ];
+    expect(await renderStep(results)).toEqual([
+      'pass web works  outage 300 ms (budget 400 ms); on recovery, outage 25 ms (budget 500 ms)',
     ]);
-  },
+  });
+
+  it('that only measures does not pass', async () =>
+    expect(await renderStep([{ ...makeResult('fault.impact', 'measured'), value: '5% lost' }])).toEqual([
+      'info web works  5% lost',
+    ]));
+
+  it.each(['failed', 'inconclusive', 'blocked', 'skipped'] as const)(
+    'with a %s check does not pass',
+    async (verdict) => {
+      const lines = await renderStep([makeResult('dr.source', 'passed'), makeResult('dr.bypass', verdict)]);
+      expect(lines.slice(0, 2)).toEqual(['web works', '  fault lb1 is killed']);
+      expect(lines.join('\n')).not.toMatch(/^ *pass /m);
+    },
+  );
+
+  it('that ends early does not pass', async () => {
+    const results = [makeResult('dr.source', 'passed')];
+    const summary: Event = { type: 'summary', lab: 'x', counts: countResults(results), ms: 5, interrupted: false };
+    expect(await renderStep(results, summary)).toEqual([
+      'web works',
+      '  fault lb1 is killed',
+      '  ---- the step did not finish',
+    ]);
+  });
+});
+
+it.each([
+  ['{1..3}', '{1..3}'],
+  ['{2,4,9..11,40}', '{2,4,9}, 3 of 6 frames'],
+  ['{7..210}', '{7,8,9}, 3 of 204 frames'],
+])('shows the frames %s as %s', (frames, shown) =>
+  expect(abbreviateFrames(`lan.pcap (frame.number in ${frames})`)).toBe(`lan.pcap (frame.number in ${shown})`),
 );

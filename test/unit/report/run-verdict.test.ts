@@ -14,8 +14,8 @@ import { getReportsExitCode } from '../../../src/report/exit.ts';
 import { mergeStoredReports } from '../../../src/report/merge.ts';
 import { REPORT_SCHEMA } from '../../../src/report/read.ts';
 import { formatMarkdownSummary } from '../../../src/report/summary.ts';
-import { formatDiagnoses } from '../../../src/report/terminal/diagnoses.ts';
 import { formatLabsSummary } from '../../../src/report/terminal/format.ts';
+import { formatDiagnoses } from '../../../src/report/terminal/verdict.ts';
 import { getRunVerdict } from '../../../src/verify/results/history.ts';
 import { redactDiagnosis, redactResult } from '../../../src/verify/results/redact.ts';
 import { formatJunit } from '../../../src/verify/results/report.ts';
@@ -119,12 +119,20 @@ it('includes the diagnosis and the reproduce command in every format', () => {
   }
   expect(formatDiagnoses([...reports, ...reports])).toEqual([
     '',
-    'Diagnosis of x: wrong port',
-    '  node      lb',
-    '  evidence  one',
-    '            two',
-    '  fix       use 80',
+    'Diagnosis of x: (likely) wrong port',
+    '  node: lb',
+    '  evidence: one',
+    '  evidence: two',
+    '  fix: use 80',
   ]);
+});
+
+it.each([
+  [{ confirmation: 'with 80, 20 of 20 requests succeed' }, ['  confirmed: with 80, 20 of 20 requests succeed']],
+  [{ cause: 'unknown' }, []],
+])('does not call a diagnosis with %j likely, and omits an empty fix', (fields, details) => {
+  const diagnoses = [{ ...DIAGNOSIS, nodes: [], evidence: [], fix: '', ...fields }];
+  expect(formatDiagnoses([{ lab: 'x', diagnoses }])).toEqual(['', 'Diagnosis of x: wrong port', ...details]);
 });
 
 it('masks secrets in values, commands and diagnoses', () => {
@@ -133,7 +141,10 @@ it('masks secrets in values, commands and diagnoses', () => {
   const results = makeReport(['failed']).results.map((r) =>
     redactResult({ ...r, value: secret, reproduce: secret }, redactor),
   );
-  const diagnosis = redactDiagnosis({ ...DIAGNOSIS, summary: secret, evidence: [secret], fix: secret }, redactor);
+  const diagnosis = redactDiagnosis(
+    { ...DIAGNOSIS, summary: secret, evidence: [secret], fix: secret, confirmation: secret },
+    redactor,
+  );
   expect(JSON.stringify([results, diagnosis])).not.toContain(secret);
 });
 

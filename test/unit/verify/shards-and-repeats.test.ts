@@ -120,8 +120,8 @@ describe('a lab that is tested several times', () => {
 
   it('is reported with its history', () => {
     expect(formatRunHistory(runs)).toBe(
-      'x is flaky: it passed in 2 of 3 runs (passed, failed, passed)\n' +
-        '  x: dr.source web (web forwards traffic the contract): passed, failed, passed',
+      '  x: dr.source web (web forwards traffic the contract): passed, failed, passed\n' +
+        'x is flaky: it passed in 2 of 3 runs (passed, failed, passed)',
     );
     const text = formatLabsSummary([...runs, fakeReport([fakeResult('passed')], { lab: 'y' })], countResults([]), 10);
     expect(text).toMatch(/^FLAKY {2}x {2}passed in 2 of 3 runs \(passed, failed, passed\) {2}4\.50 s$/m);

@@ -11,8 +11,7 @@ import {
 } from '../../../report/checklist.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { loadLab } from '../../library/load-lab.ts';
-import { withReportFolder } from '../report-folder.ts';
-import { tryWriteHtmlReport } from '../report-page.ts';
+import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { INTERRUPTED, withSession } from '../session.ts';
 import { testAll } from './test-many.ts';
 import { createStopCondition, type TestCommandOptions } from './test-options.ts';

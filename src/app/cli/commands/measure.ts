@@ -66,13 +66,13 @@ function formatMeasurement(
   ]);
   const outage = measured.find((m) => m.name === 'outage');
   const observations = (outage?.distribution.runs ?? 0) + summary.unrecovered;
-  const plotted = (outage?.distribution.max ? undefined : measured.find((m) => m.name === 'latency')) ?? outage;
+  const plotted = (outage?.distribution.max ? undefined : measured.find((m) => m.name === 'latency p95')) ?? outage;
   // Each client reports each run.
   const runs = observations / summary.clients.length;
   const observers = summary.clients.length > 1 ? `${summary.clients.join(' and ')}, clients` : 'clients';
   return [
     `${summary.lab}, ${summary.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${summary.service}`,
-    formatColumns([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
+    formatColumns([['over all runs', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
     ...(summary.unrecovered > 0
       ? [
           `the service did not recover in ${summary.unrecovered} of ${observations} measurements, which the outage statistics exclude`,

@@ -61,7 +61,10 @@ export const reportReplayCommand = defineCommand({
   arguments: { folder: requiredArgument('<folder>', 'Report folder of one or several labs', 'folder') },
   flags: {
     json: commonFlags.json(),
-    verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each check that a failure blocked'),
+    verbose: booleanFlag(
+      '--verbose',
+      'Show every check with its details, instead of one line for each step that passes',
+    ),
   },
   notes: [
     'Lists every verdict that differs from the saved one. The folder is not modified.',

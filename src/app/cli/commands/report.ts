@@ -2,15 +2,14 @@ import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { sumCounts } from '../../../core/events.ts';
 import { getReportsExitCode } from '../../../report/exit.ts';
 import { getReportsSpanMs, type MergedReports } from '../../../report/merge.ts';
 import { mergeReportFolders, writeMergedFolder } from '../../../report/merge-folders.ts';
 import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
-import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
-import { formatLabsSummary } from '../../../report/terminal/format.ts';
+import { formatBatchSummary } from '../../../report/terminal/format.ts';
 import { print } from '../../../report/terminal/print.ts';
+import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { readTaskOutputs } from '../../fleet/outputs.ts';
 import { openPage } from '../browser.ts';
 import { appendSummary } from '../ci.ts';
@@ -42,13 +41,13 @@ export async function runReportMerge(
 function writeMergedReport(merged: MergedReports, out: string, summary: string | undefined): number {
   const reports = writeMergedFolder(out, merged);
   for (const note of merged.notes) print(note);
-  print(formatLabsSummary(reports, sumCounts(reports.map((r) => r.counts)), getReportsSpanMs(reports)));
   print(`report: ${out}`);
   print(`page: ${writeHtml(out)}`);
   const summaryError = appendSummary(reports, summary);
   if (summaryError !== undefined) print(summaryError);
-  printDiagnoses(reports);
-  return getReportsExitCode(reports) || (summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
+  const exitCode = getReportsExitCode(reports) || (summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
+  printVerdict(reports, formatBatchSummary(reports, getReportsSpanMs(reports)), exitCode);
+  return exitCode;
 }
 
 /**

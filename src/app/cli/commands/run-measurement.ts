@@ -4,15 +4,14 @@ import type { Step } from '../../../core/model/step.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { getReportsExitCode } from '../../../report/exit.ts';
-import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
+import { printFindings } from '../../../report/terminal/verdict.ts';
 import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import { getRunVerdict } from '../../../verify/results/history.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, type LabOptions } from '../../library/load-lab.ts';
-import { withReportFolder } from '../report-folder.ts';
-import { tryWriteHtmlReport } from '../report-page.ts';
+import { isReportFolderFull, tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
 import { findLab, getRunSettings, type TestCommandOptions } from './test-options.ts';
 
@@ -48,13 +47,14 @@ export async function runMeasurement(
     const { report, failure } = await withReportFolder(options.report, emit, (folder) =>
       testLab(engine, { ...run, report: folder.report }, emit, signal),
     );
+    if (isReportFolderFull(failure)) throw failure;
     const pageError = tryWriteHtmlReport(options.report, emit);
     if (pageError !== undefined) emit({ type: 'note', text: pageError });
     if (failure) throw failure;
     const { json, text } = summarize(report);
     if (options.json) printJson(json);
     else print(text);
-    if (!options.json) printDiagnoses([report]);
+    if (!options.json) printFindings([report]);
     const onlyMeasured = getRunVerdict(report) === 'untested' && report.counts.measured > 0;
     const exitCode = onlyMeasured ? EXIT_CODES.ok : getReportsExitCode([report]);
     return exitCode || (pageError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { Failure } from '../../../core/errors/failure.ts';
-import { type Event, type EventSink, sumCounts } from '../../../core/events.ts';
+import type { Event, EventSink } from '../../../core/events.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
@@ -8,7 +8,6 @@ import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choos
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
 import { describeAbsentDriver } from '../../../nodes/drivers/index.ts';
 import type { ShardManifest } from '../../../report/shard-file.ts';
-import { formatLabsSummary, formatMatrixSummary } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { writeSummaryFile } from '../../../report/write-summary.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
@@ -35,7 +34,6 @@ export async function testMultipleLabs(
   options: TestCommandOptions,
   sharding: ShardManifest | undefined,
 ): Promise<readonly TestOutcome[]> {
-  const startMs = performance.now();
   const context: BatchContext = {
     options,
     shardPrefix: sharding ? `shard ${sharding.shard.index} of ${sharding.shard.of}: ` : '',
@@ -47,14 +45,7 @@ export async function testMultipleLabs(
   const reports = results.map((t) => t.report);
   if (options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', formatJunit(reports));
   if (options.json) printJson(reports);
-  else {
-    if (untested.length > 0) print(`not tested: ${untested.join(', ')}`);
-    const counts = sumCounts(reports.map((r) => r.counts));
-    const elapsedMs = performance.now() - startMs;
-    print(
-      options.matrix ? formatMatrixSummary(reports, counts, elapsedMs) : formatLabsSummary(reports, counts, elapsedMs),
-    );
-  }
+  else if (untested.length > 0) print(`not tested: ${untested.join(', ')}`);
   return results;
 }
 

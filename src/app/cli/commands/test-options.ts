@@ -21,7 +21,7 @@ import type { RemoteTarget, TASK_ENGINES } from './remote-targets.ts';
 export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSelection, ClockOptions {
   readonly driver?: DriverChoice;
   readonly json?: boolean;
-  /** Show the details of passed checks. */
+  /** Show every check with its details. */
   readonly verbose?: boolean;
   readonly report?: string;
   /** Of a lab's repeated runs that pass, keep the evidence of only the last. */

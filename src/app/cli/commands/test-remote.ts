@@ -4,7 +4,6 @@ import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { findLabFile, isBundledLabName, isLabPath } from '../../../config/read.ts';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { sumCounts } from '../../../core/events.ts';
 import { PROGRAM_VERSION_PATTERN } from '../../../core/model/keywords.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
 import { estimateLabMemoryMb } from '../../../deploy/pool.ts';
@@ -13,9 +12,9 @@ import { getReportsExitCode } from '../../../report/exit.ts';
 import { saveLastRuns, toLastRuns } from '../../../report/last-runs.ts';
 import { createPlaceholderReport, type MergedReports } from '../../../report/merge.ts';
 import { writeMergedFolder } from '../../../report/merge-folders.ts';
-import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
-import { formatLabsSummary, formatMatrixSummary } from '../../../report/terminal/format.ts';
+import { formatBatchSummary } from '../../../report/terminal/format.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
+import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { readPushedDigests, resolveRegistry } from '../../../runtime/images/registry.ts';
 import { groupReportsByLab } from '../../../verify/results/history.ts';
@@ -30,8 +29,7 @@ import { countTaskSlots, SwarmRun } from '../../fleet/swarm-run.ts';
 import { loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createAnnotator } from '../ci.ts';
 import { expandMatrix } from '../matrix.ts';
-import { withReportFolder } from '../report-folder.ts';
-import { tryWriteHtmlReport } from '../report-page.ts';
+import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { loadLabDurations, runsInLabImage, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { type RemoteTarget, toFlagName } from './remote-targets.ts';
@@ -227,22 +225,16 @@ async function reportJobResults(
   if (problem !== undefined) notes.push(`cannot record this run for --last-failed: ${problem}`);
   for (const text of notes) emit({ type: 'note', text });
   if (options.json) printJson(reports);
-  else
-    print(
-      (options.matrix ? formatMatrixSummary : formatLabsSummary)(
-        reports,
-        sumCounts(reports.map((r) => r.counts)),
-        elapsedMs,
-      ),
-    );
   github?.annotate(reports);
   const writeErrors = [tryWriteHtmlReport(options.report, emit), appendSummary(reports, options.summary)].flatMap(
     (t) => t ?? [],
   );
   for (const text of writeErrors) emit({ type: 'note', text });
-  if (!options.json) printDiagnoses(reports);
+  const exitCode = getReportsExitCode(reports) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
+  if (!options.json)
+    printVerdict(reports, formatBatchSummary(reports, elapsedMs), signal.aborted ? EXIT_CODES.interrupted : exitCode);
   if (signal.aborted) throw INTERRUPTED;
-  return getReportsExitCode(reports) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
+  return exitCode;
 }
 
 /** @throws Failure if a lab or option only works locally. */

@@ -45,7 +45,10 @@ export const testCommand = defineCommand({
     ...commonFlags.clock(),
     allowOutside: commonFlags.allowOutside(),
     json: commonFlags.json(),
-    verbose: booleanFlag('--verbose', 'Show details of passed checks, and list each check that a failure blocked'),
+    verbose: booleanFlag(
+      '--verbose',
+      'Show every check with its details, instead of one line for each step that passes',
+    ),
     timeout: commonFlags.timeout(),
     report: stringFlag(
       '--report <dir>',

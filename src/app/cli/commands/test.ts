@@ -7,18 +7,18 @@ import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
 import { getReportsExitCode } from '../../../report/exit.ts';
 import { saveLastRuns, toLastRuns } from '../../../report/last-runs.ts';
 import { type ShardManifest, writeShardManifest } from '../../../report/shard-file.ts';
-import { printDiagnoses } from '../../../report/terminal/diagnoses.ts';
-import { formatRunHistory } from '../../../report/terminal/format.ts';
+import { formatBatchSummary, formatRunHistory, formatRunSummary } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
+import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { writeSummaryFile } from '../../../report/write-summary.ts';
 import { findUntestedFailure, groupReportsByLab } from '../../../verify/results/history.ts';
 import { formatJunit } from '../../../verify/results/report.ts';
+import type { Report } from '../../../verify/results/report-types.ts';
 import { isRepeated, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createAnnotator } from '../ci.ts';
-import { withReportFolder } from '../report-folder.ts';
-import { tryWriteHtmlReport } from '../report-page.ts';
+import { isReportFolderFull, tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { findPreviousFailures, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { importArguments } from './import.ts';
@@ -70,8 +70,12 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
   const github = createAnnotator(options);
   const isSingleLab =
     firstTarget && labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
-  const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
+  const isSingleRun = isSingleLab && !isRepeated(getRepeatPolicy(options));
+  const displayOptions = options.json
+    ? { quiet: true }
+    : ({ stream: 'stdout', verbose: options.verbose, omitsSummary: isSingleRun } as const);
   const testTargets = async (session: CommandSession) => {
+    const startMs = performance.now();
     const results = await withReportFolder(options.report, session.emit, (folder) =>
       isSingleLab
         ? testSingleLab(session, firstTarget, { ...options, ...folder })
@@ -82,22 +86,40 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
     const historyError = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
     if (historyError !== undefined)
       session.emit({ type: 'note', text: `cannot record this run for --last-failed: ${historyError}` });
-    const pageError = reports.length > 0 ? tryWriteHtmlReport(options.report, session.emit) : undefined;
+    const folderFull = results.map(({ failure }) => failure).find(isReportFolderFull);
+    const pageError = reports.length > 0 && !folderFull ? tryWriteHtmlReport(options.report, session.emit) : undefined;
     github?.annotate(reports);
     const writeErrors = [pageError, appendSummary(reports, options.summary)].flatMap((text) => text ?? []);
     for (const text of writeErrors) session.emit({ type: 'note', text });
-    if (!options.json) printDiagnoses(reports);
-    const [first] = results;
-    if (isSingleLab && !isRepeated(getRepeatPolicy(options)) && first?.failure) throw first.failure;
-    if (session.signal.aborted) throw INTERRUPTED;
-    const exitCode = getTestExitCode(results);
-    const [untested] = reports.flatMap((report) => findUntestedFailure(report) ?? []);
-    if (untested?.exitCode === exitCode) throw untested;
-    return exitCode || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
+    const testExitCode =
+      getTestExitCode(results) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
+    const failure = [
+      isSingleRun ? results[0]?.failure : undefined,
+      session.signal.aborted ? INTERRUPTED : undefined,
+      ...[folderFull, ...reports.map(findUntestedFailure)].filter((error) => error?.exitCode === testExitCode),
+    ].find((error) => error !== undefined);
+    if (!options.json) {
+      const summary = formatSummary(reports, { isSingleLab, isSingleRun }, performance.now() - startMs);
+      printVerdict(reports, summary, failure instanceof Failure ? failure.exitCode : testExitCode);
+    }
+    if (failure) throw failure;
+    return testExitCode;
   };
   return withSession(displayOptions, (session) =>
     options.watch && firstTarget ? watchLab(session, firstTarget, options, testTargets) : testTargets(session),
   );
+}
+
+function formatSummary(
+  reports: readonly Report[],
+  {
+    isSingleLab,
+    isSingleRun,
+  }: { readonly isSingleLab: boolean | undefined; readonly isSingleRun: boolean | undefined },
+  elapsedMs: number,
+): string {
+  if (isSingleRun && reports[0]) return formatRunSummary(reports[0]);
+  return isSingleLab ? formatRunHistory(reports) : formatBatchSummary(reports, elapsedMs);
 }
 
 /** @throws Failure if a flag would have no effect in this mode. */
@@ -116,13 +138,17 @@ function validateFlagsForMode(options: TestCommandOptions): void {
   }
 }
 
-function reportNothingToTest({ json, report }: TestCommandOptions, sharding: ShardManifest | undefined): never {
+/**
+ * A shard may be empty because there are more shards than labs.
+ * @throws Failure if no shard has a lab.
+ */
+function reportNothingToTest({ json, report }: TestCommandOptions, sharding: ShardManifest | undefined): number {
   if (report !== undefined && sharding) writeFileSync(prepareOutputPath(join(report, 'junit.xml')), formatJunit([]));
   if (json) printJson([]);
-  const reason = sharding
-    ? `shard ${sharding.shard.index} of ${sharding.shard.of} has no labs (${sharding.all.length} in total)`
-    : 'no lab failed when it was last tested';
-  throw new Failure('no-labs-selected', { reason });
+  if (!sharding?.all[0]) throw new Failure('no-failed-labs', {});
+  if (!json)
+    print(`shard ${sharding.shard.index} of ${sharding.shard.of} has no labs (${sharding.all.length} in total)`);
+  return EXIT_CODES.ok;
 }
 
 /**
@@ -169,7 +195,6 @@ async function testSingleLab(
   const several = isRepeated(getRepeatPolicy(options));
   if (several && options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', formatJunit(reports));
   if (options.json) printJson(several ? reports : first);
-  else if (several) print(formatRunHistory(reports));
   return results;
 }
 

@@ -99,7 +99,9 @@ export function planExpectation(lab: Lab, expectation: Expectation, key: string)
         .entries('action')
         .find((a) => a.startUs >= recording.stageStartUs && a.name === actions[0]?.name && a.error);
       if (durationMs > 0 && failedPoll?.error) throw new ObservationError(failedPoll.error);
-      return evaluateTimeWindow(observe(recording), recording.stageStartUs, expectation);
+      const result = evaluateTimeWindow(observe(recording), recording.stageStartUs, expectation);
+      // The ID and the node do not tell one command from another.
+      return kind === 'run' && result.verdict !== 'passed' ? { ...result, value: title } : result;
     },
   };
   return { waitingFor: title, actions, checks: [check] };

@@ -143,7 +143,7 @@ function measureSideEffects(recording: Recording, phase: Phase, { requests, star
     ...(latency
       ? [
           {
-            description: `median latency ${formatLatencyMs(latency.latencyMs)} (${formatLatencyMs(latency.latencyBeforeMs)} before)`,
+            description: `median latency ${formatLatencyMs(latency.latencyMs)} (${formatLatencyMs(latency.latencyBeforeMs)} before), p95 ${formatLatencyMs(latency.latencyP95Ms)}`,
             metrics: latency,
           },
         ]

@@ -1,0 +1,47 @@
+import { EXIT_CODES } from '../../core/errors/failure.ts';
+import { escapeToSingleLine } from '../../core/text/escape.ts';
+import { getWorstRunVerdict } from '../../verify/results/history.ts';
+import { listDiagnosisDetails } from '../../verify/results/report.ts';
+import type { Report } from '../../verify/results/report-types.ts';
+import { formatCaveats } from './caveats.ts';
+import { abbreviateFrames } from './format.ts';
+import { print, printStyled } from './print.ts';
+import type { Style } from './style.ts';
+
+/** Formats the diagnoses of all runs as lines. One that several runs of a lab share appears once. */
+export function formatDiagnoses(reports: readonly Pick<Report, 'lab' | 'diagnoses'>[]): readonly string[] {
+  const detailsByHeading = new Map<string, readonly string[]>();
+  for (const { lab, diagnoses } of reports)
+    for (const [summary, ...details] of diagnoses.map(listDiagnosisDetails))
+      detailsByHeading.set(
+        `Diagnosis of ${lab}: ${summary}`,
+        details.map((line) => `  ${abbreviateFrames(line)}`),
+      );
+  return [...detailsByHeading].flatMap(([heading, details]) => ['', heading, ...details].map(escapeToSingleLine));
+}
+
+/** Prints each lab's caveats, then the diagnoses. */
+export function printFindings(reports: readonly Report[]): void {
+  for (const [lab, caveats] of new Map(reports.map((r) => [r.lab, r.caveats])))
+    for (const line of formatCaveats(lab, caveats)) print(line);
+  for (const line of formatDiagnoses(reports)) print(line);
+}
+
+/**
+ * Prints the findings and a summary, whose last line gets the verdict and its colour. Commands call this last, so that it
+ * remains on the screen. The verdict follows from the exit code, so the two cannot disagree.
+ */
+export function printVerdict(reports: readonly Report[], summary: string, exitCode: number): void {
+  printFindings(reports);
+  const lines = summary.split('\n');
+  const [label, colour] = getVerdictLabel(reports, exitCode);
+  for (const line of ['', ...lines.slice(0, -1)]) print(line);
+  printStyled(`${label} ${lines.at(-1)}`, colour);
+}
+
+function getVerdictLabel(reports: readonly Report[], exitCode: number): readonly [string, keyof Style] {
+  if (exitCode === EXIT_CODES.ok) return ['PASSED', 'green'];
+  if (exitCode === EXIT_CODES.failed) return ['FAILED', 'red'];
+  if (exitCode === EXIT_CODES.interrupted) return ['INTERRUPTED', 'yellow'];
+  return getWorstRunVerdict(reports) === 'inconclusive' ? ['INCONCLUSIVE', 'yellow'] : ['ERROR', 'red'];
+}
