@@ -35,9 +35,36 @@ runs:
       with:
         node-version: ${{ inputs.node-version }}
     - name: Build lvslab
+      id: build
       shell: bash
       working-directory: ${{ github.action_path }}
-      run: npm ci --no-audit --no-fund && npm run build
+      run: |
+        npm ci --no-audit --no-fund
+        npm run build
+        # An image's tag is a digest of its sources.
+        tags=$(bin/lab images list --json | grep '"tag"' | sha256sum | cut -c 1-16)
+        echo "cache-key=lvslab-images-$RUNNER_ARCH-$tags" >> "$GITHUB_OUTPUT"
+    - id: cache
+      uses: actions/cache/restore@v4
+      with:
+        key: ${{ steps.build.outputs.cache-key }}
+        path: ${{ runner.temp }}/lvslab-images.tar
+    - name: Load or build the images
+      shell: bash
+      working-directory: ${{ github.action_path }}
+      run: |
+        archive=$RUNNER_TEMP/lvslab-images.tar
+        if [ -f "$archive" ]; then
+          bin/lab images load "$archive"
+        else
+          bin/lab images build
+          bin/lab images save "$archive"
+        fi
+    - if: ${{ steps.cache.outputs.cache-hit != 'true' }}
+      uses: actions/cache/save@v4
+      with:
+        key: ${{ steps.build.outputs.cache-key }}
+        path: ${{ runner.temp }}/lvslab-images.tar
     - name: Test labs
       shell: bash
       env:

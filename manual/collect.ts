@@ -12,13 +12,15 @@ import { renderModes } from './modes.ts';
 import { renderCommandReference, renderLibraryReference } from './reference.ts';
 import { renderSchedulerReference } from './schedulers.ts';
 
+const commandReference = await renderCommandReference();
+
 /** `lab docs WORD` looks in these pages' second-level headings, in this order. */
 const GENERATED_PAGES = {
   modes: renderModes,
   schedulers: renderSchedulerReference,
   faults: renderFaultReference,
   checks: renderCheckReference,
-  commands: renderCommandReference,
+  commands: () => commandReference,
   api: renderLibraryReference,
 };
 

@@ -26,7 +26,7 @@ export function renderModes(): string {
     return joinBlocks(
       `## ${mode}`,
       DESCRIPTIONS[mode],
-      renderCode('sh', `lab init mine --mode ${mode} --arm two\nlab explain mine`),
+      renderCode('sh', `lab init mine --mode ${mode} --arm two --ha none\nlab explain mine`),
       renderCode('', walkthroughs.map(renderWalkthrough).join('\n')),
       renderLabLinks(labs),
     );

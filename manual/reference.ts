@@ -1,27 +1,29 @@
 import { readFileSync } from 'node:fs';
-import { cliCommands } from '../src/app/cli/commands.ts';
-import type { CliCommand } from '../src/app/cli/define-command.ts';
+import { type CommandEntry, cliCommands } from '../src/app/cli/commands.ts';
 import { joinBlocks, renderCode, toSentence } from './markdown.ts';
 
 /** Generates the CLI reference from the command definitions. */
-export function renderCommandReference(): string {
-  const sections = cliCommands.flatMap((entry) =>
-    'commands' in entry
-      ? [
-          `## lab ${entry.name}`,
-          toSentence(entry.summary),
-          ...entry.commands.map((command) => renderCommand(`### lab ${entry.name} ${command.name}`, command)),
-        ]
-      : renderCommand(`## lab ${entry.name}`, entry),
+export async function renderCommandReference(): Promise<string> {
+  const sections = await Promise.all(
+    cliCommands.flatMap((entry) =>
+      'commands' in entry
+        ? [
+            `## lab ${entry.name}`,
+            toSentence(entry.summary),
+            ...entry.commands.map((command) => renderCommand(`### lab ${entry.name} ${command.name}`, command)),
+          ]
+        : renderCommand(`## lab ${entry.name}`, entry),
+    ),
   );
   return joinBlocks(
     '# Commands',
-    'A lab is given as the name of a folder in `labs/`, or as a path. [Run in CI](/ci.md#options-for-ci) lists the exit codes.',
+    'A lab is given as the name of a folder in `labs/`, or as a path. Most commands default to the lab.yaml in the current folder. [Run in CI](/ci.md#options-for-ci) lists the exit codes.',
     ...sections,
   );
 }
 
-function renderCommand(heading: string, command: CliCommand): string {
+async function renderCommand(heading: string, entry: CommandEntry): Promise<string> {
+  const command = await entry.load();
   const escapeCell = (text: string) => text.replaceAll('|', '\\|');
   const rows = [
     ...Object.values(command.arguments).map(({ syntax, help }) => [syntax, help]),
@@ -31,7 +33,7 @@ function renderCommand(heading: string, command: CliCommand): string {
   ].map(([syntax = '', help = '']) => `| \`${escapeCell(syntax)}\` | ${escapeCell(help)} |`);
   return joinBlocks(
     heading,
-    toSentence(command.summary),
+    toSentence(entry.summary),
     rows.length > 0 ? ['| Argument or option | Description |', '| --- | --- |', ...rows].join('\n') : '',
     // Notes are laid out for the terminal, and some contain columns.
     command.notes.length > 0 ? renderCode('', command.notes.join('\n')) : '',

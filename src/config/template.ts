@@ -1,6 +1,8 @@
-import { type DriverName, MODES } from '../core/model/keywords.ts';
+import { join, relative } from 'node:path';
+import { DEFAULT_MODE, type DriverName, MODES } from '../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway } from '../core/modes/index.ts';
 import type { ModeDefinition } from '../core/modes/mode.ts';
+import { PACKAGE_ROOT } from '../core/util/package-root.ts';
 
 /** The modes that `lab init` offers. */
 export const TEMPLATE_MODES = [...MODES, 'snat'] as const;
@@ -19,7 +21,19 @@ export interface LabTemplate {
   readonly protocol: (typeof TEMPLATE_PROTOCOLS)[number];
   readonly ha: (typeof TEMPLATE_HA)[number];
   readonly driver?: DriverName;
+  /** Whether a VRRP pair checks the health of its real servers. */
+  readonly health?: boolean;
 }
+
+/** What `lab init` creates without options: a direct routing pair with health checks. */
+export const DEFAULT_TEMPLATE = {
+  mode: DEFAULT_MODE,
+  arm: 'one',
+  family: '4',
+  protocol: 'tcp',
+  ha: 'vrrp',
+  health: true,
+} as const satisfies Omit<LabTemplate, 'name'>;
 
 /** The networks of a template. With OSPF, clients are on `net`, behind a router, and the VIP is on none of the segments. */
 type Network = 'wan' | 'lan' | 'net' | 'routed';
@@ -32,6 +46,75 @@ const DIRECTORS = [
   { name: 'lb1', host: 1, lip: 200, priority: 100 },
   { name: 'lb2', host: 12, lip: 201, priority: 90 },
 ] as const;
+
+/** Detects a silent real server sooner than VRRP detects a silent director. */
+const HEALTH_CHECK = '{ http: /, interval: 1s, timeout: 1s, retry: 0 }';
+
+/** Returns the first line of a new lab file, with which editors find its schema. The path is relative within a project. */
+export function formatSchemaComment(folder: string): string {
+  const schema = join(PACKAGE_ROOT, 'lab.schema.json');
+  const isInProject = [schema, folder].every((path) => !relative('', path).startsWith('..'));
+  return `# yaml-language-server: $schema=${isInProject ? relative(folder, schema) : schema}\n`;
+}
+
+/** Generates the files of an HAProxy pair behind keepalived, by their names. */
+export function renderProxyTemplate(name: string): { readonly 'lab.yaml': string; readonly 'haproxy.cfg': string } {
+  return {
+    'lab.yaml': `lab: ${name}
+source: lab init (HAProxy, VRRP)
+
+segments:
+  lan: 192.168.100.0/24
+
+nodes:
+  client: { kind: client, lan: 192.168.100.48 }
+  lb1: &proxy
+    kind: director
+    lan: 192.168.100.1
+    packages: [haproxy]
+    files: { /etc/haproxy/haproxy.cfg: ./haproxy.cfg }
+    programs:
+      haproxy: { command: haproxy -W -db -f /etc/haproxy/haproxy.cfg, ready: tcp:80 }
+  lb2: { <<: *proxy, lan: 192.168.100.12 }
+  rs1: { kind: host, lan: 192.168.100.2, serve: [80/tcp] }
+  rs2: { kind: host, lan: 192.168.100.3, serve: [80/tcp] }
+
+services:
+  web: { vip: 192.168.100.100, port: 80, servers: [rs1, rs2] }
+
+vrrp:
+  VI_1:
+    on: lan
+    id: 51
+    priorities: { lb1: 100, lb2: 90 }
+    addresses: [192.168.100.100]
+    track: [{ script: "curl -fsS -m 1 -o /dev/null http://127.0.0.1/healthz", interval: 2s }]
+
+scenario:
+  - contract: web
+  - fault: { inject: kill:lb1/haproxy, outage: 5s, during: [{ master: lb2 }] }
+  - fault: kill:lb1
+`,
+    'haproxy.cfg': `defaults
+    mode http
+    maxconn 200
+    timeout connect 1s
+    timeout client 1m
+    timeout server 1m
+
+frontend web
+    bind :80
+    monitor-uri /healthz
+    default_backend servers
+
+backend servers
+    balance roundrobin
+    option httpchk GET /
+    server rs1 192.168.100.2:80 check
+    server rs2 192.168.100.3:80 check
+`,
+  };
+}
 
 /** Returns an error message if the combination of options is unsupported. */
 export function validateTemplate({ mode, ha }: LabTemplate): string | undefined {
@@ -81,8 +164,10 @@ class TemplateBuilder {
     const vip = this.#address(ha === 'ospf' ? 'routed' : this.#front.network, HOST_NUMBERS.vip);
     const translated = ha === 'none' ? this.#address('wan', DIRECTORS[0].host) : vip;
     const snat = `out: { from: ${this.#subnet('lan')}, to: ${translated}, out: ${this.#front.segment}, protocols: [${protocols.join(', ')}, icmp] }`;
+    const hasHealthCheck = (name: string) => this.#template.health && ha === 'vrrp' && name === 'web';
+    const healthSteps = names.filter(hasHealthCheck).map((name) => `- health: { service: ${name}, stop: rs1 }`);
     const renderService = (name: string, i: number) =>
-      `${name}: { vip: ${vip}, port: 80, protocol: ${protocols[i]}, mode: ${mode}, scheduler: rr, reals: { rs1: 1, rs2: 1 } }`;
+      `${name}: { vip: ${vip}, port: 80, protocol: ${protocols[i]}, mode: ${mode}, scheduler: rr, reals: { rs1: 1, rs2: 1 }${hasHealthCheck(name) ? `, health: ${HEALTH_CHECK}` : ''} }`;
     const announcement = `uplink: { on: [${this.#front.segment}], hello: 1s, dead: 4s, throttle: 50ms, addresses: [${names.join(', ')}] }`;
     return {
       segments: this.#renderSegments(),
@@ -91,7 +176,8 @@ class TemplateBuilder {
       snat: this.#mode ? [] : [snat],
       vrrp: ha === 'vrrp' ? this.#renderInstances(this.#mode ? names.join(', ') : vip) : [],
       ospf: ha === 'ospf' ? [announcement] : [],
-      scenario: ha === 'none' ? [] : [...names.map((name) => `- contract: ${name}`), ...this.#renderFailover()],
+      scenario:
+        ha === 'none' ? [] : [...names.map((name) => `- contract: ${name}`), ...healthSteps, ...this.#renderFailover()],
     };
   }
 

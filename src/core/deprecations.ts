@@ -73,12 +73,6 @@ export const DEPRECATIONS = {
     },
   ],
   lintComment: [{ title: 'Comments that suppress a lint warning', names: { advice: 'lint_ignore' } }],
-  flag: [
-    { title: 'Test flags', paths: ['test'], names: { '--again': '--retries' } },
-    { title: 'Doctor flags', paths: ['doctor'], names: { '--again': '--refresh' } },
-    { title: 'Bisect flags', paths: ['bisect'], names: { '--in': '--repo' } },
-  ],
-  taskAction: [{ title: 'Actions of `lab task`', names: { look: 'preflight', sweep: 'cleanup' } }],
   checkId: [
     {
       title: 'Check IDs',

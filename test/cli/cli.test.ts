@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { runLab } from '../support/warm-lab.ts';
 
@@ -36,6 +36,42 @@ describe('lab', () => {
     ])
       expect(stdout).toContain(`  ${command}`);
     expect(stdout).toContain('$ lab up fnat-keepalived');
+    expect(stdout).toMatch(/^Run a lab:\n {2}up /m);
+    expect((await runLab(['help', 'test'])).stdout).toMatch(/^Output:\n {2}--verbose /m);
+  });
+
+  it('ls --bundled describes every bundled lab without an engine', async () => {
+    const { stdout } = await runLab(['ls', '--bundled', '--json'], NO_ENGINE);
+    const expected = readdirSync('labs').map((name) => ({ name, description: expect.stringMatching(/\w/) }));
+    expect(JSON.parse(stdout)).toEqual(expected);
+  });
+
+  it.each([
+    ['pair', [], /mode: dr.*health: .*vrrp:.*- health:/s],
+    ['proxy', ['--proxy'], /haproxy\.cfg/],
+  ])('init writes a %s without warnings, which needs no argument in its folder', async (name, flags, expected) => {
+    const cwd = join(folder, 'labs', name);
+    await runLab(['init', name, ...flags], { cwd: folder });
+    const text = readFileSync(join(cwd, 'lab.yaml'), 'utf8');
+    expect(text).toMatch(expected);
+    expect(text.split('\n')[0]).toBe(`# yaml-language-server: $schema=${resolve('lab.schema.json')}`);
+    expect(await runLab(['lint', '--strict'], { cwd })).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('valid'),
+    });
+    expect((await runLab(['graph'], { cwd })).stdout).toContain(`${name}: lab init`);
+  });
+
+  it('suggests the lab key for a keyword of keepalived.conf', async () => {
+    const file = join(folder, 'keyword.yaml');
+    writeFileSync(file, readFileSync('labs/dr-one-arm/lab.yaml', 'utf8').replace('scheduler:', 'lb_algo:'));
+    expect((await runLab(['validate', file])).stderr).toContain('unknown key "lb_algo"; did you mean "scheduler"?');
+  });
+
+  it('doctor says how to get an engine, and does not refer to itself', async () => {
+    const { code, stderr } = await runLab(['doctor'], { env: { DOCKER_HOST: 'unix:///nonexistent.sock' } });
+    expect([code, stderr]).toEqual([3, expect.stringContaining('to install one')]);
+    expect(stderr).not.toContain('lab doctor');
   });
 
   it.each([
@@ -83,7 +119,13 @@ describe('lab', () => {
       ['up', 'fnat-keepalived', '--recreat'],
       /unknown option '--recreat'[\s\S]*Did you mean --recreate\?/,
     ],
-    ['a missing argument', ['up'], /missing required argument 'lab'/],
+    ['a command of another tool', ['deploy'], /unknown command 'deploy'\n\(Did you mean up\?\)\n$/],
+    ['a missing argument', ['init'], /missing required argument 'name'\n\nUsage: lab init /],
+    ['too many arguments', ['fault', 'x', 'kill', 'lb1'], /too many arguments[\s\S]*\$ lab fault \S+ kill:lb1/],
+    ['up without a lab', ['up'], /no lab specified/],
+    ['cp without a node', ['cp', 'x', 'a', 'b'], /exactly one of the paths must be NODE:PATH/],
+    ['cp of a folder', ['cp', 'x', 'src', 'lb1:/tmp'], /cannot copy src: not a file/],
+    ['a proxy with a mode', ['init', 'x', '--proxy', '--mode', 'nat'], /--proxy can only be combined with --dir/],
     [
       'an unknown lab',
       ['validate', 'fnat-keepalivd'],
@@ -102,7 +144,7 @@ describe('lab', () => {
     expect(code).toBe(2);
   });
 
-  it.each(['', ' images', ' config', ' completion', ' report'])(
+  it.each(['', ' images', ' completion', ' report'])(
     'lab%s without a command prints help and exits with 2',
     async (group) => {
       const { code, stderr } = await runLab(group.split(' ').slice(1));

@@ -1,88 +1,91 @@
-import { Command, CommanderError, Option } from 'commander';
+import { Command, CommanderError } from 'commander';
 import packageJson from '../../../package.json' with { type: 'json' };
-import { describeAliasConflict, getAliases } from '../../core/deprecations.ts';
 import { EXIT_CODES, Failure } from '../../core/errors/failure.ts';
 import { toFileAccessFailure } from '../../core/util/safe-files.ts';
-import { warnDeprecated } from '../../report/terminal/deprecation-warnings.ts';
 import { hasOutputFailed, print, printError } from '../../report/terminal/print.ts';
-import { cliCommands } from './commands.ts';
+import { commandsByTask } from './commands.ts';
 import type { CliCommand } from './define-command.ts';
-import { applyUserSettings } from './user-settings.ts';
+
+/** What containerlab, Docker and kubectl call the commands of `lab`. */
+const FAMILIAR_NAMES = new Map([
+  ...['deploy', 'start', 'apply'].map((name) => [name, 'up'] as const),
+  ...['destroy', 'stop', 'rm'].map((name) => [name, 'down'] as const),
+  ...['list', 'ps'].map((name) => [name, 'ls'] as const),
+  ['status', 'inspect'],
+  ['ssh', 'shell'],
+]);
+/** How many of a command's examples follow a usage error. */
+const MAX_USAGE_EXAMPLES = 3;
 
 let exitCode = 0;
 
-function addExamples(command: Command, lines: readonly string[]): Command {
-  return command.addHelpText('after', `\nExamples:\n${lines.map((l) => `  $ ${l}`).join('\n')}`);
+function formatExamples(lines: readonly string[]): string {
+  return `\nExamples:\n${lines.map((line) => `  $ ${line}`).join('\n')}`;
 }
 
-function registerCommand(parent: Command, definition: CliCommand): void {
-  const command = parent
-    .command(definition.name)
-    .description(definition.summary)
-    .passThroughOptions(definition.passThrough);
+/** `path` is the command as it is typed, such as `lab images list`. */
+function configureCommand(command: Command, path: string, definition: CliCommand): void {
+  command.passThroughOptions(definition.passThrough);
   for (const { syntax, help } of Object.values(definition.arguments)) command.argument(syntax, help);
   for (const { option, required } of Object.values(definition.flags))
     command.addOption(required ? option.makeOptionMandatory() : option);
-  addDeprecatedFlags(command);
   const names = Object.keys(definition.arguments);
   command.action(async (...args: readonly unknown[]) => {
-    applyUserSettings();
     exitCode = await definition.run(Object.fromEntries(names.map((name, i) => [name, args[i]])), command.opts());
   });
   if (definition.notes.length > 0) command.addHelpText('after', `\n${definition.notes.join('\n')}`);
-  addExamples(command, definition.examples);
+  command.addHelpText('after', formatExamples(definition.examples));
+  const examples = formatExamples(definition.examples.slice(0, MAX_USAGE_EXAMPLES));
+  command.showHelpAfterError(
+    `\nUsage: ${path} ${command.usage()}\n${examples}\n\nRun \`${path} --help\` for all options`,
+  );
 }
 
-/** Accepts the old names of a command's flags without listing them in its help. */
-function addDeprecatedFlags(command: Command): void {
-  for (const [oldName, newName] of getAliases('flag', [command.name()])) {
-    const current = command.options.find((option) => option.long === newName);
-    if (!current) continue;
-    const alias = new Option(current.flags.replace(newName, oldName)).hideHelp();
-    if (current.parseArg) alias.argParser(current.parseArg);
-    command.addOption(alias).hook('preAction', () => {
-      const value: unknown = command.getOptionValue(alias.attributeName());
-      if (value === undefined) return;
-      if (command.getOptionValueSource(current.attributeName()) === 'cli')
-        command.error(`error: ${describeAliasConflict(oldName, newName)}`);
-      warnDeprecated(oldName, newName);
-      command.setOptionValue(current.attributeName(), value);
-    });
-  }
-}
-
-function createProgram(): Command {
+/** Loads only the command that `argv` selects. For the others, the help needs just the name and the summary. */
+async function createProgram(argv: readonly string[]): Promise<Command> {
+  const suggestion = FAMILIAR_NAMES.get(argv[0] ?? '');
   const lab = new Command('lab')
     .description(
       'Run real LVS clusters in containers: start them in seconds, verify them with packet captures, and measure failover.',
     )
     .version(packageJson.version)
+    .helpCommand(false)
     .enablePositionalOptions()
-    .showSuggestionAfterError(true)
+    .showSuggestionAfterError(suggestion === undefined)
+    .showHelpAfterError(suggestion ? `(Did you mean ${suggestion}?)` : 'Run `lab --help` for a list of commands')
     .exitOverride()
-    .configureOutput({ writeOut: print, writeErr: printError, outputError: () => undefined });
-  addExamples(lab, [
-    'lab up fnat-keepalived',
-    'lab exec fnat-keepalived client -- curl 192.168.100.254',
-    'lab test fnat-keepalived',
-    'lab down fnat-keepalived',
-  ]);
-
-  for (const entry of cliCommands) {
-    if ('run' in entry) registerCommand(lab, entry);
-    else {
-      const group = lab.command(entry.name).description(entry.summary);
-      for (const definition of entry.commands) registerCommand(group, definition);
+    .configureOutput({
+      writeOut: print,
+      writeErr: printError,
+      outputError: (text) => printError(text.replace(/^error: /, 'lab: ')),
+    })
+    .addHelpText(
+      'after',
+      formatExamples([
+        'lab up fnat-keepalived',
+        'lab exec fnat-keepalived client -- curl 192.168.100.254',
+        'lab test fnat-keepalived',
+        'lab down fnat-keepalived',
+      ]),
+    );
+  const selected = argv.find((word) => !word.startsWith('-'));
+  for (const [task, entries] of Object.entries(commandsByTask))
+    for (const entry of entries) {
+      const command = lab.command(entry.name).description(entry.summary).helpGroup(`${task}:`);
+      if (entry.name !== selected) continue;
+      if ('load' in entry) configureCommand(command, `lab ${entry.name}`, await entry.load());
+      else
+        for (const { name, summary, load } of entry.commands)
+          configureCommand(command.command(name).description(summary), `lab ${entry.name} ${name}`, await load());
     }
-  }
   return lab;
 }
 
 /** Runs `lab` with these arguments. Returns the exit code. */
 export async function main(argv: readonly string[]): Promise<number> {
-  const lab = createProgram();
+  const args = argv[0] === 'help' ? [...argv.slice(1), '--help'] : argv;
   try {
-    await lab.parseAsync(argv as string[], { from: 'user' });
+    await (await createProgram(args)).parseAsync(args, { from: 'user' });
     return exitCode || (hasOutputFailed() ? EXIT_CODES.environment : EXIT_CODES.ok);
   } catch (error) {
     return reportError(error);
@@ -90,14 +93,8 @@ export async function main(argv: readonly string[]): Promise<number> {
 }
 
 function reportError(error: unknown): number {
-  if (error instanceof CommanderError) {
-    if (error.exitCode === 0) return 0;
-    if (error.code === 'commander.help') return 2;
-    printError(
-      `${error.message.replace(/^error: /, 'lab: ')}\nRun \`lab --help\` for a list of commands, or \`lab COMMAND --help\` for usage`,
-    );
-    return 2;
-  }
+  // Commander has printed its message.
+  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_CODES.ok : EXIT_CODES.usage;
   const failure = error instanceof Failure ? error : toFileAccessFailure(error as NodeJS.ErrnoException);
   if (failure) {
     printError(`lab: ${failure.message}${failure.hint === undefined ? '' : `\n     ${failure.hint}`}`);

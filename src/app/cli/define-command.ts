@@ -210,6 +210,12 @@ export const commonFlags = {
   }),
 };
 
+/** Puts flags under a heading of their own in the help. */
+export function groupFlags<F extends Flags>(heading: string, flags: F): F {
+  for (const { option } of Object.values(flags)) option.helpGroup(`${heading}:`);
+  return flags;
+}
+
 /** A positional argument. `T` is the type of its parsed value. */
 export class Argument<T> {
   readonly syntax: string;
@@ -247,6 +253,21 @@ export function variadicArgument(
   return new Argument(syntax, help, completes);
 }
 
+/** Arguments shared by several commands. Without one, a command uses the lab in the current folder: see current-lab.ts. */
+export const commonArguments = {
+  lab: optionalArgument(
+    '[lab]',
+    'Lab name (a folder in labs/), lab file, or name of a running lab (default: ./lab.yaml)',
+    'lab or running lab',
+  ),
+  runningLab: optionalArgument('[lab]', 'Name of a running lab (default: that of ./lab.yaml)', 'running lab'),
+  labOrFiles: variadicArgument(
+    '[lab...]',
+    'Lab name (a folder in labs/), lab file, or the configuration files of one cluster (default: ./lab.yaml)',
+    'lab',
+  ),
+};
+
 type Flags = Readonly<Record<string, Flag<unknown>>>;
 type Arguments = Readonly<Record<string, Argument<unknown>>>;
 
@@ -257,10 +278,8 @@ type ParsedValues<T extends Readonly<Record<string, { readonly valueType: unknow
   readonly [K in keyof T as undefined extends T[K]['valueType'] ? K : never]?: Exclude<T[K]['valueType'], undefined>;
 };
 
-/** A `lab` subcommand. */
+/** A `lab` subcommand. commands.ts has its name and summary. */
 export interface CliCommand {
-  readonly name: string;
-  readonly summary: string;
   readonly arguments: Arguments;
   readonly flags: Flags;
   /** Pass all trailing words to the last argument, even those that look like flags. */
@@ -268,17 +287,12 @@ export interface CliCommand {
   /** Help text shown below the flags. */
   readonly notes: readonly string[];
   readonly examples: readonly string[];
-  /**
-   * Runs the command and returns the exit code. Implementations are imported lazily, so that `--help` does not load the
-   * engine client.
-   */
+  /** Runs the command and returns the exit code. */
   run(args: Readonly<Record<string, unknown>>, options: Readonly<Record<string, unknown>>): Promise<number>;
 }
 
 /** Defines a command whose `run` receives typed argument and flag values. */
 export function defineCommand<A extends Arguments, F extends Flags>(definition: {
-  readonly name: string;
-  readonly summary: string;
   readonly arguments: A;
   readonly flags: F;
   readonly passThrough?: boolean;

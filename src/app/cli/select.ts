@@ -8,7 +8,6 @@ import { type LastRun, readLastRuns, toLastRuns } from '../../report/last-runs.t
 import { readReports } from '../../report/read.ts';
 import type { ShardManifest } from '../../report/shard-file.ts';
 import { type Shard, splitIntoShards } from '../../report/shards.ts';
-import { warnDeprecatedInPattern } from '../../report/terminal/deprecation-warnings.ts';
 import { printError } from '../../report/terminal/print.ts';
 import { groupReportsByLab } from '../../verify/results/history.ts';
 import { grepLab } from '../../verify/scenario/grep.ts';
@@ -72,7 +71,6 @@ export function selectTestTargets(
   failed: readonly LastRun[] | undefined,
 ): { readonly targets: readonly TestTarget[]; readonly sharding?: ShardManifest } {
   const { grep, shard } = selection;
-  if (grep) warnDeprecatedInPattern(grep);
   if (selection.durations !== undefined && !shard && selection.on === undefined)
     throw new Failure('durations-without-shard', {});
   if (!grep && !shard && !failed) return { targets };

@@ -1,4 +1,3 @@
-import { didYouMean } from '../text/suggest.ts';
 import { environmentError, type FailureDescription, usageError } from './failure-kinds.ts';
 
 /** The lab and node that a container belongs to. */
@@ -35,7 +34,7 @@ function getConnectionHint(code: string, socketGroup: string | undefined): strin
     : `the socket belongs to the group ${socketGroup}; join it with \`sudo usermod -aG ${socketGroup} $USER\` and log in again`;
 }
 
-/** The messages about the machine, its container engine, images and settings. */
+/** The messages about the machine, its container engine and images. */
 export const ENGINE_FAILURE_MESSAGES = {
   'link-setup-failed': (details: { output: string }) =>
     environmentError(`cannot create the lab's links: ${details.output}`, DOCTOR_HINT),
@@ -164,15 +163,6 @@ export const ENGINE_FAILURE_MESSAGES = {
       'create the file with `lab images save FILE`, using the same version of lvslab',
     ),
   'no-images': () => environmentError('no lvslab images found in the engine', 'run `lab images build` to build them'),
-  'config-file': (details: { file: string; reason: string }) =>
-    usageError(`cannot use the settings in ${details.file}: ${details.reason}`, 'fix or remove the file'),
-  'no-setting': (details: { given: string; names: readonly string[] }) =>
-    usageError(
-      `unknown setting "${details.given}"${didYouMean(details.given, details.names)}`,
-      `settings: ${details.names.join(', ')}`,
-    ),
-  'empty-setting': (details: { name: string }) =>
-    usageError(`${details.name} needs a value`, `run \`lab config unset ${details.name}\` to remove the setting`),
   'no-base-image': () =>
     environmentError(
       'cannot pull the base image, and cannot build it because mmdebstrap is not installed',

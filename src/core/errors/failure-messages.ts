@@ -20,7 +20,7 @@ const FAILURE_MESSAGES = {
     details.localPath === undefined
       ? usageError(
           `unknown lab "${details.name}"${didYouMean(details.name, details.labs)}`,
-          `available labs: ${details.labs.join(', ') || 'none'}`,
+          'specify a lab in labs/, a lab file or existing configuration files; `lab ls --bundled` lists the bundled labs',
         )
       : usageError(
           `lab "${details.name}" not found in labs/; did you mean ${details.localPath}?`,
@@ -33,10 +33,10 @@ const FAILURE_MESSAGES = {
       `expected one lab, or the files of one, but got ${details.lab} and ${details.other}`,
       'check that every file exists',
     ),
-  'no-lab-specified': (details: { command: 'test' | 'down' }) =>
+  'no-lab-specified': () =>
     usageError(
-      'no lab specified',
-      `use \`lab ${details.command} NAME\` or \`lab ${details.command} --all\`${details.command === 'down' ? '; `lab ls` lists running labs' : ''}`,
+      'no lab specified, and the current folder has no lab.yaml that names one',
+      '`lab ls` lists running labs, `lab ls --bundled` those that come with lvslab, and `lab init NAME` creates one',
     ),
   'all-with-lab-names': () => usageError('--all and --bundled cannot be combined with lab names'),
   'no-project-labs': (details: { folder: string }) =>
@@ -85,8 +85,6 @@ const FAILURE_MESSAGES = {
   'duplicate-lab': (details: { lab: string }) => usageError(`lab "${details.lab}" is specified twice`),
   'conflicting-formats': () => usageError('--svg and --mermaid cannot be used together'),
   'incompatible-options': (details: { reason: string }) => usageError(`incompatible options: ${details.reason}`),
-  'bad-setting': (details: { name: string; reason: string }) =>
-    usageError(`cannot set ${details.name}: ${details.reason}`),
   disposed: (details: { lab: string }) =>
     usageError(`the Lab object for "${details.lab}" has been disposed`, 'get a new one with Lab.up or Lab.running'),
   'no-command': (details: { node: string }) =>
@@ -282,6 +280,8 @@ const FAILURE_MESSAGES = {
       '--watch tests a single lab on this engine',
       'name one lab, without --on, --matrix, --shard, --json or --driver both',
     ),
+  'cannot-copy': (details: { path: string; reason: string }) =>
+    usageError(`cannot copy ${details.path}: ${details.reason}`),
   'invalid-load': (details: { reason: string }) => usageError(details.reason),
   'external-file-changed': (details: { path: string }) =>
     usageError(

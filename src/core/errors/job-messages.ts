@@ -68,7 +68,7 @@ export const JOB_FAILURE_MESSAGES = {
   'kubernetes-needs-registry': () =>
     usageError(
       'pods pull their images from a registry, but none is configured',
-      'set LAB_REGISTRY or run `lab config set registry HOST`, then run `lab images push`',
+      'set LAB_REGISTRY, then run `lab images push`',
     ),
   'image-not-pushed-for-tasks': (details: { image: string; registry: string }) =>
     usageError(

@@ -60,7 +60,7 @@ export type BondMode = (typeof BOND_MODES)[number];
 export const MODES = ['nat', 'fnat', 'dr', 'tun'] as const;
 export type Mode = (typeof MODES)[number];
 /** The default mode of `lab init`. */
-export const DEFAULT_MODE: Mode = 'fnat';
+export const DEFAULT_MODE: Mode = 'dr';
 
 /** Transports of a service. */
 export const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const;

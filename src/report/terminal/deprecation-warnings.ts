@@ -1,5 +1,5 @@
 import type { Diagnostic } from '../../config/diagnostic.ts';
-import { type DeprecationKind, describeDeprecation, getAliases } from '../../core/deprecations.ts';
+import { describeDeprecation } from '../../core/deprecations.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { printError } from './print.ts';
 
@@ -20,17 +20,4 @@ export function warnDeprecatedInFile(deprecations: readonly Diagnostic[]): void 
     const position = location ? `${file}:${location.line}:${location.column}` : file;
     printError(escapeToSingleLine(`warning: ${position} ${message}`));
   }
-}
-
-/** Returns the current form of a name from the command line, with a warning if it is deprecated. */
-export function resolveDeprecatedName(kind: DeprecationKind, name: string): string {
-  const newName = getAliases(kind).get(name);
-  if (newName !== undefined) warnDeprecated(name, newName);
-  return newName ?? name;
-}
-
-/** Warns about each deprecated check ID that a `--grep` pattern contains literally. */
-export function warnDeprecatedInPattern(pattern: RegExp): void {
-  const text = pattern.source.replaceAll('\\', '').toLowerCase();
-  for (const [oldId, newId] of getAliases('checkId')) if (text.includes(oldId)) warnDeprecated(oldId, newId);
 }

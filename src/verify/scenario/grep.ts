@@ -1,4 +1,3 @@
-import { getOldNames } from '../../core/deprecations.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
@@ -9,9 +8,7 @@ import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 export function grepLab(lab: Lab, pattern: RegExp, name = lab.name): Lab | undefined {
   const scenario = lab.scenario.filter((step) => {
     const title = `${name} ${getStepHandler(step).title(lab, step)}`;
-    const checks = declareStepChecks(lab, step).flatMap(({ id, subject }) =>
-      [id, ...getOldNames('checkId', id)].map((alias) => `${title} ${alias} ${subject}`),
-    );
+    const checks = declareStepChecks(lab, step).map(({ id, subject }) => `${title} ${id} ${subject}`);
     return [title, ...checks].some((text) => pattern.test(text));
   });
   return scenario.length > 0 ? { ...lab, scenario } : undefined;

@@ -35,6 +35,8 @@ beforeAll(async () => {
       arm,
       '--family',
       family,
+      '--ha',
+      'none',
       '--protocol',
       'both',
       '--dir',

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
@@ -112,6 +112,15 @@ describe('a running lab', () => {
     await runLabOk(['up', path]);
     // From here on the lab runs without its file, and commands run from another folder.
     rmSync(dirname(path), { recursive: true });
+  });
+
+  it('copies a file into a guest and back, and keeps the destination if the source is missing', async () => {
+    const [original, copy] = [join(folder, 'original'), join(folder, 'copy')];
+    writeFileSync(original, randomBytes(300_000));
+    await runLabOk(['cp', 'slice', original, 'lb1:/tmp']);
+    await runLabOk(['cp', 'slice', 'lb1:/tmp/original', copy]);
+    expect((await runLab(['cp', 'slice', 'lb1:/tmp/missing', copy])).code).toBe(2);
+    expect(readFileSync(copy).equals(readFileSync(original))).toBe(true);
   });
 
   it('maps guest stubs below the randomized stack range of the host (images/node/src/preload/umlstub.c)', async () => {

@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { cliCommands } from '../../../src/app/cli/commands.ts';
-import type { CliCommand } from '../../../src/app/cli/define-command.ts';
 
-const ALL_COMMANDS: readonly CliCommand[] = cliCommands.flatMap((entry) => ('run' in entry ? [entry] : entry.commands));
+const ALL_COMMANDS = await Promise.all(
+  cliCommands
+    .flatMap((entry) => ('load' in entry ? [entry] : entry.commands))
+    .map(async (entry) => ({ ...entry, ...(await entry.load()) })),
+);
 
 describe.each(ALL_COMMANDS)('command $name', (command) => {
   it('declares each flag under its parsed option name', () => {
@@ -23,6 +26,6 @@ describe.each(ALL_COMMANDS)('command $name', (command) => {
       expect(text).not.toBe('');
     expect(command.examples.length).toBeGreaterThan(0);
     for (const example of command.examples)
-      expect(example).toMatch(new RegExp(`^lab (images |report |config |completion )?${command.name}\\b`));
+      expect(example).toMatch(new RegExp(`^lab (images |report |completion )?${command.name}\\b`));
   });
 });

@@ -7,39 +7,39 @@ import {
   completeNodeCommand,
   completeServices,
 } from '../../../src/app/cli/completion/complete-values.ts';
-import type { CliCommand } from '../../../src/app/cli/define-command.ts';
 import { faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { fnatLab, proxyPairLab } from '../../support/lab-fixtures.ts';
 
 const completionFor = (...argv: string[]) => findCompletionTarget(argv, cliCommands);
-const suggestionsFor = (...argv: string[]) => {
-  const completion = completionFor(...argv);
+const suggestionsFor = async (...argv: string[]) => {
+  const completion = await completionFor(...argv);
   return completion.kind === 'static' ? completion.words.map((w) => w.word) : [];
 };
 
 describe('command-line completion', () => {
-  it('suggests each command once', () => {
-    expect(suggestionsFor('')).toEqual(cliCommands.map((v) => v.name));
-    expect(suggestionsFor('report', '')).toEqual(['merge', 'open', 'replay']);
-    expect(new Set(suggestionsFor(''))).toHaveProperty('size', cliCommands.length);
+  it('suggests each command once', async () => {
+    expect(await suggestionsFor('')).toEqual(cliCommands.map((v) => v.name));
+    expect(await suggestionsFor('report', '')).toEqual(['merge', 'open', 'replay']);
+    expect(new Set(await suggestionsFor(''))).toHaveProperty('size', cliCommands.length);
   });
 
-  const leafCommands: readonly { readonly path: string[]; readonly command: CliCommand }[] = cliCommands.flatMap(
-    (entry) =>
-      'run' in entry
-        ? [{ path: [entry.name], command: entry }]
-        : entry.commands.map((command) => ({ path: [entry.name, command.name], command })),
+  const leafCommands = cliCommands.flatMap((entry) =>
+    'load' in entry
+      ? [{ path: [entry.name], load: entry.load }]
+      : entry.commands.map(({ name, load }) => ({ path: [entry.name, name], load })),
   );
-  it.each(leafCommands)('suggests each declared flag of `lab $path` once', ({ path, command }) => {
+  it.each(leafCommands)('suggests each declared flag of `lab $path` once', async ({ path, load }) => {
+    const command = await load();
     const flags = Object.values(command.flags).map((f) => f.option.long);
-    expect(suggestionsFor(...path, '-')).toEqual([...flags, '--help']);
+    expect(await suggestionsFor(...path, '-')).toEqual([...flags, '--help']);
     for (const flag of flags) {
       const { option, completes } = Object.values(command.flags).find((f) => f.option.long === flag) ?? expect.fail();
       // The value of a flag has a declared kind, has fixed choices, or is free-form.
-      if (option.argChoices) expect(suggestionsFor(...path, flag ?? '', '')).toEqual(option.argChoices);
-      else if (option.required) expect(completionFor(...path, flag ?? '', '')).toMatchObject({ source: completes });
-      else expect(suggestionsFor(...path, flag ?? '', '-')).not.toContain(flag);
+      if (option.argChoices) expect(await suggestionsFor(...path, flag ?? '', '')).toEqual(option.argChoices);
+      else if (option.required)
+        expect(await completionFor(...path, flag ?? '', '')).toMatchObject({ source: completes });
+      else expect(await suggestionsFor(...path, flag ?? '', '-')).not.toContain(flag);
     }
   });
 
@@ -53,14 +53,14 @@ describe('command-line completion', () => {
     [['measure', 'x', '--clients', 'one', ''], { source: 'client', positionals: ['x'] }],
     [['test', '-j', '2', 'x', ''], { source: 'lab or running lab', positionals: ['x'] }],
     [['test', '--report', ''], { source: 'folder' }],
-  ] as const)('derives the argument kind for %j from the command definition', (argv, expected) => {
-    expect(completionFor(...argv)).toMatchObject({ kind: 'dynamic', ...expected });
+  ] as const)('derives the argument kind for %j from the command definition', async (argv, expected) => {
+    expect(await completionFor(...argv)).toMatchObject({ kind: 'dynamic', ...expected });
   });
 
-  it('suggests nothing after an unknown command, and no flags inside a node command', () => {
-    expect(suggestionsFor('nope', '')).toEqual([]);
-    expect(suggestionsFor('report', 'nope', '')).toEqual([]);
-    expect(completionFor('exec', 'x', 'lb1', '-')).toMatchObject({ source: 'command' });
+  it('suggests nothing after an unknown command, and no flags inside a node command', async () => {
+    expect(await suggestionsFor('nope', '')).toEqual([]);
+    expect(await suggestionsFor('report', 'nope', '')).toEqual([]);
+    expect(await completionFor('exec', 'x', 'lb1', '-')).toMatchObject({ source: 'command' });
   });
 });
 

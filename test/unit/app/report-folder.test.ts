@@ -113,3 +113,10 @@ describe('saved reports', () => {
     expect([running, justEnded, killed].map(existsSync)).toEqual([true, true, false]);
   });
 });
+
+it('names the report folder if it is full', async () => {
+  const work = () => writeFileSync('/dev/full', 'x');
+  await expect(withReportFolder('no-such-folder', () => undefined, work)).rejects.toThrow(
+    'the report folder no-such-folder is full',
+  );
+});

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { stringify } from 'yaml';
 import { main } from '../../../src/app/cli/cli.ts';
-import { cliCommands } from '../../../src/app/cli/commands.ts';
 import { Lab } from '../../../src/app/library/index.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import {
@@ -20,7 +19,7 @@ import { readReports } from '../../../src/report/read.ts';
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-deprecations-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-function listCases(kind: 'labKey' | 'labValue' | 'lintRule' | 'flag' | 'reportKey' | 'eventKey') {
+function listCases(kind: 'labKey' | 'labValue' | 'lintRule' | 'reportKey' | 'eventKey') {
   return DEPRECATIONS[kind].flatMap(({ paths, names }) =>
     paths.flatMap((path) =>
       Object.entries(names).map(([oldName, newName]) => [path, oldName, String(newName)] as const),
@@ -118,37 +117,6 @@ services:
 });
 
 describe('deprecated arguments', () => {
-  it.each(listCases('flag'))('lab %s %s is read as %s', async (name, oldName, newName) => {
-    const definition = cliCommands.find((v) => v.name === name);
-    if (!definition || !('run' in definition)) throw new Error(`no command ${name}`);
-    const run = vi.spyOn(definition, 'run').mockResolvedValue(0);
-    const required = name === 'bisect' ? ['x', 'make', '--check=up', '--good=a', '--bad=b'] : [];
-    const value = name === 'doctor' ? [] : ['2'];
-    await runCli(name, ...required, newName, ...value);
-    const options = run.mock.lastCall?.[1] ?? {};
-    expect(options).toHaveProperty(newName.slice(2));
-    expect((await runCli(name, ...required, oldName, ...value)).stderr).toBe(
-      `warning: ${describeDeprecation(oldName, newName)}`,
-    );
-    expect(run.mock.lastCall?.[1]).toMatchObject(options);
-    expect(await runCli(name, ...required, oldName, ...value, newName, ...value)).toMatchObject({
-      code: 2,
-      stderr: expect.stringContaining(describeAliasConflict(oldName, newName)),
-    });
-    run.mockRestore();
-  });
-
-  it.each([...getAliases('taskAction')])('lab task %s is read as %s', async (oldName, newName) => {
-    const { stderr } = await runCli('task', newName);
-    expect((await runCli('task', oldName)).stderr).toBe(`warning: ${describeDeprecation(oldName, newName)}\n${stderr}`);
-  });
-
-  it('selects steps by an old check ID', async () => {
-    const { stdout, stderr } = await runCli('test', 'dr-one-arm', '--on', 'array', '--grep', 'wire\\.twice');
-    expect(stderr).toContain('"wire.twice" is deprecated');
-    expect(JSON.parse(stdout)).toHaveProperty('tasks.length', 1);
-  });
-
   it('warns about the library option `start`, and rejects it next to its replacement', async () => {
     const { stderr } = await captureOutput(() => expect(Lab.running('not-running', { start: 1 })).rejects.toThrow());
     expect(stderr).toBe(`warning: ${describeDeprecation('start', 'startTimeoutMs')}`);
@@ -190,7 +158,6 @@ it('lists every alias in docs/deprecations.md', async () => {
   await expect(`# Deprecated names
 
 These names still work, but print a warning on stderr. Setting both a name and its replacement is an error.
-Old check IDs are accepted by \`lab test --grep\`, \`lab bisect --check\` and \`lab docs\`.
 Reports from earlier versions are converted silently when they are read. New reports use only the new names.
 
 This page is generated from the alias table: \`npx vitest run deprecations -u\`.

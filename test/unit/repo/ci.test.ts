@@ -41,7 +41,7 @@ describe('action.yml', () => {
     }
     for (const [, name = ''] of text.matchAll(/inputs\.([a-z-]+)/g)) expect(action.inputs).toHaveProperty(name);
     const scripts = action.runs.steps.filter((step) => step.run !== undefined);
-    expect(scripts.map((step) => step.shell)).toEqual(['bash', 'bash']);
+    expect(scripts.map((step) => step.shell)).toEqual(['bash', 'bash', 'bash']);
     for (const { run } of scripts) expect(run).not.toContain('${{');
   });
 
@@ -99,8 +99,10 @@ const jobSchema = z.strictObject({
 
 describe('docs/ci.md', () => {
   it('has valid YAML recipes that shard consistently', () => {
-    expect(recipes).toHaveLength(3);
-    const [github, gitlab] = recipes.map((recipe) => parse(recipe));
+    expect(recipes).toHaveLength(4);
+    const [oneJob, github, gitlab] = recipes.map((recipe) => parse(recipe));
+    expect(Object.keys(oneJob.jobs)).toEqual(['test']);
+    for (const name of Object.keys(oneJob.jobs.test.steps[1].with)) expect(action.inputs).toHaveProperty(name);
     expect(github.jobs.test.strategy.matrix.shard).toEqual([1, 2, 3, 4]);
     const inputs = github.jobs.test.steps[1].with;
     for (const name of Object.keys(inputs)) expect(action.inputs).toHaveProperty(name);
@@ -110,7 +112,7 @@ describe('docs/ci.md', () => {
   });
 
   it('has a Kubernetes Job that runs each shard exactly once', () => {
-    const { spec } = jobSchema.parse(parse(recipes[2] ?? ''));
+    const { spec } = jobSchema.parse(parse(recipes[3] ?? ''));
     const pod = spec.template.spec;
     const [test] = pod.containers;
     const volumes = pod.volumes.map((v) => v.name);

@@ -7,17 +7,53 @@ import type { Lab } from '../../../core/model/lab.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { findClosestMatch } from '../../../core/text/suggest.ts';
 import { getCustomImageTags, usesCustomBuild } from '../../../deploy/kernels/choose-kernels.ts';
-import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
 import { print } from '../../../report/terminal/print.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
 import { declareStepChecks } from '../../../verify/steps/plan.ts';
 import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
+import {
+  booleanFlag,
+  commonFlags,
+  defineCommand,
+  requiredArgument,
+  requiredFlag,
+  stringFlag,
+  variadicArgument,
+} from '../define-command.ts';
 import { GitRepository, parseBisectOutcome } from '../git.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { findLab } from './test-options.ts';
 
-export interface BisectOptions extends LabOptions {
+export const bisectCommand = defineCommand({
+  arguments: {
+    lab: requiredArgument('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab'),
+    command: variadicArgument('<command...>', 'Command that builds the program (after --)', 'command'),
+  },
+  flags: {
+    check: requiredFlag('--check <id>', 'ID of the check to bisect, or `up` to test whether the lab starts'),
+    good: requiredFlag('--good <revision>', 'Commit at which the check passes'),
+    bad: requiredFlag('--bad <revision>', 'Later commit at which the check fails'),
+    repo: stringFlag('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
+    firstParent: booleanFlag('--first-parent', 'Follow only the first parent of merge commits'),
+    ...commonFlags.lab(),
+    allowOutside: commonFlags.allowOutside(),
+    timeout: commonFlags.timeout(),
+  },
+  notes: [
+    'The build command runs in the repository once per commit. A commit is skipped if the build fails or the check neither',
+    'passes nor fails. The repository must have no uncommitted changes. Changes that a build makes to tracked files are',
+    'discarded, and the original checkout is restored at the end. If interrupted, the last line shows how to resume.',
+    'Exit codes: 0 commit found; 2 usage error; 3 commit not found; 130 interrupted.',
+  ],
+  examples: [
+    'lab bisect vrrp --check failover.outage --good v2.2.8 --bad master --repo ~/keepalived --keepalived ~/keepalived/bin/keepalived -- make -j4',
+    'lab bisect fnat-two-arm --driver dpvs --check fnat.toa --good v1.9.8 --bad master --repo ~/dpvs --dpvs ~/dpvs/bin -- make all install',
+  ],
+  run: ({ lab, command }, options) => runBisect(lab, command, options),
+});
+
+interface BisectOptions extends LabOptions {
   readonly check: string;
   readonly good: string;
   readonly bad: string;
@@ -50,8 +86,7 @@ const STARTUP_CHECK = 'up';
  * `lab bisect`: uses `git bisect` to find the first commit at which a check fails. Each commit is built with the user's
  * command and tested with the lab. Returns 3 if no commit is found.
  */
-export async function runBisect(argument: string, command: readonly string[], flags: BisectOptions): Promise<number> {
-  const options = { ...flags, check: resolveDeprecatedName('checkId', flags.check) };
+async function runBisect(argument: string, command: readonly string[], options: BisectOptions): Promise<number> {
   const lab = truncateScenario(loadLab(argument, options), options.check); // report lab file errors first
   if (!usesCustomBuild(lab)) throw new Failure('bisect-build-unused', { lab: lab.name });
   const repository = new GitRepository(resolve(options.repo ?? '.'));

@@ -6,13 +6,37 @@ import { createSanitizedStream } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import { buildTcpdumpCommand } from '../../library/capture-command.ts';
+import { countFlag, defineCommand, requiredArgument, stringFlag, variadicArgument } from '../define-command.ts';
 import { execAttached } from './exec.ts';
+
+export const captureCommand = defineCommand({
+  arguments: {
+    lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
+    where: requiredArgument(
+      '<where>',
+      'Node, segment, or NODE:DEVICE (DEVICE is an interface, a segment, tunl0, bond1, ...)',
+      'capture-point',
+    ),
+    filter: variadicArgument('[filter...]', 'Filter expression in tcpdump syntax (default: all packets)'),
+  },
+  flags: {
+    write: stringFlag('-w, --write <file>', 'Write pcap to a file (- for stdout)', 'file'),
+    count: countFlag('-c, --count <n>', 'Stop after n packets'),
+  },
+  passThrough: true,
+  examples: [
+    'lab capture fnat-keepalived lb1:eth0 vrrp',
+    'lab capture -w - tun-one-arm lan | wireshark -k -i -',
+    'lab capture -w rs1.pcap -c 100 tun-one-arm rs1:tunl0 tcp port 80',
+  ],
+  run: (args, options) => runCapture(args.lab, args.where, args.filter, options),
+});
 
 /**
  * `lab capture`: captures packets on a node or segment, as text or pcap. Interfaces and segments are captured from the
  * fabric; other devices (tunl0, bond1, any) are captured inside the node. Returns tcpdump's exit code.
  */
-export async function runCapture(
+async function runCapture(
   name: string,
   location: string,
   filter: readonly string[],

@@ -11,10 +11,41 @@ import {
 } from '../../../report/checklist.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { loadLab } from '../../library/load-lab.ts';
+import {
+  booleanFlag,
+  commonFlags,
+  defineCommand,
+  positiveIntegerFlag,
+  stringFlag,
+  stringListFlag,
+} from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { INTERRUPTED, withSession } from '../session.ts';
 import { testAll } from './test-many.ts';
 import { createStopCondition, type TestCommandOptions } from './test-options.ts';
+
+export const checklistCommand = defineCommand({
+  arguments: {},
+  flags: {
+    dpvs: commonFlags.dpvs(),
+    items: stringListFlag('--items <id...>', 'Run only the labs that cover these items'),
+    virtio: booleanFlag('--virtio', 'Also run the labs that need a virtual machine, such as those for KNI'),
+    jobs: positiveIntegerFlag(
+      '-j, --jobs <n>',
+      'Number of labs to test in parallel (default: based on CPUs and memory)',
+    ),
+    report: stringFlag('--report <dir>', 'Save the report and captures of each lab in this folder', 'folder'),
+    json: commonFlags.json(),
+    timeout: commonFlags.timeout(),
+  },
+  notes: ['Exit codes: 0 no item failed; 1 an item failed; 3 an item was inconclusive, or none could be tested.'],
+  examples: [
+    'lab checklist --dpvs ~/dpvs/bin',
+    'lab checklist --virtio --report checklist',
+    'lab checklist --items synproxy denied',
+  ],
+  run: (_, options) => runChecklist(options),
+});
 
 interface ChecklistOptions extends Pick<TestCommandOptions, 'dpvs' | 'jobs' | 'report' | 'json' | 'timeout'> {
   readonly items?: readonly string[];
@@ -22,7 +53,7 @@ interface ChecklistOptions extends Pick<TestCommandOptions, 'dpvs' | 'jobs' | 'r
 }
 
 /** `lab checklist`: tests the labs that cover DPVS's release checklist, and reports by item. */
-export async function runChecklist({ items: ids, virtio, ...options }: ChecklistOptions): Promise<number> {
+async function runChecklist({ items: ids, virtio, ...options }: ChecklistOptions): Promise<number> {
   const allIds = readChecklistItems().map(({ id }) => id);
   const unknown = ids?.find((id) => !allIds.includes(id));
   if (unknown !== undefined)

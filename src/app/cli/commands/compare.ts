@@ -14,12 +14,27 @@ import { readReports } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { PROBE_INTERVAL_MS } from '../../../verify/recording/probe-sample.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
+import { commonFlags, defineCommand, requiredArgument } from '../define-command.ts';
+
+export const compareCommand = defineCommand({
+  arguments: {
+    before: requiredArgument(
+      '<before>',
+      'Baseline: a report folder (`lab test --report`, `lab measure --report`) or saved `--json` output',
+      'file',
+    ),
+    after: requiredArgument('<after>', 'Report folder or saved `--json` output to compare with the baseline', 'file'),
+  },
+  flags: { json: commonFlags.json() },
+  examples: ['lab compare ./before ./after', 'lab compare ./keepalived-2.2.7 ./keepalived-2.3.3 --json'],
+  run: ({ before, after }, options) => runCompare(before, after, options),
+});
 
 /**
  * `lab compare`: shows the verdicts and metrics that differ between two sets of reports. Returns 1 if anything
  * regressed. Does not need an engine.
  */
-export async function runCompare(before: string, after: string, options: { readonly json?: boolean }): Promise<number> {
+async function runCompare(before: string, after: string, options: { readonly json?: boolean }): Promise<number> {
   const beforeReports = readReports(before);
   const afterReports = readReports(after);
   const comparison = compareReports(beforeReports, afterReports, PROBE_INTERVAL_MS);

@@ -4,12 +4,35 @@ import { basename, dirname, join } from 'node:path';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { print, printRaw } from '../../../report/terminal/print.ts';
 import { type CompletionShell, completionScripts, SHELLS } from '../completion/completion-scripts.ts';
+import { booleanFlag, type CliCommand, choiceFlag, defineCommand } from '../define-command.ts';
 
-/** `lab completion bash`, `zsh`, `fish`: prints the script. */
-export async function printCompletionScript(shell: CompletionShell): Promise<number> {
-  printRaw(completionScripts[shell]);
-  return EXIT_CODES.ok;
+/** `lab completion bash`, `zsh` and `fish`. */
+export function defineScriptCommand(shell: CompletionShell): CliCommand {
+  const path = {
+    bash: '/etc/bash_completion.d/lab',
+    zsh: '/usr/local/share/zsh/site-functions/_lab',
+    fish: '~/.config/fish/completions/lab.fish',
+  }[shell];
+  return defineCommand({
+    arguments: {},
+    flags: {},
+    examples: [`lab completion ${shell} > ${path}`],
+    run: async () => {
+      printRaw(completionScripts[shell]);
+      return EXIT_CODES.ok;
+    },
+  });
 }
+
+export const completionInstallCommand = defineCommand({
+  arguments: {},
+  flags: {
+    shell: choiceFlag('--shell <shell>', 'Shell to install completion for (default: $SHELL)', SHELLS),
+    uninstall: booleanFlag('--uninstall', 'Remove the installed completion'),
+  },
+  examples: ['lab completion install', 'lab completion install --shell zsh', 'lab completion install --uninstall'],
+  run: (_, options) => installCompletion(options),
+});
 
 const BEGIN_MARKER = '# lab completion: begin';
 const END_MARKER = '# lab completion: end';
@@ -30,7 +53,7 @@ function getInstallPaths(shell: CompletionShell): InstallPaths {
 }
 
 /** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
-export async function installCompletion(options: {
+async function installCompletion(options: {
   readonly shell?: CompletionShell;
   readonly uninstall?: boolean;
 }): Promise<number> {

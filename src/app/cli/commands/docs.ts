@@ -6,15 +6,28 @@ import { join } from 'node:path';
 import sirv from 'sirv';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { PACKAGE_ROOT } from '../../../core/util/package-root.ts';
-import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
 import { isTerminal, print } from '../../../report/terminal/print.ts';
 import { openBrowser } from '../browser.ts';
+import { countFlag, defineCommand, negatedFlag, optionalArgument } from '../define-command.ts';
+
+export const docsCommand = defineCommand({
+  arguments: {
+    topic: optionalArgument('[topic]', 'Page, mode, scheduler, fault, check, command, lab or lint rule', 'none'),
+  },
+  flags: {
+    port: countFlag('--port <n>', 'Port to listen on (default: any free port)', 65_535),
+    open: negatedFlag('--no-open', 'Print the URL without opening a browser'),
+  },
+  notes: ['The manual works offline. It is served on the loopback address until you press Ctrl-C.'],
+  examples: ['lab docs', 'lab docs dr', 'lab docs kill', 'lab docs failover.outage'],
+  run: ({ topic }, options) => runDocs(topic, options),
+});
 
 /** The manual, as built by scripts/docs.mjs. */
 const SITE_DIR = join(PACKAGE_ROOT, 'site');
 
 /** `lab docs`: serves the manual until interrupted. Its scripts and its search do not work from `file:` URLs. */
-export async function runDocs(
+async function runDocs(
   word: string | undefined,
   { port = 0, open }: { readonly port?: number; readonly open: boolean },
 ): Promise<number> {
@@ -38,7 +51,7 @@ function findTopic(word: string): string {
   const file = join(SITE_DIR, 'topics.json');
   if (!existsSync(file)) throw new Failure('no-manual', { folder: SITE_DIR });
   const topics = new Map<string, string>(Object.entries(JSON.parse(readFileSync(file, 'utf8'))));
-  const path = topics.get(resolveDeprecatedName('checkId', word.toLowerCase()));
+  const path = topics.get(word.toLowerCase());
   if (path === undefined) throw new Failure('no-docs-page', { page: word, pages: [...topics.keys()] });
   return path;
 }

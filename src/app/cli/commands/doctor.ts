@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { LABEL } from '../../../core/model/docker-labels.ts';
 import type { KernelName } from '../../../core/model/keywords.ts';
+import { KERNEL_CHOICES } from '../../../core/model/keywords.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { explainKernels, getLabImages } from '../../../deploy/kernels/choose-kernels.ts';
 import { getImageWithKernel, probeKernel } from '../../../deploy/kernels/probe.ts';
@@ -16,11 +17,30 @@ import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { getImageStates } from '../../../runtime/images/image-state.ts';
 import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { booleanFlag, choiceFlag, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
 import { withSession } from '../session.ts';
-import { getEffectiveSettings } from '../user-settings.ts';
+
+export const doctorCommand = defineCommand({
+  arguments: { lab: optionalArgument('[lab]', 'Show which kernel each node of this lab would use, and why', 'lab') },
+  flags: {
+    json: commonFlags.json(),
+    refresh: booleanFlag('--refresh', 'Probe the kernels again instead of using cached results'),
+    dpvs: commonFlags.dpvs(),
+    kernel: choiceFlag(
+      '--kernel <kernel>',
+      'With a lab: kernel for nodes that need features such as IPVS',
+      KERNEL_CHOICES,
+    ),
+  },
+  examples: ['lab doctor', 'lab doctor dr-one-arm', 'lab doctor --json', 'lab doctor --dpvs ./dpvs/bin'],
+  run: ({ lab }, options) => (lab === undefined ? runDoctor(options) : runLabDoctor(lab, options)),
+});
+
+/** The environment variables that select images and custom builds. */
+const SETTINGS = ['LAB_REGISTRY', 'LAB_PUSHED', 'LAB_DPVS', 'LAB_KEEPALIVED', 'LAB_QEMU', 'LAB_FRR'];
 
 /** `lab doctor LAB`: shows which kernel each node would use on this engine, and why. Builds missing images. */
-export async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<number> {
+async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<number> {
   const lab = loadLab(argument, options);
   const rows = await withSession({}, async ({ engine, emit }) => {
     const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
@@ -39,7 +59,7 @@ export async function runLabDoctor(argument: string, options: LabOptions & { jso
  * `lab doctor`: reports the capabilities of the host and its engine. Returns 3 if no lab can run.
  * @throws EngineError after printing the report, if the engine refuses to run containers.
  */
-export async function runDoctor(options: { json?: boolean; refresh?: boolean; dpvs?: string }): Promise<number> {
+async function runDoctor(options: { json?: boolean; refresh?: boolean; dpvs?: string }): Promise<number> {
   applyBuildOverrides(options);
   const diagnosis = await withSession({ quiet: true }, async ({ engine }) => {
     const info = await engine.info();
@@ -63,7 +83,7 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
         d.describeBuild ? [{ driver: d.name, from: d.describeBuild(), missing: d.checkBuild() }] : [],
       ),
       auto: choices.find((k) => k.usable && k.driver === DEFAULT_DRIVER)?.name,
-      settings: getEffectiveSettings(),
+      settings: SETTINGS.flatMap((name) => (process.env[name] ? [{ name, value: process.env[name] }] : [])),
       disk: { path: tmpdir(), freeGb: Math.round((disk.bavail * disk.bsize) / 1e8) / 10 },
     };
   });
@@ -74,6 +94,10 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
     /** If a driver has no build, its kernels are omitted and the build row gives the reason. */
     const hasDriverBuild = (k: { driver: string }) =>
       !diagnosis.builds.some((b) => b.driver === k.driver && b.missing !== undefined);
+    const noKernel =
+      diagnosis.umlPackage === undefined
+        ? 'unknown until the images are built'
+        : 'no available kernel can run a director';
     print(
       formatColumns([
         ['engine', `${engine.name} ${engine.version}, API ${engine.apiVersion}, at ${engine.address}`],
@@ -85,19 +109,19 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
           .filter(hasDriverBuild)
           .map((k) => [
             `kernel ${k.name}${k.driver === DEFAULT_DRIVER ? '' : ` with ${k.driver}`}`,
-            `${k.usable ? 'usable' : 'not usable'}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.reason}`,
+            `${describeUsability(k.usable)}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.reason}`,
           ]),
         ...diagnosis.builds.map((b) => [`${b.driver} build`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
         [
           'User-Mode Linux',
           diagnosis.umlPackage === undefined ? 'unknown: the image is missing' : `package ${diagnosis.umlPackage}`,
         ],
-        ...(engineError ? [] : [['kernel auto', diagnosis.auto ?? 'no available kernel can run a director']]),
+        ...(engineError ? [] : [['kernel auto', diagnosis.auto ?? noKernel]]),
         ...diagnosis.images.map((i) => [
           `image ${i.name}`,
           i.present ? `${i.tag}, ${Math.round(i.bytes / 1e6)} MB` : `${i.tag} is missing`,
         ]),
-        ...diagnosis.settings.map((s) => [`setting ${s.name}`, `${s.value}, from ${s.from}`]),
+        ...diagnosis.settings.map((s) => [s.name, s.value ?? '']),
         ['disk', `${diagnosis.disk.freeGb} GB free at ${diagnosis.disk.path}`],
       ]),
     );
@@ -106,7 +130,12 @@ export async function runDoctor(options: { json?: boolean; refresh?: boolean; dp
   return diagnosis.auto === undefined ? EXIT_CODES.environment : EXIT_CODES.ok;
 }
 
-/** Probes a kernel with a driver, unless a required build or image is missing. */
+function describeUsability(usable: boolean | undefined): string {
+  if (usable === undefined) return 'not probed';
+  return usable ? 'usable' : 'not usable';
+}
+
+/** Probes a kernel with a driver, unless a required build or image is missing. Without the image, `usable` is undefined. */
 async function checkKernelSupport(
   engine: Engine,
   name: KernelName,
@@ -115,8 +144,11 @@ async function checkKernelSupport(
 ) {
   const buildProblem = driver.checkBuild() ?? kernels[name].validateCustomBuild?.();
   if (buildProblem !== undefined) return { usable: false, version: '', reason: buildProblem };
-  if (!(await engine.hasImage(getImageTag(getImageWithKernel(name, driver)))))
-    return { usable: false, version: '', reason: 'not probed: its image is not built (`lab images build --all`)' };
+  const tag = getImageTag(getImageWithKernel(name, driver));
+  if (!(await engine.hasImage(tag))) {
+    const flag = listAvailableImages().map(getImageTag).includes(tag) ? '' : ' --all';
+    return { usable: undefined, version: '', reason: `its image is missing; run \`lab images build${flag}\`` };
+  }
   return probeKernel(engine, name, driver, options);
 }
 

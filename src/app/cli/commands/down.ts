@@ -1,12 +1,22 @@
-import { Failure } from '../../../core/errors/failure.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
+import { getCurrentLabName } from '../current-lab.ts';
+import { booleanFlag, defineCommand, variadicArgument } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
+export const downCommand = defineCommand({
+  arguments: {
+    labs: variadicArgument('[labs...]', 'Names of running labs (default: that of ./lab.yaml)', 'running lab'),
+  },
+  flags: { all: booleanFlag('--all', 'Remove all labs on this engine') },
+  examples: ['lab down fnat-keepalived', 'lab down --all'],
+  run: ({ labs }, options) => runDown(labs, options),
+});
+
 /** `lab down`: removes running labs by name. It is not an error if a lab is not running. */
-export async function runDown(names: readonly string[], options: { all?: boolean }): Promise<number> {
-  if (names.length === 0 && !options.all) throw new Failure('no-lab-specified', { command: 'down' });
+async function runDown(args: readonly string[], options: { all?: boolean }): Promise<number> {
+  const names = args.length > 0 || options.all ? args : [getCurrentLabName()];
   await withSession({}, async ({ engine, emit }) => {
     const running = (await listDeployments(engine)).map((r) => r.name);
     const targets = options.all ? running : names;

@@ -6,6 +6,36 @@ import { exitOnClosedStdout } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine, ExecStream } from '../../../runtime/engine/engine.ts';
 import { type SignalableExec, startSignalableExec } from '../../../runtime/engine/signalable-exec.ts';
+import { defineCommand, requiredArgument, variadicArgument } from '../define-command.ts';
+
+const UNFILTERED_NOTE =
+  "It runs in the node's guest kernel, if there is one. Control characters in its output are not filtered.";
+
+const nodeArguments = {
+  lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
+  node: requiredArgument('<node>', 'Node name', 'node'),
+};
+
+export const execCommand = defineCommand({
+  arguments: { ...nodeArguments, command: variadicArgument('<command...>', 'Command to run (after --)', 'command') },
+  flags: {},
+  passThrough: true,
+  notes: [UNFILTERED_NOTE],
+  examples: [
+    'lab exec fnat-keepalived lb1 -- ipvsadm -Ln',
+    'lab exec fnat-keepalived client -- curl 192.168.100.254',
+    'lab exec fnat-keepalived rs1 -- svc stop nginx',
+  ],
+  run: (args) => runExec(args.lab, args.node, args.command),
+});
+
+export const interactiveShellCommand = defineCommand({
+  arguments: nodeArguments,
+  flags: {},
+  notes: [UNFILTERED_NOTE],
+  examples: ['lab shell fnat-keepalived lb1'],
+  run: (args) => runExec(args.lab, args.node, ['bash', '-i']),
+});
 
 const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
 
@@ -13,7 +43,7 @@ const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 
  * `lab exec`: runs a command in a node (in its guest kernel, if any), passing streams and signals through. Returns the
  * command's exit code.
  */
-export async function runExec(name: string, node: string, command: readonly string[]): Promise<number> {
+async function runExec(name: string, node: string, command: readonly string[]): Promise<number> {
   const engine = createDockerEngine();
   try {
     const running = await requireRunningLab(engine, name);

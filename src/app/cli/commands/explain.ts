@@ -6,10 +6,26 @@ import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../../../report/
 import { renderWalkthrough } from '../../../report/graph/walkthrough-text.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
+import { getCurrentLab } from '../current-lab.ts';
+import { commonArguments, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
 import { findLabDefinition } from './graph.ts';
 
+export const explainCommand = defineCommand({
+  arguments: {
+    lab: commonArguments.lab,
+    service: optionalArgument('[service]', 'Service or SNAT rule (default: all)', 'service'),
+  },
+  flags: {
+    ...commonFlags.driver(),
+    json: commonFlags.json(),
+    allowOutside: commonFlags.allowOutside(),
+  },
+  examples: ['lab explain dr-two-arm', 'lab explain hybrid web', 'lab explain tun-one-arm --json'],
+  run: ({ lab = getCurrentLab(), service }, options) => runExplain(lab, service, options),
+});
+
 /** `lab explain`: describes the packet paths of a lab file, or of a running lab if no file has that name. */
-export async function runExplain(
+async function runExplain(
   name: string,
   serviceName: string | undefined,
   options: LabOptions & { readonly json?: boolean },

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { CLOCK_CHOICES } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
@@ -21,13 +22,52 @@ import { explore } from '../../../verify/scenario/explore.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import {
+  choiceFlag,
+  commonArguments,
+  commonFlags,
+  countFlag,
+  defineCommand,
+  durationFlag,
+  negatedFlag,
+  positiveIntegerFlag,
+  stringFlag,
+} from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
 import { importSingleLab } from './import.ts';
 import type { TestCommandOptions } from './test-options.ts';
 import { getRunSettings } from './test-options.ts';
 
-export interface ExploreOptions
+export const exploreCommand = defineCommand({
+  arguments: { lab: commonArguments.labOrFiles },
+  flags: {
+    budget: durationFlag('--budget <time>', 'How long to try pairs of faults, after the single ones').withDefault(
+      60_000,
+      '60s',
+    ),
+    pairs: negatedFlag('--no-pairs', 'Try only single faults'),
+    clock: choiceFlag(
+      '--clock <clock>',
+      'The clock of every run; `auto` is virtual time if the lab supports it and gains from it (default: auto)',
+      CLOCK_CHOICES,
+    ),
+    seed: countFlag('--seed <n>', 'Repeat the exploration that reported this seed', 2 ** 32),
+    jobs: positiveIntegerFlag(
+      '-j, --jobs <n>',
+      'Number of faults to try in parallel (default: based on CPUs and memory)',
+    ),
+    ...commonFlags.lab(),
+    allowOutside: commonFlags.allowOutside(),
+    json: commonFlags.json(),
+    timeout: commonFlags.timeout(),
+    report: stringFlag('--report <dir>', 'Save report.html and the evidence of every run to this folder', 'folder'),
+  },
+  examples: ['lab explore fnat-keepalived --no-pairs', 'lab explore ./lab.yaml --budget 10m --report out'],
+  run: ({ lab }, options) => runExplore(lab, options),
+});
+
+interface ExploreOptions
   extends Pick<TestCommandOptions, 'json' | 'report' | 'timeout' | 'clock' | 'seed' | 'jobs'>,
     LabOptions {
   readonly budget: number;
@@ -38,7 +78,7 @@ export interface ExploreOptions
 const MAX_FINDING_CHARS = 110;
 
 /** `lab explore`: tests a lab against every single fault and some pairs, without its scenario. */
-export async function runExplore(args: readonly string[], options: ExploreOptions): Promise<number> {
+async function runExplore(args: readonly string[], options: ExploreOptions): Promise<number> {
   const argument = importSingleLab(args, options);
   applyBuildOverrides(options);
   const loaded = loadLab(argument, options);

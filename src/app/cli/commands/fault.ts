@@ -8,22 +8,52 @@ import { FAULT_KINDS, faultDefinitions } from '../../../nodes/faults/definitions
 import { parseFaultOrThrow } from '../../../nodes/faults/enumerate.ts';
 import { formatFaultSyntax } from '../../../nodes/faults/parse.ts';
 import { print } from '../../../report/terminal/print.ts';
+import { getCurrentLabName } from '../current-lab.ts';
+import { commonArguments, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
-/** Returns the list of all faults with their syntax. */
-function formatFaultKinds(): string {
-  return formatColumns(FAULT_KINDS.map((kind) => [formatFaultSyntax(kind), faultDefinitions[kind].summary]));
+export const faultCommand = defineCommand({
+  arguments: {
+    lab: optionalArgument(
+      '[lab]',
+      'Name of a running lab (default: that of ./lab.yaml; omit both arguments to list all fault kinds)',
+      'running lab',
+    ),
+    fault: optionalArgument('[fault]', 'Fault to inject, such as kill:lb1 (omit to list active faults)', 'fault'),
+  },
+  flags: {},
+  examples: [
+    'lab fault',
+    'lab fault fnat-keepalived kill:lb1',
+    'lab fault fnat-keepalived cut:lb1@lan',
+    'lab fault fnat-keepalived',
+  ],
+  run: ({ lab, fault }) => (lab === undefined ? listFaultKinds() : runFault(...assignArguments(lab, fault))),
+});
+
+export const healCommand = defineCommand({
+  arguments: {
+    lab: commonArguments.runningLab,
+    fault: optionalArgument('[fault]', 'Fault to heal (default: all active faults)', 'fault'),
+  },
+  flags: { timeout: commonFlags.timeout() },
+  examples: ['lab heal fnat-keepalived', 'lab heal fnat-keepalived kill:lb1'],
+  run: ({ lab = getCurrentLabName(), fault }, { timeout }) => runHeal(...assignArguments(lab, fault), timeout),
+});
+
+/** Returns the lab and the fault. A single argument is a fault if it has a colon, which no lab name has. */
+function assignArguments(first: string, second: string | undefined): [lab: string, fault: string | undefined] {
+  return second === undefined && first.includes(':') ? [getCurrentLabName(), first] : [first, second];
 }
 
-/**
- * `lab fault`: injects a fault in a running lab, which stays active until `lab heal`; without a fault, lists the active
- * ones; without a lab, lists all kinds.
- */
-export async function runFault(name: string | undefined, text: string | undefined): Promise<number> {
-  if (name === undefined) {
-    print(formatFaultKinds());
-    return 0;
-  }
+/** `lab fault` without arguments: lists all faults with their syntax. */
+async function listFaultKinds(): Promise<number> {
+  print(formatColumns(FAULT_KINDS.map((kind) => [formatFaultSyntax(kind), faultDefinitions[kind].summary])));
+  return 0;
+}
+
+/** `lab fault`: injects a fault in a running lab, which stays active until `lab heal`. Without a fault, lists the active ones. */
+async function runFault(name: string, text: string | undefined): Promise<number> {
   return withSession({ quiet: true }, async ({ engine, signal }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, name), signal);
     if (text === undefined) {
@@ -39,7 +69,7 @@ export async function runFault(name: string | undefined, text: string | undefine
 }
 
 /** `lab heal`: heals a fault, or everything that is active in the lab: see healAll. */
-export async function runHeal(name: string, text: string | undefined, bootTimeoutMs: number): Promise<number> {
+async function runHeal(name: string, text: string | undefined, bootTimeoutMs: number): Promise<number> {
   return withSession({ quiet: true }, async ({ engine, signal }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, name), signal);
     const fault = text === undefined ? undefined : parseFaultOrThrow(executor.lab, text);

@@ -8,12 +8,25 @@ import { renderGraphText } from '../../../report/graph/text.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { getCurrentLab } from '../current-lab.ts';
+import { booleanFlag, commonArguments, commonFlags, defineCommand } from '../define-command.ts';
+
+export const graphCommand = defineCommand({
+  arguments: {
+    lab: commonArguments.lab,
+  },
+  flags: {
+    svg: booleanFlag('--svg', 'Output SVG'),
+    mermaid: booleanFlag('--mermaid', 'Output a Mermaid flowchart'),
+    ...commonFlags.driver(),
+    allowOutside: commonFlags.allowOutside(),
+  },
+  examples: ['lab graph dr-two-arm', 'lab graph dr-two-arm --svg > dr-two-arm.svg', 'lab graph dr-two-arm --mermaid'],
+  run: ({ lab = getCurrentLab() }, options) => runGraph(lab, options),
+});
 
 /** `lab graph`: draws a lab from its file, or the running lab if no file has that name. */
-export async function runGraph(
-  name: string,
-  options: LabOptions & { svg?: boolean; mermaid?: boolean },
-): Promise<number> {
+async function runGraph(name: string, options: LabOptions & { svg?: boolean; mermaid?: boolean }): Promise<number> {
   if (options.svg && options.mermaid) throw new Failure('conflicting-formats', {});
   const graph = buildGraph(await findLabDefinition(name, options));
   if (options.svg) print(renderGraphSvg(graph));

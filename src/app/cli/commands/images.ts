@@ -16,7 +16,86 @@ import {
   pushImage,
   resolveRegistry,
 } from '../../../runtime/images/registry.ts';
+import { booleanFlag, commonFlags, defineCommand, requiredArgument, stringFlag } from '../define-command.ts';
 import { withSession } from '../session.ts';
+
+const registryFlag = () =>
+  stringFlag('--registry <registry>', 'Image registry, as HOST[:PORT][/FOLDER] (default: $LAB_REGISTRY)');
+
+const DIGEST_NOTES = [
+  'Pulled images are verified against the digests recorded at push time in images/pushed.json (override with $LAB_PUSHED).',
+  'An image is rejected if its digest differs or was never recorded.',
+];
+
+export const imagesListCommand = defineCommand({
+  arguments: {},
+  flags: { json: commonFlags.json() },
+  examples: ['lab images list'],
+  run: (_, options) => runImagesList(options),
+});
+
+export const imagesBuildCommand = defineCommand({
+  arguments: {},
+  flags: {
+    all: booleanFlag('--all', 'Include rarely used images: MariaDB, a stock kernel and the DPVS dependencies'),
+    verbose: booleanFlag('--verbose', 'Show the full build output'),
+    registry: registryFlag(),
+  },
+  notes: [
+    'Without --all, the remaining images are built on first use, which needs a Debian mirror or a registry. Use --all before going offline.',
+  ],
+  examples: [
+    'lab images build',
+    'lab images build --all --verbose',
+    'lab images build --registry registry.example.org/lab',
+  ],
+  run: (_, options) => runImagesBuild(options),
+});
+
+export const imagesPushCommand = defineCommand({
+  arguments: {},
+  flags: { registry: registryFlag() },
+  notes: ['Images with custom programs or kernels are not pushed. Missing images are reported and skipped.'],
+  examples: ['lab images push --registry 127.0.0.1:5000'],
+  run: (_, options) => runImagesPush(options),
+});
+
+export const imagesPullCommand = defineCommand({
+  arguments: {},
+  flags: { registry: registryFlag() },
+  notes: DIGEST_NOTES,
+  examples: ['lab images pull --registry 127.0.0.1:5000'],
+  run: (_, options) => runImagesPull(options),
+});
+
+export const imagesSaveCommand = defineCommand({
+  arguments: { file: requiredArgument('<file>', 'Archive to create, in `docker save` format', 'file') },
+  flags: {},
+  notes: ['Images with custom programs or kernels are not saved.'],
+  examples: ['lab images save images.tar'],
+  run: ({ file }) => runImagesSave(file),
+});
+
+export const imagesLoadCommand = defineCommand({
+  arguments: { file: requiredArgument('<file>', 'Archive to load', 'file') },
+  flags: {},
+  notes: [
+    'Archives with unrelated images or from another version are rejected. Load only archives you trust: their contents run in the nodes.',
+  ],
+  examples: ['lab images load images.tar'],
+  run: ({ file }) => runImagesLoad(file),
+});
+
+export const imagesPruneCommand = defineCommand({
+  arguments: {},
+  flags: {},
+  notes: [
+    'Removes only images created by `lab` (identified by name and label) and stages left over from killed builds.',
+    'Do not run this during a build: the build would lose its intermediate stages.',
+  ],
+  examples: ['lab images prune'],
+  run: () => runImagesPrune(),
+});
 
 /** Returns the project's images plus the configured custom ones. */
 function listAllImages(): readonly Image[] {
@@ -47,7 +126,7 @@ function requireRegistry(command: string, option: string | undefined): string {
 }
 
 /** `lab images build`: pulls or builds missing images: the commonly used ones, or all with `--all`. */
-export function runImagesBuild(options: { all?: boolean; verbose?: boolean; registry?: string }): Promise<number> {
+function runImagesBuild(options: { all?: boolean; verbose?: boolean; registry?: string }): Promise<number> {
   return runTimed(async (engine, log) => {
     await ensureImages(engine, options.all ? listAllImages() : listAvailableImages(), log, {
       registry: options.registry,
@@ -67,7 +146,7 @@ export function describeDeferredImages(states: readonly ImageState[]): readonly 
 }
 
 /** `lab images list`: lists the images and whether the engine has their current version. */
-export async function runImagesList(options: { json?: boolean }): Promise<number> {
+async function runImagesList(options: { json?: boolean }): Promise<number> {
   const customTags = new Set(listAllImages().filter(isCustomImage).map(getImageTag));
   const states = await withSession({ quiet: true }, async ({ engine }) => getImageStates(engine, listAllImages()));
   const rows = states.map((s) => ({ ...s, custom: customTags.has(s.tag) }));
@@ -101,7 +180,7 @@ async function findExportableTags(engine: Engine, log: (text: string) => void): 
 }
 
 /** `lab images push`: pushes the local images, except those with custom programs. */
-export function runImagesPush(options: { registry?: string }): Promise<number> {
+function runImagesPush(options: { registry?: string }): Promise<number> {
   const registry = requireRegistry('push', options.registry);
   return runTimed(async (engine, log) => {
     const tags = await findExportableTags(engine, log);
@@ -111,7 +190,7 @@ export function runImagesPush(options: { registry?: string }): Promise<number> {
 }
 
 /** `lab images pull`: pulls all missing shareable images. Exits with 3 if a pull fails. */
-export function runImagesPull(options: { registry?: string }): Promise<number> {
+function runImagesPull(options: { registry?: string }): Promise<number> {
   const registry = requireRegistry('pull', options.registry);
   return runTimed(async (engine, log) => {
     const reasons: string[] = [];
@@ -128,7 +207,7 @@ export function runImagesPull(options: { registry?: string }): Promise<number> {
 }
 
 /** `lab images save FILE`: saves the local images, except those with custom programs. */
-export function runImagesSave(file: string): Promise<number> {
+function runImagesSave(file: string): Promise<number> {
   return runTimed(async (engine, log) => {
     const tags = await findExportableTags(engine, log);
     await saveImages(engine, tags, file);
@@ -137,7 +216,7 @@ export function runImagesSave(file: string): Promise<number> {
 }
 
 /** `lab images load FILE`: loads an archive created by `lab images save`. */
-export function runImagesLoad(file: string): Promise<number> {
+function runImagesLoad(file: string): Promise<number> {
   return runTimed(async (engine) => {
     const tags = await loadImages(engine, listShareableTags(), file);
     return `${pluralize(tags.length, 'image')} loaded: ${tags.join(', ')}`;
@@ -145,7 +224,7 @@ export function runImagesLoad(file: string): Promise<number> {
 }
 
 /** `lab images prune`: removes unused images from other lvslab versions. */
-export function runImagesPrune(): Promise<number> {
+function runImagesPrune(): Promise<number> {
   return runTimed(async (engine, log) => {
     const tags = [BASE_TAG, ...listCurrentImages().map(getImageTag)];
     const { removed, retained } = await pruneImages(engine, tags);

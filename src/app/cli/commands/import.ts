@@ -10,6 +10,7 @@ import type { ImportWarning } from '../../../config/keepalived/notes.ts';
 import { formatImportWarning } from '../../../config/keepalived/notes.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
 import { readLabFile, recordImport } from '../../../config/read.ts';
+import { formatSchemaComment } from '../../../config/template.ts';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { listCaveats } from '../../../core/model/caveats.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
@@ -21,6 +22,45 @@ import { ensureFolder } from '../../../core/util/safe-files.ts';
 import { getStateFolder } from '../../../core/util/state-folder.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
+import { getCurrentLab } from '../current-lab.ts';
+import { commonFlags, defineCommand, repeatableFlag, stringFlag, variadicArgument } from '../define-command.ts';
+
+export const importCommand = defineCommand({
+  arguments: {
+    confs: variadicArgument(
+      '<confs...>',
+      "Each director's keepalived.conf and the files of its proxy, or ipvsadm rules",
+      'file',
+    ),
+  },
+  flags: {
+    dir: stringFlag('--dir <dir>', 'Output folder, which must not contain a lab.yaml', 'folder').withDefault('.'),
+    role: stringFlag('--role <confs>', 'Comma-separated config files in role order, such as master.conf,backup.conf'),
+    facts: stringFlag(
+      '--facts <dir>',
+      'Folder with the output of ip addr, ip route and iptables-save from each host',
+      'folder',
+    ),
+    env: repeatableFlag(
+      '--env <[conf:]name=value>',
+      'Value of an environment variable that a config file reads',
+      (input) => {
+        const [, file, name, value] = /^(?:([^=]+):)?(\w+)=(.*)$/.exec(input) ?? [];
+        return name === undefined || value === undefined
+          ? 'expected NAME=VALUE or FILE:NAME=VALUE'
+          : { file, name, value };
+      },
+    ),
+    allowOutside: commonFlags.allowOutside(),
+  },
+  examples: [
+    'lab import /etc/keepalived/keepalived.conf',
+    'lab import a.conf b.conf --role b.conf,a.conf --facts ./machines --dir ./mine',
+    'lab import lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg --dir ./mine',
+    'lab import rules.ipvsadm --dir ./mine',
+  ],
+  run: ({ confs }, options) => runImport(confs, options),
+});
 
 interface ImportOptions {
   readonly role?: string | undefined;
@@ -30,10 +70,7 @@ interface ImportOptions {
 }
 
 /** `lab import`: writes a lab file that refers to existing configuration files, and lists its assumptions. */
-export async function runImport(
-  confs: readonly string[],
-  options: ImportOptions & { readonly dir: string },
-): Promise<number> {
+async function runImport(confs: readonly string[], options: ImportOptions & { readonly dir: string }): Promise<number> {
   const { dir, allowOutside } = options;
   const file = join(dir, 'lab.yaml');
   assertNewPath(dir, 'lab.yaml');
@@ -97,7 +134,9 @@ function writeLab(
     });
   const modes = getDerivedModes(imported.value.inputs, folder);
   ensureFolder(folder, modes.folder);
-  writeFileSync(file, imported.value.yaml, { mode: modes.file & 0o644 });
+  writeFileSync(file, (isMovable ? formatSchemaComment(folder) : '') + imported.value.yaml, {
+    mode: modes.file & 0o644,
+  });
   recordImport(file, files);
   return imported.value.warnings;
 }
@@ -123,7 +162,7 @@ export function importArguments(args: readonly string[], options: ImportOptions)
 
 /** Like `importArguments`, for a command that takes one lab. */
 export function importSingleLab(args: readonly string[], options: ImportOptions): string {
-  const [lab = '', other] = importArguments(args, options);
+  const [lab = getCurrentLab(), other] = importArguments(args, options);
   if (other !== undefined) throw new Failure('several-labs', { lab, other });
   return lab;
 }

@@ -1,26 +1,99 @@
 import { lstatSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { formatDiagnostic } from '../../../config/diagnostic.ts';
 import { readLab } from '../../../config/read.ts';
-import { type LabTemplate, renderTemplate, validateTemplate } from '../../../config/template.ts';
+import {
+  DEFAULT_TEMPLATE,
+  formatSchemaComment,
+  type LabTemplate,
+  renderProxyTemplate,
+  renderTemplate,
+  TEMPLATE_ARMS,
+  TEMPLATE_FAMILIES,
+  TEMPLATE_HA,
+  TEMPLATE_MODES,
+  TEMPLATE_PROTOCOLS,
+  validateTemplate,
+} from '../../../config/template.ts';
 import { Failure } from '../../../core/errors/failure.ts';
+import { DRIVERS } from '../../../core/model/keywords.ts';
 import { ensureFolder } from '../../../core/util/safe-files.ts';
 import { print } from '../../../report/terminal/print.ts';
+import {
+  booleanFlag,
+  choiceFlag,
+  defineCommand,
+  negatedFlag,
+  requiredArgument,
+  stringFlag,
+} from '../define-command.ts';
 
-/** `lab init`: creates a ready-to-run lab from a template. */
-export async function runInit(name: string, options: Omit<LabTemplate, 'name'> & { dir?: string }): Promise<number> {
-  if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) throw new Failure('invalid-lab-name', { name });
-  const template: LabTemplate = { ...options, name };
+export const initCommand = defineCommand({
+  arguments: { name: requiredArgument('<name>', 'Name of the new lab') },
+  flags: {
+    proxy: booleanFlag('--proxy', 'Create a pair of HAProxy servers with VRRP instead of LVS directors'),
+    mode: choiceFlag('--mode <mode>', 'Forwarding mode', TEMPLATE_MODES).withDefault(DEFAULT_TEMPLATE.mode),
+    arm: choiceFlag(
+      '--arm <arm>',
+      'Topology: one-arm (a single segment) or two-arm (director between two segments)',
+      TEMPLATE_ARMS,
+    ).withDefault(DEFAULT_TEMPLATE.arm),
+    family: choiceFlag('--family <family>', 'IP version', TEMPLATE_FAMILIES).withDefault(DEFAULT_TEMPLATE.family),
+    protocol: choiceFlag('--protocol <protocol>', 'Transport protocol of the services', TEMPLATE_PROTOCOLS).withDefault(
+      DEFAULT_TEMPLATE.protocol,
+    ),
+    ha: choiceFlag(
+      '--ha <ha>',
+      'High availability: a single director, a VRRP pair, or directors that announce the VIP by OSPF',
+      TEMPLATE_HA,
+    ).withDefault(DEFAULT_TEMPLATE.ha),
+    health: negatedFlag('--no-health', "Omit the health check of a VRRP pair's TCP service"),
+    driver: choiceFlag('--driver <driver>', 'Load balancer (default: kernel LVS)', DRIVERS),
+    dir: stringFlag('--dir <dir>', 'Output folder (default: labs/NAME)', 'folder'),
+  },
+  examples: [
+    'lab init mine',
+    'lab init mine --proxy',
+    'lab init mine --mode nat --arm two --ha ospf --driver dpvs',
+    'lab init mine --mode tun --family 6 --protocol both',
+  ],
+  run: ({ name }, { dir, proxy, ...choices }) =>
+    runInit(name, dir, proxy ? renderProxyFiles(name, choices) : renderLvsFiles({ ...choices, name })),
+});
+
+type LabFiles = { readonly 'lab.yaml': string } & Readonly<Record<string, string>>;
+
+/** @throws Failure if the combination of options is unsupported. */
+function renderLvsFiles(template: LabTemplate): LabFiles {
   const reason = validateTemplate(template);
   if (reason !== undefined) throw new Failure('incompatible-options', { reason });
-  const folder = options.dir ?? join('labs', name);
+  return { 'lab.yaml': renderTemplate(template) };
+}
+
+/** @throws Failure if an option of the LVS templates is set. */
+function renderProxyFiles(name: string, choices: Omit<LabTemplate, 'name'>): LabFiles {
+  if (!isDeepStrictEqual(choices, DEFAULT_TEMPLATE))
+    throw new Failure('incompatible-options', { reason: '--proxy can only be combined with --dir' });
+  return renderProxyTemplate(name);
+}
+
+/** `lab init`: writes the files of a ready-to-run lab, unless one of them exists. */
+async function runInit(name: string, dir: string | undefined, files: LabFiles): Promise<number> {
+  if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) throw new Failure('invalid-lab-name', { name });
+  const folder = dir ?? join('labs', name);
   const file = join(folder, 'lab.yaml');
-  if (lstatSync(file, { throwIfNoEntry: false })) throw new Failure('file-exists', { file });
+  const paths = Object.keys(files).map((fileName) => join(folder, fileName));
+  const existing = paths.find((path) => lstatSync(path, { throwIfNoEntry: false }));
+  if (existing !== undefined) throw new Failure('file-exists', { file: existing });
   ensureFolder(folder);
-  writeFileSync(file, renderTemplate(template));
+  for (const [fileName, text] of Object.entries(files))
+    writeFileSync(join(folder, fileName), fileName === 'lab.yaml' ? formatSchemaComment(folder) + text : text);
   const created = readLab(file);
   if (!created.ok) throw new Error(`the new lab is invalid: ${created.error.map(formatDiagnostic).join('\n')}`);
-  const labArgument = options.dir === undefined ? name : file;
-  print(`wrote ${file}\n  lab up ${labArgument}     start the lab\n  lab test ${labArgument}   test the lab`);
+  const labArgument = dir === undefined ? name : file;
+  print(
+    `wrote ${paths.join(' and ')}\n  lab up ${labArgument}     start the lab\n  lab test ${labArgument}   test the lab`,
+  );
   return 0;
 }

@@ -24,7 +24,16 @@ import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error
 import { startPacketCapture } from '../../../runtime/fabric/capture.ts';
 import { verifyWiring } from '../../../runtime/fabric/wiring.ts';
 import { findAdvertSenders, isAdvertForInstance } from '../../../verify/analysis/vrrp-sender.ts';
+import { getCurrentLabName } from '../current-lab.ts';
+import { commonArguments, commonFlags, defineCommand } from '../define-command.ts';
 import { withSession } from '../session.ts';
+
+export const inspectCommand = defineCommand({
+  arguments: { lab: commonArguments.runningLab },
+  flags: { json: commonFlags.json() },
+  examples: ['lab inspect fnat-keepalived', 'lab inspect fnat-keepalived --json'],
+  run: ({ lab = getCurrentLabName() }, options) => runInspect(lab, options),
+});
 
 /** Timeout for each command run in a node. */
 const COMMAND_TIMEOUT_MS = 20_000;
@@ -56,7 +65,7 @@ interface NodeView {
  * lab, also shows what is broken and how to repair it.
  * @throws EngineError after printing the container states, if the engine forbids exec.
  */
-export async function runInspect(name: string, options: { json?: boolean }): Promise<number> {
+async function runInspect(name: string, options: { json?: boolean }): Promise<number> {
   const { accessError, ...view } = await withSession({ quiet: true }, async ({ engine, signal }) => {
     const running = await inspectDeployment(engine, name);
     if (running.containers.length === 0) await requireRunningLab(engine, name); // throws an error that lists the running labs

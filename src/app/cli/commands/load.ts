@@ -7,9 +7,52 @@ import { formatColumns } from '../../../core/text/columns.ts';
 import { findLoadProblem } from '../../../nodes/apps/load.ts';
 import type { Report } from '../../../verify/results/report-types.ts';
 import { buildMeasurementStep, selectService } from '../../library/measurement.ts';
+import { getCurrentLab } from '../current-lab.ts';
+import {
+  booleanFlag,
+  commonArguments,
+  commonFlags,
+  defineCommand,
+  durationFlag,
+  positiveIntegerFlag,
+  stringFlag,
+} from '../define-command.ts';
 import { type MeasurementOptions, runMeasurement } from './run-measurement.ts';
 
-export interface LoadOptions extends MeasurementOptions {
+export const loadCommand = defineCommand({
+  arguments: {
+    lab: commonArguments.lab,
+  },
+  flags: {
+    service: stringFlag('--service <service>', 'Service or VIP to send requests to (default: the first)', 'service'),
+    rate: positiveIntegerFlag('--rate <n>', 'Requests per second').withDefault(DEFAULT_LOAD.requestsPerSecond),
+    connections: positiveIntegerFlag(
+      '--connections <n>',
+      `Connections that share them (default: ${DEFAULT_LOAD.connections})`,
+    ),
+    duration: durationFlag(
+      '--duration <time>',
+      `How long to send requests, without --fault (default: ${DEFAULT_LOAD_DURATION_MS / 1000}s)`,
+    ),
+    fault: stringFlag('--fault <fault>', 'Fault to inject and heal under load, such as kill:lb1', 'fault'),
+    runs: positiveIntegerFlag('--runs <n>', 'Number of runs').withDefault(1),
+    ...commonFlags.lab(),
+    allowOutside: commonFlags.allowOutside(),
+    json: commonFlags.json(),
+    timeout: commonFlags.timeout(),
+    report: stringFlag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
+    keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
+  },
+  notes: [`Note: ${LOAD_DISCLAIMER}.`],
+  examples: [
+    'lab load fnat-keepalived --rate 500 --duration 20s',
+    'lab load fnat-keepalived --fault kill:lb1 --report ./report',
+    'lab load dr-one-arm --runs 10 --report ./before',
+  ],
+  run: ({ lab = getCurrentLab() }, options) => runLoad(lab, options),
+});
+
+interface LoadOptions extends MeasurementOptions {
   readonly service?: string;
   readonly rate: number;
   readonly connections?: number;
@@ -23,7 +66,7 @@ const COUNTS = { requestsPerSecond: 'requests/s', responses: 'responses', errors
 const LATENCIES = { p50Ms: 'p50', p90Ms: 'p90', p99Ms: 'p99', maxMs: 'max' } as const;
 
 /** `lab load`: sends HTTP load through a VIP, alone or during a fault. */
-export async function runLoad(argument: string, options: LoadOptions): Promise<number> {
+async function runLoad(argument: string, options: LoadOptions): Promise<number> {
   if (options.fault !== undefined && options.duration !== undefined)
     throw new Failure('invalid-load', {
       reason: 'with --fault, the load lasts until the service has recovered; remove --duration',

@@ -4,9 +4,26 @@ import type { Redactor } from '../../../core/text/secrets.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import { exitOnClosedStdout, isTerminal, print, printRaw } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
+import { getCurrentLabName } from '../current-lab.ts';
+import { booleanFlag, commonArguments, countFlag, defineCommand, optionalArgument } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
-export interface LogsOptions {
+export const logsCommand = defineCommand({
+  arguments: {
+    lab: commonArguments.runningLab,
+    node: optionalArgument('[node]', 'Node name (default: all)', 'node'),
+  },
+  flags: {
+    follow: booleanFlag('-f, --follow', 'Follow log output'),
+    timestamps: booleanFlag('--timestamps', 'Show timestamps'),
+    tail: countFlag('--tail <lines>', 'Number of lines to show from the end of the logs'),
+    raw: booleanFlag('--raw', 'Do not escape control characters on a terminal'),
+  },
+  examples: ['lab logs fnat-keepalived lb1', 'lab logs fnat-keepalived -f --timestamps'],
+  run: ({ lab = getCurrentLabName(), node }, options) => runLogs(lab, node, options),
+});
+
+interface LogsOptions {
   readonly follow?: boolean;
   readonly timestamps?: boolean;
   readonly tail?: number;
@@ -14,7 +31,7 @@ export interface LogsOptions {
 }
 
 /** `lab logs`: prints the logs of one node or all nodes, including programs that run in a guest kernel. */
-export async function runLogs(name: string, node: string | undefined, options: LogsOptions): Promise<number> {
+async function runLogs(name: string, node: string | undefined, options: LogsOptions): Promise<number> {
   exitOnClosedStdout();
   await withSession({ quiet: true }, async ({ engine, signal }) => {
     const running = await requireRunningLab(engine, name);

@@ -1,10 +1,21 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { BUNDLED_LABS_FOLDER, listLabsInFolder } from '../../../config/discovery.ts';
 import { formatColumns } from '../../../core/text/columns.ts';
 import { describeDeploymentState, listDeployments } from '../../../deploy/observe.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
+import { booleanFlag, commonFlags, defineCommand } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
+export const lsCommand = defineCommand({
+  arguments: {},
+  flags: { bundled: booleanFlag('--bundled', 'List the labs that come with lvslab instead'), json: commonFlags.json() },
+  examples: ['lab ls', 'lab ls --bundled', 'lab ls --json'],
+  run: (_, options) => (options.bundled ? listBundledLabs(options) : runLs(options)),
+});
+
 /** `lab ls`: lists the labs in the engine. */
-export async function runLs(options: { json?: boolean }): Promise<number> {
+async function runLs(options: { json?: boolean }): Promise<number> {
   const labs = await withSession({ quiet: true }, async ({ engine }) => listDeployments(engine));
   const rows = labs.map((r) => ({
     name: r.name,
@@ -22,5 +33,16 @@ export async function runLs(options: { json?: boolean }): Promise<number> {
         ...rows.map((r) => [r.name, r.lab, r.state, String(r.nodes.length), r.since]),
       ]),
     );
+  return 0;
+}
+
+/** `lab ls --bundled`: lists each bundled lab with the title of its README. Does not need an engine. */
+async function listBundledLabs(options: { json?: boolean }): Promise<number> {
+  const rows = listLabsInFolder(BUNDLED_LABS_FOLDER).map((name) => ({
+    name,
+    description: /^# (.*)/.exec(readFileSync(join(BUNDLED_LABS_FOLDER, name, 'README.md'), 'utf8'))?.[1] ?? '',
+  }));
+  if (options.json) printJson(rows);
+  else print(formatColumns([['NAME', 'DESCRIPTION'], ...rows.map(({ name, description }) => [name, description])]));
   return 0;
 }

@@ -13,15 +13,52 @@ import {
   summarizeMeasurement,
   validateMeasurement,
 } from '../../library/measurement.ts';
+import { getCurrentLab } from '../current-lab.ts';
+import {
+  booleanFlag,
+  commonArguments,
+  commonFlags,
+  countFlag,
+  defineCommand,
+  requiredFlag,
+  stringFlag,
+  stringListFlag,
+} from '../define-command.ts';
 import { type MeasurementOptions, runMeasurement } from './run-measurement.ts';
 
-export interface MeasureOptions extends MeasurementOptions, MeasurementSpec {}
+export const measureCommand = defineCommand({
+  arguments: {
+    lab: commonArguments.lab,
+  },
+  flags: {
+    fault: requiredFlag('--fault <fault>', 'Fault to inject, such as kill:lb1 (see `lab fault`)', 'fault'),
+    runs: countFlag('--runs <n>', 'Number of runs').withDefault(20),
+    service: stringFlag('--service <service>', 'Service or VIP to measure (default: the first)', 'service'),
+    clients: stringListFlag('--clients <client...>', 'Clients that probe the service (default: the first)', 'client'),
+    flows: countFlag('--flows <n>', 'Number of connections each client keeps open').withDefault(1),
+    ...commonFlags.lab(),
+    ...commonFlags.clock(),
+    allowOutside: commonFlags.allowOutside(),
+    json: commonFlags.json(),
+    timeout: commonFlags.timeout(),
+    report: stringFlag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
+    keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
+  },
+  examples: [
+    'lab measure fnat-keepalived --fault kill:lb1 --runs 20',
+    'lab measure nat-mysql --fault stop:director1/keepalived --json',
+    'lab measure dr-ospf --fault kill:lb1 --service mh --clients one two --flows 64',
+  ],
+  run: ({ lab = getCurrentLab() }, options) => runMeasure(lab, options),
+});
+
+interface MeasureOptions extends MeasurementOptions, MeasurementSpec {}
 
 const HISTOGRAM_BINS = 10;
 const BAR_WIDTH = 40;
 
 /** `lab measure`: repeatedly injects and heals a fault, and reports the distribution of its impact on clients. */
-export async function runMeasure(argument: string, options: MeasureOptions): Promise<number> {
+async function runMeasure(argument: string, options: MeasureOptions): Promise<number> {
   validateMeasurement(options);
   return runMeasurement(argument, options, (lab) => {
     const step = buildMeasurementStep(lab, options);

@@ -10,14 +10,35 @@ import { print } from '../../../report/terminal/print.ts';
 import { startSignalableExec } from '../../../runtime/engine/signalable-exec.ts';
 import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import { listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
+import { getCurrentLabName } from '../current-lab.ts';
+import { commonArguments, defineCommand, variadicArgument } from '../define-command.ts';
 import { type CommandSession, withSession } from '../session.ts';
+
+export const portForwardCommand = defineCommand({
+  arguments: {
+    lab: commonArguments.runningLab,
+    services: variadicArgument(
+      '[services...]',
+      '[LOCAL_PORT:]SERVICE or [LOCAL_PORT:]ADDRESS:PORT (default: the first TCP service, on a free port)',
+      'service',
+    ),
+  },
+  flags: {},
+  notes: ["Connections reach the VIP from the lab's client, also with a remote engine. Press Ctrl-C to stop."],
+  examples: [
+    'lab port-forward fnat-keepalived',
+    'lab port-forward fnat-keepalived 8080:web',
+    'lab port-forward haproxy-keepalived 8080:10.60.0.100:80',
+  ],
+  run: ({ lab = getCurrentLabName(), services }) => runPortForward(lab, services),
+});
 
 const LOOPBACK = '127.0.0.1';
 /** How long the relays in the client get to exit. */
 const STOP_TIMEOUT_MS = 2000;
 
 /** `lab port-forward`: relays local TCP connections through the lab's client until it is interrupted. */
-export async function runPortForward(name: string, specs: readonly string[]): Promise<number> {
+async function runPortForward(name: string, specs: readonly string[]): Promise<number> {
   return withSession({}, async (session) => {
     const { engine, signal } = session;
     const running = await requireRunningLab(engine, name);

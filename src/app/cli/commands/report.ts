@@ -2,23 +2,97 @@ import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import type { EventSink } from '../../../core/events.ts';
 import { getReportsExitCode } from '../../../report/exit.ts';
 import { getReportsSpanMs, type MergedReports } from '../../../report/merge.ts';
 import { mergeReportFolders, writeMergedFolder } from '../../../report/merge-folders.ts';
 import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
+import { replayReports } from '../../../report/replay.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
-import { formatBatchSummary } from '../../../report/terminal/format.ts';
-import { print } from '../../../report/terminal/print.ts';
+import { openDisplay } from '../../../report/terminal/display.ts';
+import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/format.ts';
+import { print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
+import { describeRunError } from '../../../verify/results/history.ts';
+import type { Report } from '../../../verify/results/report-types.ts';
 import { readTaskOutputs } from '../../fleet/outputs.ts';
 import { openPage } from '../browser.ts';
 import { appendSummary } from '../ci.ts';
+import {
+  booleanFlag,
+  commonFlags,
+  defineCommand,
+  optionalArgument,
+  requiredArgument,
+  requiredFlag,
+  stringFlag,
+  variadicArgument,
+} from '../define-command.ts';
+
+export const reportMergeCommand = defineCommand({
+  arguments: {
+    folders: variadicArgument(
+      '<folders...>',
+      'Report folders, their parent folders, or files with `lab task` output',
+      'folder',
+    ),
+  },
+  flags: {
+    out: requiredFlag('--out <dir>', 'Output folder (must be empty or not exist)', 'folder'),
+    summary: stringFlag(
+      '--summary <file>',
+      'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
+      'file',
+    ),
+  },
+  notes: [
+    'If a lab appears in several folders, its most recent test is used, with all its runs. It is marked flaky if one',
+    'passed and another failed. Every lab of every shard must be present.',
+    'In `lab task` output, a task that ran twice counts once, with its first verdict. Every task must be present.',
+    'Exit codes: 0, 1 or 3 as for a single `lab test` run of all the labs; 3 also if a shard or lab is missing;',
+    '2 if the shards do not belong together.',
+  ],
+  examples: [
+    'lab report merge ./shard-1 ./shard-2 --out ./report',
+    'lab report merge ./artifacts --out ./report',
+    'lab report merge slurm-*.out --out ./report',
+  ],
+  run: ({ folders }, options) => runReportMerge(folders, options),
+});
+
+export const reportOpenCommand = defineCommand({
+  arguments: { folder: optionalArgument('[folder]', 'Report folder (default: that of the last run)', 'folder') },
+  flags: {},
+  notes: [
+    'Without --report, `lab test`, `lab measure` and `lab checklist` save their report in $XDG_STATE_HOME/lvslab/reports',
+    '(default: ~/.local/state). The oldest are removed when there are more than 20, or more than 200 MB.',
+  ],
+  examples: ['lab report open', 'lab report open ./report'],
+  run: ({ folder }) => runReportOpen(folder),
+});
+
+export const reportReplayCommand = defineCommand({
+  arguments: { folder: requiredArgument('<folder>', 'Report folder of one or several labs', 'folder') },
+  flags: {
+    json: commonFlags.json(),
+    verbose: booleanFlag(
+      '--verbose',
+      'Show every check with its details, instead of one line for each step that passes',
+    ),
+  },
+  notes: [
+    'Lists every verdict that differs from the saved one. The folder is not modified.',
+    'Exit codes: as for `lab test`; 2 also if a recording or a capture is missing or incomplete.',
+  ],
+  examples: ['lab report replay ./report'],
+  run: async ({ folder }, options) => runReportReplay(folder, options),
+});
 
 /**
  * `lab report merge`: merges report folders or task outputs into one report. Returns the same exit code as a single run
  * of all the labs.
  */
-export async function runReportMerge(
+async function runReportMerge(
   paths: readonly string[],
   { out, summary }: { readonly out: string; readonly summary?: string },
 ): Promise<number> {
@@ -54,11 +128,51 @@ function writeMergedReport(merged: MergedReports, out: string, summary: string |
  * `lab report open`: prints the URL of an HTML report and opens it in the browser if possible. A run without `--report`
  * does not spend time on the page, so it is written here.
  */
-export async function runReportOpen(folder = findLastReport()): Promise<number> {
+async function runReportOpen(folder = findLastReport()): Promise<number> {
   if (folder === undefined) throw new Failure('no-last-report', {});
   if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())
     throw new Failure('no-report', { path: folder, reason: 'no such folder' });
   const page = resolve(folder, PAGE_FILE);
   if (!statSync(page, { throwIfNoEntry: false })?.isFile()) writeHtml(folder);
   return openPage(page);
+}
+
+/** `lab report replay`: evaluates saved recordings again, and returns the exit code that `lab test` would. */
+function runReportReplay(
+  folder: string,
+  { json = false, verbose = false }: { readonly json?: boolean; readonly verbose?: boolean },
+): number {
+  const replayed = replayReports(folder);
+  const reports = replayed.map(({ report }) => report);
+  const display = openDisplay(json ? 'stderr' : 'stdout', { verbose, omitsSummary: reports.length === 1 });
+  for (const { report, differences } of replayed) {
+    if (!json) emitReport(report, display.emit);
+    for (const difference of differences)
+      display.emit({ type: 'note', text: `${report.lab} differs from the saved report: ${difference}` });
+  }
+  display.close();
+  const [only] = reports.length === 1 ? reports : [];
+  const exitCode = getReportsExitCode(reports);
+  if (json) printJson(only ?? reports);
+  else
+    printVerdict(
+      reports,
+      only ? formatRunSummary(only) : formatBatchSummary(reports, getReportsSpanMs(reports)),
+      exitCode,
+    );
+  return exitCode;
+}
+
+function emitReport(report: Report, emit: EventSink): void {
+  const { lab, results, counts, ms, interrupted } = report;
+  for (const [i, result] of results.entries()) {
+    if (result.step !== results[i - 1]?.step) emit({ type: 'step', lab, title: result.step });
+    emit({ type: 'check', lab, result });
+    const next = results[i + 1];
+    // A run that ended early may have ended within its last step.
+    if (next ? next.step !== result.step : !interrupted && report.error === undefined) emit({ type: 'step-end', lab });
+  }
+  emit({ type: 'summary', lab, counts, ms, interrupted });
+  const error = describeRunError(report);
+  if (error !== undefined) emit({ type: 'note', text: error });
 }

@@ -9,7 +9,6 @@ import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
 import { describeAbsentDriver } from '../../../nodes/drivers/index.ts';
 import { getImageTag } from '../../../nodes/images/images.ts';
-import { resolveDeprecatedName } from '../../../report/terminal/deprecation-warnings.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
@@ -27,16 +26,36 @@ import {
 } from '../../fleet/job.ts';
 import { createTaskMessageWriter, type TaskMessage } from '../../fleet/protocol.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { defineCommand, optionalArgument } from '../define-command.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { resolveLabToTest } from './test-options.ts';
+
+export const taskCommand = defineCommand({
+  arguments: {
+    action: optionalArgument(
+      '[action]',
+      'run (default): test a lab; preflight: check this machine for missing images; cleanup: remove leftover labs of the job',
+    ),
+  },
+  flags: {},
+  notes: [
+    'LAB_JOB is the job printed by `lab test --on array`, or the path to a file containing it. The zero-based task index is read from',
+    "LAB_TASK, JOB_COMPLETION_INDEX (Kubernetes), SLURM_ARRAY_TASK_ID or NOMAD_ALLOC_INDEX. With GitLab's `parallel`,",
+    'CI_NODE_INDEX and CI_NODE_TOTAL are used. LAB_CAPTURES sets where full captures are saved: a folder,',
+    'or an S3-compatible store: s3://BUCKET/PREFIX, with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL.',
+    'The output is one JSON line per event. Use `lab report merge` to combine the output of all tasks into a report.',
+    'Exit codes: 0 the task reached a verdict (even a failing one); 2 or 3 no verdict; 130 interrupted.',
+  ],
+  examples: ['lab task', 'lab task preflight', 'lab task cleanup'],
+  run: ({ action }) => runTaskCommand(action),
+});
 
 const ACTIONS: readonly string[] = ['run', 'preflight', 'cleanup'];
 
 type SendMessage = (message: TaskMessage) => void;
 
 /** `lab task`: runs one task of a job and prints its messages as JSON lines. */
-export async function runTaskCommand(input = 'run'): Promise<number> {
-  const action = resolveDeprecatedName('taskAction', input);
+async function runTaskCommand(action = 'run'): Promise<number> {
   if (!ACTIONS.includes(action)) throw new Failure('unknown-task-action', { given: action, taskTypes: ACTIONS });
   const job = readJob();
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));

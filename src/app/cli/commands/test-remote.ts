@@ -32,9 +32,8 @@ import { expandMatrix } from '../matrix.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { loadLabDurations, runsInLabImage, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
-import { type RemoteTarget, toFlagName } from './remote-targets.ts';
 import { createBriefEmitter } from './test-many.ts';
-import { skipsAbsentDrivers, type TestCommandOptions } from './test-options.ts';
+import { type RemoteTarget, skipsAbsentDrivers, type TestCommandOptions, toFlagName } from './test-options.ts';
 
 /** CPU reservation per task. Labs spend most of their time waiting. */
 const CPUS_PER_TASK = 0.6;

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { DRIVERS } from '../../../core/model/keywords.ts';
+import { DRIVER_CHOICES, DRIVERS } from '../../../core/model/keywords.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
 import { getReportsExitCode } from '../../../report/exit.ts';
@@ -18,26 +18,168 @@ import { isRepeated, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createAnnotator } from '../ci.ts';
+import { getCurrentLab } from '../current-lab.ts';
+import {
+  booleanFlag,
+  choiceFlag,
+  commonFlags,
+  countFlag,
+  defineCommand,
+  groupFlags,
+  positiveIntegerFlag,
+  regexFlag,
+  repeatableFlag,
+  shardFlag,
+  stringFlag,
+  variadicArgument,
+} from '../define-command.ts';
+import { parseAxis } from '../matrix.ts';
 import { isReportFolderFull, tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { findPreviousFailures, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { importArguments } from './import.ts';
-import { MODES_BY_FLAG, toFlagName } from './remote-targets.ts';
 import { testMultipleLabs } from './test-many.ts';
 import {
   createStopCondition,
   getRepeatPolicy,
   getRunSettings,
+  MODES_BY_FLAG,
+  REMOTE_TARGETS,
   resolveLabToTest,
+  TASK_ENGINES,
   type TestCommandOptions,
+  toFlagName,
 } from './test-options.ts';
 import { watchLab } from './test-watch.ts';
+
+export const testCommand = defineCommand({
+  arguments: {
+    labs: variadicArgument(
+      '[labs...]',
+      'Lab names (folders in labs/), lab files, names of running labs, or the configuration files of one cluster (default: ./lab.yaml)',
+      'lab or running lab',
+    ),
+  },
+  flags: {
+    ...groupFlags('Select labs and steps', {
+      all: booleanFlag('--all', 'Test all labs in ./labs, but skip those that need DPVS if no build is installed'),
+      bundled: booleanFlag('--bundled', 'Like --all, but test the labs that come with lvslab'),
+      grep: regexFlag(
+        '--grep <pattern>',
+        'Run only steps where this regular expression matches "LAB STEP" or, for one of their checks, "LAB STEP ID SUBJECT"; labs with no match are omitted',
+      ),
+      lastFailed: booleanFlag('--last-failed', 'Test only labs that did not pass their last run from this folder'),
+      failedIn: stringFlag('--failed-in <dir>', 'Test only labs that did not pass in this report folder', 'folder'),
+    }),
+    ...groupFlags('Run', {
+      watch: booleanFlag('--watch', 'Apply the changes and test again whenever a file of the lab is saved'),
+      keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
+      bail: booleanFlag('--bail', 'Stop testing a lab after the first step with a failed check'),
+      strict: booleanFlag(
+        '--strict',
+        'Fail on statements that keepalived ignores without effect, and do not skip labs that need DPVS',
+      ),
+      jobs: positiveIntegerFlag(
+        '-j, --jobs <n>',
+        'Number of labs to test in parallel (default: based on CPUs and memory)',
+      ),
+      ...commonFlags.clock(),
+      timeout: commonFlags.timeout(),
+      allowOutside: commonFlags.allowOutside(),
+    }),
+    ...groupFlags('Output', {
+      verbose: booleanFlag(
+        '--verbose',
+        'Show every check with its details, instead of one line for each step that passes',
+      ),
+      json: commonFlags.json(),
+      report: stringFlag(
+        '--report <dir>',
+        'Save results, captures, logs, tables and report.html to this folder',
+        'folder',
+      ),
+      summary: stringFlag(
+        '--summary <file>',
+        'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
+        'file',
+      ),
+    }),
+    ...groupFlags('Repeat', {
+      retries: countFlag(
+        '--retries <n>',
+        'Retry a lab up to n times if nothing failed but a stalled node made a check inconclusive',
+      ),
+      repeat: positiveIntegerFlag('--repeat <n>', 'Test each lab n times; labs with mixed results are marked flaky'),
+      untilFailure: booleanFlag('--until-failure', 'Repeat each lab until it fails (limit with --repeat)'),
+      failFast: booleanFlag('--fail-fast', 'Start no more labs or runs after a failure'),
+    }),
+    ...groupFlags('Choose software', {
+      ...commonFlags.lab(),
+      driver: choiceFlag(
+        '--driver <driver>',
+        'Load balancer for directors without `driver:`; `both` tests each lab with every driver that supports it',
+        DRIVER_CHOICES,
+      ),
+      matrix: repeatableFlag(
+        '--matrix <axis=values>',
+        'Test each lab with every combination of values (axes: kernel, driver, dpvs, qemu, keepalived, frr)',
+        parseAxis,
+      ),
+    }),
+    ...groupFlags('Use several machines', {
+      shard: shardFlag('--shard <i/n>', 'Test only shard i of n (labs are split the same way on every machine)'),
+      durations: stringFlag(
+        '--durations <path>',
+        'Balance shards using a report folder or durations.json (default: labs/durations.json, if present)',
+        'file',
+      ),
+      on: choiceFlag(
+        '--on <where>',
+        'Distribute labs across machines: on Docker Swarm, on the current `kubectl` cluster, or by printing an array job for another scheduler',
+        REMOTE_TARGETS,
+      ),
+      engine: choiceFlag(
+        '--engine <engine>',
+        "With --on kubernetes: use a privileged engine in each pod (sidecar, the default) or the node's engine (socket)",
+        TASK_ENGINES,
+      ),
+      dryRun: booleanFlag('--dry-run', 'With --on kubernetes: print the Indexed Job without applying it'),
+      attach: stringFlag('--attach <job>', 'Attach to an existing job (add --on kubernetes for a Kubernetes job)'),
+      captures: stringFlag(
+        '--captures <where>',
+        'With --on swarm or kubernetes: save full captures to a volume (Swarm), a volume claim (Kubernetes) or s3://BUCKET/PREFIX',
+      ),
+    }),
+  },
+  notes: [
+    'Exit codes: 0 all checks passed; 1 a check failed in any run;',
+    '2 usage error, invalid lab file, or nothing to test; 3 nothing failed, but a lab cannot run on this host,',
+    'a part of your files could not be tested, or a check was inconclusive; 130 interrupted.',
+  ],
+  examples: [
+    'lab test fnat-keepalived',
+    'lab test fnat-keepalived --report ./report',
+    'lab test lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg',
+    'lab test fnat-keepalived --json',
+    'lab test ./my/lab.yaml --watch',
+    'lab test --all -j 4 --report ./report',
+    'lab test fnat-two-arm fnat-keepalived --driver both',
+    'lab test vrrp --grep "killed" --repeat 20',
+    'lab test --all --shard 2/8 --durations ./earlier --report ./report',
+    'lab test dr-one-arm --matrix qemu=5.10,6.1,6.12 --matrix keepalived=image,./keepalived',
+    'lab test --last-failed',
+    'lab test --bundled --on swarm --report ./report',
+    'lab test --all --on array > job.json',
+    'lab test --bundled --on kubernetes --report ./report',
+  ],
+  run: ({ labs }, options) => runTest(labs, options),
+});
 
 /**
  * `lab test`: starts labs that are not running, runs their scenarios, writes reports, and removes the labs it started.
  * A running lab is tested only if it still matches its files, apart from the scenario.
  */
-export async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
+async function runTest(args: readonly string[], options: TestCommandOptions): Promise<number> {
   validateFlagsForMode(options);
   const all = options.all || options.bundled;
   if (options.attach !== undefined) {
@@ -48,8 +190,7 @@ export async function runTest(args: readonly string[], options: TestCommandOptio
   const failed = findPreviousFailures(options);
   let labArguments = importArguments(args, options);
   if (all) labArguments = listAllLabs(options);
-  else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [];
-  if (labArguments.length === 0 && !failed) throw new Failure('no-lab-specified', { command: 'test' });
+  else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [getCurrentLab()];
   if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)
     throw new Failure('name-with-multiple-labs', {});
   const { driver, ...rest } = options;

@@ -8,16 +8,40 @@ import { UiHub } from '../../live/hub.ts';
 import { LabFiles } from '../../live/lab-files.ts';
 import { startUiServer } from '../../live/server.ts';
 import { openSecretUrl } from '../browser.ts';
+import { countFlag, defineCommand, negatedFlag, requiredArgument, variadicArgument } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
-export interface UiOptions {
+export const uiCommand = defineCommand({
+  arguments: { labs: variadicArgument('[lab...]', 'Labs outside labs/ that the UI may start and edit', 'lab') },
+  flags: {
+    port: countFlag('--port <n>', 'Port to listen on (default: any free port)', 65_535),
+    open: negatedFlag('--no-open', 'Print the URL without opening a browser'),
+    probe: negatedFlag('--no-probe', 'Do not send probe requests to the lab being viewed'),
+  },
+  notes: [
+    'The UI listens on the loopback address. The part of the URL after # is an access token, required for every request',
+    'except those for the static page. Press Ctrl-C to stop; labs keep running and faults stay active.',
+  ],
+  examples: ['lab ui', 'lab ui ./mine', 'lab ui --port 8080 --no-open'],
+  run: ({ labs }, options) => runUi(labs, options),
+});
+
+export const watchCommand = defineCommand({
+  arguments: { lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab') },
+  flags: { probe: negatedFlag('--no-probe', 'Do not send probe requests to the service') },
+  notes: ['Runs until Ctrl-C, even if the lab is removed or the engine is unreachable.'],
+  examples: ['lab watch fnat-keepalived', 'lab watch fnat-keepalived --no-probe'],
+  run: async ({ lab }, options) => (await import('./watch.ts')).runWatch(lab, options),
+});
+
+interface UiOptions {
   readonly port?: number;
   readonly open: boolean;
   readonly probe: boolean;
 }
 
 /** `lab ui`: serves the live UI until interrupted. */
-export async function runUi(labs: readonly string[], { port, open, probe }: UiOptions): Promise<number> {
+async function runUi(labs: readonly string[], { port, open, probe }: UiOptions): Promise<number> {
   const files = new LabFiles(labs);
   return withSession({ quiet: true }, async ({ engine, signal }) => {
     const hub = new UiHub({ engine, signal, probe, files, load: loadLab });

@@ -9,10 +9,29 @@ import { waitForFirstResponses } from '../../../verify/actions/first-response.ts
 import { listForwardTargets } from '../../library/forward-target.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { findEdit, startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
+import { booleanFlag, commonArguments, commonFlags, defineCommand, negatedFlag } from '../define-command.ts';
 import { withSession } from '../session.ts';
 import { importSingleLab } from './import.ts';
 
-export interface UpCommandOptions extends LabOptions {
+export const upCommand = defineCommand({
+  arguments: { lab: commonArguments.labOrFiles },
+  flags: {
+    ...commonFlags.lab(),
+    allowOutside: commonFlags.allowOutside(),
+    recreate: booleanFlag('--recreate', 'Remove and recreate the lab, even if it is running'),
+    wait: negatedFlag('--no-wait', 'Return when the nodes are ready, without waiting for services to respond'),
+    dryRun: booleanFlag('--dry-run', 'Print the plan without changing anything'),
+    timeout: commonFlags.timeout(),
+  },
+  examples: [
+    'lab up fnat-keepalived',
+    'lab up ./my/lab.yaml --name second',
+    'lab up fnat-keepalived --kernel host --recreate',
+  ],
+  run: ({ lab }, options) => runUp(lab, options),
+});
+
+interface UpCommandOptions extends LabOptions {
   readonly recreate?: boolean;
   readonly dryRun?: boolean;
   /** If false, return as soon as the nodes are ready, without waiting for the services. */
@@ -21,7 +40,7 @@ export interface UpCommandOptions extends LabOptions {
 }
 
 /** `lab up`: starts a lab or its missing parts, or applies the changes to its files. */
-export async function runUp(args: readonly string[], options: UpCommandOptions): Promise<number> {
+async function runUp(args: readonly string[], options: UpCommandOptions): Promise<number> {
   const argument = importSingleLab(args, options);
   const loaded = loadLab(argument, options, { printWarnings: true });
   const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...options });

@@ -9,14 +9,46 @@ import { warnDeprecatedInFile } from '../../../report/terminal/deprecation-warni
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
+import { getCurrentLab } from '../current-lab.ts';
+import { booleanFlag, commonFlags, defineCommand, variadicArgument } from '../define-command.ts';
 import { importArguments } from './import.ts';
 
+export const validateCommand = defineCommand({
+  arguments: {
+    labs: variadicArgument(
+      '[labs...]',
+      'Lab names (folders in labs/), lab files, or the configuration files of one cluster (default: ./lab.yaml)',
+      'lab',
+    ),
+  },
+  flags: { ...commonFlags.driver(), allowOutside: commonFlags.allowOutside(), json: commonFlags.json() },
+  examples: ['lab validate fnat-keepalived', 'lab validate dr-bgp --driver dpvs', 'lab validate ./my/lab.yaml --json'],
+  run: ({ labs }, options) => runValidate(labs, options),
+});
+
+export const lintCommand = defineCommand({
+  arguments: {
+    files: variadicArgument(
+      '[files...]',
+      'The configuration files of one cluster, or labs (default: ./lab.yaml)',
+      'file',
+    ),
+  },
+  flags: {
+    strict: booleanFlag('--strict', 'Exit with 1 if there is a warning'),
+    allowOutside: commonFlags.allowOutside(),
+    json: commonFlags.json(),
+  },
+  examples: ['lab lint keepalived.conf', 'lab lint lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg --strict'],
+  run: ({ files }, options) => runValidate(files, options),
+});
+
 /** `lab validate` and `lab lint`: reports all errors in lab files, and lint warnings for valid ones. Does not need an engine. */
-export async function runValidate(
+async function runValidate(
   names: readonly string[],
   options: Pick<LabOptions, 'driver' | 'dpvsPorts' | 'allowOutside'> & { json?: boolean; strict?: boolean },
 ): Promise<number> {
-  const results = importArguments(names, options).map((name) => {
+  const results = importArguments(names[0] ? names : [getCurrentLab()], options).map((name) => {
     const file = findLabFile(name);
     const result = readLabFile(file, options);
     if (result.ok) warnDeprecatedInFile(findDeprecations(result.value));

@@ -1,4 +1,4 @@
-import type { CommandGroup } from '../commands.ts';
+import type { CommandEntry, CommandGroup } from '../commands.ts';
 import type { Argument, CliCommand, CompletionSource, Flag } from '../define-command.ts';
 
 /** A completion offered to the shell, with its description. */
@@ -26,25 +26,25 @@ const NOTHING: CompletionTarget = { kind: 'static', words: [] };
  * Determines what can complete a command line. `words` are the words after `lab`; the last is incomplete and may be
  * empty.
  */
-export function findCompletionTarget(
+export async function findCompletionTarget(
   words: readonly string[],
-  commands: readonly (CliCommand | CommandGroup)[],
-): CompletionTarget {
+  commands: readonly (CommandEntry | CommandGroup)[],
+): Promise<CompletionTarget> {
   const [first = '', ...rest] = words;
   if (rest.length === 0)
     return { kind: 'static', words: [...commands.map(toCandidate), ...(first.startsWith('-') ? HELP : [])] };
   const found = commands.find((v) => v.name === first);
   if (!found) return NOTHING;
-  if ('run' in found) return findTargetInCommand(found, rest);
+  if ('load' in found) return findTargetInCommand(await found.load(), rest);
   const [second = '', ...more] = rest;
   if (more.length === 0) return { kind: 'static', words: found.commands.map(toCandidate) };
   const command = found.commands.find((v) => v.name === second);
-  return command ? findTargetInCommand(command, more) : NOTHING;
+  return command ? findTargetInCommand(await command.load(), more) : NOTHING;
 }
 
 const HELP: readonly CompletionCandidate[] = [{ word: '--help', help: 'Show help' }];
 
-function toCandidate({ name, summary }: CliCommand | CommandGroup): CompletionCandidate {
+function toCandidate({ name, summary }: CommandEntry | CommandGroup): CompletionCandidate {
   return { word: name, help: summary };
 }
 

@@ -14,7 +14,7 @@ const SHELL_SAFE_WORD = /^[\w./:@+=%,-]+$/;
  * completion mode, then one `WORD<tab>DESCRIPTION` line per candidate. Lookup errors yield no candidates.
  */
 export async function runComplete(words: readonly string[]): Promise<number> {
-  const target = findCompletionTarget(words, cliCommands);
+  const target = await findCompletionTarget(words, cliCommands);
   const typed = words.at(-1) ?? '';
   const { mode, candidates } = await getCompletions(target, typed).catch(() => ({
     mode: 'words' as CompletionMode,

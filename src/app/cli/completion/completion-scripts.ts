@@ -1,4 +1,4 @@
-import { COMPLETION_COMMAND } from '../completion-command.ts';
+import { COMPLETION_COMMAND } from '../commands.ts';
 
 /** Shells with completion support. */
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;

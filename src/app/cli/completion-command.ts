@@ -1,2 +1,0 @@
-/** The hidden subcommand that shells call to get completions. */
-export const COMPLETION_COMMAND = '__complete';
