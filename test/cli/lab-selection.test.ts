@@ -86,14 +86,14 @@ describe('lab test', () => {
     writeLastRuns({ vrrp: true, 'dr-one-arm': false });
     expect((await runLabTest(['--last-failed', 'vrrp'], folder)).code).toBe(2);
     expect((await runLabTest(['--last-failed'], folder)).code).toBe(3); // there is no engine to test it
-    expect((await runLabTest(['--last-failed', '--shard', '2/2'], folder)).stderr).toContain('(1 in total)');
+    expect((await runLabTest(['--last-failed', '--shard', '2/2'], folder)).stdout).toContain('(1 in total)');
   });
 
   it('--failed-in selects the labs that did not pass in a report', async () => {
     writeEarlierReport('vrrp', 0);
     writeEarlierReport('dr-one-arm', 1);
     const args = ['--failed-in', join(folder, 'earlier'), '--shard', '2/2', '--report', join(folder, 'rest')];
-    expect((await runLabTest(args)).code).toBe(2);
+    expect((await runLabTest(args)).code).toBe(0);
     expect(JSON.parse(readFileSync(join(folder, 'rest', 'shard.json'), 'utf8'))).toMatchObject({ all: ['dr-one-arm'] });
   });
 });

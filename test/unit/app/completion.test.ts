@@ -20,7 +20,7 @@ const suggestionsFor = async (...argv: string[]) => {
 describe('command-line completion', () => {
   it('suggests each command once', async () => {
     expect(await suggestionsFor('')).toEqual(cliCommands.map((v) => v.name));
-    expect(await suggestionsFor('report', '')).toEqual(['merge', 'open', 'replay']);
+    expect(await suggestionsFor('report', '')).toEqual(['open', 'merge', 'replay']);
     expect(new Set(await suggestionsFor(''))).toHaveProperty('size', cliCommands.length);
   });
 

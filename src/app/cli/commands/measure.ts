@@ -127,7 +127,8 @@ function formatMeasurement(
 }
 
 function formatHistogram(d: Distribution): string[] {
-  const bins = buildHistogram(d, HISTOGRAM_BINS);
+  const isFlat = formatLatencyMs(d.min) === formatLatencyMs(d.max);
+  const bins = buildHistogram(d, isFlat ? 1 : HISTOGRAM_BINS);
   const maxCount = Math.max(...bins.map((b) => b.count));
   return formatColumns(
     bins.map((b) => [

@@ -100,8 +100,9 @@ export function planExpectation(lab: Lab, expectation: Expectation, key: string)
         .find((a) => a.startUs >= recording.stageStartUs && a.name === actions[0]?.name && a.error);
       if (durationMs > 0 && failedPoll?.error) throw new ObservationError(failedPoll.error);
       const result = evaluateTimeWindow(observe(recording), recording.stageStartUs, expectation);
-      // The ID and the node do not tell one command from another.
-      return kind === 'run' && result.verdict !== 'passed' ? { ...result, value: title } : result;
+      // The ID and the node do not tell one command from another. Without a title, `expected` has the command.
+      const hasTitle = kind === 'run' && !title.endsWith(expectation.run.command);
+      return hasTitle && result.verdict !== 'passed' ? { ...result, value: title } : result;
     },
   };
   return { waitingFor: title, actions, checks: [check] };
