@@ -3,6 +3,7 @@
 import { basename, dirname } from 'node:path';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import type { NodeExtension } from '../../nodes/stand-ins.ts';
@@ -257,24 +258,57 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   };
 }
 
+/**
+ * Finds the directors that lack a tracker of their peers. The scenario makes trackers fail on only one master, but without
+ * preemption any director can stay master. Supplied scripts are compared when they are observed.
+ */
+export function findMissingTrackers(
+  instances: readonly VrrpInstance[],
+  plans: ReadonlyMap<string, ScriptPlan>,
+): readonly FileFinding[] {
+  return instances.flatMap(({ name, members }): FileFinding | [] => {
+    const listFaults = (node: string) =>
+      (plans.get(node)?.dependencies ?? []).flatMap(({ instances, fault }) =>
+        instances.includes(name) ? fault.replace(/=.*/, '') : [],
+      );
+    const hasScript = (node: string) => plans.get(node)?.scripts.some(({ instances }) => instances.includes(name));
+    const [model] = members.toSorted((a, b) => listFaults(b.node).length - listFaults(a.node).length);
+    const careless = members.find(
+      ({ node }) =>
+        !hasScript(node) && listFaults(model?.node ?? '').some((fault) => !listFaults(node).includes(fault)),
+    );
+    const actual = `${careless?.node} can stay master, but does not track what ${model?.node} tracks`;
+    return careless ? { id: 'script.works', subject: `instance ${name}`, verdict: 'failed', actual } : [];
+  });
+}
+
 /** Supplies the processes and files that keepalived watches itself. */
-function planWatchedItems({ name, config, proxy }: ImportedDirector, { cluster, notes }: DeriveContext) {
+function planWatchedItems({ name, config, proxy }: ImportedDirector, context: DeriveContext) {
+  const { cluster, notes, proxyProcess = proxy?.program } = context;
   const items = [...config.trackers.values()]
     .map((tracker) => ({ ...tracker, instances: listTrackingInstances(tracker, name, cluster.sharedInstances) }))
     .filter(({ instances }) => instances[0]);
   const processes = items.filter(({ kind, target }) => kind === 'process' && SAFE_NAME.test(target));
   const files = items.filter(({ kind, target }) => kind === 'file' && SAFE_PATH.test(target));
   for (const { target, location } of files) notes.replace(location, `whatever writes ${target}, by the scenario`);
+  if (proxy && processes[0] && !processes.some(({ target }) => target === proxyProcess))
+    notes.assume(
+      processes[0].location,
+      `${processes[0].target} is not ${proxy.program}; if it is, add \`proxy_process: ${processes[0].target}\` to the lab file`,
+    );
+  const getProgram = (target: string) => (proxy && target === proxyProcess ? proxy.program : target);
   const getWeight = (tracker: TrackerConfig) =>
     config.instances.flatMap(({ tracked }) => tracked).find((item) => getTrackerKey(item) === getTrackerKey(tracker))
       ?.weight ?? tracker.weight;
   return {
     files: Object.fromEntries(files.map(({ target }) => [target, createFile('0\n')])),
     supplies: processes.flatMap(({ target, quorum }): Supply | [] =>
-      target === proxy?.program ? [] : { kind: 'process', name: target, count: Math.min(quorum, MAX_IDLE_PROCESSES) },
+      proxy && target === proxyProcess
+        ? []
+        : { kind: 'process', name: target, count: Math.min(quorum, MAX_IDLE_PROCESSES) },
     ),
     dependencies: [
-      ...processes.map(({ target, instances }) => ({ instances, fault: `disable:NODE/${target}` })),
+      ...processes.map(({ target, instances }) => ({ instances, fault: `disable:NODE/${getProgram(target)}` })),
       // The file's value times the weight is added to the priority (keepalived.conf(5), track_file).
       ...files.map((file) => ({
         instances: file.instances,
