@@ -1,4 +1,4 @@
-import { COMPLETION_COMMAND } from './app/cli/commands.ts';
+import { COMPLETION_COMMAND } from './app/cli/completion/completion-scripts.ts';
 
 // Shell completion must be fast, so avoid loading the full CLI for it.
 if (process.argv[2] === COMPLETION_COMMAND)

@@ -83,7 +83,7 @@ export interface Diagnosis {
   readonly evidence: readonly string[];
   /** The usual fix, or an empty string if none is known. */
   readonly fix: string;
-  /** The experiment that proved the cause, such as `with net.ipv4.ip_forward=1 on lb2, 20 of 20 requests succeed`. */
+  /** The experiment that confirmed the cause. Without one, the cause is only likely. */
   readonly confirmation?: string;
 }
 

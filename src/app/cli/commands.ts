@@ -1,8 +1,5 @@
 import type { CliCommand } from './define-command.ts';
 
-/** The hidden subcommand that shells call to get completions. */
-export const COMPLETION_COMMAND = '__complete';
-
 /** A command as `lab --help` lists it. Its file is loaded on demand, so that one command does not pay for all. */
 export interface CommandEntry {
   readonly name: string;

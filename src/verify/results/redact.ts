@@ -1,4 +1,5 @@
 import type { CheckResult, Diagnosis, Event } from '../../core/events.ts';
+import { mapStrings } from '../../core/text/escape.ts';
 import type { Redactor } from '../../core/text/secrets.ts';
 
 /** Masks secrets in the free text of a result. IDs, verdicts and file names stay intact. */
@@ -15,14 +16,8 @@ export function redactResult(result: CheckResult, { redact }: Redactor): CheckRe
 }
 
 export function redactDiagnosis(diagnosis: Diagnosis, { redact }: Redactor): Diagnosis {
-  const { summary, evidence, fix, confirmation } = diagnosis;
-  return {
-    ...diagnosis,
-    summary: redact(summary),
-    evidence: evidence.map((line) => redact(line)),
-    fix: redact(fix),
-    ...(confirmation === undefined ? {} : { confirmation: redact(confirmation) }),
-  };
+  const { cause, nodes, ...texts } = diagnosis;
+  return { cause, nodes, ...mapStrings(texts, redact) };
 }
 
 /** Masks secrets in the free text of an event. */

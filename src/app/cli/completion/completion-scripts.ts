@@ -1,4 +1,5 @@
-import { COMPLETION_COMMAND } from '../commands.ts';
+/** The hidden subcommand that shells call to get completions. */
+export const COMPLETION_COMMAND = '__complete';
 
 /** Shells with completion support. */
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
