@@ -1,4 +1,3 @@
-import { didYouMean } from '../text/suggest.ts';
 import { environmentError, type FailureDescription, usageError } from './failure-kinds.ts';
 
 /** The lab and node that a container belongs to. */
@@ -26,7 +25,16 @@ const formatConsole = (text: string) =>
     .map((line) => line && `\n    ${line}`)
     .join('');
 
-/** The messages about the machine, its container engine, images and settings. */
+function getConnectionHint(code: string, socketGroup: string | undefined): string {
+  if (code === 'ENOENT')
+    return 'start Docker or Podman, or set DOCKER_HOST to its socket; to install one, see https://docs.docker.com/engine/install/';
+  if (code !== 'EACCES') return 'start the engine, or point DOCKER_HOST at another one';
+  return socketGroup === undefined
+    ? 'you may not use this socket; run as its owner, or point DOCKER_HOST at a rootless engine'
+    : `the socket belongs to the group ${socketGroup}; join it with \`sudo usermod -aG ${socketGroup} $USER\` and log in again`;
+}
+
+/** The messages about the machine, its container engine and images. */
 export const ENGINE_FAILURE_MESSAGES = {
   'link-setup-failed': (details: { output: string }) =>
     environmentError(`cannot create the lab's links: ${details.output}`, DOCTOR_HINT),
@@ -95,10 +103,10 @@ export const ENGINE_FAILURE_MESSAGES = {
       `cannot reach the engine at ${details.address} over SSH: ${details.output}`,
       'check that `ssh` can connect and that the server allows socket forwarding (AllowStreamLocalForwarding)',
     ),
-  'no-engine': (details: { address: string; code: string }) =>
+  'no-engine': (details: { address: string; code: string; socketGroup?: string | undefined }) =>
     environmentError(
       `cannot connect to the container engine at ${details.address} (${details.code})`,
-      'start Docker, or point DOCKER_HOST at another engine; run `lab doctor` for details',
+      getConnectionHint(details.code, details.socketGroup),
     ),
   'no-port': (details: { port: number; code: string }) =>
     environmentError(
@@ -155,15 +163,6 @@ export const ENGINE_FAILURE_MESSAGES = {
       'create the file with `lab images save FILE`, using the same version of lvslab',
     ),
   'no-images': () => environmentError('no lvslab images found in the engine', 'run `lab images build` to build them'),
-  'config-file': (details: { file: string; reason: string }) =>
-    usageError(`cannot use the settings in ${details.file}: ${details.reason}`, 'fix or remove the file'),
-  'no-setting': (details: { given: string; names: readonly string[] }) =>
-    usageError(
-      `unknown setting "${details.given}"${didYouMean(details.given, details.names)}`,
-      `settings: ${details.names.join(', ')}`,
-    ),
-  'empty-setting': (details: { name: string }) =>
-    usageError(`${details.name} needs a value`, `run \`lab config unset ${details.name}\` to remove the setting`),
   'no-base-image': () =>
     environmentError(
       'cannot pull the base image, and cannot build it because mmdebstrap is not installed',

@@ -13,15 +13,52 @@ import {
   summarizeMeasurement,
   validateMeasurement,
 } from '../../library/measurement.ts';
+import { getCurrentLab } from '../current-lab.ts';
+import {
+  booleanFlag,
+  commonArguments,
+  commonFlags,
+  countFlag,
+  defineCommand,
+  requiredFlag,
+  stringFlag,
+  stringListFlag,
+} from '../define-command.ts';
 import { type MeasurementOptions, runMeasurement } from './run-measurement.ts';
 
-export interface MeasureOptions extends MeasurementOptions, MeasurementSpec {}
+export const measureCommand = defineCommand({
+  arguments: {
+    lab: commonArguments.lab,
+  },
+  flags: {
+    fault: requiredFlag('--fault <fault>', 'Fault to inject, such as kill:lb1 (see `lab fault`)', 'fault'),
+    runs: countFlag('--runs <n>', 'Number of runs').withDefault(20),
+    service: stringFlag('--service <service>', 'Service or VIP to measure (default: the first)', 'service'),
+    clients: stringListFlag('--clients <client...>', 'Clients that probe the service (default: the first)', 'client'),
+    flows: countFlag('--flows <n>', 'Number of connections each client keeps open').withDefault(1),
+    ...commonFlags.lab(),
+    ...commonFlags.clock(),
+    allowOutside: commonFlags.allowOutside(),
+    json: commonFlags.json(),
+    timeout: commonFlags.timeout(),
+    report: stringFlag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
+    keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
+  },
+  examples: [
+    'lab measure fnat-keepalived --fault kill:lb1 --runs 20',
+    'lab measure nat-mysql --fault stop:director1/keepalived --json',
+    'lab measure dr-ospf --fault kill:lb1 --service mh --clients one two --flows 64',
+  ],
+  run: ({ lab = getCurrentLab() }, options) => runMeasure(lab, options),
+});
+
+interface MeasureOptions extends MeasurementOptions, MeasurementSpec {}
 
 const HISTOGRAM_BINS = 10;
 const BAR_WIDTH = 40;
 
 /** `lab measure`: repeatedly injects and heals a fault, and reports the distribution of its impact on clients. */
-export async function runMeasure(argument: string, options: MeasureOptions): Promise<number> {
+async function runMeasure(argument: string, options: MeasureOptions): Promise<number> {
   validateMeasurement(options);
   return runMeasurement(argument, options, (lab) => {
     const step = buildMeasurementStep(lab, options);
@@ -66,13 +103,13 @@ function formatMeasurement(
   ]);
   const outage = measured.find((m) => m.name === 'outage');
   const observations = (outage?.distribution.runs ?? 0) + summary.unrecovered;
-  const plotted = (outage?.distribution.max ? undefined : measured.find((m) => m.name === 'latency')) ?? outage;
+  const plotted = (outage?.distribution.max ? undefined : measured.find((m) => m.name === 'latency p95')) ?? outage;
   // Each client reports each run.
   const runs = observations / summary.clients.length;
   const observers = summary.clients.length > 1 ? `${summary.clients.join(' and ')}, clients` : 'clients';
   return [
     `${summary.lab}, ${summary.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${summary.service}`,
-    formatColumns([['', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
+    formatColumns([['over all runs', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
     ...(summary.unrecovered > 0
       ? [
           `the service did not recover in ${summary.unrecovered} of ${observations} measurements, which the outage statistics exclude`,
@@ -90,7 +127,8 @@ function formatMeasurement(
 }
 
 function formatHistogram(d: Distribution): string[] {
-  const bins = buildHistogram(d, HISTOGRAM_BINS);
+  const isFlat = formatLatencyMs(d.min) === formatLatencyMs(d.max);
+  const bins = buildHistogram(d, isFlat ? 1 : HISTOGRAM_BINS);
   const maxCount = Math.max(...bins.map((b) => b.count));
   return formatColumns(
     bins.map((b) => [
