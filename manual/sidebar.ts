@@ -34,7 +34,6 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'where',
     'engines',
     'dpvs-checklist',
-    'deprecations',
   ],
   Explanation: ['modes', 'full-nat', 'verdicts', 'diagnosis', 'measured', 'flakes', 'mutants', 'security', 'peers'],
   Project: ['contributing', 'architecture', 'decisions', 'changelog'],

@@ -14,7 +14,6 @@ import {
   parseDocument,
   visit,
 } from 'yaml';
-import { describeAliasConflict, describeDeprecation, getOldNames, upgradeLabFile } from '../core/deprecations.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import { Redactor } from '../core/text/secrets.ts';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLocation } from './diagnostic.ts';
@@ -32,8 +31,6 @@ export interface LabSource {
   readonly file: string;
   readonly value: unknown;
   readonly lines: readonly string[];
-  /** Uses of deprecated keys and values. `value` contains only current names. */
-  readonly deprecations: readonly Diagnostic[];
   /** Syntax errors and duplicate keys. */
   readonly diagnostics: DiagnosticCollector;
   /**
@@ -64,7 +61,6 @@ interface ShadowedValues {
 class YamlSource implements LabSource {
   readonly file: string;
   value: unknown = undefined;
-  readonly deprecations: Diagnostic[] = [];
   readonly diagnostics: DiagnosticCollector;
   readonly unparsedPaths = new Set<string>();
   readonly keysBeforeError = new Set<string>();
@@ -102,18 +98,6 @@ class YamlSource implements LabSource {
     );
   }
 
-  /** Stores the parsed document, with deprecated names replaced by current ones. */
-  setValue(parsed: unknown): void {
-    const { value, uses } = upgradeLabFile(parsed);
-    this.value = value;
-    for (const { path, oldName, newName, hasConflict } of uses) {
-      const target = path.at(-1) === oldName ? 'key' : 'value';
-      if (hasConflict)
-        this.diagnostics.add(() => this.createDiagnostic(path, describeAliasConflict(oldName, newName), target));
-      else this.deprecations.push(this.createDiagnostic(path, describeDeprecation(oldName, newName), target));
-    }
-  }
-
   createRangeDiagnostic(
     start: number,
     end: number,
@@ -140,7 +124,7 @@ class YamlSource implements LabSource {
       if (isAlias(node)) node = this.aliasTargets.get(node);
       const isLast = i === path.length - 1;
       if (isMap(node)) {
-        const pair = findPair(node.items, String(key), path.slice(0, i));
+        const pair = findPair(node.items, String(key));
         if (!pair) break;
         const target = isLast && anchor === 'value' && isNode(pair.value) && pair.value.range ? pair.value : pair.key;
         if (isNode(target) && target.range)
@@ -270,7 +254,7 @@ function parseShadowedValues(
   // Removing a later anchor with the same name can make an alias expand to more values.
   if (validator.visit(document.contents) > LAB_FILE_LIMITS.values || validator.diagnostics.count > 0) return undefined;
   try {
-    source.setValue(document.toJS({ maxAliasCount: -1 }));
+    source.value = document.toJS({ maxAliasCount: -1 });
   } catch {
     return undefined;
   }
@@ -337,7 +321,7 @@ export function parseLabSource(file: string, bytes: Buffer): Result<LabSource, r
       { file, message: describeExceededLimit('keys and values (with aliases expanded)', LAB_FILE_LIMITS.values) },
     ]);
   try {
-    source.setValue(document.toJS({ maxAliasCount: -1 })); // Alias expansion was checked above.
+    source.value = document.toJS({ maxAliasCount: -1 }); // Alias expansion was checked above.
   } catch (error) {
     if (diagnostics.count > 0) return fail(diagnostics.list());
     return fail([{ file, message: `cannot resolve merge keys: ${lowerFirst((error as Error).message)}` }]);
@@ -359,11 +343,6 @@ function lowerFirst(text: string): string {
   return text.charAt(0).toLowerCase() + text.slice(1);
 }
 
-/** Finds a key in the mapping at `path`, where the file may spell it with a deprecated alias. */
-function findPair(pairs: readonly Pair[], key: string, path: YamlPath): Pair | undefined {
-  for (const name of [key, ...getOldNames('labKey', key, path), ...getOldNames('lintRule', key, path)]) {
-    const pair = pairs.findLast((p) => isPair(p) && isScalar(p.key) && String(p.key.value) === name);
-    if (pair) return pair;
-  }
-  return undefined;
+function findPair(pairs: readonly Pair[], key: string): Pair | undefined {
+  return pairs.findLast((p) => isPair(p) && isScalar(p.key) && String(p.key.value) === key);
 }

@@ -1,7 +1,6 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { upgradeReport } from '../core/deprecations.ts';
 import { Failure } from '../core/errors/failure.ts';
 import { countResults } from '../core/events.ts';
 import type { Report } from '../verify/results/report-types.ts';
@@ -135,7 +134,7 @@ export function findResultsFiles(folder: string, depth = MAX_REPORT_DEPTH): read
  */
 export function readReportFile(path: string): readonly Report[] {
   const value = readJson(path);
-  const parsed = reportFileSchema.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
+  const parsed = reportFileSchema.safeParse(value);
   if (parsed.success) return parsed.data;
   throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --json` or `--report`' });
 }

@@ -4,7 +4,6 @@ import { Failure } from '../../core/errors/failure.ts';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
 import { findPushedImages, type PushedImage } from '../../runtime/images/registry.ts';
-import { upgradeFleetKeys } from './legacy-keys.ts';
 
 const debianVersionSchema = z.union([z.literal(''), z.string().regex(PROGRAM_VERSION_PATTERN)]);
 
@@ -40,7 +39,7 @@ const jobSchema = z.object({
   id: z.string().regex(/^[a-z0-9]{5}$/),
   tasks: z.array(taskSchema).min(1).readonly(),
   /** The `lab test` options applied to every lab. */
-  options: z.preprocess((value) => upgradeFleetKeys('jobOptions', value), jobOptionsSchema),
+  options: jobOptionsSchema,
   /** The registry from which machines pull missing images. */
   registry: z.string().exactOptional(),
   /** The image digests recorded by `lab images push`. */
@@ -112,7 +111,7 @@ export function parseJob(text: string): FleetJob {
   } catch (error) {
     throw new Failure('no-job', { reason: (error as Error).message });
   }
-  const parsed = jobSchema.safeParse(upgradeFleetKeys('job', value));
+  const parsed = jobSchema.safeParse(value);
   if (parsed.success) return parsed.data;
   const [issue] = parsed.error.issues;
   throw new Failure('no-job', { reason: `${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}` });

@@ -1,11 +1,9 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
-import { upgradeEvent, upgradeReport } from '../../core/deprecations.ts';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import { REPORT_SCHEMA } from '../../report/read.ts';
 import type { Report } from '../../verify/results/report-types.ts';
-import { upgradeFleetKeys } from './legacy-keys.ts';
 
 /** A message that a task writes to stdout for the collector. */
 export type TaskMessage =
@@ -112,7 +110,7 @@ export class TaskMessageReader {
     this.#pending.delete(key);
     this.#delivered.add(key);
     try {
-      const message = upgradeMessage(upgradeFleetKeys('message', JSON.parse(pending.parts.join(''))) as TaskMessage);
+      const message = validateMessage(JSON.parse(pending.parts.join('')) as TaskMessage);
       if (!messageSchema.safeParse(message).success) return undefined;
       return { sender: { job: line.job, task: line.task, attemptId: line.attemptId }, message };
     } catch {
@@ -129,7 +127,7 @@ export function parseJobIdFromLine(text: string): string | undefined {
 function parseEnvelope(text: string): Envelope | undefined {
   if (!text.includes('"lvslab":1')) return undefined;
   try {
-    const line = upgradeFleetKeys('envelope', JSON.parse(text.slice(text.indexOf('{')))) as Envelope | null;
+    const line = JSON.parse(text.slice(text.indexOf('{'))) as Envelope | null;
     const numbers = line ? [line.task, line.seq, line.part, line.partCount] : [];
     if (line?.lvslab !== 1 || typeof line.text !== 'string' || typeof line.job !== 'string') return undefined;
     return numbers.every((n) => Number.isInteger(n) && n >= 0) &&
@@ -155,10 +153,6 @@ export function unpackFile(gz: string): Buffer {
   return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: MAX_ATTACHMENT_BYTES });
 }
 
-/** Saved task output may have been written by an earlier version. */
-function upgradeMessage(message: TaskMessage | { type: 'unable'; reason: string }): TaskMessage {
-  if (message.type === 'unable') return { ...message, type: 'error' };
-  if (message.type === 'end') return { ...message, report: REPORT_SCHEMA.parse(upgradeReport(message.report)) };
-  if (message.type === 'event') return { ...message, event: upgradeEvent(message.event) as Event };
-  return message;
+function validateMessage(message: TaskMessage): TaskMessage {
+  return message.type === 'end' ? { ...message, report: REPORT_SCHEMA.parse(message.report) } : message;
 }

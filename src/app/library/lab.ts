@@ -2,7 +2,6 @@ import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { constants } from 'node:os';
 import { withContainers } from '../../config/containers.ts';
-import { describeAliasConflict } from '../../core/deprecations.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import type { Event } from '../../core/events.ts';
 import type { Lab as LabModel } from '../../core/model/lab.ts';
@@ -16,7 +15,6 @@ import { requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts
 import { drivers } from '../../nodes/drivers/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
-import { warnDeprecated } from '../../report/terminal/deprecation-warnings.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { discoverServices } from '../../verify/actions/discover-services.ts';
@@ -267,11 +265,7 @@ function createInterruptController(): { readonly signal: AbortSignal; readonly a
   return { signal: controller.signal, abort: () => controller.abort(new Failure('interrupted', {})) };
 }
 
-async function createContext({ signal, startTimeoutMs, start, onEvent }: HandleOptions): Promise<LabContext> {
-  if (start !== undefined) {
-    if (startTimeoutMs !== undefined) throw new TypeError(describeAliasConflict('start', 'startTimeoutMs'));
-    warnDeprecated('start', 'startTimeoutMs');
-  }
+async function createContext({ signal, startTimeoutMs, onEvent }: HandleOptions): Promise<LabContext> {
   const engine = createDockerEngine();
   const { signal: internalSignal, abort } = createInterruptController();
   if (signal?.aborted) abort();
@@ -281,7 +275,7 @@ async function createContext({ signal, startTimeoutMs, start, onEvent }: HandleO
     engine,
     events: new EventChannel(onEvent),
     signal: internalSignal,
-    bootTimeoutMs: startTimeoutMs ?? start ?? DEFAULT_BOOT_TIMEOUT_MS,
+    bootTimeoutMs: startTimeoutMs ?? DEFAULT_BOOT_TIMEOUT_MS,
   };
 }
 

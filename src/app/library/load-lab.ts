@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { formatDiagnostic } from '../../config/diagnostic.ts';
 import { listLabNames } from '../../config/discovery.ts';
-import { findDeprecations, lintLab } from '../../config/lint/lint.ts';
+import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import type { LabSource } from '../../config/source.ts';
 import { Failure } from '../../core/errors/failure.ts';
@@ -11,7 +11,6 @@ import { pluralize } from '../../core/text/pluralize.ts';
 import { requiredHugePagesMb } from '../../nodes/drivers/index.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
 import { hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';
-import { warnDeprecatedInFile } from '../../report/terminal/deprecation-warnings.ts';
 import { summarizeLintWarnings } from '../../report/terminal/lint-warnings.ts';
 import { printError } from '../../report/terminal/print.ts';
 
@@ -76,7 +75,6 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
       diagnostics: result.error.map(formatDiagnostic).join('\n'),
       summary: `${pluralize(result.error.length, 'error')} in ${file}`,
     });
-  warnDeprecatedInFile(printWarnings ? findDeprecations(result.value) : result.value.source.deprecations);
   const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
   if (warnings !== '') printError(warnings);
   // `--qemu` implies `--kernel qemu`.

@@ -38,8 +38,6 @@ export interface UpOptions {
   readonly onEvent?: (event: Event) => void;
   /** Node startup timeout in milliseconds. Defaults to 60,000. */
   readonly startTimeoutMs?: number;
-  /** @deprecated Use `startTimeoutMs`. */
-  readonly start?: number;
 }
 
 /** Options for the static methods `Lab.test` and `Lab.outage`, whose lab exists only for that run. */

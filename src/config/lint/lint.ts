@@ -1,5 +1,4 @@
 import { dirname, resolve } from 'node:path';
-import { describeDeprecation, getAliases, getOldNames } from '../../core/deprecations.ts';
 import { LINT_RULE_IDS, type LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
@@ -32,8 +31,6 @@ const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   ...scriptRules,
   ...dpvsRules,
 };
-
-const IGNORE_DIRECTIVES = ['lint_ignore', ...getOldNames('lintComment', 'lint_ignore')].join('|');
 
 /** A lint finding, with an explanation, a suggested fix and a way to suppress it. */
 export interface LintWarning extends Diagnostic {
@@ -134,8 +131,7 @@ function locateInConfigs(subject: LintSubject, [section, name, ...keys]: YamlPat
 
 /** Returns whether a suppression comment with a reason is on the line, or in the comment block above it. */
 function isSuppressedInline(lines: readonly string[], line: number, id: LintRuleId): boolean {
-  const ids = [id, ...getOldNames('lintRule', id)].join('|');
-  const suppression = new RegExp(`[#!]\\s*(?:${IGNORE_DIRECTIVES}) (?:${ids}):\\s*\\S`);
+  const suppression = new RegExp(`[#!]\\s*lint_ignore ${id}:\\s*\\S`);
   let start = line - 1;
   while (/^\s*[#!]/.test(lines[start - 1] ?? '')) start--;
   return lines.slice(start, line).some((text) => suppression.test(text));
@@ -163,39 +159,6 @@ function createLineDiagnostic({ file, line }: ConfigLocation, lines: readonly st
     location: { line, column: indent + 1, length: Math.max(1, text.length - indent) },
     source: text,
   };
-}
-
-/** Finds deprecated names in a lab file, and in the suppression comments of it and its keepalived configurations. */
-export function findDeprecations({ lab, source, folder }: LabFile): readonly Diagnostic[] {
-  const configs = readCustomConfigs(lab, folder);
-  return [
-    ...source.deprecations,
-    ...findDeprecatedComments(source.file, source.lines),
-    ...configs.files.flatMap(({ localPath }) =>
-      findDeprecatedComments(toDisplayPath(localPath), getConfigLines(configs, localPath) ?? []),
-    ),
-  ];
-}
-
-function findDeprecatedComments(file: string, lines: readonly string[]): readonly Diagnostic[] {
-  const comment = new RegExp(`[#!]\\s*(${IGNORE_DIRECTIVES}) ([a-z-]+):`);
-  const aliases = new Map([...getAliases('lintComment'), ...getAliases('lintRule')]);
-  return lines.flatMap((text, i) => {
-    const match = comment.exec(text);
-    if (!match) return [];
-    return match.slice(1).flatMap((oldName) => {
-      const newName = aliases.get(oldName);
-      if (newName === undefined) return [];
-      const column = text.indexOf(oldName, match.index) + 1;
-      return [
-        {
-          file,
-          message: describeDeprecation(oldName, newName),
-          location: { line: i + 1, column, length: oldName.length },
-        },
-      ];
-    });
-  });
 }
 
 /** Generates the Markdown reference of all lint rules. */

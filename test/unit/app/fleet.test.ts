@@ -95,11 +95,6 @@ describe('fleet job', () => {
     expect(() => parseJob(text)).toThrow(reason);
   });
 
-  it('accepts the keys of earlier versions', () => {
-    const legacyJob = { version: 1, id: JOB.id, tasks: JOB.tasks, how: { timeout: 5, again: 2, bail: true } };
-    expect(parseJob(JSON.stringify(legacyJob))).toEqual({ ...JOB, options: { timeoutMs: 5, retries: 2, bail: true } });
-  });
-
   it('schedules labs of unknown duration first, then the longest', () => {
     const durations = new Map([
       ['one', 1000],
@@ -159,22 +154,6 @@ describe('task output', () => {
       .flatMap((line) => reader.read(line)?.message ?? []);
     expect(received).toHaveLength(2);
     expect(received).toContainEqual(largeMessage);
-  });
-
-  it.each([
-    [
-      { type: 'unable', why: 'disk full' },
-      { type: 'error', reason: 'disk full' },
-    ],
-    [{ type: 'machine', machine: 'm', version: '1', lacks: ['node'] }, { missingImages: ['node'] }],
-    [
-      { type: 'end', report: passingReport('one'), cannot: true, unkept: 'denied' },
-      { unsupported: true, captureError: 'denied' },
-    ],
-  ])('accepts the keys of earlier versions: $type', (legacyMessage, message) => {
-    const text = JSON.stringify(legacyMessage);
-    const line = JSON.stringify({ lvslab: 1, job: 'a', task: 0, try: 'x', seq: 0, part: 0, of: 1, text });
-    expect(new TaskMessageReader().read(line)).toMatchObject({ sender: { attemptId: 'x' }, message });
   });
 
   it('ignores unrelated lines', () => {

@@ -1,11 +1,10 @@
 import { formatDiagnostic } from '../../../config/diagnostic.ts';
-import { findDeprecations, lintLab } from '../../../config/lint/lint.ts';
+import { lintLab } from '../../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../../config/read.ts';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { listServices } from '../../../core/model/lookup.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { pluralize } from '../../../core/text/pluralize.ts';
-import { warnDeprecatedInFile } from '../../../report/terminal/deprecation-warnings.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
@@ -51,7 +50,6 @@ async function runValidate(
   const results = importArguments(names[0] ? names : [getCurrentLab()], options).map((name) => {
     const file = findLabFile(name);
     const result = readLabFile(file, options);
-    if (result.ok) warnDeprecatedInFile(findDeprecations(result.value));
     const lab = result.ok ? result.value.lab : undefined;
     return {
       file,
