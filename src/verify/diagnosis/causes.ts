@@ -75,7 +75,7 @@ export type Cause = keyof typeof USUAL_FIXES;
 export interface Correction {
   /** Completes "with ... on NODE". */
   readonly description: string;
-  /** Shell commands. `undo` must be harmless if `apply` has not run. */
+  /** Shell commands. `undo` must be harmless if `apply` has not run. Routes are restored without it. */
   readonly apply: string;
   readonly undo: string;
   /** Words by which the line that made the setting can be found in the user's scripts. */

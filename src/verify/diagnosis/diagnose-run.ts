@@ -123,27 +123,25 @@ function toDiagnosis(symptoms: readonly Symptom[], confirmed: ConfirmedCause | u
   if (!symptom) return undefined;
   const traced = symptoms.flatMap(({ suspects }) => suspects);
   const [likely] = symptom.suspects;
-  // The trace words a suspect in terms of the failed request, and knows the other nodes that have it.
-  const isLikelyOne = ({ node, cause }: Suspect) => node === likely?.node && cause === likely.cause;
-  const isSame = likely?.correction
-    ? confirmed?.suspects.some(({ text }) => text === likely.text)
-    : confirmed?.suspects.some(isLikelyOne);
-  const culprit = confirmed && !isSame ? confirmed.suspects[0] : likely;
+  // The trace describes a wrong route in terms of the failed request.
+  const isLikely = ({ node, cause, text }: Suspect) =>
+    text === likely?.text || (cause === 'route' && likely?.destination !== undefined && node === likely.node);
+  const suspects = confirmed?.suspects.map((s) => (likely && isLikely(s) ? { ...s, text: likely.text } : s)) ?? [likely ?? []].flat();
+  const [culprit] = suspects;
   if (!culprit) {
     const evidence = symptoms.slice(1, 3).map(({ observation }) => observation);
     return { cause: 'unknown', nodes: symptom.nodes, summary: symptom.observation, evidence, fix: USUAL_FIXES.unknown };
   }
-  const { cause, text, fix = USUAL_FIXES[cause] } = culprit;
+  const { cause, fix = USUAL_FIXES[cause] } = culprit;
+  // A peer with the same mistake would fail in the same way.
   const findNodes = (text: string) =>
-    [...new Set([...traced, ...(confirmed?.suspects ?? [])].flatMap((s) => (s.text === text ? s.node : [])))].sort();
-  const others = new Set(
-    confirmed?.suspects.flatMap((s) => (s.text === text || (isSame && s.cause === cause) ? [] : s.text)),
-  );
-  const evidence = new Set([culprit, ...(confirmed?.suspects ?? [])].flatMap((suspect) => suspect.evidence ?? []));
+    [...new Set([...traced, ...suspects].flatMap((s) => (s.text === text ? s.node : [])))].sort();
+  const texts = [...new Set(suspects.map(({ text }) => text))];
+  const evidence = new Set(suspects.flatMap((suspect) => suspect.evidence ?? []));
   return {
     cause,
-    nodes: [...new Set([text, ...others].flatMap(findNodes))].sort(),
-    summary: [text, ...others].map((one) => `On ${formatList(findNodes(one))}, ${one}.`).join(' '),
+    nodes: [...new Set(texts.flatMap(findNodes))].sort(),
+    summary: texts.map((text) => `On ${formatList(findNodes(text))}, ${text}.`).join(' '),
     evidence: [symptom.observation, ...evidence].map((sentence) => `${sentence}.`),
     fix,
     ...(confirmed && { confirmation: confirmed.confirmation }),

@@ -1,5 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getLinks, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
+import { findNodeByAddress, getLinks, getNode, getNodeMacs, getNodeVrrpInstances, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { formatEndpoint, parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import type { NodeConfig } from '../../nodes/base/node-config.ts';
@@ -15,7 +15,7 @@ type FilterSection = 'iptables' | 'nftables' | 'filters' | 'qdiscs' | 'rules' | 
 /** A node's state at the time of a failure. */
 export interface NodeSnapshot {
   readonly node: string;
-  /** The output of the commands in actions/snapshot-nodes.ts. */
+  /** The output of the commands in scenario/snapshot-nodes.ts. */
   readonly output: Readonly<Record<NetworkSection | FilterSection, string>>;
   /** How its configuration differs from the lab file. */
   readonly differences: readonly Suspect[];
@@ -57,7 +57,7 @@ export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Sus
 }
 
 function correct(description: string, apply: string, undo: string, ...keywords: readonly string[]) {
-  return { correction: { description, apply, undo: `{ ${undo}; } 2> /dev/null || true`, keywords } };
+  return { correction: { description, apply, undo, keywords } };
 }
 
 function isKernelForwarding(node: LabNode): boolean {
@@ -199,45 +199,40 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
   }
 }
 
+/** Marks the routes that corrections add. No routing daemon uses it (/etc/iproute2/rt_protos). */
+export const CORRECTION_PROTOCOL = 251;
+
+export function formatAddRoute(route: string): string {
+  return `ip route add ${route} proto ${CORRECTION_PROTOCOL}`;
+}
+
 /** Finds static routes and rules that the lab file does not have, and routes of the lab file that are missing. */
 function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output }: NodeSnapshot): Settings {
   const toSubnet = (text: string, line: string) => formatDestination(text, line.includes('::') ? 6 : 4);
   const actual = output.routes.split('\n').flatMap((line) => {
-    const route = line.replace(/ (scope|pref|linkdown)\b.*/, '').trim();
+    const route = line.replace(/ ?(\b(scope|pref|linkdown)\b|\\).*/, '').trim();
     const [, to] = /^(?:blackhole |unreachable |prohibit )?(\S+)/.exec(route) ?? [];
-    // Routes of the kernel and of daemons have a protocol.
-    return to && !/ (table|proto) /.test(line) ? { to: toSubnet(to, line), route } : [];
+    // Routes of the kernel and of daemons have another protocol.
+    return to && !/ (table|proto(?! static)) /.test(line) ? { to: toSubnet(to, line), route } : [];
   });
   const wanted = node.routes.flatMap(({ to, via, bfd }) => (bfd ? [] : { to: toSubnet(to, via ?? ''), via }));
   const generated = reference.ip.filter((line) => line.startsWith('route ')).flatMap((line) => line.split(' '));
-  const floating = lab.vrrp.some(({ members }) => members.some((member) => member.node === node.name));
+  const mayHaveVirtualRoutes = node.keepalived && getNodeVrrpInstances(lab, node).length > 0;
   for (const { to, route } of actual) {
     const own = wanted.find((one) => one.to === to);
-    const [remove, restore] = [`ip route del ${route}`, `ip route replace ${route}`];
     if (own?.via && !route.includes(` via ${own.via} `)) {
       const replacement = `${to} via ${own.via}`;
-      const details = correct(
-        `the route ${replacement}`,
-        `ip route replace ${replacement}`,
-        restore,
-        'route',
-        route.split(' ')[2] ?? '',
-      );
+      const apply = `ip route del ${route}; ${formatAddRoute(replacement)}`;
+      const details = correct(`the route ${replacement}`, apply, '', 'route', route.split(' ')[2] ?? '');
       yield ['route', `the route "${route}" replaces ${replacement} of the lab file`, details];
-    } else if (!own && !generated.some((word) => toSubnet(word, word) === to) && !(floating && node.keepalived))
-      yield [
-        'route',
-        `the route "${route}" is not in the lab file`,
-        correct('that route deleted', remove, restore, 'route', to.replace(/\/(32|128)$/, '')),
-      ];
+    } else if (!own && !generated.some((word) => toSubnet(word, word) === to) && !mayHaveVirtualRoutes) {
+      const details = correct('that route deleted', `ip route del ${route}`, '', 'route', to.replace(/\/(32|128)$/, ''));
+      yield ['route', `the route "${route}" is not in the lab file`, details];
+    }
   }
   for (const { to, via } of wanted.filter((one) => one.via && !actual.some((route) => route.to === one.to))) {
     const route = `${to} via ${via}`;
-    yield [
-      'route',
-      `the route ${route} is missing`,
-      correct('that route added', `ip route add ${route}`, `ip route del ${route}`, 'route', 'del'),
-    ];
+    yield ['route', `the route ${route} is missing`, correct('that route added', formatAddRoute(route), '', 'route', 'del')];
   }
   for (const [, priority, rule] of output.rules.matchAll(/^(?!0:|3276[67]:)(\d+):\s+(.*\S)/gm))
     if (!reference.ip.some((line) => line.startsWith('rule ')))
@@ -365,11 +360,11 @@ function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
     const [, rule = '', handle] = /^\s*(.*?)(?: # handle (\d+))?$/.exec(line) ?? [];
     table = /^table (\S+ \S+)/.exec(line)?.[1] ?? table;
     chain = /^chain (\S+)/.exec(rule)?.[1] ?? chain;
-    // iptables-nft has its rules in these tables.
-    const isOwn = !table.endsWith(' keepalived') && !output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`);
+    // The rules of iptables-nft are reported with iptables.
+    const isNative = !table.endsWith(' keepalived') && !output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`);
     // A rule without a counter may never have matched.
     const port = /dport (\d+) /.exec(rule)?.[1];
-    if (!isOwn || !/\b(drop|reject)\b/.test(rule) || rule.includes('packets 0 ')) continue;
+    if (!isNative || !(handle ?? /^type .* hook .* policy drop/.test(rule)) || !/\b(drop|reject)\b/.test(rule) || rule.includes('packets 0 ')) continue;
     if (port && !ports.includes(Number(port))) continue;
     const quote = (text: string) => `'${text.replaceAll("'", '')}'`;
     const set = (text: string) =>

@@ -22,7 +22,6 @@ import { injectFault } from '../../deploy/faults/active.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import type { Action } from '../actions/action.ts';
 import { getLargeRequestBytes, getPaddingOptions } from '../actions/large-transfer.ts';
 import { createCacheFlushAction } from '../actions/neighbours.ts';
@@ -33,15 +32,15 @@ import type { Testbed } from '../collect/testbed.ts';
 import type { ConfirmedCause, Suspect } from '../diagnosis/causes.ts';
 import { listSymptoms } from '../diagnosis/diagnose-run.ts';
 import { CONFIRM_ACTION_NAME, Incident } from '../diagnosis/incident.ts';
-import { listNodeSuspects } from '../diagnosis/node-settings.ts';
+import { CORRECTION_PROTOCOL, formatAddRoute, listNodeSuspects } from '../diagnosis/node-settings.ts';
 import { getOutageBudget } from '../prediction/damage.ts';
-import { listPhases } from '../prediction/phases.ts';
+import { listFaultNodes, listPhases } from '../prediction/phases.ts';
 import type { Recording } from '../recording/recording.ts';
 import { snapshotNode, snapshotNodesAction } from './snapshot-nodes.ts';
 
 const MAX_DURATION_MS = 10_000;
-/** No trial starts unless this much time is left, which covers three timeouts and undoing the corrections. */
-const MAX_TRIAL_MS = 1200;
+/** No trial starts unless this much time is left, which covers one that fails and one that succeeds. */
+const MAX_TRIAL_MS = 1500;
 const REQUEST_TIMEOUT_MS = 200;
 const REQUEST_COUNT = 20;
 const MAX_EXPERIMENTS = 3;
@@ -49,7 +48,8 @@ const MAX_EXPERIMENTS = 3;
 /** A failure to reproduce, and the corrections to try. */
 export interface Experiment {
   readonly step: number;
-  readonly check: string;
+  /** The ways in which the failed checks can be repeated. */
+  readonly trials: Set<TrialKind>;
   readonly service: Service;
   /** The faults that were active, and how long the cluster may take to react to them. */
   readonly faults: readonly Fault[];
@@ -62,6 +62,16 @@ export interface Experiment {
   readonly alternatives: readonly Suspect[];
 }
 
+/** What is repeated for which checks, the most direct first. Other checks get no experiment. */
+const TRIAL_CHECKS = {
+  healthChecks: /^health\.result|^table\.(servers|weight)|^service\.(responds|servers)/,
+  requests: /^service\.(responds|clients|servers|available)|\.(outage|return|reply)$|^expect\.responds/,
+  vipOwner: /^vip\.arp|^(dr|tun)\.source/,
+  largeRequests: /\.(mtu|integrity)$/,
+} as const;
+type TrialKind = keyof typeof TRIAL_CHECKS;
+const TRIAL_KINDS = Object.keys(TRIAL_CHECKS) as readonly TrialKind[];
+
 /** Repeats what failed. Returns what succeeds now, such as "20 of 20 requests succeed", or undefined if it fails. */
 type Trial = () => Promise<string | undefined>;
 
@@ -69,15 +79,17 @@ type Trial = () => Promise<string | undefined>;
 export function addExperiment(experiments: Experiment[], recording: Recording, failure: CheckResult): void {
   const { lab, step } = recording;
   const snapshots = recording.results(snapshotNodesAction).at(-1)?.value;
-  if (!step || !snapshots || experiments.length >= MAX_EXPERIMENTS || /^(configuration|run$)/.test(failure.id)) return;
+  const trials = TRIAL_KINDS.filter((kind) => TRIAL_CHECKS[kind].test(failure.id));
+  const faults = recording.faultsAt();
+  // With random loss, any correction could seem to help.
+  if (!step || !snapshots || !trials[0] || faults.some(({ kind }) => faultDefinitions[kind].isErratic)) return;
   const incident = new Incident(recording, failure, snapshots);
   const service =
     incident.target ??
     listServices(lab).find(({ vip }) => incident.instances.some((v) => v.addresses.some((a) => a.address === vip)));
-  const faults = recording.faultsAt();
-  const isCovered = (other: Experiment) =>
-    other.service.name === service?.name && other.faults.at(-1) === faults.at(-1);
-  if (!service || getServiceApp(service).oneWay || experiments.some(isCovered)) return;
+  const earlier = experiments.find((e) => e.service.name === service?.name && e.faults.at(-1) === faults.at(-1));
+  for (const kind of trials) earlier?.trials.add(kind);
+  if (!service || getServiceApp(service).oneWay || earlier || experiments.length >= MAX_EXPERIMENTS) return;
   const symptoms = listSymptoms(incident);
   const traced = symptoms.flatMap(({ suspects }) => suspects);
   const nodes = symptoms.flatMap((symptom) => symptom.nodes);
@@ -85,13 +97,16 @@ export function addExperiment(experiments: Experiment[], recording: Recording, f
   const phases = step.kind === 'fault' ? listPhases(lab, step).filter((p) => !p.heals && faults.includes(p.fault)) : [];
   experiments.push({
     step: lab.scenario.indexOf(step),
-    check: failure.id,
+    trials: new Set(trials),
     service,
     faults,
     reactionMs: Math.max(0, ...phases.map((phase) => getOutageBudget(phase, service)?.ms ?? 0)),
     faultyNodes: lab.nodes.flatMap(({ name }) => (incident.isFaulty(name) ? name : [])),
-    differences: incident.suspects.filter(({ correction }) => correction).sort((a, b) => rank(a) - rank(b)),
-    alternatives: traced.flatMap((suspect) => listAlternativeRoutes(lab, suspect)),
+    // What a fault has changed on its node would look like a mistake.
+    differences: incident.suspects
+      .filter(({ node, correction }) => correction && !faults.flatMap(listFaultNodes).includes(node))
+      .sort((a, b) => rank(a) - rank(b)),
+    alternatives: traced.flatMap((suspect) => (traced[0]?.destination ? listAlternativeRoutes(lab, suspect) : [])),
   });
 }
 
@@ -109,13 +124,20 @@ function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
     .filter((via) => !listServices(lab).some(({ vip }) => vip === via))
     .map((via) => {
       const route = `${destination} via ${via}`;
-      const undo = `ip route del ${route} 2> /dev/null || true`;
-      return { ...suspect, correction: { description: `a route to ${route}`, apply: `ip route add ${route}`, undo } };
+      return { ...suspect, correction: { description: `a route to ${route}`, apply: formatAddRoute(route), undo: '' } };
     });
 }
 
-/** Runs experiments until one confirms a cause, for at most 10 s. It must follow the last verdict of the run. */
-export function createConfirmAction(experiments: readonly Experiment[]): Action<ConfirmedCause | undefined> {
+/**
+ * Runs experiments until one confirms a cause, for at most 10 s. It must follow the last verdict of the run.
+ * @param keepsRunning Whether the lab stays up. A fault or a started program could then leave it with another master.
+ */
+export function createConfirmAction(planned: readonly Experiment[], keepsRunning: boolean): Action<ConfirmedCause | undefined> {
+  const experiments = keepsRunning
+    ? planned
+        .filter(({ faults }) => faults.length === 0)
+        .map((e) => ({ ...e, differences: e.differences.filter(({ cause }) => cause !== 'program') }))
+    : planned;
   const run = async (testbed: Testbed) => {
     const { clock } = testbed;
     const startMs = clock.nowMs();
@@ -135,7 +157,7 @@ export function createConfirmAction(experiments: readonly Experiment[]): Action<
         }
         await clock.sleep(reactionMs, testbed.signal);
         const confirmed = await runExperiment(testbed, experiment, hasTime);
-        // Healing a fault would take most of the remaining time.
+        // No experiment can follow one with a fault, because there is no time to heal that.
         if (confirmed || faults[0]) return confirmed;
       } catch (error) {
         if (error instanceof ObservationError) return undefined;
@@ -168,11 +190,12 @@ async function runExperiment(testbed: Testbed, experiment: Experiment, hasTime: 
   const groups = groupByCorrection(await findCurrentDifferences(testbed, experiment));
   let needed = groups[0] && (await tryCorrections(groups)) ? await minimize(groups, tryCorrections) : undefined;
   // One correction can break what another repairs.
-  for (const group of [...groups.slice(0, 2), ...groupByCorrection(experiment.alternatives), ...groups.slice(2)])
+  for (const group of [...groups, ...groupByCorrection(experiment.alternatives)])
     if (!needed && (await tryCorrections([group]))) needed = [group];
   // Without time to finish, `needed` may still hold innocent settings. The lab may also have recovered by itself.
-  const outcome = needed && hasTime() && (await tryCorrections(needed));
-  if (!needed || !outcome || (await failingTrial())) return undefined;
+  if (!needed || !hasTime() || (await failingTrial())) return undefined;
+  const outcome = await withCorrections(testbed, needed.flat(), failingTrial);
+  if (!outcome) return undefined;
   const changes = needed.map(
     (group) => `${group[0]?.correction?.description} on ${formatList(group.map((s) => s.node))}`,
   );
@@ -184,13 +207,9 @@ async function runExperiment(testbed: Testbed, experiment: Experiment, hasTime: 
 }
 
 /** Returns the differences that still exist. A later step may have changed or restarted a node. */
-async function findCurrentDifferences(
-  testbed: Testbed,
-  { differences, faults }: Experiment,
-): Promise<readonly Suspect[]> {
+async function findCurrentDifferences(testbed: Testbed, { differences }: Experiment): Promise<readonly Suspect[]> {
   const { lab } = testbed;
-  const isUp = (node: string) => faults.every((fault) => fault.node !== node || isNodeResponsive(fault));
-  const nodes = [...new Set(differences.map(({ node }) => node))].filter(isUp);
+  const nodes = [...new Set(differences.map(({ node }) => node))];
   const snapshots = await Promise.all(nodes.map((node) => snapshotNode(testbed, getNode(lab, node))));
   const current = snapshots.flatMap((snapshot) => listNodeSuspects(lab, snapshot));
   const identify = ({ node, text }: Suspect) => `${node} ${text.replace(/ packets \d+ bytes \d+/, '')}`;
@@ -227,40 +246,47 @@ export async function minimize<T>(
   return [...(await minimize(first, isSufficient, [...base, ...ofSecond])), ...ofSecond];
 }
 
+/** Saves what the kernel changes as a side effect: routes go with their address, and `ip_forward` sets each interface. */
+const SAVE_STATE = `set +e; cd /proc/sys; ip -4 route save > /run/saved-routes4; ip -6 route save > /run/saved-routes6
+  sysctl net/ipv?/conf/*/forwarding net/ipv4/conf/all/accept_redirects net/ipv4/conf/all/promote_secondaries > /run/saved-sysctls
+  sysctl -qw net.ipv4.conf.all.promote_secondaries=1`;
+const RESTORE_ROUTES = 'ip -4 route restore < /run/saved-routes4; ip -6 route restore < /run/saved-routes6';
+const RESTORE_STATE = `ip -4 route flush proto ${CORRECTION_PROTOCOL}; ip -6 route flush proto ${CORRECTION_PROTOCOL}
+  ${RESTORE_ROUTES}; sysctl -qp /run/saved-sysctls; rm -f /run/saved-*`;
+
 function withCorrections(testbed: Testbed, suspects: readonly Suspect[], trial: Trial): Promise<string | undefined> {
   const nodes = [...new Set(suspects.map(({ node }) => node))];
   const listCorrections = (node: string) => suspects.flatMap((s) => (s.node === node && s.correction) || []);
+  const toCommand = (...lines: readonly string[]) => shellCommand('eval "$1"', lines.join('\n'));
   const changes = nodes.map((node) => {
     const undo = listCorrections(node).map((correction) => correction.undo);
-    return createCommandChange(`an experiment on ${node}`, node, shellCommand('eval "$1"', undo.reverse().join('\n')));
+    return createCommandChange(`an experiment on ${node}`, node, toCommand('set +e', ...undo.reverse(), RESTORE_STATE));
   });
-  // Routes need the links and addresses that other corrections restore.
-  const isRoute = (command: string) => Number(command.startsWith('ip route'));
-  const buildScript = (node: string) =>
-    listCorrections(node)
-      .map(({ apply }) => apply)
-      .sort((a, b) => isRoute(a) - isRoute(b))
-      .join('\n');
+  const buildCommand = (node: string) => {
+    const commands = listCorrections(node).map(({ apply }) => apply);
+    // Routes need the links and addresses that other corrections restore.
+    const routes = commands.filter((command) => command.startsWith('ip route'));
+    return toCommand(SAVE_STATE, ...commands.filter((command) => !routes.includes(command)), RESTORE_ROUTES, ...routes);
+  };
   return testbed.changes.withChanges(
     changes,
-    (executor) => Promise.all(nodes.map((node) => executor.tryRun(node, shellCommand('eval "$1"', buildScript(node))))),
+    (executor) => Promise.all(nodes.map((node) => executor.tryRun(node, buildCommand(node)))),
     trial,
   );
 }
 
-/** Lists the ways in which a failure can be repeated, the most direct first. */
-function listTrials(testbed: Testbed, { check, service, faults, faultyNodes }: Experiment): readonly Trial[] {
+function listTrials(testbed: Testbed, { trials, service, faults, faultyNodes }: Experiment): readonly Trial[] {
   const { lab } = testbed;
-  const isSound = (node: string) => !faultyNodes.includes(node);
+  const isUnaffected = (node: string) => !faultyNodes.includes(node);
   const flush = () =>
     createCacheFlushAction(lab.nodes.flatMap(({ name }) => (faults.some((f) => f.node === name) ? [] : name))).run(
       testbed,
     );
   const directors = getDirectors(lab)
     .map(({ name }) => name)
-    .filter(isSound);
+    .filter(isUnaffected);
   const count = limitRequestCount(service, REQUEST_COUNT);
-  const clients = listExpectedClients(lab, service).flatMap(({ name }) => (isSound(name) ? name : []));
+  const clients = listExpectedClients(lab, service).flatMap(({ name }) => (isUnaffected(name) ? name : []));
   const send = async (options: RequestOptions = {}) => {
     await flush();
     const all = clients.map((client) =>
@@ -292,7 +318,7 @@ function listTrials(testbed: Testbed, { check, service, faults, faultyNodes }: E
   };
   // A failed health check hides its server from the requests, and takes too long to recover.
   const health = isVirtualService(service) && service.protocol === 'tcp' ? service.health : undefined;
-  const servers = getRealServers(service).filter(({ node }) => isSound(node));
+  const servers = getRealServers(service).filter(({ node }) => isUnaffected(node));
   const connectToServers: Trial = async () => {
     await flush();
     const connections = directors.flatMap((director) =>
@@ -306,9 +332,8 @@ function listTrials(testbed: Testbed, { check, service, faults, faultyNodes }: E
       : undefined;
   };
 
-  if (/\.(mtu|integrity)$/.test(check)) return [sendLargeRequests];
-  const concernsOwner = /^(vip|dr|tun)\.|^service\.servers/.test(check);
-  return [...(health ? [connectToServers] : []), sendRequests, ...(concernsOwner ? [countOwners] : [])];
+  const all = { healthChecks: health && connectToServers, requests: sendRequests, vipOwner: countOwners, largeRequests: sendLargeRequests };
+  return TRIAL_KINDS.flatMap((kind) => (trials.has(kind) && all[kind]) || []);
 }
 
 /** Returns where the user made a setting, as a sentence. */

@@ -17,7 +17,7 @@ const MIN_REPEAT_MS = 100;
  * Runs a scenario step by step. Appends to `results` as it goes, so that they survive an interrupt. With `bail`, stops
  * after the first step that has a failure.
  */
-export async function runScenario(testbed: Testbed, bail: boolean, results: CheckResult[]): Promise<void> {
+export async function runScenario(testbed: Testbed, bail: boolean, results: CheckResult[], keepsRunning = false): Promise<void> {
   const { lab, emit } = testbed;
   const experiments: Experiment[] = [];
   for (const [index, step] of lab.scenario.entries()) {
@@ -39,7 +39,7 @@ export async function runScenario(testbed: Testbed, bail: boolean, results: Chec
   }
   // Only now, when every verdict is final, may the lab be changed.
   if (experiments.length === 0) return;
-  await runAction(testbed, createConfirmAction(experiments));
+  await runAction(testbed, createConfirmAction(experiments, keepsRunning));
   await testbed.changes.undoAll('step');
 }
 

@@ -326,7 +326,7 @@ async function runTest(
   const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
   const testbed = new Testbed(engine, { ...running, lab }, signal, options);
   try {
-    await runScenario(testbed, bail, results);
+    await runScenario(testbed, bail, results, keepsRunning);
   } finally {
     const { activeDescriptions } = testbed.changes;
     if (keepsRunning && activeDescriptions.length > 0) {
