@@ -1,5 +1,4 @@
 import * as z from 'zod';
-import { upgradeEvent } from '../../core/deprecations.ts';
 import { DEVICE_KINDS, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { upgradeSavedLab, upgradeSavedServices } from './legacy-keys.ts';
@@ -83,7 +82,7 @@ export const SAVED_TABLE_SCHEMA = z.object({
 
 /** The events.ndjson entries shown on a timeline: faults, heals and waits. */
 export const TIMELINE_EVENT_SCHEMA = z.preprocess(
-  upgradeEvent,
+  (event) => event,
   z.union([
     z.object({ type: z.literal('fault'), text: z.string(), timeUs: z.number(), healed: z.literal(true).optional() }),
     z.object({ type: z.literal('wait'), text: z.string(), at: z.string() }),
