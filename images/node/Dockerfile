@@ -44,11 +44,12 @@ COPY --from=build /out/bin/ /usr/local/bin/
 COPY --from=build /out/lib/ /usr/local/lib/
 COPY --from=build /out/tls/ /lab/tls/
 COPY lib /usr/local/lib/lab
+# systemctl and service are copies, because keepalived resolves a link and the script goes by its name.
 # `ask` and `response` are aliases that lab files rely on, in commands and in faults such as stop:rs1/response.
 RUN mkdir -p /lab /lib/modules && chmod 755 /usr/local/lib/lab/*.sh \
  && usermod -aG frrvty,frr root && mkdir -p /run/frr && chown root:frr /run/frr && chmod 775 /run/frr && chown root:frr /etc/frr && chmod 755 /etc/frr && touch /etc/frr/vtysh.conf \
  && ln -s nodectl /usr/local/bin/guest-init && ln -s nodectl /usr/local/bin/svc \
- && ln -sf ../local/lib/lab/systemctl.sh /usr/bin/systemctl && ln -sf ../local/lib/lab/systemctl.sh /usr/sbin/service \
+ && install /usr/local/lib/lab/systemctl.sh /usr/bin/systemctl && install /usr/local/lib/lab/systemctl.sh /usr/sbin/service \
  && for name in apt apt-get yum dnf apk; do ln -s ../lib/lab/package-manager.sh /usr/local/bin/$name; done \
  && ln -s ../lib/lab/journalctl.sh /usr/local/bin/journalctl \
  && ln -s ../lib/lab/tcpdump.sh /usr/local/bin/tcpdump \

@@ -8,16 +8,19 @@ case ${0##*/} in
   service) set -- "${2-}" "${1-}" ;;
   *) set -- "${1-}" "${0##*/}" ;;
 esac
-action='' names='' quiet=''
+action='' names='' quiet='' now=''
 for word; do
   case $word in
     -q | --quiet) quiet=yes ;;
-    --now) [ "$action" = disable ] && action=stop || action=start ;;
+    --now) now=yes ;;
     -*) ;;
-    enable | disable) action=${action:-$word} ;;
     *) [ -z "$action" ] && action=$word || names="$names ${word%.service}" ;;
   esac
 done
+case $now$action in
+  yesenable) action=start ;;
+  yesdisable | yesmask) action=stop ;;
+esac
 
 report() { [ -n "$quiet" ] || echo "$1"; }
 

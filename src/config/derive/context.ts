@@ -21,6 +21,8 @@ export interface DerivedEntry {
   readonly obstacle?: string | undefined;
   /** The nodes to which a proxy sends the service's requests. */
   readonly backends?: readonly string[];
+  /** Whether the lab's own web servers are behind this service of a proxy. */
+  readonly reachesStandIns?: boolean;
 }
 
 /** What the entries, stand-ins and steps of a lab are derived from. */

@@ -54,7 +54,7 @@ import type { RawLab } from '../schema/raw-service.ts';
 import type { LabSource, YamlPath } from '../source.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
 import { deriveDirectorKeys, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
-import { buildBackend, deriveProxyServices, withProxy } from './proxies.ts';
+import { buildBackend, deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
 import { deriveScenario, hasFixedMaster, withDependencySteps } from './scenario.ts';
 import type { ScriptPlan } from './scripts.ts';
 import { findMissingTrackers, getStandInPath, planScripts } from './scripts.ts';
@@ -313,6 +313,7 @@ function mergeDeclarations(entries: readonly DerivedEntry[], file: Entry) {
       name,
       value: result,
       obstacle,
+      reachesStandIns: entry.reachesStandIns === true && !declared['response'],
       isDeclared: Object.keys(declared).some((key) => !['vip', 'port', 'protocol', 'mark'].includes(key)),
     };
   });
@@ -439,9 +440,10 @@ export function deriveLab(
   };
   const resolved = resolveEntries(merged);
   if (!resolved.ok) return resolved;
+  if (notes.diagnostics.count > 0) return fail(notes.listErrors());
   const lab = completeLab(resolved.value.lab, resolved.value.entries, plans, {
     ...context,
-    findings,
+    findings: [...findings, ...findUnreachedBackends(listProxyAddresses(context, file), context)],
     hasScenario: file['scenario'] !== undefined,
     source,
   });
@@ -565,6 +567,13 @@ function completeLab(
     vrrp: resolved.vrrp.map((vrrp) =>
       local.delayMs > 0 ? { ...vrrp, trackerDelayMs: Math.max(vrrp.trackerDelayMs ?? 0, local.delayMs) } : vrrp,
     ),
+    ...(resolved.blackBoxServices && {
+      blackBoxServices: resolved.blackBoxServices.map((service) =>
+        entries.some((e) => e.name === service.name && e.reachesStandIns)
+          ? { ...service, reachesStandIns: true }
+          : service,
+      ),
+    }),
     findings: findings.filter((a, i) => findings.findIndex((b) => a.id === b.id && a.subject === b.subject) === i),
     ...(scripts[0] && { scripts }),
     ...(timers[0] && {
@@ -605,7 +614,7 @@ function completeLab(
       : texts;
   };
   const acceptedTexts = accepted.flatMap((subject) =>
-    /^(script|instance|snat) /.test(subject) ? `${subject}: the lab file lists it as untested` : [],
+    /^(script|instance|snat|backend) /.test(subject) ? `${subject}: the lab file lists it as untested` : [],
   );
   return {
     ...tested,

@@ -4,6 +4,7 @@ import { posix } from 'node:path';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { findNodeByAddress, getNode, getNodeAddresses, hasAddress } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/list.ts';
@@ -14,7 +15,7 @@ import { buildWebServer, createFile, extendNode, SAFE_NAME, SAFE_PATH } from '..
 import { toUserFile } from '../import/local-files.ts';
 import type { Backend, BackendPort, BackendServer, ProxyConfig, RequiredFile } from '../proxy/proxy-config.ts';
 import { listensOn } from '../proxy/proxy-config.ts';
-import type { DeriveContext, DerivedEntry } from './context.ts';
+import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
 
 /** The lab's certificate authority. Every node has it. */
 const AUTHORITY = { certificate: '/lab/tls/cert.pem', key: '/lab/tls/key.pem' };
@@ -51,6 +52,36 @@ function findBackendObstacle(
   return obstacle === undefined || isSupplied
     ? undefined
     : `backend ${name}: ${obstacle}; give its nodes an \`image\`, or \`programs\` with \`ready\``;
+}
+
+/** If another backend is on the same hosts, only the port in a server's default page shows which one has responded. */
+function buildPortExpectation(backend: Backend | undefined, path = '/', proxy?: ProxyConfig): Entry | undefined {
+  const [first] = backend?.servers ?? [];
+  const hasSibling = proxy?.backends.some((b) =>
+    b.servers.some((s) => s.host === first?.host && s.port !== first.port),
+  );
+  const hasOwnPage = proxy?.backends.some(({ pages }) => pages.some((page) => page.path === path));
+  const isUniform = backend?.servers.every(({ port }) => port === first?.port);
+  return hasSibling && isUniform && !hasOwnPage ? { contains: `:${first?.port}` } : undefined;
+}
+
+/** Finds the backends to which no service of the lab leads. A listener on a loopback address may be a second stage. */
+export function findUnreachedBackends(
+  vips: readonly Address[],
+  { cluster, accepted }: DeriveContext,
+): readonly FileFinding[] {
+  return cluster.directors.flatMap(({ proxy }) => {
+    const reached = (proxy?.listeners ?? [])
+      .filter((l) => vips.some((vip) => listensOn(l, vip)) || (l.address && isLoopback(l.address)))
+      .flatMap(({ routes }) => routes.map(({ backend }) => backend?.name));
+    return (proxy?.backends ?? []).flatMap(({ name, servers }): FileFinding | [] => {
+      const subject = `backend ${name}`;
+      const actual = `the lab knows no request to a VIP that leads to it; if that is intended, add \`untested: ["${subject}"]\` to the lab file, and a service with that \`request\``;
+      return servers[0] && !reached.includes(name) && !accepted.includes(subject)
+        ? { id: 'files.tested', subject, verdict: 'inconclusive', actual }
+        : [];
+    });
+  });
 }
 
 /** Derives a service for each route of each listener on each of these addresses. */
@@ -90,6 +121,7 @@ export function deriveProxyServices(vips: readonly Address[], context: DeriveCon
             protocol,
             app: protocol === 'tcp' && isHttp ? scheme : undefined,
             request: (request.host ?? request.path) ? request : undefined,
+            response: hasOwnServers || !isHttp ? undefined : buildPortExpectation(backend, request.path, proxy),
             servers:
               areAllUsed && backends[0] && !hasOwnServers && !isLocal && protocol === 'tcp' ? backends : undefined,
           };
@@ -99,6 +131,7 @@ export function deriveProxyServices(vips: readonly Address[], context: DeriveCon
             obstacle,
             value,
             backends: isLocal ? [] : backends,
+            reachesStandIns: backends.length > 0 && !hasOwnServers && protocol === 'tcp',
           };
         }),
       );
@@ -107,17 +140,6 @@ export function deriveProxyServices(vips: readonly Address[], context: DeriveCon
   const getKey = ({ subject, value: { request } }: (typeof entries)[number]) =>
     `${subject} ${request?.host} ${request?.path ?? '/'}`;
   const unique = entries.filter((entry, i) => entries.findIndex((other) => getKey(other) === getKey(entry)) === i);
-  const used = context.cluster.directors.flatMap(
-    ({ proxy }) => proxy?.listeners.flatMap(({ routes }) => routes.map(({ backend }) => backend)) ?? [],
-  );
-  for (const { name, servers } of context.cluster.directors.flatMap(
-    ({ proxy }) => proxy?.backends.filter((b) => !used.includes(b)) ?? [],
-  ))
-    if (servers[0])
-      context.notes.warn(
-        undefined,
-        `backend ${name}: the lab cannot tell which request leads to it; add a service with that \`request\``,
-      );
   return unique.map((entry, i) => {
     const { protocol, port } = entry.value;
     const count = unique.slice(0, i).filter(({ value }) => value.port === port && value.protocol === protocol).length;

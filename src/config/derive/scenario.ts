@@ -10,6 +10,7 @@ import {
   getNodeAddresses,
   getPreferredMasters,
   getVrrpMemberNames,
+  hasAddress,
   listServices,
   requireDefined,
 } from '../../core/model/lookup.ts';
@@ -275,12 +276,18 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
     const node = getNode(lab, name);
     const program =
       node.kind === 'director' ? 'backend' : listNodePrograms(lab, node).length === 1 && listNodePrograms(lab, node)[0];
+    // A proxy without a health check can still retry a refused connection, but not get past a dead host.
+    const isUnchecked = cluster.directors.some(({ proxy }) =>
+      proxy?.backends.some(
+        ({ servers }) => servers[1] && servers.some((s) => s.isUnchecked && hasAddress(node, s.host)),
+      ),
+    );
     const sole = [...backends]
       .filter(([, nodes]) => nodes.join() === name)
       .map(([service]) => [service, 'until-healed'] as const);
     return createFaultStep(
       lab,
-      program ? `stop:${name}/${program}` : `kill:${name}`,
+      program && (!isUnchecked || node.kind === 'director') ? `stop:${name}/${program}` : `kill:${name}`,
       sole[0] && { outage: Object.fromEntries(sole) },
     );
   });

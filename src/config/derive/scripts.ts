@@ -177,6 +177,10 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       ? isAccepted(call)
       : !isProgramAvailable(call.program.path) && !SOCKET_REDIRECTION.test(call.command);
   const missing = calls.filter((call) => isMissing(call) && getStandInPath(call.program.path));
+  for (const { program } of missing.filter((call) => !isAccepted(call))) {
+    const reason = context.openFolder(config.file).explainUnreadable(program.path);
+    if (reason) notes.addError(program.statement.location, reason);
+  }
   const standIns = missing.map(({ program: { path, statement }, role }) => {
     const effect = {
       tracker: `fails on demand${proxy ? `, and without ${proxy.program}` : ''}`,

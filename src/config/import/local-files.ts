@@ -2,6 +2,7 @@ import { basename, join, posix, resolve } from 'node:path';
 import type { Result } from '../../core/errors/result.ts';
 import { ok } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
+import { tryStat } from '../discovery.ts';
 import { expandGlob, resolveConfigFolder } from '../keepalived/files.ts';
 import { IMPORT_LIMITS } from '../keepalived/limits.ts';
 import { toDisplayPath } from '../keepalived/source-location.ts';
@@ -47,6 +48,13 @@ export class ConfigFolder {
       : [this.find(pattern) ?? []].flat();
     return new Map(found.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
   };
+
+  /** Returns why a file that is there cannot be read, such as a link that leads out of the folder. */
+  explainUnreadable(path: string): string | undefined {
+    const place = this.#listPlaces(path).find((candidate) => tryStat(candidate)?.isFile());
+    const result = place === undefined ? undefined : this.read(place);
+    return result?.ok === false ? `${toDisplayPath(place ?? '')} ${result.error}` : undefined;
+  }
 
   #listPlaces(path: string): readonly string[] {
     const parts = posix.normalize(path).split('/').filter(Boolean);

@@ -97,6 +97,7 @@ function readBackend(section: Section, isTlsForwarded: boolean): Backend {
       protocol: usesTls ? 'tls' : 'tcp',
       expectsProxyHeader: options.some((option) => option.startsWith('send-proxy')),
       check: checkPort === port ? undefined : check,
+      isUnchecked: !options.includes('check') && !options.includes('track'),
       isSpare: options.includes('backup') || options.includes('disabled') || getValue(options, 'weight') === '0',
     };
   });

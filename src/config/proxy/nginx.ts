@@ -115,7 +115,12 @@ function readHttpRoutes(server: readonly ConfigStatement[], http: readonly Confi
       backend: readBackend(target, http, { protocol: 'tcp', expectsProxyHeader: false }),
     };
   });
-  return routes[0] && !findLastStatement(server, 'return', 'rewrite')
+  const redirectsAll = findStatements(server, 'rewrite').some(
+    ({ tokens: [, pattern = '', target = '', flag = ''] }) =>
+      /^\^?\/?(\(?\.\*\)?)?\$?$/.test(pattern) &&
+      (/^(https?:|\$scheme)/.test(target) || /permanent|redirect/.test(flag)),
+  );
+  return routes[0] && !redirectsAll && !findLastStatement(server, 'return')
     ? routes
     : [{ request: { host }, backend: undefined }];
 }
@@ -167,6 +172,7 @@ function readListeners(context: ConfigStatement): readonly Listener[] {
               'auth_request',
               'limit_req',
               'if',
+              'rewrite',
               'proxy_cache',
             ) !== undefined,
           routes: isStatusPage ? [] : routes,
@@ -217,6 +223,12 @@ export function readNginxConfig(
   ];
   const [, user, group] = findLastStatement(root, 'user')?.tokens ?? [];
   const listeners = findStatements(root, 'http', 'stream').flatMap(readListeners);
+  const routed = listeners.flatMap(({ routes }) => routes.flatMap(({ backend }) => backend ?? []));
+  const others = findStatements(root, 'http').flatMap(({ block = [] }) =>
+    findStatements(flattenTree(block), 'proxy_pass').map(({ tokens: [, target = ''] }) =>
+      readBackend(target, block, { protocol: 'tcp', expectsProxyHeader: false }),
+    ),
+  );
   const failTimeoutsMs = all.flatMap(({ tokens }) =>
     tokens.flatMap((t) => parseProxyDurationMs(/^fail_timeout=(.*)/.exec(t)?.[1], 1000) ?? []),
   );
@@ -242,7 +254,7 @@ export function readNginxConfig(
     accounts: user === undefined ? [] : [{ user, group }],
     logSocket: undefined,
     listeners,
-    backends: listeners.flatMap(({ routes }) => routes.flatMap(({ backend }) => backend ?? [])),
+    backends: [...routed, ...others.filter(({ name }) => !routed.some((backend) => backend.name === name))],
     // nginx has no active checks. It tries a failed server again after fail_timeout, which counts whole seconds.
     timers: {
       removalMs: 0,

@@ -21,6 +21,8 @@ export interface BackendServer extends BackendPort {
   readonly check?: BackendPort | undefined;
   /** Whether it gets requests only while the others are down, or never. */
   readonly isSpare: boolean;
+  /** Set if the proxy never stops using it, however it fails. */
+  readonly isUnchecked?: boolean;
 }
 
 export interface Backend {

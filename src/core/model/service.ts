@@ -48,6 +48,8 @@ export interface BlackBoxService extends Service {
   readonly isDerived?: true;
   /** Set until the application protocol has been observed. `app` is a guess until then. */
   readonly needsDetection?: true;
+  /** Set if a proxy should pass the request to the lab's web servers, whose responses name them. */
+  readonly reachesStandIns?: true;
 }
 
 /** A service that the directors' tables balance over real servers. */

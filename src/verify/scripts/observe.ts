@@ -245,6 +245,9 @@ class Rehearsal {
 
 function compareRuns(before: ScriptRun, after: ScriptRun, { label }: Pick<Effect, 'label'>): Effect['outcome'] {
   if (!after.succeeded) return 'fails';
+  // It has fallen back to another host.
+  if (after.contacts.some((contact) => !before.contacts.some((other) => isDeepStrictEqual(other, contact))))
+    return 'none';
   const wasSuccessful = (argv: readonly string[]) =>
     before.commands.some((c) => c.exitCode === 0 && isDeepStrictEqual(c.argv, argv));
   const hasNoticed =
@@ -315,6 +318,14 @@ function judgeScripts(
     );
     if (ignored[0])
       return judge('failed', `on ${node}, it looks for ${listLabels(ignored)}, but still succeeds without`);
+    const itself = listProcessLookups(run).find(
+      (process) =>
+        process.isFound &&
+        script.argv[0]?.includes(process.name) &&
+        run.commands.some(({ argv }) => argv.includes(process.name) && argv.some((word) => /^-\w*f/.test(word))) &&
+        !isNoticed(`disable:NODE/${process.name}`, node),
+    );
+    if (itself) return judge('failed', `on ${node}, it finds ${itself.name} in its own command line`);
     // The scenario takes a dependency away from only one master. Without preemption, any director can stay master.
     const peers = lab.vrrp.flatMap((vrrp) =>
       instances.includes(vrrp.name) && !hasFixedMaster(vrrp) ? getVrrpMemberNames(vrrp) : [],

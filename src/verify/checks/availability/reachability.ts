@@ -184,6 +184,10 @@ export function planProxiedServersCheck(service: BlackBoxService, { lab, faults,
     if (missed[0])
       return { verdict: 'failed', actual: `${responses.actual}; no request reached ${formatList(missed)}` };
     if (responders.some(Boolean)) return responses;
+    if (service.reachesStandIns && faults.length === 0) {
+      const actual = `${responses.actual}, but from the proxy itself; give the service a \`request\` that it passes on, or the \`response\` that you expect`;
+      return { verdict: 'inconclusive', actual, final: true };
+    }
     const actual = 'the responses do not name a server';
     return {
       verdict: 'measured',

@@ -234,3 +234,36 @@ it('tests the sorry server of a service whose health check uses another port', (
     expect.objectContaining({ expect: expect.objectContaining({ kind: 'responds', by: ['sorry1'] }) }),
   );
 });
+
+describe('a backend of a proxy', () => {
+  const BACKENDS = 'backend web\n  server a 10.40.0.21:80 check\n  server b 10.40.0.22:80 check\n';
+  const importProxy = (frontend: string, backends = BACKENDS, edit = {}) =>
+    importFixture(
+      {
+        ...renderPair(renderInstance),
+        'haproxy.cfg': `frontend www\n  mode http\n${frontend}\n  default_backend web\n${backends}`,
+      },
+      edit,
+    ).lab;
+
+  it.each(['  bind :80\n  redirect scheme https', '  bind :80\n  use_backend api if { src 10.0.0.0/8 }'])(
+    'is inconclusive if no service leads to it: %j',
+    (frontend) =>
+      expect(listVerdicts(importProxy(frontend, `${BACKENDS}backend api\n  server a 10.40.0.23:80\n`))).toContain(
+        'inconclusive files.tested backend api',
+      ),
+  );
+
+  it('is told from another on the same host by its port', () => {
+    const lab = importProxy(
+      '  bind :80\n  use_backend api if { path_beg /api }',
+      `${BACKENDS}backend api\n  server a 10.40.0.21:9090\n`,
+    );
+    expect(lab.blackBoxServices?.map(({ response }) => response?.contains)).toEqual([':9090', ':80']);
+  });
+
+  it('loses its host if it has no health check', () => {
+    const { scenario } = importProxy('  bind :80', BACKENDS.replaceAll(' check', ''));
+    expect(scenario.flatMap((step) => (step.kind === 'fault' ? step.faults[0].text : []))).toContain('kill:rs1');
+  });
+});
