@@ -126,9 +126,11 @@ async function waitForLogLine(director, text, sinceMs) {
 /** Waits for the timeline to show a connection lost in the last second and returns the time in epoch milliseconds. */
 const waitForLossMarker = async (page) => {
   const poll = () => {
-    const strokes = document.querySelector('.probe path.lost').getAttribute('d') ?? '';
+    const path = document.querySelector('.probe path.lost');
+    const strokes = path.getAttribute('d') ?? '';
     const newest = Number(strokes.slice(strokes.lastIndexOf('M') + 1).split(' ')[0]);
-    return newest > 1000 && performance.timeOrigin + performance.now(); // x = 1024 is the present
+    // The right edge is the present, and a second is about 35 pixels.
+    return newest > path.ownerSVGElement.clientWidth - 50 && performance.timeOrigin + performance.now();
   };
   return (await page.waitForFunction(poll, undefined, { timeout: 30_000 })).jsonValue();
 };
@@ -220,7 +222,7 @@ try {
     faults.push((await injected) - Number.parseInt(noted, 10));
     await run('fabric', ['sh', '-c', journal('remove')]);
 
-    const ended = waitForEvent(page, `c${round + 1} is exited`);
+    const ended = waitForEvent(page, `c${round + 1} has exited`);
     const container = docker.getContainer(`lvslab.${LAB}.c${round + 1}`);
     await container.kill();
     const { State } = await container.inspect();

@@ -73,7 +73,7 @@ export function buildReportTemplate() {
 export function buildLivePage() {
   return buildPage('live', {
     title: 'lvslab',
-    body: `<noscript>This page requires JavaScript. Use \`lab watch\` to view a lab in the terminal.</noscript>
+    body: `<noscript>This page requires JavaScript.</noscript>
 <div id="app"></div>`,
     head: '<link rel="icon" href="data:,">\n', // prevents a favicon request
     // The terminal and editor inject styles. The policy still prevents styles from loading resources.

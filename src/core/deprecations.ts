@@ -107,43 +107,6 @@ export const DEPRECATIONS = {
     },
   ],
   libraryOption: [{ title: 'Options of `Lab.up` and `Lab.running`', names: { start: 'startTimeoutMs' } }],
-  reportKey: [
-    {
-      title: 'results.json: reports',
-      paths: [''],
-      names: { ending: 'errorKind', earlier: 'retryReasons', left: 'cleanupFailures' },
-    },
-    { title: 'results.json: history', paths: ['history'], names: { unsteady: 'unstableChecks' } },
-    {
-      title: 'results.json: checks',
-      paths: ['results.*'],
-      names: { promised: 'expected', seen: 'actual', figures: 'metrics' },
-    },
-    { title: 'results.json: frames', paths: ['results.*.frames.*'], names: { at: 'timeUs', wrong: 'unexpected' } },
-    {
-      title: 'results.json: metrics',
-      paths: ['results.*.metrics'],
-      names: {
-        outage: 'outageMs',
-        budget: 'budgetMs',
-        twoMasters: 'splitBrainMs',
-        worstLag: 'maxLagMs',
-        advertAfter: 'firstAdvertMs',
-        nexthopsAfter: 'convergenceMs',
-        firstLossAfter: 'firstLossMs',
-        recoveryAfter: 'recoveryMs',
-        streamGap: 'streamGapMs',
-        streamAgain: 'streamDuplicates',
-        expired: 'expiryMs',
-      },
-    },
-  ],
-  eventType: [{ title: 'events.ndjson: types', names: { again: 'retry', left: 'cleanup-failed' } }],
-  eventKey: [
-    { title: 'events.ndjson: runs', paths: ['run'], names: { of: 'total' } },
-    { title: 'events.ndjson: faults', paths: ['fault'], names: { at: 'timeUs', over: 'healed' } },
-    { title: 'events.ndjson: checks', paths: ['checking'], names: { within: 'timeoutMs' } },
-  ],
 } satisfies Record<string, readonly DeprecationGroup[]>;
 
 export type DeprecationKind = keyof typeof DEPRECATIONS;
@@ -222,31 +185,4 @@ function resolveAliases(
 /** Returns a parsed lab file with current names, and the aliases it used. */
 export function upgradeLabFile(file: unknown): { value: unknown; uses: readonly AliasUse[] } {
   return resolveAliases(file, ['labKey', 'lintRule'], (value, path) => getAliases('labValue', path).get(value));
-}
-
-/** Returns a parsed report of any version with current keys and check IDs. */
-export function upgradeReport(report: unknown): unknown {
-  const ids = getAliases('checkId');
-  return resolveAliases(report, ['reportKey'], (value, path) => {
-    const startsWithId = matchesPath('results.*.id', path) || matchesPath('history.unstableChecks.*.check', path);
-    return startsWithId ? value.replace(/^\S+/, (id) => ids.get(id) ?? id) : undefined;
-  }).value;
-}
-
-/** Returns a parsed event of any version with current keys and check IDs. */
-export function upgradeEvent(event: unknown): unknown {
-  if (!isMapping(event) || typeof event['type'] !== 'string') return event;
-  const type = getAliases('eventType').get(event['type']) ?? event['type'];
-  const upgraded: Record<string, unknown> = { ...event, type };
-  for (const [oldName, newName] of getAliases('eventKey', [type])) {
-    if (!(oldName in event) || newName in event) continue;
-    upgraded[newName] = event[oldName];
-    delete upgraded[oldName];
-  }
-  const { at, id, result } = event;
-  // In old logs, the time of a fault in microseconds overwrote the ISO timestamp that every line has.
-  if (typeof at === 'number') upgraded['at'] = new Date(at / 1000).toJSON();
-  if (typeof id === 'string') upgraded['id'] = getAliases('checkId').get(id) ?? id;
-  if (result) upgraded['result'] = (upgradeReport({ results: [result] }) as { results: unknown[] }).results[0];
-  return upgraded;
 }

@@ -81,6 +81,8 @@ export interface Diagnosis {
   readonly evidence: readonly string[];
   /** The usual fix. */
   readonly fix: string;
+  /** The experiment that proved the cause, such as `with net.ipv4.ip_forward=1 on lb2, 20 of 20 requests succeed`. */
+  readonly confirmation?: string;
 }
 
 /** The result of a check: the expected and actual behaviour, and the evidence. */

@@ -1,6 +1,5 @@
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
-import { upgradeEvent } from '../core/deprecations.ts';
 import { Failure } from '../core/errors/failure.ts';
 import { toPrintableJson } from '../core/text/escape.ts';
 import { copyRestricted, getDerivedModes, listRegularFiles } from '../core/util/permissions.ts';
@@ -111,7 +110,7 @@ function mergeEventLogs(stored: readonly StoredReport[]): string {
 /** Skips invalid lines, such as the truncated last line of a killed run. */
 function parseEventLine(line: string, report: string): readonly { readonly at: string; readonly report: string }[] {
   try {
-    const event = upgradeEvent(JSON.parse(line)) as { readonly at: string } | null;
+    const event = JSON.parse(line) as { readonly at: string } | null;
     return event && typeof event.at === 'string' ? [{ ...event, report }] : [];
   } catch {
     return [];

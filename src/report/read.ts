@@ -1,7 +1,6 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { upgradeReport } from '../core/deprecations.ts';
 import { Failure } from '../core/errors/failure.ts';
 import { countResults } from '../core/events.ts';
 import type { Report } from '../verify/results/report-types.ts';
@@ -45,8 +44,8 @@ const diagnosisSchema = z.object({
   summary: z.string(),
   evidence: z.array(z.string()),
   fix: z.string(),
+  confirmation: z.string().optional(),
 });
-/** The fields common to reports of all versions. */
 const attemptSchema = z.looseObject({
   lab: z.string(),
   file: z.string().optional(),
@@ -99,7 +98,7 @@ function normalizeReport(report: z.infer<typeof attemptSchema>): Report {
   return { ...report, file: report.file ?? report.lab, counts: countResults(report.results) } as Report;
 }
 
-/** Validates a report and fills in the fields that earlier versions did not write. */
+/** Validates a report and fills in its optional fields. */
 export const REPORT_SCHEMA = attemptSchema
   .extend({ attempts: z.array(attemptSchema.transform(normalizeReport)).optional() })
   .transform(normalizeReport);
@@ -133,8 +132,7 @@ export function findResultsFiles(folder: string, depth = MAX_REPORT_DEPTH): read
  * @throws Failure if it is invalid.
  */
 export function readReportFile(path: string): readonly Report[] {
-  const value = readJson(path);
-  const parsed = reportFileSchema.safeParse(Array.isArray(value) ? value.map(upgradeReport) : upgradeReport(value));
+  const parsed = reportFileSchema.safeParse(readJson(path));
   if (parsed.success) return parsed.data;
   throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --json` or `--report`' });
 }

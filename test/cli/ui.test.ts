@@ -105,10 +105,3 @@ describe('lab ui', () => {
     expect((await ui.done).code).toBe(0);
   });
 });
-
-describe('lab watch', () => {
-  it('reports an unreachable engine', async () => {
-    const { code, stderr } = await runLab(['watch', 'x'], NO_ENGINE);
-    expect([code, stderr]).toEqual([3, expect.stringContaining('cannot connect to the container engine')]);
-  });
-});

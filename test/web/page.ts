@@ -34,6 +34,10 @@ export async function open(data: PageData, fragment = ''): Promise<JsdomPage> {
     // Browser APIs that jsdom is missing.
     beforeParse: (w) => {
       Object.assign(w, { DecompressionStream, Response, Blob, Uint8Array });
+      w['ResizeObserver'] = class {
+        observe = () => undefined;
+        disconnect = () => undefined;
+      };
       w.scrollTo = () => undefined;
       w.Element.prototype.scrollIntoView = () => undefined;
     },

@@ -6,7 +6,7 @@ import { buildPageData } from '../../src/report/page/build-page-data.ts';
 import type { PageData } from '../../src/report/page/data.ts';
 import { type JsdomPage, open as opened } from './page.ts';
 
-const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', { maxFileBytes: 64 * 1024, maxSamples: 2000 });
+const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', { maxFileBytes: 64 * 1024, maxSamples: 80_000 });
 const singleLabData: PageData = { ...data, labs: data.labs.filter((l) => l.name === 'fnat-keepalived') };
 
 const getTexts = (page: JsdomPage, selector: string) =>
@@ -22,22 +22,26 @@ async function open(...args: Parameters<typeof opened>): Promise<JsdomPage> {
   return page;
 }
 
-/** Expands every <details> element. */
-function expandAll({ document }: JsdomPage): void {
-  for (const details of document.querySelectorAll('details')) details.open = true;
+/** Expands the steps, and then the checks that they render. */
+async function expandAll({ document, waitForRender }: JsdomPage): Promise<void> {
+  for (const selector of ['.step', 'details']) {
+    for (const details of document.querySelectorAll<HTMLDetailsElement>(selector)) details.open = true;
+    await waitForRender();
+  }
+  expect(document.querySelectorAll('.step > .checks')).toHaveLength(document.querySelectorAll('.step').length);
 }
 
 describe('multi-lab report', () => {
   it('starts with the verdict, the counts and the reasons for failures', async () => {
     const page = await open(data);
     expect(getTexts(page, 'h1')).toEqual(['Some checks failed (failed)']);
-    expect(getTexts(page, '.tile-failed')).toEqual(['failed5']);
+    expect(getTexts(page, '.tile-failed')).toEqual(['failed4']);
     expect(getTexts(page, '.problem')[1]).toMatch(
       /dr-one-arm › dr\.bypass web192\.168\.100\.254 to .*; expected: real servers reply from 192\.168\.100\.254 directly/,
     );
     expect(getTexts(page, '.environment')[0]).toContain('Load balancerskernel LVS (3 nodes)');
     expect(getTexts(page, '.labs tbody th a')).toEqual(['failed: dr-one-arm', 'passed: fnat-keepalived']);
-    expect(getTexts(page, '.dot-row')[0]).toContain('fnat-keepalived: lb1 killed');
+    expect(getTexts(page, '.dot-row')[0]).toContain('fnat-keepalived: nginx on rs1 is stopped');
   });
 
   it('opens with the linked check expanded', async () => {
@@ -63,7 +67,7 @@ describe('multi-lab report', () => {
 
   it('shows the packets of a check and marks the offending ones', async () => {
     const page = await open(data, '#dr-one-arm');
-    expect(getTexts(page, '.frames caption')).toContain('6 of the frames used as evidence, 3 unexpected');
+    expect(getTexts(page, '.frames caption')).toContain('16 of the frames used as evidence, 11 unexpected');
     expect(new Set(getTexts(page, '.frames tr.unexpected td:first-child'))).toEqual(new Set(['unexpected']));
   });
 
@@ -86,30 +90,47 @@ describe('multi-lab report', () => {
 });
 
 describe('single-lab report', () => {
-  it('shows the diagram, annotated timeline, steps, tables and files on one page', async () => {
+  it('shows the diagram, annotated timeline, steps and files on one page', async () => {
     const page = await open(singleLabData);
     expect(getTexts(page, 'h1')).toEqual(['All checks passed (passed)']);
     expect(getTexts(page, '.box-name')).toEqual(['client', 'lb1', 'lb2', 'rs1', 'rs2']);
-    expect(getTexts(page, '.outage-summary')[0]).toMatch(
-      /^failover\.outage web: \d\.\d\d s · expected: outage at most 3\.69 s \(3 × 1\.00 s \+ \(256 − 80\)\/256 × 1\.00 s\), margin 1\.00 s$/,
-    );
-    expect(getTexts(page, '.event')).toEqual(['lb1 killed', 'lb1 started again']);
-    expect(getTexts(page, '.collapsible > summary')).toContain('Service tables (2)');
+    expect(getTexts(page, '.timeline .outage-label').at(-1)).toMatch(/^\d\.\d\d s of 3\.69 s$/);
+    expect(getTexts(page, '.event title').slice(2)).toEqual(['lb1 is killed', 'lb1 is restarted']);
+    expect(getTexts(page, '.dot-row .lane-name').slice(2)).toEqual(['lb1 is killed', 'lb1 is restarted']);
     const links = [...page.document.querySelectorAll('.files a')].map((a) => a.getAttribute('href'));
-    expect(links).toContain('./fnat-keepalived/lan.pcap');
+    expect(links).toContain('./fnat-keepalived/lan.pcap.gz');
+  });
+
+  it('opens failed steps and closes passed ones', async () => {
+    const listOpen = async (fragment: string) =>
+      [...(await open(data, fragment)).document.querySelectorAll<HTMLDetailsElement>('.step')].map((step) => step.open);
+    expect(await listOpen('#dr-one-arm')).toEqual([true]);
+    expect(await listOpen('#fnat-keepalived')).toEqual([false, false, false]);
+    expect(await listOpen('#fnat-keepalived/2')).toEqual([false, true, false]);
+  });
+
+  it('labels a diagnosis as confirmed or likely, unless its cause is unknown', async () => {
+    const diagnosis = { cause: 'route', nodes: [], summary: 'summary', evidence: [], fix: 'fix' };
+    const diagnoses = [
+      { ...diagnosis, confirmation: '20 of 20 succeed' },
+      diagnosis,
+      { ...diagnosis, cause: 'unknown' },
+    ];
+    const page = await open({ ...singleLabData, labs: singleLabData.labs.map((lab) => ({ ...lab, diagnoses })) });
+    expect(getTexts(page, '.diagnosis-label')).toEqual(['Confirmed: 20 of 20 succeed', 'Likely cause', '']);
   });
 
   it('shows the packet path while its button is focused or pressed', async () => {
     const page = await open(singleLabData);
     const button = page.document.querySelector('.paths button') as HTMLButtonElement;
     const pathCount = () => page.document.querySelectorAll('.path').length;
-    expect(pathCount()).toBe(0);
+    expect(pathCount()).toBe(2); // the selected lost request
     button.focus();
     await page.waitForRender();
     expect(pathCount()).toBe(6);
     button.blur();
     await page.waitForRender();
-    expect(pathCount()).toBe(0);
+    expect(pathCount()).toBe(2);
     button.click();
     await page.waitForRender();
     expect([pathCount(), button.getAttribute('aria-pressed')]).toEqual([6, 'true']);
@@ -118,11 +139,11 @@ describe('single-lab report', () => {
   it('filters by verdict and matches all search terms', async () => {
     const page = await open(singleLabData);
     const input = page.document.querySelector('input') as HTMLInputElement;
-    input.value = 'LIP 192.168.100.201';
+    input.value = 'FNAT.LIP 192.168.100.200';
     input.dispatchEvent(new page.window.Event('input', { bubbles: true }));
     await page.waitForRender();
     expect(getTexts(page, '.check-id')).toEqual(['fnat.lip']);
-    expect(getTexts(page, '.step-count')).toEqual(['1 of 17 checks']);
+    expect(getTexts(page, '.step-count')).toEqual(['1 of 30 checks']);
     const failed = [...page.document.querySelectorAll<HTMLButtonElement>('.chip')].find((b) =>
       b.textContent.includes('failed'),
     );
@@ -133,7 +154,7 @@ describe('single-lab report', () => {
 describe('hostile text', () => {
   const HOSTILE = '</script></style><img src=x onerror=alert(1)><svg onload=alert(2)>"\'`&lt;\u202e\u2028';
   /** Fixed values that the page branches on. */
-  const UNION_TAGS = new Set(['passed', 'failed', 'inconclusive', 'skipped', 'fault', 'heal', 'wait']);
+  const UNION_TAGS = new Set(['passed', 'failed', 'inconclusive', 'skipped', 'fault', 'heal', 'master', 'weight']);
   const hostileData = mapStrings(data, (text) => (UNION_TAGS.has(text) ? text : `${text}${HOSTILE}`));
 
   it('is rendered as plain text in every field', async () => {
@@ -143,8 +164,12 @@ describe('hostile text', () => {
     const fragments = ['#/', ...hostileData.labs.map((lab) => `#${encodeURIComponent(escapeUnprintable(lab.name))}`)];
     for (const fragment of fragments) {
       await page.navigate(fragment);
-      expandAll(page);
-      await page.waitForRender();
+      await expandAll(page);
+      for (const tab of page.document.querySelectorAll<HTMLElement>('[role=tab]')) {
+        tab.click();
+        await page.waitForRender();
+        expect(page.document.querySelectorAll('img')).toHaveLength(0);
+      }
       expect(page.document.body.textContent).toContain('<img src=x onerror=alert(1)>');
       expect(page.document.querySelectorAll('img, iframe, object, embed, form, base, link')).toHaveLength(0);
       expect(page.document.querySelectorAll('script, style')).toHaveLength(initialCount);
@@ -160,7 +185,7 @@ describe('hostile text', () => {
     const [lab] = hostileData.labs;
     if (!lab) throw new Error('no lab');
     const single = await open({ ...hostileData, labs: [lab] });
-    expandAll(single);
+    await expandAll(single);
     expect(single.document.querySelectorAll('img')).toHaveLength(0);
   });
 
@@ -190,8 +215,7 @@ it('the test harness detects page errors', async () => {
 describe('axe', () => {
   const rules = { 'color-contrast': { enabled: false } }; // jsdom has no layout
   const violations = async (page: JsdomPage) => {
-    expandAll(page);
-    await page.waitForRender();
+    await expandAll(page);
     page.window.eval(axe.source);
     const pageAxe = (page.window as unknown as { axe: typeof axe }).axe;
     const { violations: found } = await pageAxe.run(page.document as never, { rules, resultTypes: ['violations'] });

@@ -1,32 +1,40 @@
 import type { ComponentChild } from 'preact';
+import type { Verdict } from '../../src/core/events.ts';
 import type { CheckViewModel } from '../../src/report/page/data.ts';
 import { formatCountWithNoun } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
 export interface CheckListProps {
   readonly checks: readonly CheckViewModel[];
-  readonly expandBlocked?: boolean;
+  /** Whether a check must be visible, for example because a link points to it. */
+  readonly isRequested?: (check: CheckViewModel) => boolean;
   readonly renderCheck: (check: CheckViewModel) => ComponentChild;
 }
 
-/** Lists checks. Blocked checks share one expandable row at the end. */
-export function CheckList({ checks, expandBlocked = false, renderCheck }: CheckListProps) {
-  const blocked = checks.filter((check) => check.verdict === 'blocked');
+/** Lists checks. Blocked checks share one expandable row at the end, and so do passed ones if there is a problem. */
+export function CheckList({ checks, isRequested = () => false, renderCheck }: CheckListProps) {
+  const hasProblem = checks.some(({ verdict }) => verdict === 'failed' || verdict === 'inconclusive');
+  const folded: readonly Verdict[] = hasProblem ? ['blocked', 'passed'] : ['blocked'];
   return (
     <ul class="checks">
-      {checks.filter((check) => check.verdict !== 'blocked').map(renderCheck)}
-      {blocked.length > 0 && (
-        <li class="check check-blocked">
-          <details open={expandBlocked}>
-            <summary>
-              <VerdictMark verdict="blocked" />
-              <span>{formatCountWithNoun(blocked.length, 'check')}</span>
-              <span class="check-subject">{[...new Set(blocked.map((check) => check.actual))].join(', ')}</span>
-            </summary>
-            <ul class="checks">{blocked.map(renderCheck)}</ul>
-          </details>
-        </li>
-      )}
+      {checks.filter(({ verdict }) => !folded.includes(verdict)).map(renderCheck)}
+      {folded.map((verdict) => {
+        const group = checks.filter((check) => check.verdict === verdict);
+        if (group.length === 0) return null;
+        const reasons = verdict === 'blocked' ? [...new Set(group.map(({ actual }) => actual))] : [verdict];
+        return (
+          <li key={verdict} class={`check check-${verdict}`}>
+            <details open={group.some(isRequested)}>
+              <summary>
+                <VerdictMark verdict={verdict} label={false} />
+                <span>{formatCountWithNoun(group.length, 'check')}</span>
+                <span class="check-subject">{reasons.join(', ')}</span>
+              </summary>
+              <ul class="checks">{group.map(renderCheck)}</ul>
+            </details>
+          </li>
+        );
+      })}
     </ul>
   );
 }

@@ -10,16 +10,12 @@ export interface DiagnosesProps {
 export function Diagnoses({ diagnoses, lab }: DiagnosesProps) {
   return (
     <>
-      {diagnoses.map(({ summary, nodes, evidence, fix }) => (
+      {diagnoses.map(({ cause, summary, nodes, evidence, fix, confirmation }) => (
         <div class="diagnosis">
           <p class="diagnosis-label">
-            Diagnosis
-            {lab && (
-              <>
-                {' '}
-                of <a href={lab.href}>{lab.name}</a>
-              </>
-            )}
+            {confirmation === undefined ? cause !== 'unknown' && 'Likely cause' : 'Confirmed'}
+            {confirmation !== undefined && <span class="confirmation">: {confirmation}</span>}
+            {lab && <a href={lab.href}>{lab.name}</a>}
           </p>
           <p class="diagnosis-summary">{summary}</p>
           <dl class="outcome">
@@ -39,10 +35,12 @@ export function Diagnoses({ diagnoses, lab }: DiagnosesProps) {
                 </dd>
               </div>
             )}
-            <div>
-              <dt>Usual fix</dt>
-              <dd>{fix}</dd>
-            </div>
+            {fix !== '' && (
+              <div>
+                <dt>Usual fix</dt>
+                <dd>{fix}</dd>
+              </div>
+            )}
           </dl>
         </div>
       ))}

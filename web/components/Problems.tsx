@@ -15,11 +15,10 @@ export interface ProblemsProps {
   readonly id: string;
   readonly title: string;
   readonly problems: readonly ReportProblem[];
-  readonly showLabNames: boolean;
 }
 
 /** Lists checks with their actual results and links to the details. */
-export function Problems({ id, title, problems, showLabNames }: ProblemsProps) {
+export function Problems({ id, title, problems }: ProblemsProps) {
   if (problems.length === 0) return null;
   return (
     <section aria-labelledby={id}>
@@ -30,7 +29,7 @@ export function Problems({ id, title, problems, showLabNames }: ProblemsProps) {
             <VerdictMark verdict={problem.verdict} />
             <div>
               <a href={problem.href}>
-                {showLabNames && <span class="problem-lab">{problem.lab} › </span>}
+                <span class="problem-lab">{problem.lab} › </span>
                 <code>{problem.name}</code>
               </a>
               {problem.count > 1 && <span class="muted"> and {problem.count - 1} more</span>}

@@ -1,26 +1,17 @@
 import type { ComponentChildren } from 'preact';
+import type { RealServerView, TableView } from '../../src/report/page/data.ts';
 import { Scroll } from './Scroll.tsx';
 
-/** A director's service table. Each server row holds the address, forwarding method, weight and any extra columns. */
-interface DirectorTable {
-  readonly node: string;
-  readonly services: readonly {
-    readonly name: string;
-    readonly scheduler: string;
-    readonly servers: readonly (readonly string[])[];
-  }[];
-}
-
 export interface ServiceTablesProps {
-  readonly tables: readonly DirectorTable[];
-  /** Headings of numeric columns after the weight. */
-  readonly extraColumns?: readonly string[];
-  /** Custom renderer for the weight cell, such as an input field. */
-  readonly renderWeight?: (table: string, service: string, server: string, weight: string) => ComponentChildren;
+  readonly tables: readonly TableView[];
+  /** Set for a running lab, whose weights can be edited and whose counters are current. */
+  readonly renderWeight?: (director: string, service: string, server: RealServerView) => ComponentChildren;
 }
 
 /** The directors' service tables, used by both the report and the live page. */
-export function ServiceTables({ tables, extraColumns = [], renderWeight }: ServiceTablesProps) {
+export function ServiceTables({ tables, renderWeight }: ServiceTablesProps) {
+  const counters = renderWeight ? ['Active', 'Inactive', 'New/s'] : [];
+  if (tables.length === 0) return <p class="muted">No director has a service table.</p>;
   return (
     <div class="tables">
       {tables.map((table) => (
@@ -31,7 +22,7 @@ export function ServiceTables({ tables, extraColumns = [], renderWeight }: Servi
               <tr>
                 <th scope="col">Service / real server</th>
                 <th scope="col">Forward</th>
-                {['Weight', ...extraColumns].map((heading) => (
+                {['Weight', ...counters].map((heading) => (
                   <th scope="col" class="number">
                     {heading}
                   </th>
@@ -41,18 +32,17 @@ export function ServiceTables({ tables, extraColumns = [], renderWeight }: Servi
             {table.services.map((service) => (
               <tbody>
                 <tr>
-                  <th scope="rowgroup" colSpan={3 + extraColumns.length}>
+                  <th scope="rowgroup" colSpan={3 + counters.length}>
                     {service.name} <span class="muted">{service.scheduler}</span>
                   </th>
                 </tr>
-                {service.servers.map(([server = '', forward, weight = '', ...numbers]) => (
-                  <tr key={server}>
-                    <td>→ {server}</td>
-                    <td>{forward}</td>
-                    <td class="number">{renderWeight?.(table.node, service.name, server, weight) ?? weight}</td>
-                    {numbers.map((n) => (
-                      <td class="number">{n}</td>
-                    ))}
+                {service.realServers.map((server) => (
+                  <tr key={server.address}>
+                    <td title={server.address}>→ {server.node}</td>
+                    <td>{server.forward}</td>
+                    <td class="number">{renderWeight?.(table.node, service.name, server) ?? server.weight}</td>
+                    {renderWeight &&
+                      [server.active, server.inactive, server.rate].map((n) => <td class="number">{n}</td>)}
                   </tr>
                 ))}
               </tbody>

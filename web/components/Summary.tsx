@@ -1,5 +1,4 @@
 import type { Counts, Verdict } from '../../src/core/events.ts';
-import { CountsBar } from './CountsBar.tsx';
 import { formatCountWithNoun, formatDate, formatMs, VERDICTS } from './format.ts';
 import { VerdictMark } from './VerdictMark.tsx';
 
@@ -21,12 +20,15 @@ export interface SummaryProps {
   readonly total: number;
   readonly noun: 'lab' | 'run';
   readonly passedCount: number;
+  /** What was tested, if it is one lab. */
+  readonly subject: string | undefined;
   readonly started: string;
   readonly durationMs: number;
 }
 
 /** The report header: overall verdict, counts, start time and duration. */
-export function Summary({ verdict, flaky, counts, total, noun, passedCount, started, durationMs }: SummaryProps) {
+export function Summary(props: SummaryProps) {
+  const { verdict, flaky, counts, total, noun, passedCount, subject, started, durationMs } = props;
   return (
     <section class={`summary summary-${verdict}`} aria-labelledby="verdict">
       <div class="summary-head">
@@ -37,7 +39,7 @@ export function Summary({ verdict, flaky, counts, total, noun, passedCount, star
             <span class="visually-hidden"> ({verdict})</span>
           </h1>
           <p class="muted">
-            {total > 1 ? `${passedCount} of ${formatCountWithNoun(total, noun)} passed · ` : ''}
+            {subject ?? `${passedCount} of ${formatCountWithNoun(total, noun)} passed`} ·{' '}
             <time dateTime={started}>{formatDate(started)}</time> · {formatMs(durationMs)}
           </p>
         </div>
@@ -45,15 +47,14 @@ export function Summary({ verdict, flaky, counts, total, noun, passedCount, star
       <dl class="tiles">
         {[...VERDICTS]
           .reverse()
-          .filter((v) => counts[v] > 0 || (v !== 'blocked' && v !== 'measured'))
+          .filter((v) => counts[v] > 0)
           .map((v) => (
-            <div class={`tile tile-${v}${counts[v] === 0 ? ' tile-none' : ''}`}>
+            <div class={`tile tile-${v}`}>
               <dt>{v}</dt>
               <dd>{counts[v].toLocaleString('en')}</dd>
             </div>
           ))}
       </dl>
-      <CountsBar counts={counts} />
     </section>
   );
 }

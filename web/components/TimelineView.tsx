@@ -1,202 +1,265 @@
-import { useState } from 'preact/hooks';
-import type { OutageViewModel, Timeline } from '../../src/report/page/data.ts';
-import { formatMs } from './format.ts';
-import { OutageBar } from './OutageBar.tsx';
-import { Scroll } from './Scroll.tsx';
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { LOAD_DISCLAIMER } from '../../src/core/model/load.ts';
+import type { OutageViewModel, Period, ProbeLine, Timeline } from '../../src/report/page/data.ts';
+import { formatCountWithNoun, formatTime } from './format.ts';
+import { describeMoment } from './moment.ts';
 import { createLinearScale, getAxisTicks, px } from './scale.ts';
-import { TimelineLane } from './TimelineLane.tsx';
-import { TimelineProbe } from './TimelineProbe.tsx';
-import { unpackSamples } from './timeline-path.ts';
+import { fitText, listRows, type TimelineStep } from './TimelineRows.tsx';
 
-const WIDTH = 1040;
-const LEFT = 132;
-const RIGHT = WIDTH - 16;
-const TOP = 46;
-const PROBE_HEIGHT = 76;
-const OUTAGE_HEIGHT = 40;
-const LANE_HEIGHT = 30;
-/** Maximum distance from the pointer to a connection. A live client may send only one request per second. */
-const HOVER_TOLERANCE_MS = 500;
+export interface TimelineViewProps {
+  readonly timeline: Timeline;
+  readonly steps?: readonly TimelineStep[];
+  readonly outages?: readonly OutageViewModel[];
+  /** The timeline zooms to this period whenever it changes. */
+  readonly zoomTo?: Period | undefined;
+  readonly cursorMs: number;
+  /** `hit` is set for a click on a row of requests, with the time that a few pixels stand for. */
+  readonly onSelect: (timeMs: number, hit?: { readonly probe: ProbeLine; readonly toleranceMs: number }) => void;
+}
 
-/** The timeline of a fault: client requests, director activity, and the outage compared with its budget. */
-export function TimelineView({ timeline, name }: { timeline: Timeline; name: string }) {
-  const [hoverMs, setHoverMs] = useState<number>();
-  const { probes, lanes, outages, markers, pauses = [], omittedRows } = timeline;
-  const x = createLinearScale(timeline.startMs, timeline.endMs, LEFT, RIGHT);
-  const visibleOutages = outages.filter((outage) => outage.startMs !== undefined);
-  const outageTop = TOP + probes.length * PROBE_HEIGHT;
-  const laneTop = outageTop + visibleOutages.length * OUTAGE_HEIGHT;
-  const bottom = laneTop + lanes.length * LANE_HEIGHT + 6;
-  const hoverText = hoverMs === undefined ? undefined : describeNearestAttempt(timeline, hoverMs);
+const LABEL_WIDTH = 220;
+const RIGHT_MARGIN = 14;
+const AXIS_HEIGHT = 20;
+/** A narrower timeline scrolls. */
+const MIN_WIDTH = 720;
+const MIN_SPAN_MS = 5;
+/** A pointer that moves less has clicked, not dragged. */
+const CLICK_PIXELS = 5;
+const NONE = [] as const;
+
+/** Faults, requests, load, masters, routes and weights on one time axis, with a cursor and zoom. */
+export function TimelineView({
+  timeline,
+  steps = NONE,
+  outages = NONE,
+  zoomTo,
+  cursorMs,
+  onSelect,
+}: TimelineViewProps) {
+  const container = useRef<HTMLDivElement>(null);
+  const width = Math.max(MIN_WIDTH, useElementWidth(container));
+  const [zoom, setZoom] = useState(zoomTo);
+  const [drag, setDrag] = useState<{ readonly from: number; readonly to: number }>();
+  useEffect(() => setZoom(zoomTo), [zoomTo]);
+
+  const view = clampPeriod(zoom ?? timeline, timeline);
+  const spanMs = view.endMs - view.startMs;
+  const isZoomed = spanMs < timeline.endMs - timeline.startMs;
+  const right = width - RIGHT_MARGIN;
+  const x = createLinearScale(view.startMs, view.endMs, LABEL_WIDTH, right);
+  const toTimeMs = createLinearScale(LABEL_WIDTH, right, view.startMs, view.endMs);
+  const rows = useMemo(() => {
+    let bottom = 0;
+    return listRows(timeline, steps, outages).map((row) => {
+      bottom += row.height;
+      return { ...row, top: bottom - row.height, bottom };
+    });
+  }, [timeline, steps, outages]);
+  const height = rows.at(-1)?.bottom ?? 0;
+  // Moving the cursor must not redraw tens of thousands of requests.
+  const drawing = useMemo(
+    () =>
+      rows.map(({ name, details, top, draw }) => (
+        <g transform={`translate(0 ${top})`}>
+          <text class="lane-name" x="0" y="15">
+            <title>{`${name} ${details}`}</title>
+            {fitText(name, LABEL_WIDTH - 30)}{' '}
+            <tspan class="lane-details">{fitText(details, LABEL_WIDTH + 10 - 8 * name.length)}</tspan>
+          </text>
+          {draw(x, view)}
+        </g>
+      )),
+    [rows, view.startMs, view.endMs, width],
+  );
+
+  const isVisible = (timeMs: number) => timeMs >= view.startMs && timeMs <= view.endMs;
+  const panTo = (startMs: number) => setZoom({ startMs, endMs: startMs + spanMs });
+  const zoomBy = (factor: number, aroundMs = isVisible(cursorMs) ? cursorMs : view.startMs + spanMs / 2) => {
+    const newSpanMs = Math.max(MIN_SPAN_MS, spanMs * factor);
+    const startMs = aroundMs - ((aroundMs - view.startMs) * newSpanMs) / spanMs;
+    setZoom({ startMs, endMs: startMs + newSpanMs });
+  };
+  const moveTo = (timeMs: number) => onSelect(Math.min(Math.max(timeMs, timeline.startMs), timeline.endMs));
+  // The cursor stays in view, whoever moves it.
+  useEffect(() => {
+    if (!isVisible(cursorMs)) panTo(cursorMs - spanMs / 2);
+  }, [cursorMs]);
+  const jump = (direction: 1 | -1) => {
+    const timesMs = listEventTimesMs(timeline, steps).filter((timeMs) => direction * (timeMs - cursorMs) > 0);
+    moveTo(timesMs.at(direction > 0 ? 0 : -1) ?? direction * Number.POSITIVE_INFINITY);
+  };
+  const onKeyDown = (event: KeyboardEvent) => {
+    const stepMs = spanMs / (event.shiftKey ? 10 : 100);
+    const action = {
+      ArrowLeft: () => moveTo(cursorMs - stepMs),
+      ArrowRight: () => moveTo(cursorMs + stepMs),
+      PageUp: () => jump(-1),
+      PageDown: () => jump(1),
+      Home: () => moveTo(timeline.startMs),
+      End: () => moveTo(timeline.endMs),
+      '+': () => zoomBy(0.5),
+      '=': () => zoomBy(0.5),
+      '-': () => zoomBy(2),
+      '0': () => setZoom(undefined),
+    }[event.key];
+    if (!action || event.ctrlKey || event.metaKey || event.altKey) return;
+    event.preventDefault();
+    action();
+  };
+  const locate = (event: MouseEvent & { currentTarget: Element }) => {
+    const { left, top } = event.currentTarget.getBoundingClientRect();
+    return { x: Math.min(Math.max(event.clientX - left, LABEL_WIDTH), right), y: event.clientY - top };
+  };
+  const onPointerUp = (event: PointerEvent & { currentTarget: Element }) => {
+    if (!drag) return;
+    setDrag(undefined);
+    const point = locate(event);
+    const timesMs = [drag.from, point.x].map(toTimeMs);
+    if (Math.abs(point.x - drag.from) >= CLICK_PIXELS)
+      return setZoom({ startMs: Math.min(...timesMs), endMs: Math.max(...timesMs) });
+    const probe = rows.find(({ bottom }) => point.y < bottom)?.probe;
+    onSelect(toTimeMs(point.x), probe && { probe, toleranceMs: (CLICK_PIXELS * spanMs) / (right - LABEL_WIDTH) });
+  };
+  const onWheel = (event: WheelEvent & { currentTarget: Element }) => {
+    const isPan = isZoomed && Math.abs(event.deltaX) > Math.abs(event.deltaY);
+    if (event.ctrlKey) zoomBy(2 ** (event.deltaY / 200), toTimeMs(locate(event).x));
+    else if (isPan) panTo(toTimeMs(LABEL_WIDTH + event.deltaX));
+    if (event.ctrlKey || isPan) event.preventDefault();
+  };
+
+  const ticks = getAxisTicks(view.startMs, view.endMs, (right - LABEL_WIDTH) / 90);
+  const drawLine = (kind: string, timeMs: number) =>
+    isVisible(timeMs) && <line class={kind} x1={px(x(timeMs))} x2={px(x(timeMs))} y1="0" y2={height} />;
+  const readout = [formatTime(cursorMs), describeMoment(timeline, cursorMs)].filter(Boolean).join(': ');
+  const buttons = [
+    ['Previous event', '‹', 'Page Up', () => jump(-1)],
+    ['Next event', '›', 'Page Down', () => jump(1)],
+    ['Zoom in', '+', '+, or drag across a period', () => zoomBy(0.5)],
+    ['Zoom out', '−', '-', () => zoomBy(2)],
+    ['Show all', 'Show all', '0', () => setZoom(undefined)],
+  ] as const;
   return (
-    <figure class="timeline">
-      <figcaption>
-        <strong>{timeline.title}</strong>
-        {outages.map((outage) => (
-          <OutageSummary outage={outage} />
+    <figure class="timeline" aria-label="Timeline">
+      <div class="timeline-head">
+        <span class="readout">{readout}</span>
+        {isZoomed && (
+          <input
+            type="range"
+            aria-label="Start of the visible period"
+            min={timeline.startMs}
+            max={timeline.endMs - spanMs}
+            step={spanMs / 20}
+            value={view.startMs}
+            onInput={(event) => panTo(event.currentTarget.valueAsNumber)}
+          />
+        )}
+        {buttons.map(([label, symbol, key, action]) => (
+          <button type="button" class="button" title={`${label} (${key})`} onClick={action}>
+            <span aria-hidden="true">{symbol}</span>
+            <span class="visually-hidden">{label}</span>
+          </button>
         ))}
-        {omittedRows && <span class="muted">{omittedRows} more clients or services are only listed in the checks</span>}
-      </figcaption>
-      <Scroll label={`Timeline of ${name}`}>
-        <svg
-          viewBox={`0 0 ${WIDTH} ${bottom + 30}`}
-          role="img"
-          aria-label={describeTimeline(timeline)}
-          onPointerMove={(event) => setHoverMs(getPointerTimeMs(event, timeline))}
-          onPointerLeave={() => setHoverMs(undefined)}
-        >
-          {getAxisTicks(timeline.startMs, timeline.endMs, 12).map((t) => (
-            <g class="axis">
-              <line x1={px(x(t))} x2={px(x(t))} y1={TOP - 8} y2={bottom} />
-              <text x={px(x(t))} y={bottom + 18} text-anchor="middle">
-                {`${Number((t / 1000).toFixed(2))} s`}
-              </text>
-            </g>
-          ))}
-          {pauses.map(({ startMs, endMs }) => (
-            <rect class="pause" x={px(x(startMs))} y={TOP} width={px(x(endMs) - x(startMs))} height={outageTop - TOP} />
-          ))}
-          {probes.map((probe, i) => (
-            <TimelineProbe probe={probe} x={x} top={TOP + i * PROBE_HEIGHT} right={RIGHT} />
-          ))}
-          {visibleOutages.map((outage, i) => (
-            <OutageBar outage={outage} x={x} top={outageTop + i * OUTAGE_HEIGHT} right={RIGHT} />
-          ))}
-          {lanes.map((lane, i) => (
-            <TimelineLane lane={lane} x={x} top={laneTop + i * LANE_HEIGHT} right={RIGHT} />
-          ))}
-          {markers
-            .filter((marker) => marker.kind !== 'wait')
-            .map((marker, i) => {
-              const markerX = px(x(marker.timeMs));
-              const alignEnd = markerX > WIDTH - 220;
-              return (
-                <g class={`event event-${marker.kind}`}>
-                  <line x1={markerX} x2={markerX} y1={TOP - 12} y2={bottom} />
-                  <text
-                    x={alignEnd ? markerX - 5 : markerX + 5}
-                    y={i % 2 === 0 ? 14 : 30}
-                    text-anchor={alignEnd ? 'end' : 'start'}
-                  >
-                    {marker.text}
-                  </text>
-                </g>
-              );
-            })}
-          {hoverMs !== undefined && (
-            <line class="crosshair" x1={px(x(hoverMs))} x2={px(x(hoverMs))} y1={TOP - 8} y2={bottom} />
-          )}
-        </svg>
-      </Scroll>
-      <div class="timeline-foot">
-        <Legend
-          lanes={lanes.some((l) => !l.isRealServer)}
-          tables={lanes.some((l) => l.isRealServer)}
-          outage={visibleOutages.length > 0}
-          pauses={pauses.length > 0}
-        />
-        <output class="readout">
-          {hoverMs === undefined ? '' : `${formatOffset(hoverMs)}: ${hoverText ?? 'no connection'}`}
-        </output>
       </div>
+      <div
+        class="timeline-body"
+        ref={container}
+        role="slider"
+        tabIndex={0}
+        aria-label="Selected moment"
+        aria-valuemin={timeline.startMs}
+        aria-valuemax={timeline.endMs}
+        aria-valuenow={px(cursorMs)}
+        aria-valuetext={readout}
+        onKeyDown={onKeyDown}
+      >
+        <svg class="axis" width={width} height={AXIS_HEIGHT} aria-hidden="true">
+          {ticks.map((timeMs) => (
+            <text x={px(x(timeMs))} y="13" text-anchor="middle">{`${Number((timeMs / 1000).toFixed(4))} s`}</text>
+          ))}
+        </svg>
+        <svg
+          class="rows"
+          width={width}
+          height={height}
+          aria-hidden="true"
+          onPointerDown={(event) => {
+            if (event.button !== 0) return;
+            event.currentTarget.setPointerCapture(event.pointerId);
+            setDrag({ from: locate(event).x, to: locate(event).x });
+          }}
+          onPointerMove={(event) => drag && setDrag({ ...drag, to: locate(event).x })}
+          onPointerUp={onPointerUp}
+          onPointerCancel={() => setDrag(undefined)}
+          onWheel={onWheel}
+        >
+          <g class="axis">{ticks.map((timeMs) => drawLine('grid', timeMs))}</g>
+          <g>{drawing}</g>
+          <g>{timeline.markers.map(({ kind, timeMs }) => drawLine(`marker marker-${kind}`, timeMs))}</g>
+          {drag && (
+            <rect
+              class="brush"
+              x={Math.min(drag.from, drag.to)}
+              width={Math.abs(drag.to - drag.from)}
+              height={height}
+            />
+          )}
+          {drawLine('cursor', cursorMs)}
+        </svg>
+      </div>
+      <Legend timeline={timeline} />
     </figure>
   );
 }
 
-/** Shows an outage, its budget, and how the budget is calculated. */
-function OutageSummary({ outage }: { outage: OutageViewModel }) {
-  const checkId = outage.check.split(':')[0] ?? '';
-  return (
-    <span class="outage-summary">
-      <code>{checkId}</code> {outage.subject}
-      {outage.change && ` (${outage.change})`}:{' '}
-      <strong class={`text-${outage.verdict}`}>{formatMs(outage.outageMs)}</strong>
-      <span class="muted">
-        {' '}
-        · expected: {outage.expected}
-        {outage.toleranceMs > 0 && `, tolerance ${formatMs(outage.toleranceMs)}`}
-      </span>
-    </span>
+function useElementWidth(element: { readonly current: HTMLElement | null }): number {
+  const [width, setWidth] = useState(0);
+  useLayoutEffect(() => {
+    const measure = () => setWidth(element.current?.clientWidth ?? 0);
+    const observer = new ResizeObserver(measure);
+    if (element.current) observer.observe(element.current);
+    measure();
+    return () => observer.disconnect();
+  }, [element]);
+  return width;
+}
+
+/** Moves a period into its bounds, and shortens it if it does not fit. */
+function clampPeriod(period: Period, bounds: Period): Period {
+  const spanMs = Math.max(MIN_SPAN_MS, period.endMs - period.startMs);
+  if (spanMs >= bounds.endMs - bounds.startMs) return { startMs: bounds.startMs, endMs: bounds.endMs };
+  const startMs = Math.min(Math.max(period.startMs, bounds.startMs), bounds.endMs - spanMs);
+  return { startMs, endMs: startMs + spanMs };
+}
+
+/** Returns when a step, fault or lane changed, in time order. */
+function listEventTimesMs({ markers, lanes }: Timeline, steps: readonly Period[]): readonly number[] {
+  const periods = [...steps, ...lanes.flatMap(({ intervals }) => intervals)];
+  return [...markers.map(({ timeMs }) => timeMs), ...periods.flatMap((p) => [p.startMs, p.endMs])].sort(
+    (a, b) => a - b,
   );
 }
 
-function Legend({ lanes, tables, outage, pauses }: Record<'lanes' | 'tables' | 'outage' | 'pauses', boolean>) {
+function Legend({ timeline: { pauses, lanes, loads, omittedRows } }: Pick<TimelineViewProps, 'timeline'>) {
+  const hasVrrp = lanes.some(({ kind }) => kind === 'master');
+  const keys = [
+    ['responded', 'response (height shows latency, held connections below)', true],
+    ['lost', 'lost or wrong response', true],
+    ['pause', 'probe paused for other checks', pauses.length > 0],
+    ['advert', 'advert', hasVrrp],
+    ['garp', 'gratuitous ARP', hasVrrp],
+  ] as const;
   return (
     <ul class="legend" aria-label="Legend">
-      <li>
-        <i class="key key-responded" /> response (height shows latency)
-      </li>
-      <li>
-        <i class="key key-lost" /> lost or wrong response
-      </li>
-      {pauses && (
-        <li>
-          <i class="key key-pause" /> probe paused for other checks
-        </li>
+      {keys.map(
+        ([kind, text, isShown]) =>
+          isShown && (
+            <li>
+              <i class={`key key-${kind}`} /> {text}
+            </li>
+          ),
       )}
-      {outage && (
-        <li>
-          <i class="key key-budget" /> budget and tolerance
-        </li>
-      )}
-      {lanes && (
-        <>
-          <li>
-            <i class="key key-master" /> master
-          </li>
-          <li>
-            <i class="key key-advert" /> advert
-          </li>
-          <li>
-            <i class="key key-garp" /> gratuitous ARP
-          </li>
-        </>
-      )}
-      {tables && (
-        <li>
-          <i class="key key-serving" /> real server in the table
-        </li>
-      )}
+      {loads.length > 0 && <li>Note: {LOAD_DISCLAIMER}.</li>}
+      {omittedRows > 0 && <li>{formatCountWithNoun(omittedRows, 'more row')} not shown</li>}
     </ul>
   );
-}
-
-function formatOffset(ms: number): string {
-  return `${ms < 0 ? '−' : '+'}${Math.abs(ms / 1000).toFixed(3)} s`;
-}
-
-/** Returns undefined if the pointer is outside the time axis. */
-function getPointerTimeMs(
-  event: PointerEvent & { currentTarget: SVGSVGElement },
-  { startMs, endMs }: Timeline,
-): number | undefined {
-  const box = event.currentTarget.getBoundingClientRect();
-  if (box.width === 0) return undefined;
-  const pointerX = ((event.clientX - box.left) / box.width) * WIDTH;
-  return pointerX < LEFT || pointerX > RIGHT
-    ? undefined
-    : startMs + ((pointerX - LEFT) / (RIGHT - LEFT)) * (endMs - startMs);
-}
-
-/** Describes the connection that started closest to the given time. */
-function describeNearestAttempt({ probes }: Timeline, timeMs: number): string | undefined {
-  const all = probes.flatMap((p) => unpackSamples(p.newConnections));
-  const [closest] = [...all].sort((a, b) => Math.abs(a.timeMs - timeMs) - Math.abs(b.timeMs - timeMs));
-  if (!closest || Math.abs(closest.timeMs - timeMs) > HOVER_TOLERANCE_MS) return undefined;
-  return closest.ok ? `response in ${formatMs(closest.durationMs)}` : `lost after ${formatMs(closest.durationMs)}`;
-}
-
-/** Builds the text alternative for screen readers. */
-function describeTimeline({ title, markers, lanes, outages }: Timeline): string {
-  const events = markers
-    .filter((marker) => marker.kind !== 'wait')
-    .map((marker) => `${formatOffset(marker.timeMs)} ${marker.text}`);
-  const masters = lanes.flatMap((l) =>
-    l.activeIntervals.map(
-      (r) =>
-        `${l.node} is ${l.isRealServer ? 'in the table of' : 'master of'} ${l.instance} from ${formatOffset(r.startMs)} to ${formatOffset(r.endMs)}`,
-    ),
-  );
-  const outageTexts = outages.map((outage) => `outage ${formatMs(outage.outageMs)}`);
-  return [title, ...events, ...masters, ...outageTexts].join('; ');
 }

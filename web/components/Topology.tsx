@@ -1,9 +1,11 @@
 import { useState } from 'preact/hooks';
-import type { Diagram, DiagramLabel, DiagramPath, NodeBadge } from '../../src/report/page/data.ts';
+import type { Diagram, DiagramLabel, PathLines } from '../../src/report/page/data.ts';
+import type { NodeBadge } from './badges.ts';
+import { type FaultTarget, isFaultOn } from './moment.ts';
 import { Scroll } from './Scroll.tsx';
 import { px } from './scale.ts';
 
-type Polyline = DiagramPath['requests'][number];
+type Polyline = PathLines['requests'][number];
 
 export interface TopologyProps {
   readonly diagram: Diagram;
@@ -12,21 +14,49 @@ export interface TopologyProps {
   readonly badges?: Readonly<Record<string, NodeBadge>>;
   /** Descriptions of current traffic by service name. */
   readonly flows?: Readonly<Record<string, readonly string[]>>;
+  /** Active faults, which mark their nodes and links. */
+  readonly faults?: readonly string[];
+  /** Drawn unless the user points at a service. */
+  readonly path?: PathLines | undefined;
+  readonly selected?: FaultTarget | undefined;
+  /** Makes nodes and links buttons. */
+  readonly onSelect?: (target: FaultTarget) => void;
 }
 
 /** Draws a lab's segments, nodes and addresses, and highlights the packet path of the selected service. */
-export function Topology({ diagram, name, badges = {}, flows = {} }: TopologyProps) {
+export function Topology(props: TopologyProps) {
+  const { diagram, name, badges = {}, flows = {}, faults = [], path, selected, onSelect } = props;
   const [hovered, setHovered] = useState<number>();
   const [pinned, setPinned] = useState<number>();
   const activeIndex = hovered ?? pinned;
-  const activePath = activeIndex === undefined ? undefined : diagram.paths[activeIndex];
+  const activePath = activeIndex === undefined ? path : diagram.paths[activeIndex];
+  const markFaulty = (target: FaultTarget) => (faults.some((fault) => isFaultOn(fault, target)) ? ' faulty' : '');
+  const renderButton = (target: FaultTarget, label: string, area: Record<'x' | 'y' | 'width' | 'height', number>) =>
+    onSelect && (
+      // biome-ignore lint/a11y/useSemanticElements: SVG has no button element
+      <rect
+        {...area}
+        class="target"
+        rx="7"
+        role="button"
+        tabindex={0}
+        aria-label={label}
+        aria-expanded={selected?.node === target.node && selected.segment === target.segment}
+        onClick={() => onSelect(target)}
+        onKeyDown={(event) => {
+          if (event.key !== 'Enter' && event.key !== ' ') return;
+          event.preventDefault();
+          onSelect(target);
+        }}
+      />
+    );
   return (
     <div class="topology">
       <Scroll label={`Topology of ${name}`}>
         <svg
           viewBox={`0 0 ${Math.ceil(diagram.width)} ${Math.ceil(diagram.height)}`}
           width={Math.ceil(diagram.width)}
-          role="img"
+          role={onSelect ? 'group' : 'img'}
           aria-label={describeTopology(diagram, badges)}
         >
           {diagram.segments.map((segment) => (
@@ -43,7 +73,7 @@ export function Topology({ diagram, name, badges = {}, flows = {} }: TopologyPro
             </g>
           ))}
           {diagram.links.map((link) => (
-            <g class="link">
+            <g class={`link${markFaulty(link)}`}>
               <line x1={link.x} x2={link.x} y1={link.from} y2={link.to} />
               <circle cx={link.x} cy={link.to} r="4" />
               {link.labels.map((label, i) => (
@@ -58,7 +88,7 @@ export function Topology({ diagram, name, badges = {}, flows = {} }: TopologyPro
             <path class="path path-reply" d={toSvgPath(line, 3)} />
           ))}
           {diagram.boxes.map((box) => (
-            <g class={`box box-${box.kind}`}>
+            <g class={`box box-${box.kind}${markFaulty({ node: box.name })}`}>
               <rect x={box.x} y={box.y} width={box.width} height={box.height} rx="7" />
               <text class="box-name" x={box.x + 14} y={box.y + 18}>
                 {box.name}
@@ -81,6 +111,13 @@ export function Topology({ diagram, name, badges = {}, flows = {} }: TopologyPro
               ))}
             </g>
           ))}
+          {diagram.boxes.map(({ name: node, x, y, width, height }) =>
+            renderButton({ node }, `Node ${node}`, { x, y, width, height }),
+          )}
+          {diagram.links.map(({ node, segment, x, from, to }) => {
+            const area = { x: x - 9, y: Math.min(from, to), width: 18, height: Math.abs(to - from) };
+            return renderButton({ node, segment }, `Link of ${node} to ${segment}`, area);
+          })}
         </svg>
       </Scroll>
       {diagram.paths.length > 0 && (

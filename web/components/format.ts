@@ -8,6 +8,11 @@ export function formatMs(ms: number): string {
   return `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
 }
 
+/** Formats a time on the timeline: `12.345 s`. */
+export function formatTime(timeMs: number): string {
+  return `${(timeMs / 1000).toFixed(3).replace('-', '−')} s`;
+}
+
 /** Formats a number of bytes: `512 B`, `1.7 MB`. */
 export function formatBytes(bytes: number): string {
   if (bytes < 1000) return `${bytes} B`;

@@ -4,9 +4,9 @@ import { Logo } from '../components/Logo.tsx';
 import { connectToLiveServer, type LiveConnection } from './connection.ts';
 import { Dock } from './Dock.tsx';
 import { download } from './download.ts';
-import { LiveLabList } from './LabList.tsx';
 import { LiveLab } from './LiveLab.tsx';
 import type { PageActions } from './page-props.ts';
+import { StartPage } from './StartPage.tsx';
 import { type OpenShell, Terminals } from './shells.ts';
 import { reducePageState } from './state.ts';
 
@@ -16,7 +16,7 @@ function parseLocation(): { readonly token: string; readonly lab: string | undef
   return { token, lab: lab === undefined || lab === '' ? undefined : decodeURIComponent(lab) };
 }
 
-/** The live page: a list of running labs and the current state of the selected one. */
+/** The live page: the list of labs, or the current state of the selected one. */
 export function LiveApp() {
   const [{ token, lab }, setLocation] = useState(parseLocation);
   const [state, dispatch] = useReducer(reducePageState, {});
@@ -56,6 +56,7 @@ export function LiveApp() {
       ? 'disconnected: check that `lab ui` is running and that this URL is correct'
       : state.labs?.problem;
   const send = useCallback<LiveConnection['send']>((request) => connection.current?.send(request) ?? -1, []);
+  const available = state.labs?.available ?? [];
   const page: PageActions = {
     send,
     download: (path, name) => void download(token, path, name, dispatch),
@@ -68,6 +69,7 @@ export function LiveApp() {
         <a class="brand" href={`#${token}`}>
           <Logo /> lvslab <span class="muted">live</span>
         </a>
+        {lab !== undefined && <a href={`#${token}`}>All labs</a>}
         <span
           class={error === undefined && state.lastResult?.ok !== false ? 'live-status muted' : 'live-status bad'}
           role="status"
@@ -75,25 +77,14 @@ export function LiveApp() {
           {error ?? state.lastResult?.text ?? (isConnected ? 'connected' : 'connecting')}
         </span>
       </header>
-      <div class="layout layout-with-sidebar">
-        <LiveLabList
-          labs={state.labs?.labs ?? []}
-          availableLabs={state.labs?.available ?? []}
-          current={lab}
-          token={token}
-          send={send}
-        />
-        <main id="main">
-          {lab !== undefined && state.lab?.name === lab ? (
-            <LiveLab key={lab} lab={state.lab} hasLabFile={state.labs?.available.includes(lab) ?? false} page={page} />
-          ) : (
-            <section>
-              <h1>Labs</h1>
-              <p class="muted">Select a running lab, or start one.</p>
-            </section>
-          )}
-        </main>
-      </div>
+      <main id="main">
+        {lab === undefined && (
+          <StartPage deployed={state.labs?.labs ?? []} available={available} token={token} send={send} />
+        )}
+        {lab !== undefined && state.lab?.name === lab && (
+          <LiveLab key={lab} lab={state.lab} hasLabFile={available.some(({ name }) => name === lab)} page={page} />
+        )}
+      </main>
       {shells.length > 0 && (
         <Dock
           shells={shells}

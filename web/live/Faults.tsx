@@ -15,7 +15,7 @@ export function Faults({ lab, faults, active, send }: FaultsProps) {
   return (
     <section aria-labelledby="faults-title">
       <div class="head-row">
-        <h2 id="faults-title">Active faults</h2>
+        <h2 id="faults-title">Faults</h2>
         <form
           class="buttons"
           onSubmit={(event) => {
@@ -49,14 +49,14 @@ export function Faults({ lab, faults, active, send }: FaultsProps) {
           </button>
         </form>
       </div>
-      {active.length === 0 && <p class="muted">none</p>}
+      {active.length === 0 && <p class="muted">None. Select a node or a link to inject one.</p>}
       <ul>
         {active.map((fault) => (
           <li key={fault} class="buttons">
             <code>{fault}</code>
             {faults.includes(fault) && (
               <button type="button" class="button" onClick={() => send({ type: 'heal', lab, fault })}>
-                Heal {fault}
+                Heal<span class="visually-hidden"> {fault}</span>
               </button>
             )}
           </li>

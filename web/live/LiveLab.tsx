@@ -1,15 +1,21 @@
-import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../../src/app/live/badges.ts';
+import { useState } from 'preact/hooks';
+import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../components/badges.ts';
+import type { FaultTarget } from '../components/moment.ts';
+import { ServiceTables } from '../components/ServiceTables.tsx';
+import { Tabs } from '../components/Tabs.tsx';
 import { TimelineView } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { CapturePanel } from './Capture.tsx';
 import { Editor } from './Editor.tsx';
 import { Faults } from './Faults.tsx';
 import { Log } from './Log.tsx';
-import { Nodes } from './Nodes.tsx';
 import type { PageActions } from './page-props.ts';
 import type { LabViewState } from './state.ts';
-import { Tables } from './Tables.tsx';
+import { TargetMenu } from './TargetMenu.tsx';
 import { TestPanel } from './TestPanel.tsx';
+import { Weight } from './Weight.tsx';
+
+const TABS = ['Tables', 'Test', 'Packets', 'Node log'] as const;
 
 export interface LiveLabProps {
   readonly lab: LabViewState;
@@ -22,12 +28,17 @@ export interface LiveLabProps {
 export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
   const { name, info, state, timeline, log, test, output, packets, file, validation } = lab;
   const { send } = page;
+  const [tab, setTab] = useState<(typeof TABS)[number]>('Tables');
+  const [target, setTarget] = useState<FaultTarget>();
+  const [cursorMs, setCursorMs] = useState(0);
   const isRunning = state?.status === 'running';
   const isDown = state?.status === 'gone';
   return (
-    <div class="lab">
+    <div class="live-lab">
       <div class="head-row">
         <h1 class="lab-name">{name}</h1>
+        <p class="muted lab-source">{info?.source}</p>
+        <span class="muted">{state?.probeStatus}</span>
         <span class="buttons">
           <span class={isRunning || isDown || !state ? 'muted' : 'state-bad'}>
             {isDown ? 'not running' : (state?.status ?? 'loading')}
@@ -54,43 +65,102 @@ export function LiveLab({ lab, hasLabFile, page }: LiveLabProps) {
           )}
         </span>
       </div>
-      {info && <p class="muted">{info.source}</p>}
-      {state?.problem !== undefined && <p class="notice">{state.problem}</p>}
-      {file && (
-        <Editor
-          key={file.path}
-          lab={name}
-          file={file}
-          validation={validation}
-          canStart={isDown}
-          send={send}
-          onClose={page.closeFile}
-        />
+      {timeline && isRunning && !file && (
+        <TimelineView timeline={timeline} cursorMs={cursorMs} onSelect={setCursorMs} />
       )}
-      {!isDown && info && state && (
-        <>
-          <section aria-labelledby="strip-title">
-            <h2 id="strip-title">
-              Clients <span class="muted">{state.probeStatus}</span>
-            </h2>
-            {timeline && isRunning && timeline.probes.length + timeline.lanes.length > 0 && (
-              <TimelineView timeline={timeline} name={name} />
-            )}
-          </section>
-          <Topology
-            diagram={hideAbsentVips(info, state)}
-            name={name}
-            badges={buildNodeBadges(state)}
-            flows={describeServiceTraffic(state.tables)}
-          />
-          <Faults lab={name} faults={info.faults} active={state.activeChanges} send={send} />
-          <Nodes lab={name} nodes={state.nodes} active={state.activeChanges} output={output} page={page} />
-          <Tables lab={name} tables={state.tables} send={send} />
-        </>
-      )}
-      <TestPanel lab={name} test={test} enabled={isRunning} page={page} />
-      <CapturePanel lab={name} segments={info?.segments ?? []} packets={packets} enabled={isRunning} page={page} />
-      <Log log={log} />
+      <div class="columns">
+        <div class="column">
+          {file && (
+            <Editor
+              key={file.path}
+              lab={name}
+              file={file}
+              validation={validation}
+              canStart={isDown}
+              send={send}
+              onClose={page.closeFile}
+            />
+          )}
+          {!file && !isDown && info && state && (
+            <Topology
+              diagram={hideAbsentVips(info, state)}
+              name={name}
+              badges={buildNodeBadges(state, true)}
+              flows={describeServiceTraffic(state.tables)}
+              faults={state.activeChanges}
+              selected={target}
+              onSelect={setTarget}
+            />
+          )}
+          {!file && (
+            <Tabs label="Tools" names={TABS} selected={tab} onSelect={setTab}>
+              {tab === 'Tables' && (
+                <ServiceTables
+                  tables={state?.tables ?? []}
+                  renderWeight={(director, service, { node, weight }) => (
+                    <Weight
+                      key={weight}
+                      label={`Weight of ${node} in ${service} on ${director}`}
+                      weight={String(weight)}
+                      onChange={(newWeight) =>
+                        send({ type: 'weight', lab: name, service, real: node, weight: newWeight })
+                      }
+                    />
+                  )}
+                />
+              )}
+              {tab === 'Test' && <TestPanel lab={name} test={test} enabled={isRunning} page={page} />}
+              {tab === 'Packets' && (
+                <CapturePanel
+                  lab={name}
+                  segments={info?.segments ?? []}
+                  packets={packets}
+                  enabled={isRunning}
+                  page={page}
+                />
+              )}
+              {tab === 'Node log' && <NodeLog output={output} />}
+            </Tabs>
+          )}
+        </div>
+        <div class="column">
+          {!isDown && info && state && (
+            <>
+              {target && (
+                <TargetMenu
+                  lab={name}
+                  target={target}
+                  isRunning={state.nodes.some((node) => node.name === target.node && node.state === 'running')}
+                  faults={info.faults}
+                  active={state.activeChanges}
+                  page={page}
+                  onLogs={() => {
+                    send({ type: 'logs', lab: name, node: target.node });
+                    setTab('Node log');
+                  }}
+                  onClose={() => setTarget(undefined)}
+                />
+              )}
+              <Faults lab={name} faults={info.faults} active={state.activeChanges} send={send} />
+            </>
+          )}
+          {/* Below the menu, so that a fault does not move the buttons under the pointer. */}
+          {state?.problem !== undefined && <p class="notice">{state.problem}</p>}
+          <Log log={log} />
+        </div>
+      </div>
     </div>
+  );
+}
+
+function NodeLog({ output }: { output: LabViewState['output'] }) {
+  if (!output) return <p class="muted">Select a node, then Logs.</p>;
+  return (
+    <figure aria-label={`Output of ${output.node}`}>
+      <figcaption>
+        Output of <strong>{output.node}</strong>
+      </figcaption>
+      <pre class="output">{output.text}</pre>
+    </figure>
   );
 }

@@ -3,7 +3,7 @@ import type { LogEntry } from '../../src/app/live/messages.ts';
 /** The event log, newest first. */
 export function Log({ log }: { log: readonly LogEntry[] }) {
   return (
-    <section aria-labelledby="log-title">
+    <section class="events" aria-labelledby="log-title">
       <h2 id="log-title">Events</h2>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be reachable by keyboard (WCAG 2.1.1) */}
       <ul class="log" tabIndex={0} aria-labelledby="log-title">

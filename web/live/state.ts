@@ -65,7 +65,7 @@ function reduceLabState(
     case 'timeline':
       return { ...lab, timeline: message.timeline };
     case 'log':
-      return { ...lab, log: [...lab.log, ...message.entries].slice(-MAX_LOG_ENTRIES) };
+      return { ...lab, log: sortByTime([...lab.log, ...message.entries]).slice(-MAX_LOG_ENTRIES) };
     case 'test':
       return { ...lab, test: message.test };
     case 'packets': {
@@ -84,4 +84,9 @@ function reduceLabState(
       return rest;
     }
   }
+}
+
+/** A lost request is only known after its timeout, so entries do not arrive in order. */
+function sortByTime(log: readonly LogEntry[]): readonly LogEntry[] {
+  return log.toSorted((a, b) => a.timeMs - b.timeMs);
 }

@@ -1,16 +1,19 @@
-import type { LabPage } from '../../src/report/page/data.ts';
-import { CountsBar } from '../components/CountsBar.tsx';
+import { useMemo, useState } from 'preact/hooks';
+import { countResults } from '../../src/core/events.ts';
+import type { LabPage, Period } from '../../src/report/page/data.ts';
 import { Diagnoses } from '../components/Diagnoses.tsx';
+import { DotPlot } from '../components/DotPlot.tsx';
 import { Environment } from '../components/Environment.tsx';
 import { Files } from '../components/Files.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
-import { formatDate, formatMs } from '../components/format.ts';
-import { ServiceTables } from '../components/ServiceTables.tsx';
+import { formatDate, formatMs, summarizeVerdict } from '../components/format.ts';
+import { TimelineView, type TimelineViewProps } from '../components/TimelineView.tsx';
 import { Topology } from '../components/Topology.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
+import { Inspector, type Selection } from './Inspector.tsx';
 import type { ReportRoute } from './route.ts';
 import { StepView } from './StepView.tsx';
-import { getEnvironmentEntries, getLabVerdict } from './selectors.ts';
+import { getEnvironmentEntries, getLabVerdict, getOutageRows } from './selectors.ts';
 
 export interface LabViewProps {
   readonly lab: LabPage;
@@ -20,21 +23,23 @@ export interface LabViewProps {
   readonly isOnlyLab: boolean;
 }
 
-/** Shows one lab's topology, steps, checks, service tables and files. */
+/** Shows one lab: the timeline of its run, and below it the steps beside the selected moment. */
 export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
-  const Heading = isOnlyLab ? 'h2' : 'h1';
+  const outageRows = getOutageRows([lab]);
   return (
-    <article class="lab" aria-labelledby="lab-name">
+    <article class="lab" aria-label={lab.name}>
       <header class="lab-head">
-        <Heading class="lab-name" id="lab-name" tabIndex={-1}>
-          {!isOnlyLab && <VerdictMark verdict={getLabVerdict(lab)} />}
-          {lab.name}
-        </Heading>
-        <p class="muted">
-          {lab.source}
-          {!isOnlyLab && ` · ${formatDate(lab.started)} · ${formatMs(lab.durationMs)}`}
-        </p>
-        {!isOnlyLab && <CountsBar counts={lab.counts} />}
+        {!isOnlyLab && (
+          <>
+            <h1 class="lab-name" id="lab-name" tabIndex={-1}>
+              <VerdictMark verdict={getLabVerdict(lab)} />
+              {lab.name}
+            </h1>
+            <p class="muted">
+              {lab.source} · {formatDate(lab.started)} · {formatMs(lab.durationMs)}
+            </p>
+          </>
+        )}
         {lab.abortReason !== undefined && (
           <p class="notice">
             {lab.verdict !== 'untested' && 'The run ended early: '}
@@ -52,12 +57,7 @@ export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
         ))}
       </header>
       {!isOnlyLab && <Diagnoses diagnoses={lab.diagnoses} />}
-      {lab.diagram && <Topology diagram={lab.diagram} name={lab.name} />}
-      <div class="steps">
-        {lab.steps.map((_, index) => (
-          <StepView lab={lab} index={index} filter={filter} route={route} heading={isOnlyLab ? 'h3' : 'h2'} />
-        ))}
-      </div>
+      <Run lab={lab} filter={filter} route={route} />
       {lab.caveats?.map(({ heading, texts }) => (
         <details class="collapsible" open>
           <summary>{heading}</summary>
@@ -68,17 +68,87 @@ export function LabView({ lab, filter, route, isOnlyLab }: LabViewProps) {
           </ul>
         </details>
       ))}
-      {!isOnlyLab && <Environment entries={getEnvironmentEntries([lab])} software={lab.software} />}
-      {lab.tables.length > 0 && (
+      {outageRows.length > 0 && (
         <details class="collapsible">
-          <summary>Service tables ({lab.tables.length})</summary>
-          <ServiceTables tables={lab.tables} />
+          <summary>Outages and budgets</summary>
+          <DotPlot rows={outageRows} />
         </details>
       )}
+      <Environment entries={getEnvironmentEntries([lab])} software={lab.software} />
       <details class="collapsible">
         <summary>Logs and raw files ({lab.files.length})</summary>
         <Files files={lab.files} />
       </details>
     </article>
   );
+}
+
+function Run({ lab, filter, route }: Omit<LabViewProps, 'isOnlyLab'>) {
+  const { trace, diagram } = lab;
+  const [selection, select] = useState(() => findInitialSelection(lab));
+  const [zoomTo, setZoomTo] = useState<Period>();
+  const steps = useMemo(() => listTimelineSteps(lab), [lab]);
+  const outages = useMemo(() => lab.steps.flatMap((step) => step.outages), [lab]);
+  // Moving the cursor must not render hundreds of checks again.
+  const stepViews = useMemo(() => {
+    const onZoom = (period: Period) => {
+      setZoomTo(period);
+      select(selectFirstLoss(lab, period));
+      document.querySelector<HTMLElement>('.timeline-body')?.focus();
+    };
+    return lab.steps.map((_, index) => (
+      <StepView lab={lab} index={index} filter={filter} route={route} onZoom={onZoom} />
+    ));
+  }, [lab, filter, route]);
+  const onSelect: TimelineViewProps['onSelect'] = (timeMs, hit) => {
+    const getDistanceMs = (request: Selection) => Math.abs(request.timeMs - timeMs);
+    const [request] = (trace?.lostRequests.items ?? [])
+      .filter(
+        (r) => r.client === hit?.probe.client && r.service === hit.probe.service && getDistanceMs(r) <= hit.toleranceMs,
+      )
+      .sort((a, b) => getDistanceMs(a) - getDistanceMs(b));
+    select(request ? { timeMs: request.timeMs, request } : { timeMs });
+  };
+  return (
+    <>
+      {trace && (
+        <TimelineView
+          timeline={trace.timeline}
+          steps={steps}
+          outages={outages}
+          zoomTo={zoomTo}
+          cursorMs={selection.timeMs}
+          onSelect={onSelect}
+        />
+      )}
+      <div class="run">
+        <section class="steps" aria-label="Steps">
+          {stepViews}
+        </section>
+        {trace && diagram && (
+          <Inspector name={lab.name} trace={trace} diagram={diagram} selection={selection} onSelect={select} />
+        )}
+        {!trace && diagram && <Topology diagram={diagram} name={lab.name} />}
+      </div>
+    </>
+  );
+}
+
+function listTimelineSteps({ steps }: LabPage) {
+  return steps.flatMap(({ period, title, checks }, i) =>
+    period ? { ...period, label: `${i + 1}. ${title}`, verdict: summarizeVerdict(countResults(checks)) } : [],
+  );
+}
+
+/** Starts in the first failed step. Without one, the whole run counts. */
+function findInitialSelection(lab: LabPage): Selection {
+  const failed = lab.steps.find(({ checks }) => checks.some(({ verdict }) => verdict === 'failed'));
+  return selectFirstLoss(lab, failed?.period ?? lab.trace?.timeline ?? { startMs: 0, endMs: 0 });
+}
+
+/** Selects the first lost request of a period that can be followed, or else the end of the period. */
+function selectFirstLoss({ trace }: LabPage, { startMs, endMs }: Period): Selection {
+  const lost = trace?.lostRequests.items.filter(({ timeMs }) => timeMs >= startMs && timeMs <= endMs) ?? [];
+  const request = lost.find(({ hops }) => hops.length > 0) ?? lost[0];
+  return request ? { timeMs: request.timeMs, request } : { timeMs: endMs };
 }

@@ -21,26 +21,15 @@ import { Trials } from './Trials.tsx';
 
 const MAX_SEARCH_RESULTS = 50;
 
-/** The report overview: diagnoses, verdict, problems, labs, outages and environment. */
+/** The verdict and diagnoses of a report. With several labs, also their problems, outages and environment. */
 export function Overview({ data, filter }: { data: PageData; filter: CheckFilter }) {
   const { labs } = data;
   const counts = sumCounts(labs.map((lab) => lab.counts));
   const startTimes = labs.map((lab) => lab.started).sort();
   const endTimesMs = labs.map((lab) => Date.parse(lab.started) + lab.durationMs);
-  const outages = getOutageRows(labs);
   const hasMultipleLabs = labs.length > 1;
-  const hits = hasMultipleLabs && isFiltering(filter) ? searchChecks(labs, filter) : [];
-  const visibleLabs = VERDICTS.flatMap((v) =>
-    labs.filter((lab) => getLabVerdict(lab) === v && labMatchesFilter(filter, lab)),
-  );
   return (
     <>
-      {(data.trials ? [] : labs).map(({ name, diagnoses }) => (
-        <Diagnoses
-          diagnoses={hasMultipleLabs ? diagnoses.slice(0, 1) : diagnoses}
-          lab={hasMultipleLabs ? { name, href: `#${toFragment({ lab: name })}` } : undefined}
-        />
-      ))}
       <Summary
         verdict={summarizeVerdict(
           counts,
@@ -51,49 +40,58 @@ export function Overview({ data, filter }: { data: PageData; filter: CheckFilter
         total={labs.length}
         noun={labs.some((lab) => lab.runs !== undefined) ? 'run' : 'lab'}
         passedCount={labs.filter((lab) => getLabVerdict(lab) === 'passed').length}
+        subject={hasMultipleLabs ? undefined : [labs[0]?.name, labs[0]?.source].filter(Boolean).join(' · ')}
         started={startTimes[0] ?? ''}
         durationMs={Math.max(0, ...endTimesMs) - Date.parse(startTimes[0] ?? '')}
       />
+      {(data.trials ? [] : labs).map(({ name, diagnoses }) => (
+        <Diagnoses
+          diagnoses={hasMultipleLabs ? diagnoses.slice(0, 1) : diagnoses}
+          lab={hasMultipleLabs ? { name, href: `#${toFragment({ lab: name })}` } : undefined}
+        />
+      ))}
       {data.trials && <Trials trials={data.trials} labs={labs} />}
       {data.truncationNotice !== undefined && <p class="notice">{data.truncationNotice}</p>}
-      {hasMultipleLabs && isFiltering(filter) ? (
-        <Problems
-          id="hits"
-          title={formatSearchTitle(hits.length)}
-          problems={hits.slice(0, MAX_SEARCH_RESULTS)}
-          showLabNames={hasMultipleLabs}
-        />
+      {hasMultipleLabs && <LabsOverview data={data} filter={filter} />}
+    </>
+  );
+}
+
+function LabsOverview({ data, filter }: { data: PageData; filter: CheckFilter }) {
+  const { labs } = data;
+  const outages = getOutageRows(labs);
+  const hits = isFiltering(filter) ? searchChecks(labs, filter) : [];
+  const visibleLabs = VERDICTS.flatMap((v) =>
+    labs.filter((lab) => getLabVerdict(lab) === v && labMatchesFilter(filter, lab)),
+  );
+  return (
+    <>
+      {isFiltering(filter) ? (
+        <Problems id="hits" title={formatSearchTitle(hits.length)} problems={hits.slice(0, MAX_SEARCH_RESULTS)} />
       ) : (
-        <Problems
-          id="problems"
-          title="Problems"
-          problems={collectReportProblems(data)}
-          showLabNames={hasMultipleLabs}
+        <Problems id="problems" title="Problems" problems={collectReportProblems(data)} />
+      )}
+      <section aria-labelledby="labs">
+        <h2 id="labs">
+          Labs{' '}
+          {visibleLabs.length < labs.length && (
+            <span class="muted">
+              {visibleLabs.length} of {labs.length}
+            </span>
+          )}
+        </h2>
+        <LabList
+          labs={visibleLabs.map((lab) => ({
+            name: lab.name,
+            href: `#${toFragment({ lab: lab.name })}`,
+            verdict: getLabVerdict(lab),
+            counts: lab.counts,
+            source: lab.source,
+            modes: extractModes(lab.diagram?.paths.map((w) => w.title) ?? []),
+            durationMs: lab.durationMs,
+          }))}
         />
-      )}
-      {hasMultipleLabs && (
-        <section aria-labelledby="labs">
-          <h2 id="labs">
-            Labs{' '}
-            {visibleLabs.length < labs.length && (
-              <span class="muted">
-                {visibleLabs.length} of {labs.length}
-              </span>
-            )}
-          </h2>
-          <LabList
-            labs={visibleLabs.map((lab) => ({
-              name: lab.name,
-              href: `#${toFragment({ lab: lab.name })}`,
-              verdict: getLabVerdict(lab),
-              counts: lab.counts,
-              source: lab.source,
-              modes: extractModes(lab.diagram?.paths.map((w) => w.title) ?? []),
-              durationMs: lab.durationMs,
-            }))}
-          />
-        </section>
-      )}
+      </section>
       {outages.length > 0 && (
         <section aria-labelledby="outages">
           <h2 id="outages">Outages and budgets</h2>

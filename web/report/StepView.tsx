@@ -1,12 +1,11 @@
+import { useState } from 'preact/hooks';
 import { countResults } from '../../src/core/events.ts';
-import type { CheckViewModel, LabPage, StepViewModel } from '../../src/report/page/data.ts';
+import type { CheckViewModel, LabPage, Period } from '../../src/report/page/data.ts';
 import { CheckList } from '../components/CheckList.tsx';
 import { CheckRow } from '../components/CheckRow.tsx';
 import { DotPlot } from '../components/DotPlot.tsx';
 import type { CheckFilter } from '../components/FilterBar.tsx';
 import { formatCountWithNoun, formatMs, summarizeVerdict } from '../components/format.ts';
-import { LoadPlot } from '../components/LoadPlot.tsx';
-import { TimelineView } from '../components/TimelineView.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
 import { checkMatchesFilter, isFiltering } from './filter.ts';
 import { type ReportRoute, toFragment } from './route.ts';
@@ -18,35 +17,13 @@ export interface StepViewProps {
   readonly index: number;
   readonly filter: CheckFilter;
   readonly route: ReportRoute;
-  readonly heading: 'h2' | 'h3';
+  readonly onZoom: (period: Period) => void;
 }
 
-/** Shows a single timeline directly. For repeated runs, shows an outage plot and collapsible timelines. */
-function Timelines({ step, lab, index }: { step: StepViewModel } & Pick<StepViewProps, 'lab' | 'index'>) {
-  const [first, ...rest] = step.timelines;
-  if (!first) return null;
-  if (rest.length === 0) return <TimelineView timeline={first} name={step.title} />;
-  return (
-    <>
-      <DotPlot rows={getStepOutageRows(lab, index)} />
-      {step.timelines.map((timeline, i) => (
-        <details class="run" open={timeline.outages.some((o) => o.verdict !== 'passed' && o.verdict !== 'measured')}>
-          <summary>
-            Run {i + 1}: {timeline.title}
-            <span class="muted">
-              {' '}
-              {timeline.outages.map((o) => `${o.check.split(':')[0]} ${formatMs(o.outageMs)}`).join(', ')}
-            </span>
-          </summary>
-          <TimelineView timeline={timeline} name={`${step.title}, run ${i + 1}`} />
-        </details>
-      ))}
-    </>
-  );
-}
-
-/** A step of a scenario: its timelines, then its checks. */
-export function StepView({ lab, index, filter, route, heading: Heading }: StepViewProps) {
+/** A step of a scenario. It starts open unless it passed. */
+export function StepView({ lab, index, filter, route, onZoom }: StepViewProps) {
+  // A long run has thousands of checks, so those of a step are rendered when it is first opened.
+  const [wasToggled, setToggled] = useState(false);
   const step = lab.steps[index];
   if (!step) return null;
   const checks = step.checks.filter((check) => checkMatchesFilter(filter, lab, step.title, check));
@@ -54,32 +31,49 @@ export function StepView({ lab, index, filter, route, heading: Heading }: StepVi
   const anchor = toFragment({ lab: lab.name, step: index + 1 });
   const isCurrent = (check: CheckViewModel) => route.step === index + 1 && route.check === check.key;
   const counts = countResults(step.checks);
+  const verdict = summarizeVerdict(counts);
+  const { period, outages } = step;
+  const [longest] = outages.toSorted((a, b) => b.outageMs - a.outageMs);
+  const outageRows = getStepOutageRows(lab, index);
+  const isOpen = verdict === 'failed' || verdict === 'inconclusive' || route.step === index + 1 || isFiltering(filter);
   return (
-    <section class="step" id={anchor} aria-label={step.title}>
-      <Heading class="step-head">
-        <VerdictMark verdict={summarizeVerdict(counts)} />
+    <details class="step" id={anchor} open={isOpen} onToggle={() => setToggled(true)}>
+      <summary class="step-head">
+        <VerdictMark verdict={verdict} />
         <span class="step-number">{index + 1}</span>
-        <a href={`#${anchor}`}>{step.title}</a>
+        <span class="step-title">{step.title}</span>
         <span class="muted step-count">
+          {longest && <span class="step-outage">outage {formatMs(longest.outageMs)} </span>}
           {isFiltering(filter) && `${checks.length} of `}
           {formatCountWithNoun(step.checks.length, 'check')}
         </span>
-      </Heading>
-      <Timelines step={step} lab={lab} index={index} />
-      {step.checks.map(({ series }) => series && <LoadPlot series={series} />)}
-      <CheckList
-        checks={checks}
-        expandBlocked={isFiltering(filter) || checks.some((check) => check.verdict === 'blocked' && isCurrent(check))}
-        renderCheck={(check) => (
-          <CheckRow
-            key={check.key}
-            check={check}
-            anchor={toFragment({ lab: lab.name, step: index + 1, check: check.key })}
-            open={check.verdict === 'failed' || check.verdict === 'inconclusive' || isCurrent(check)}
-            current={isCurrent(check)}
-          />
+      </summary>
+      <p class="step-actions">
+        {period && (
+          <button type="button" class="link-button" onClick={() => onZoom({ ...period })}>
+            Show on the timeline<span class="visually-hidden">, step {index + 1}</span>
+          </button>
         )}
-      />
-    </section>
+        <a href={`#${anchor}`}>
+          Link to this step<span class="visually-hidden">, {index + 1}</span>
+        </a>
+      </p>
+      {outageRows.some(({ dots }) => dots.length > 1) && <DotPlot rows={outageRows} />}
+      {(isOpen || wasToggled) && (
+        <CheckList
+          checks={checks}
+          isRequested={(check) => isFiltering(filter) || isCurrent(check)}
+          renderCheck={(check) => (
+            <CheckRow
+              key={check.key}
+              check={check}
+              anchor={toFragment({ lab: lab.name, step: index + 1, check: check.key })}
+              open={check.verdict === 'failed' || check.verdict === 'inconclusive' || isCurrent(check)}
+              current={isCurrent(check)}
+            />
+          )}
+        />
+      )}
+    </details>
   );
 }

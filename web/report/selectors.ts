@@ -100,16 +100,8 @@ export function getEnvironmentEntries(labs: readonly LabPage[]): readonly Enviro
   ].filter((fact) => fact.values.length > 0);
 }
 
-/** The programs that matter on each kind of node. The image has all of them. */
-const PROGRAMS_BY_KIND: Readonly<Record<string, RegExp>> = {
-  director: /^keepalived /,
-  switch: /^frr /,
-  realserver: /^nginx /,
-};
-
-function describeNodeVersions({ name, kind, software = [] }: LabPage['nodes'][number]): string[] {
-  const versions = software.filter((line) => PROGRAMS_BY_KIND[kind]?.test(line));
-  return versions.length > 0 ? [`${name}: ${versions.join('; ')}`] : [];
+function describeNodeVersions({ name, software = [] }: LabPage['nodes'][number]): string[] {
+  return software.length > 0 ? [`${name}: ${software.join('; ')}`] : [];
 }
 
 /** Returns the dot plot rows for all steps of all labs. */
@@ -126,21 +118,19 @@ export function getOutageRows(labs: readonly LabPage[]): readonly DotRow[] {
 /** Returns a dot plot row for each check in a step that measured an outage. `index` is zero-based. */
 export function getStepOutageRows(lab: LabPage, index: number): readonly DotRow[] {
   const rows = new Map<string, DotRow>();
-  for (const timeline of lab.steps[index]?.timelines ?? [])
-    for (const outage of timeline.outages) {
-      const description = `${outage.check.split(':')[0]} ${outage.subject}`;
-      const name = outage.change ?? timeline.title;
-      const key = `${outage.change} ${description}`;
-      const dots = [...(rows.get(key)?.dots ?? []), { outageMs: outage.outageMs, verdict: outage.verdict }];
-      rows.set(key, {
-        name,
-        description,
-        href: `#${toFragment({ lab: lab.name, step: index + 1 })}`,
-        dots,
-        ...(outage.budgetMs === undefined ? {} : { budgetMs: outage.budgetMs }),
-        toleranceMs: outage.toleranceMs,
-      });
-    }
+  for (const outage of lab.steps[index]?.outages ?? []) {
+    const description = `${outage.check.split(':')[0]} ${outage.subject}`;
+    const key = `${outage.change} ${description}`;
+    const dots = [...(rows.get(key)?.dots ?? []), { outageMs: outage.outageMs, verdict: outage.verdict }];
+    rows.set(key, {
+      name: outage.change,
+      description,
+      href: `#${toFragment({ lab: lab.name, step: index + 1 })}`,
+      dots,
+      ...(outage.budgetMs === undefined ? {} : { budgetMs: outage.budgetMs }),
+      toleranceMs: outage.toleranceMs,
+    });
+  }
   return [...rows.values()];
 }
 

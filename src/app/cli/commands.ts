@@ -25,7 +25,7 @@ import * as report from './commands/report.command.ts';
 import { schemaCommand } from './commands/schema.command.ts';
 import { taskCommand } from './commands/task.command.ts';
 import { testCommand } from './commands/test.command.ts';
-import { uiCommand, watchCommand } from './commands/ui.command.ts';
+import { uiCommand } from './commands/ui.command.ts';
 import { upCommand } from './commands/up.command.ts';
 import { lintCommand, validateCommand } from './commands/validate.command.ts';
 import type { CliCommand } from './define-command.ts';
@@ -47,7 +47,6 @@ export const cliCommands: readonly (CliCommand | CommandGroup)[] = [
   interactiveShellCommand,
   portForwardCommand,
   captureCommand,
-  watchCommand,
   uiCommand,
   graphCommand,
   explainCommand,

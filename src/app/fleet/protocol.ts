@@ -1,6 +1,5 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
-import { upgradeEvent, upgradeReport } from '../../core/deprecations.ts';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import { REPORT_SCHEMA } from '../../report/read.ts';
@@ -158,7 +157,6 @@ export function unpackFile(gz: string): Buffer {
 /** Saved task output may have been written by an earlier version. */
 function upgradeMessage(message: TaskMessage | { type: 'unable'; reason: string }): TaskMessage {
   if (message.type === 'unable') return { ...message, type: 'error' };
-  if (message.type === 'end') return { ...message, report: REPORT_SCHEMA.parse(upgradeReport(message.report)) };
-  if (message.type === 'event') return { ...message, event: upgradeEvent(message.event) as Event };
+  if (message.type === 'end') return { ...message, report: REPORT_SCHEMA.parse(message.report) };
   return message;
 }

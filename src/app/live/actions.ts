@@ -67,7 +67,7 @@ export const uiActions: ActionHandlers = {
     // Other changes, such as a weight, cannot be healed individually, so they heal everything.
     await healAll(executor, parsed?.ok ? parsed.value : undefined, BOOT_TIMEOUT_MS, (healed) => {
       descriptions.push(healed.text);
-      if (text !== undefined && healed.timeUs !== undefined) addMarker(lab, 'heal', `${text} healed`, healed.timeUs);
+      if (text !== undefined && healed.timeUs !== undefined) addMarker(lab, 'heal', text, healed.timeUs);
     });
     return descriptions.join('; ');
   },

@@ -1,8 +1,9 @@
-import type { LiveService, LiveState, LogEntry } from './messages.ts';
+import type { ServiceView } from '../../report/page/data.ts';
+import type { LiveState, LogEntry } from './messages.ts';
 
 type Change = Pick<LogEntry, 'kind' | 'text'>;
 
-/** Describes the differences between two polls of a lab, for the event log and `lab watch`. */
+/** Describes the differences between two polls of a lab, for the event log. */
 export function describeStateChanges(before: LiveState | undefined, after: LiveState): readonly Change[] {
   const problemChanged = before?.problem !== after.problem;
   if (!before && after.status === 'gone') return [{ kind: 'lab', text: 'the lab is not running' }];
@@ -15,7 +16,9 @@ export function describeStateChanges(before: LiveState | undefined, after: LiveS
     ...(problemChanged ? [{ kind: 'lab', text: describeLabStatus(after) } as const] : []),
     ...after.nodes.flatMap((node): Change[] => {
       const old = before.nodes.find((n) => n.name === node.name);
-      return old && old.state !== node.state ? [{ kind: 'node', text: `${node.name} is ${node.state}` }] : [];
+      return old && old.state !== node.state
+        ? [{ kind: 'node', text: `${node.name} ${node.state === 'exited' ? 'has' : 'is'} ${node.state}` }]
+        : [];
     }),
     ...after.masters.flatMap(({ instance, nodes }): Change[] => {
       const old = before.masters.find((m) => m.instance === instance);
@@ -33,7 +36,7 @@ export function describeStateChanges(before: LiveState | undefined, after: LiveS
   ];
 }
 
-export function describeInstanceMasters(instance: string, nodes: readonly string[]): string {
+function describeInstanceMasters(instance: string, nodes: readonly string[]): string {
   if (nodes.length === 0) return `${instance} has no master`;
   return nodes.length === 1
     ? `${nodes[0]} is master of ${instance}`
@@ -69,8 +72,8 @@ function describeFaultChanges(before: readonly string[], after: readonly string[
   ];
 }
 
-function describeRealServerChanges(director: string, before: LiveService, after: LiveService): readonly string[] {
-  const findRealServer = (service: LiveService, address: string) =>
+function describeRealServerChanges(director: string, before: ServiceView, after: ServiceView): readonly string[] {
+  const findRealServer = (service: ServiceView, address: string) =>
     service.realServers.find((r) => r.address === address);
   return [
     ...before.realServers

@@ -238,7 +238,7 @@ export class UiHub {
     while (!signal.aborted) {
       if (this.#viewers.size > 0) {
         void this.#subscribeToEngine();
-        const available = files.names;
+        const { available } = files;
         const message = await listDeployments(engine).then(
           (all): PageMessage => ({
             type: 'labs',

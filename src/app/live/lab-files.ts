@@ -1,13 +1,13 @@
 import { createHash } from 'node:crypto';
 import { closeSync, constants, openSync, realpathSync, writeFileSync } from 'node:fs';
-import { basename, dirname, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import type { Diagnostic } from '../../config/diagnostic.ts';
-import { listLabNames } from '../../config/discovery.ts';
+import { getLabFolders, isFile, listLabNames } from '../../config/discovery.ts';
 import { LAB_FILE_LIMITS } from '../../config/limits.ts';
 import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import { readFileSafely } from '../../config/safe-read.ts';
-import type { EditorDiagnostic, FileView } from './messages.ts';
+import type { AvailableLab, EditorDiagnostic, FileView } from './messages.ts';
 
 /**
  * The lab files that the UI may read, write and start: those that `lab` finds by name and those given on the command
@@ -22,9 +22,15 @@ export class LabFiles {
     this.#argumentsByName = new Map(labArguments.map((argument) => [readLabName(findLabFile(argument)), argument]));
   }
 
-  /** The names of all labs that can be started. */
-  get names(): readonly string[] {
-    return [...new Set([...this.#argumentsByName.keys(), ...listLabNames()])].sort();
+  /** All labs that can be started: those of the command line, then the others by name. */
+  get available(): readonly AvailableLab[] {
+    const folders = getLabFolders();
+    return [...new Set([...this.#argumentsByName.keys(), ...listLabNames()])].map((name) => {
+      const argument = this.#argumentsByName.get(name);
+      const candidates = argument ? [argument, dirname(argument)] : folders.map((folder) => join(folder, name));
+      const folder = candidates.find((candidate) => isFile(join(candidate, 'lab.yaml')));
+      return { name, description: folder ? readTitle(folder) : '' };
+    });
   }
 
   /**
@@ -90,6 +96,12 @@ export class LabFiles {
     if (!file.ok) throw new Error(`${path} ${file.error}`);
     return { path, bytes: file.value.bytes };
   }
+}
+
+function readTitle(folder: string): string {
+  const limits = { rootDir: realpathSync(folder), maxBytes: LAB_FILE_LIMITS.bytes };
+  const readme = readFileSafely(join(folder, 'README.md'), limits);
+  return (readme.ok && /^# (.+)/.exec(readme.value.bytes.toString())?.[1]) || '';
 }
 
 /** Falls back to the folder name if the file is invalid. */

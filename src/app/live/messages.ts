@@ -1,6 +1,5 @@
 import type { Diagnosis } from '../../core/events.ts';
-import type { Graph } from '../../report/graph/graph.ts';
-import type { CheckViewModel, Diagram, FrameViewModel, Timeline } from '../../report/page/data.ts';
+import type { CheckViewModel, Diagram, FrameViewModel, LabMoment, Timeline } from '../../report/page/data.ts';
 
 /** An entry in the list of deployed labs. */
 export interface LabRow {
@@ -9,13 +8,18 @@ export interface LabRow {
   readonly state: string;
 }
 
+/** A lab that the page may start and edit. */
+export interface AvailableLab {
+  readonly name: string;
+  /** The title of the README.md next to its file. Empty if there is none. */
+  readonly description: string;
+}
+
 /** Information that does not change while a lab is running. */
 export interface StaticLabInfo {
   readonly name: string;
   readonly source: string;
   readonly picture: Diagram;
-  /** The topology for terminal output. */
-  readonly graph: Graph;
   /** All faults that can be injected, such as `kill:lb1`. */
   readonly faults: readonly string[];
   readonly segments: readonly string[];
@@ -23,59 +27,12 @@ export interface StaticLabInfo {
   readonly instancesByVip: Readonly<Record<string, string>>;
 }
 
-/** The current state of a node. */
-export interface LiveNode {
-  readonly name: string;
-  readonly kind: string;
-  /** `running`, `exited`, `gone` or `not responding`. */
-  readonly state: string;
-  /** The VIPs of black-box services without VRRP that this director does not have now. */
-  readonly absentVips?: readonly string[];
-}
-
-/** A real server in the table of a director. */
-export interface LiveRealServer {
-  /** The node name, or the address if it belongs to no node. */
-  readonly node: string;
-  readonly address: string;
-  readonly forward: string;
-  readonly weight: number;
-  readonly active: number;
-  readonly inactive: number;
-  /** New connections per second, if the driver reports it. */
-  readonly rate?: number;
-}
-
-export interface LiveService {
-  /** The service name, or a description of the table entry if the lab does not define it. */
-  readonly name: string;
-  readonly entry: string;
-  readonly scheduler: string;
-  readonly realServers: readonly LiveRealServer[];
-}
-
-export interface LiveTable {
-  readonly node: string;
-  readonly services: readonly LiveService[];
-}
-
-/** The directors currently sending adverts for a VRRP instance. */
-export interface LiveMasters {
-  readonly instance: string;
-  readonly nodes: readonly string[];
-}
-
 /** The current state of a lab. */
-export interface LiveState {
+export interface LiveState extends LabMoment {
   readonly name: string;
   readonly status: 'running' | 'broken' | 'gone' | 'unknown';
   /** What is broken, or why the lab cannot be observed. */
   readonly problem?: string;
-  readonly nodes: readonly LiveNode[];
-  readonly masters: readonly LiveMasters[];
-  readonly tables: readonly LiveTable[];
-  /** Active faults and other changes, as `lab heal` names them. */
-  readonly activeChanges: readonly string[];
   /** Describes the background probe, or why it is not running. */
   readonly probeStatus: string;
 }
@@ -122,7 +79,7 @@ export type PageMessage =
   | {
       readonly type: 'labs';
       readonly labs: readonly LabRow[];
-      readonly available: readonly string[];
+      readonly available: readonly AvailableLab[];
       readonly problem?: string;
     }
   | { readonly type: 'lab-info'; readonly lab: string; readonly info: StaticLabInfo }

@@ -1,25 +1,18 @@
 import { listUndeclaredVips } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import {
-  findNodeByAddress,
-  findVrrpInstanceByAddress,
-  getDirectors,
-  getRealServerName,
-} from '../../core/model/lookup.ts';
+import { findVrrpInstanceByAddress, getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { formatEndpoint } from '../../core/net/cidr.ts';
 import { findDeploymentProblems } from '../../deploy/diagnose.ts';
 import { type LabExecutor, ObservationError } from '../../deploy/executor.ts';
 import { describeJournalEntry, readJournal } from '../../deploy/journal.ts';
 import type { LabDeployment } from '../../deploy/lab-state.ts';
 import { includesAddress } from '../../nodes/base/addresses.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
-import type { ServiceTable, TableRealServer } from '../../nodes/drivers/service-table.ts';
-import { findCandidateEntries, formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
+import type { NodeStatus, TableView } from '../../report/page/data.ts';
+import { toServiceViews } from '../../report/page/tables.ts';
 import { CommandLimitError, READ_ONLY_LANE } from '../../runtime/engine/engine.ts';
 import { EngineError } from '../../runtime/engine/engine-error.ts';
-import type { LiveNode, LiveService, LiveState, LiveTable } from './messages.ts';
+import type { LiveState } from './messages.ts';
 import type { ServiceTableStreams } from './table-streams.ts';
 
 /** Keeps a frozen director from delaying the whole poll. */
@@ -41,7 +34,7 @@ export async function pollLab(executor: LabExecutor, tableStreams: ServiceTableS
   return {
     nodes: lab.nodes.map((node) => {
       const { absentVips = [] } = directors.find((d) => d.node === node.name) ?? {};
-      return { ...toLiveNode(running, node, unresponsive), ...(absentVips[0] && { absentVips }) };
+      return { ...toNodeStatus(running, node, unresponsive), ...(absentVips[0] && { absentVips }) };
     }),
     tables: directors.flatMap(({ node, services }) => (services[0] ? { node, services } : [])),
     activeChanges: changes.map(describeJournalEntry),
@@ -49,7 +42,7 @@ export async function pollLab(executor: LabExecutor, tableStreams: ServiceTableS
   };
 }
 
-function toLiveNode(running: LabDeployment, { name, kind }: LabNode, unresponsive: readonly string[]): LiveNode {
+function toNodeStatus(running: LabDeployment, { name, kind }: LabNode, unresponsive: readonly string[]): NodeStatus {
   const container = running.nodes.get(name);
   if (!container) return { name, kind, state: 'gone' };
   const state = container.running && unresponsive.includes(name) ? 'not responding' : container.state;
@@ -67,7 +60,7 @@ async function readDirector(
   executor: LabExecutor,
   node: LabNode,
   tables: ServiceTableStreams,
-): Promise<(LiveTable & Pick<LiveNode, 'absentVips'>) | { readonly unresponsive: string }> {
+): Promise<(TableView & Pick<NodeStatus, 'absentVips'>) | { readonly unresponsive: string }> {
   const { engine, running, lab, signal } = executor;
   const container = running.nodes.get(node.name);
   if (!container?.running) return { unresponsive: node.name };
@@ -88,44 +81,10 @@ async function readDirector(
     const vips = listUnmanagedVips(lab);
     const addresses = vips[0] ? await createAdmin(run, node).listAddresses() : [];
     const absentVips = vips.filter((vip) => !includesAddress(addresses, vip));
-    return { node: node.name, services: toLiveServices(lab, table), absentVips };
+    return { node: node.name, services: toServiceViews(lab, table), absentVips };
   } catch (error) {
     if (error instanceof ObservationError || error instanceof CommandLimitError || error instanceof EngineError)
       return { unresponsive: node.name };
     throw error;
   }
-}
-
-/** Matches a table entry to a real server by address, using the port to break ties. */
-function findRealServerName(
-  service: VirtualService | undefined,
-  { address, port }: TableRealServer,
-): string | undefined {
-  const candidates = service?.realServers.filter((r) => r.address === address) ?? [];
-  const realServer = candidates.find((r) => r.port === port) ?? candidates[0];
-  return realServer && getRealServerName(realServer);
-}
-
-/** Labels a table's entries with the lab's service and node names. */
-export function toLiveServices(lab: Lab, table: ServiceTable): readonly LiveService[] {
-  return table.services.map((entry): LiveService => {
-    const service = lab.services.find((s) => findCandidateEntries(table, s).some((f) => f.entry === entry));
-    return {
-      name: service?.name ?? formatTableEntryKey(entry),
-      entry: formatTableEntryKey(entry),
-      scheduler: entry.scheduler,
-      realServers: entry.realServers.map((r) => ({
-        node:
-          findRealServerName(service, r) ??
-          findNodeByAddress(lab, r.address)?.name ??
-          formatEndpoint(r.address, r.port),
-        address: formatEndpoint(r.address, r.port),
-        forward: r.forward,
-        weight: r.weight,
-        active: r.activeConnections,
-        inactive: r.inactiveConnections,
-        ...(r.rate ? { rate: r.rate.connections } : {}),
-      })),
-    };
-  });
 }

@@ -33,7 +33,7 @@ interface RunningProbe {
 
 export interface ProbeCallbacks {
   /** Called when each connection completes. */
-  readonly onSample: (sample: ProbeSample) => void;
+  readonly onSample: (sample: ProbeSample, client: string, service: string) => void;
   readonly onLate: () => void;
   /** Called when more is known about the services, so that `ensureRunning` can use it. */
   readonly onDiscovery: () => void;
@@ -48,11 +48,6 @@ export class LiveProbe {
 
   constructor(callbacks: ProbeCallbacks) {
     this.#callbacks = callbacks;
-  }
-
-  /** The probing client, if the probe is running. */
-  get client(): string | undefined {
-    return 'client' in this.#state ? this.#state.client : undefined;
   }
 
   /** Describes the running probe, or why it is not running. */
@@ -157,7 +152,7 @@ export class LiveProbe {
 
   /** Runs a process of a probe until it exits or the probe stops. Calls `onNew` after each new connection. */
   async #run(
-    { executor, client, controller: { signal } }: RunningProbe,
+    { executor, client, service, controller: { signal } }: RunningProbe,
     command: readonly string[],
     onNew: () => void,
     onStart?: (write: (line: string) => void) => void,
@@ -173,7 +168,7 @@ export class LiveProbe {
       const sample = parseProbeSample(line);
       if (!sample) return;
       if (sample.kind === 'new') onNew();
-      this.#callbacks.onSample(sample);
+      this.#callbacks.onSample(sample, client, service.name);
     });
     run.stderr.resume();
     await run.exit.catch(() => undefined); // lost the connection to the engine

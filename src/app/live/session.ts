@@ -2,14 +2,13 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
-import type { LaneData, Timeline, TimelineMarker } from '../../report/page/data.ts';
-import { packSamples } from '../../report/page/samples.ts';
-import { buildVrrpLanes } from '../../report/page/timeline.ts';
+import type { InstanceMasters, TableView, Timeline } from '../../report/page/data.ts';
+import { buildTimeline } from '../../report/page/timeline.ts';
 import { type PacketCapture, startPacketCapture } from '../../runtime/fabric/capture.ts';
 import { findAdvertSenders } from '../../verify/analysis/vrrp-sender.ts';
 import { SCHEDULING_MARGIN_MS } from '../../verify/prediction/budget.ts';
-import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
-import type { LiveMasters } from './messages.ts';
+import type { RecordingEntry } from '../../verify/recording/entries.ts';
+import { packetHistoryUs } from '../../verify/recording/recording.ts';
 import { LiveProbe, type ProbeCallbacks } from './probe.ts';
 
 /** The span of the timeline. Older samples and adverts are discarded. */
@@ -20,11 +19,6 @@ const MAX_SAMPLES = 10_000;
 const FAILOVER_TRAFFIC = 'arp or icmp6 or ip proto 112 or ip6 proto 112';
 const FILTER = `${FAILOVER_TRAFFIC} or (vlan and (${FAILOVER_TRAFFIC}))`;
 
-/** A fault or heal, timed on the engine's wall clock. */
-export interface LiveMarker extends Omit<TimelineMarker, 'timeMs'> {
-  readonly timeUs: number;
-}
-
 /** The packet capture and the probe (a client that keeps sending requests) for one deployment of a lab. */
 export class LiveSession {
   readonly #lab: Lab;
@@ -32,15 +26,16 @@ export class LiveSession {
   /** How far the engine's wall clock is ahead of the local clock. */
   readonly #clockOffsetUs: number;
   readonly probe: LiveProbe;
-  #samples: ProbeSample[] = [];
+  #samples: RecordingEntry<'sample'>[] = [];
+  #tables: (TableView & { readonly timeUs: number })[] = [];
 
   private constructor(lab: Lab, capture: PacketCapture | undefined, clockOffsetUs: number, callbacks: ProbeCallbacks) {
     this.#lab = lab;
     this.#capture = capture;
     this.#clockOffsetUs = clockOffsetUs;
-    const onSample = (result: ProbeSample) => {
-      this.#samples.push(result);
-      callbacks.onSample(result);
+    const onSample: ProbeCallbacks['onSample'] = (sample, node, service) => {
+      this.#samples.push({ kind: 'sample', timeUs: sample.end, node, service, sample });
+      callbacks.onSample(sample, node, service);
     };
     this.probe = new LiveProbe({ ...callbacks, onSample });
   }
@@ -71,7 +66,7 @@ export class LiveSession {
   }
 
   /** Returns the directors currently sending adverts for each VRRP instance. */
-  getMasters(): readonly LiveMasters[] {
+  getMasters(): readonly InstanceMasters[] {
     return this.#lab.vrrp.map((vrrp) => {
       const maxAgeMs = 1.5 * vrrp.advertIntervalMs + SCHEDULING_MARGIN_MS;
       return {
@@ -81,51 +76,27 @@ export class LiveSession {
     });
   }
 
-  /** Returns the last 30 seconds, with times relative to now. */
-  buildTimeline(markers: readonly LiveMarker[]): Timeline {
-    const { nowUs } = this;
-    const fromUs = nowUs - TIMELINE_WINDOW_MS * 1000;
-    this.#samples = this.#samples.filter((s) => s.end >= fromUs);
-    this.#capture?.discardBefore(fromUs);
-    const toRelativeMs = (timeUs: number) => Math.round((timeUs - nowUs) / 100) / 10;
-    const inView = this.#samples.filter((s) => s.at >= fromUs);
-    const samplesOfKind = (...kinds: readonly ProbeSample['kind'][]) =>
-      packSamples(
-        inView.filter((s) => kinds.includes(s.kind)),
-        nowUs,
-        MAX_SAMPLES,
-      );
-    return {
-      title: 'Last 30 seconds',
-      startMs: -TIMELINE_WINDOW_MS,
-      endMs: 0,
-      probes:
-        this.probe.client !== undefined || inView.length > 0
-          ? [
-              {
-                client: this.probe.client ?? 'client',
-                newConnections: samplesOfKind('new'),
-                heldConnections: samplesOfKind('held', 'stream'),
-              },
-            ]
-          : [],
-      markers: markers
-        .filter((m) => m.timeUs >= fromUs)
-        .map(({ kind, text, timeUs }) => ({ kind, text, timeMs: toRelativeMs(timeUs) })),
-      lanes: buildVrrpLanes(this.#lab, this.#capture?.packetsSince(fromUs) ?? [], toRelativeMs).map((lane) =>
-        this.#extendToNow(lane),
-      ),
-      outages: [],
-    };
+  addTables(tables: readonly TableView[]): void {
+    this.#tables.push(...tables.map((table) => ({ ...table, timeUs: this.nowUs })));
   }
 
-  /** Extends the current master's interval from its last advert to the present. */
-  #extendToNow(lane: LaneData): LaneData {
-    const isMaster = this.getMasters().some((m) => m.instance === lane.instance && m.nodes.includes(lane.node));
-    const last = lane.activeIntervals.at(-1);
-    return isMaster && last
-      ? { ...lane, activeIntervals: [...lane.activeIntervals.slice(0, -1), { ...last, endMs: 0 }] }
-      : lane;
+  /** Returns the last 30 seconds, with times relative to now. */
+  buildTimeline(faults: readonly RecordingEntry<'fault'>[]): Timeline {
+    const { nowUs } = this;
+    const startUs = nowUs - TIMELINE_WINDOW_MS * 1000;
+    // What happened just before the window says who is master at its start.
+    const historyUs = startUs - packetHistoryUs(this.#lab);
+    this.#capture?.discardBefore(historyUs);
+    this.#samples = this.#samples.filter(({ sample }) => sample.at >= startUs);
+    const initialTables = new Map(this.#tables.filter((t) => t.timeUs < startUs).map((t) => [t.node, t]));
+    this.#tables = [...initialTables.values(), ...this.#tables.filter((t) => t.timeUs >= startUs)];
+    const entries = [...this.#samples, ...faults.filter(({ timeUs }) => timeUs >= historyUs)];
+    return buildTimeline(
+      { lab: this.#lab, entries, packets: this.#capture?.packetsSince(historyUs) ?? [] },
+      this.#tables.map(({ timeUs, ...table }) => ({ ...table, timeMs: (timeUs - nowUs) / 1000 })),
+      { startUs, endUs: nowUs, originUs: nowUs },
+      MAX_SAMPLES,
+    );
   }
 
   /** Stops the probe and the capture. Does not wait for the capture if the lab is `gone`. */

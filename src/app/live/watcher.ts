@@ -9,16 +9,19 @@ import { inspectDeployment } from '../../deploy/observe.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
 import { listAllFaults } from '../../nodes/faults/enumerate.ts';
-import { buildGraph } from '../../report/graph/graph.ts';
+import type { NodeStatus, TableView } from '../../report/page/data.ts';
 import { buildDiagram } from '../../report/page/diagram.ts';
+import { toServiceViews } from '../../report/page/tables.ts';
+import { mapVipsToInstances } from '../../report/page/trace.ts';
 import type { ContainerEvent, Engine } from '../../runtime/engine/engine.ts';
+import type { RecordingEntry } from '../../verify/recording/entries.ts';
 import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
 import { ChangeListener } from './change-listener.ts';
 import { describeStateChanges } from './changes.ts';
 import { GapDetector } from './gaps.ts';
-import type { LiveNode, LiveState, LiveTable, LogEntry, PageMessage, StaticLabInfo } from './messages.ts';
-import { listUnmanagedVips, pollLab, toLiveServices } from './poll.ts';
-import { type LiveMarker, LiveSession } from './session.ts';
+import type { LiveState, LogEntry, PageMessage, StaticLabInfo } from './messages.ts';
+import { listUnmanagedVips, pollLab } from './poll.ts';
+import { LiveSession } from './session.ts';
 import { ServiceTableStreams } from './table-streams.ts';
 import { WakeableTimer } from './wakeable-timer.ts';
 
@@ -52,11 +55,11 @@ export class LabWatcher {
   readonly #options: LabWatcherOptions;
   readonly #abortController = new AbortController();
   readonly #log: LogEntry[] = [];
-  #markers: readonly LiveMarker[] = [];
+  #markers: readonly RecordingEntry<'fault'>[] = [];
   #state: LiveState;
   #lastObserved: LiveState | undefined;
   /** Each director's last known table, so that changes made while it was unresponsive are logged once it responds. */
-  #tables: readonly LiveTable[] = [];
+  #tables: readonly TableView[] = [];
   #labInfo: StaticLabInfo | undefined;
   #connection:
     | { readonly definition: string; readonly session: LiveSession; readonly tables: ServiceTableStreams }
@@ -70,7 +73,7 @@ export class LabWatcher {
   #isSubscribed = false;
   #isEverythingStreamed = false;
   /** The most recently streamed tables. Their counters are published with the next timeline update. */
-  readonly #latestTables = new Map<string, LiveTable>();
+  readonly #latestTables = new Map<string, TableView>();
   #busyUntilMs = 0;
   #testing = false;
   readonly #done: Promise<unknown>;
@@ -102,10 +105,6 @@ export class LabWatcher {
     ];
   }
 
-  get state(): LiveState {
-    return this.#state;
-  }
-
   pollNow(): void {
     this.#pollTimer.wake();
   }
@@ -134,12 +133,14 @@ export class LabWatcher {
   }
 
   /** Marks a fault or heal on the timeline. A marker with an exact time replaces one detected by polling. */
-  addMarker(kind: 'fault' | 'heal', text: string, timeUs?: number): void {
-    const markerTimeUs = timeUs ?? this.#nowUs();
-    const isDuplicate = (m: LiveMarker) =>
-      m.kind === kind && m.text === text && Math.abs(m.timeUs - markerTimeUs) < DUPLICATE_MARKER_WINDOW_MS * 1000;
-    if (timeUs === undefined && this.#markers.some(isDuplicate)) return;
-    this.#markers = [...this.#markers.filter((m) => !isDuplicate(m)), { kind, text, timeUs: markerTimeUs }].slice(-50);
+  addMarker(kind: 'fault' | 'heal', spec: string, exactTimeUs?: number): void {
+    const timeUs = exactTimeUs ?? this.#nowUs();
+    const healed = kind === 'heal';
+    const isDuplicate = (m: RecordingEntry<'fault'>) =>
+      m.healed === healed && m.spec === spec && Math.abs(m.timeUs - timeUs) < DUPLICATE_MARKER_WINDOW_MS * 1000;
+    if (exactTimeUs === undefined && this.#markers.some(isDuplicate)) return;
+    const marker = { kind: 'fault', timeUs, spec, healed, text: healed ? `${spec} healed` : spec } as const;
+    this.#markers = [...this.#markers.filter((m) => !isDuplicate(m)), marker].slice(-50);
   }
 
   /** Stops watching, including the probe and captures. */
@@ -208,7 +209,7 @@ export class LabWatcher {
   }
 
   /** Corrects a poll result for nodes that exited after the poll started. */
-  #applyRecentExits(nodes: readonly LiveNode[], startMs: number): readonly LiveNode[] {
+  #applyRecentExits(nodes: readonly NodeStatus[], startMs: number): readonly NodeStatus[] {
     const exitedNodes = [...this.#containers.values()].filter((c) => (c.exitedAtMs ?? 0) > startMs).map((c) => c.node);
     return nodes.map((n) => (exitedNodes.includes(n.name) ? { ...n, state: 'exited' } : n));
   }
@@ -224,14 +225,13 @@ export class LabWatcher {
     if (this.#connection?.definition !== definition || this.#connection.session.isDisconnected) {
       await this.#close({ gone: true });
       const detectors = new Map<string, GapDetector>();
-      const onSample = (sample: ProbeSample) => {
+      const onSample = (sample: ProbeSample, name: string) => {
         if (!sample.ok) this.markBusy();
         if (sample.kind !== 'new') return;
-        const name = this.#connection?.session.probe.client ?? 'client';
         const detector = detectors.get(name) ?? new GapDetector(name);
         detectors.set(name, detector);
         const gap = detector.addSample(sample);
-        if (gap) this.log('gap', gap.text, gap.timeUs);
+        if (gap) this.log(sample.ok ? 'heal' : 'gap', gap.text, gap.timeUs);
       };
       const callbacks = { onSample, onLate: () => this.markBusy(), onDiscovery: () => this.pollNow() };
       const session = await LiveSession.open(executor, callbacks, () => this.#refreshMasters());
@@ -241,12 +241,9 @@ export class LabWatcher {
         name: this.name,
         source: executor.lab.source,
         picture: buildDiagram(executor.lab),
-        graph: buildGraph(executor.lab),
         faults: listAllFaults(executor.lab),
         segments: executor.lab.segments.map((s) => s.name),
-        instancesByVip: Object.fromEntries(
-          executor.lab.vrrp.flatMap((v) => v.addresses.map((a) => [a.address, v.name])),
-        ),
+        instancesByVip: mapVipsToInstances(executor.lab),
       };
       this.#options.send({ type: 'lab-info', lab: this.name, info: this.#labInfo });
     }
@@ -312,10 +309,10 @@ export class LabWatcher {
       this.log(kind, text);
     const staleTables = this.#tables.filter((old) => !state.tables.some((t) => t.node === old.node));
     this.#tables = state.status === 'running' ? [...state.tables, ...staleTables] : [];
+    this.#connection?.session.addTables(state.tables);
     if (before?.status === 'running' && state.status === 'running') {
       for (const text of state.activeChanges) if (!before.activeChanges.includes(text)) this.addMarker('fault', text);
-      for (const text of before.activeChanges)
-        if (!state.activeChanges.includes(text)) this.addMarker('heal', `${text} healed`);
+      for (const text of before.activeChanges) if (!state.activeChanges.includes(text)) this.addMarker('heal', text);
     }
     this.#options.send({ type: 'state', lab: this.name, state });
   }
@@ -330,7 +327,7 @@ export class LabWatcher {
 
   /** Publishes configuration changes immediately; counters wait for the next timeline update. */
   #handleTable(lab: Lab, node: string, table: ServiceTable | undefined): void {
-    const services = table ? toLiveServices(lab, table) : [];
+    const services = table ? toServiceViews(lab, table) : [];
     if (table) this.#latestTables.set(node, { node, services });
     else this.#latestTables.delete(node);
     const hadTable = this.#state.tables.some((t) => t.node === node);

@@ -12,14 +12,6 @@ export function formatMs(ms: number): string {
   return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(2)} s`;
 }
 
-/** Formats a Unix timestamp as the local time of day: `14:05:09.123`. */
-export function formatClock(timeMs: number): string {
-  const date = new Date(timeMs);
-  const pad = (n: number) => String(n).padStart(2, '0');
-  const timeOfDay = [date.getHours(), date.getMinutes(), date.getSeconds()].map(pad).join(':');
-  return `${timeOfDay}.${String(date.getMilliseconds()).padStart(3, '0')}`;
-}
-
 /** Converts a duration that has passed schema validation to milliseconds. */
 export function durationToMs(text: string): number {
   return parseDuration(text) ?? 0;

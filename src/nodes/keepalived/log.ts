@@ -151,34 +151,10 @@ export function findStartupEndIndex(lines: readonly string[]): number | undefine
 
 /** Logged when a server is added to or removed from the table (check/ipwrapper.c, keepalived 2.3). */
 const TABLE_CHANGE = /\b(Add|Enabl|Remov|Disabl)ing (sorry )?(service|server)\b/;
-/** Captures the action and the endpoints of the real server and the service (perform_svr_state). */
-const REAL_SERVER_CHANGE = /\b(Add|Enabl|Remov|Disabl)ing service \[(.+?)\]:\w+:(\d+) \w+ VS \[(.+?)\]:\w+:(\d+)/;
 
 /** Returns whether a log line reports a table change made by keepalived. */
 export function isTableChangeLine(line: string): boolean {
   return LOG_LINE.test(line.trimEnd()) && TABLE_CHANGE.test(line);
-}
-
-/** The addition or removal of a real server by a health check. */
-export interface TableChange {
-  readonly inService: boolean;
-  readonly address: string;
-  readonly port: number;
-  readonly vip: string;
-  readonly vipPort: number;
-}
-
-/** Parses a log line about adding or removing a real server. Returns undefined for other lines. */
-export function parseTableChange(line: string): TableChange | undefined {
-  const [, action = '', address = '', port, vip = '', vipPort] = REAL_SERVER_CHANGE.exec(line) ?? [];
-  if (action === '') return undefined;
-  return {
-    inService: action === 'Add' || action === 'Enabl',
-    address,
-    port: Number(port),
-    vip,
-    vipPort: Number(vipPort),
-  };
 }
 
 /** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */

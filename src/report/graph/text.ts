@@ -18,7 +18,7 @@ export function renderGraphText(raw: Graph): string {
 }
 
 /** Draws segments as horizontal lines with the nodes attached. */
-export function renderTopologyDiagram({ columns, rows }: Pick<Graph, 'columns' | 'rows'>): string {
+function renderTopologyDiagram({ columns, rows }: Pick<Graph, 'columns' | 'rows'>): string {
   const left = Math.max(...rows.flatMap((r) => [r.segment, ...r.subnets].map((t) => stringWidth(t)))) + 2;
   const widths = columns.map((c, i) =>
     Math.max(

@@ -10,13 +10,15 @@ import { buildLabPage, type PageLimits } from './lab-page.ts';
 
 /**
  * Builds the page data for a single report, a folder of reports, or a merged report. Hidden characters in all strings
- * are made visible.
+ * are made visible. The labs share `limits.maxSamples`.
  * @throws Failure if the folder has no report or a file is invalid.
  */
 export function buildPageData(folder: string, generatedAt: string, limits: PageLimits): PageData {
-  const labs = findRuns(folder).map(({ report, runFolder }) => {
+  const allRuns = findRuns(folder);
+  const labLimits = { ...limits, maxSamples: limits.maxSamples / allRuns.length };
+  const labs = allRuns.map(({ report, runFolder }) => {
     try {
-      return buildLabPage(runFolder, relative(folder, runFolder).split(sep).join('/'), report, limits);
+      return buildLabPage(runFolder, relative(folder, runFolder).split(sep).join('/'), report, labLimits);
     } catch (error) {
       // The files may have been edited since the run, for example to refer to an unknown node.
       throw error instanceof Failure

@@ -42,7 +42,8 @@ export interface LabPage {
   readonly unrevertedChanges: readonly string[];
   readonly steps: readonly StepViewModel[];
   readonly diagram?: Diagram;
-  readonly tables: readonly TableViewModel[];
+  /** Absent if the run has no recording. */
+  readonly trace?: Trace;
   readonly files: readonly FileViewModel[];
 }
 
@@ -52,7 +53,9 @@ interface NodeEnvironment {
   readonly kind: string;
   readonly kernel: string;
   readonly kernelVersion: string;
+  /** A director's load balancer: its driver, or the proxy that it runs. */
   readonly driver?: string;
+  /** The programs that the node runs, as `NAME VERSION`. */
   readonly software?: readonly string[];
 }
 
@@ -60,8 +63,9 @@ interface NodeEnvironment {
 export interface StepViewModel {
   readonly title: string;
   readonly checks: readonly CheckViewModel[];
-  /** One timeline per fault injection. */
-  readonly timelines: readonly Timeline[];
+  readonly outages: readonly OutageViewModel[];
+  /** When it ran, on the timeline. Absent if the run ended before it. */
+  readonly period?: Period;
 }
 
 export interface CheckViewModel {
@@ -76,7 +80,6 @@ export interface CheckViewModel {
   readonly value: string | undefined;
   readonly reproduce: string | undefined;
   readonly metrics: Readonly<Record<string, number>>;
-  readonly series?: readonly LoadSecond[];
   readonly frames: readonly FrameViewModel[];
 }
 
@@ -87,9 +90,9 @@ export interface EvidenceViewModel {
   readonly href?: string;
 }
 
-/** A decoded frame that a verdict is based on. */
+/** A decoded frame. */
 export interface FrameViewModel {
-  /** Milliseconds after the first frame of the check. */
+  /** Milliseconds after the first frame of a check or capture, or the time on the timeline. */
   readonly offsetMs: number;
   readonly segment: string;
   /** Source and destination node names, followed by their MAC addresses. */
@@ -110,26 +113,67 @@ export interface FrameViewModel {
   readonly isUnexpected: boolean;
 }
 
-/** The faults of a step and the recovery from them. Times are relative to the first injection. */
-export interface Timeline {
-  readonly title: string;
+export interface Period {
   readonly startMs: number;
   readonly endMs: number;
+}
+
+/** A whole run, in enough detail to show any moment of it. Times are relative to the start of its first step. */
+export interface Trace {
+  readonly timeline: Timeline;
+  /** The VRRP instance that moves each address. */
+  readonly instancesByVip: Readonly<Record<string, string>>;
+  /** This and the following lists are in time order. */
+  readonly tables: readonly TableSnapshot[];
+  readonly logs: Excerpt<LogLine>;
+  /** Handshakes, resets, datagrams and control traffic. Other TCP segments are only in the pcap files. */
+  readonly frames: Excerpt<FrameViewModel>;
+  readonly lostRequests: Excerpt<LostRequest>;
+}
+
+/** As many of `total` items as the page has room for. */
+export interface Excerpt<T> {
+  readonly items: readonly T[];
+  readonly total: number;
+}
+
+interface LogLine {
+  readonly timeMs: number;
+  readonly node: string;
+  readonly text: string;
+}
+
+/** A request of a probe that got no response, or a wrong one. */
+export interface LostRequest {
+  readonly timeMs: number;
+  readonly client: string;
+  readonly service: string;
+  /** What the client saw, such as `timeout`. */
+  readonly reason: string;
+  /** A sentence that says where it ended. */
+  readonly outcome: string;
+  readonly hops: readonly FrameViewModel[];
+  /** The hops on the diagram. */
+  readonly path: PathLines;
+}
+
+/** What happened in a lab, on one time axis. The report shows a whole run, and the live page the last seconds. */
+export interface Timeline extends Period {
   readonly probes: readonly ProbeLine[];
-  /** The number of further pairs of a client and a service that the timeline has no room for. */
-  readonly omittedRows?: number;
-  /** When checks sent their own requests instead of the probes. */
-  readonly pauses?: readonly { readonly startMs: number; readonly endMs: number }[];
-  readonly markers: readonly TimelineMarker[];
   readonly lanes: readonly LaneData[];
-  readonly outages: readonly OutageViewModel[];
+  /** The number of further probes and lanes that the timeline has no room for. */
+  readonly omittedRows: number;
+  /** When checks sent their own requests instead of the probes. */
+  readonly pauses: readonly Period[];
+  readonly markers: readonly TimelineMarker[];
+  /** Each load that a step generated, second by second. */
+  readonly loads: readonly { readonly startMs: number; readonly seconds: readonly LoadSecond[] }[];
 }
 
 /** The probe samples of one client and service. */
 export interface ProbeLine {
   readonly client: string;
-  /** Absent if the timeline has only one. */
-  readonly service?: string;
+  readonly service: string;
   /** One sample per new connection. */
   readonly newConnections: PackedSamples;
   /** Each request on a held connection, active or idle, or datagram of a stream. */
@@ -144,52 +188,102 @@ export interface PackedSamples {
   readonly lostIndexes: readonly number[];
 }
 
-export interface TimelineMarker {
+interface TimelineMarker {
   readonly timeMs: number;
-  readonly kind: 'fault' | 'heal' | 'wait';
+  readonly kind: 'fault' | 'heal';
+  /** The fault as `lab fault` names it, such as `kill:lb1`. */
+  readonly spec: string;
   readonly text: string;
 }
 
-/** A timeline row: a director's activity in a VRRP instance, or a real server's presence in a service table. */
+/** A timeline row: when a director was master or a next hop, or which weight a real server had. */
 export interface LaneData {
+  readonly kind: 'master' | 'weight' | 'nexthop';
   readonly node: string;
-  /** The instance, or the service and its director. */
-  readonly instance: string;
-  readonly isRealServer?: true;
-  readonly advertTimesMs: readonly number[];
+  /** The VRRP instance, the service and its director, or the route and its router. */
+  readonly subject: string;
+  /** A real server has no interval while it is not in the table. */
+  readonly intervals: readonly (Period & { readonly weight?: number })[];
+  readonly advertTimesMs?: readonly number[];
   /** Adverts with priority 0, which a master sends when it resigns. */
-  readonly resignTimesMs: readonly number[];
-  readonly announcements: readonly { readonly timeMs: number; readonly address: string }[];
-  readonly activeIntervals: readonly { readonly startMs: number; readonly endMs: number }[];
+  readonly resignTimesMs?: readonly number[];
+  /** Gratuitous ARPs and unsolicited neighbour advertisements. */
+  readonly announcementTimesMs?: readonly number[];
 }
 
 /** An outage and its budget. */
 export interface OutageViewModel {
   /** Key of the check that evaluated the outage. */
   readonly check: string;
-  /** The injection or heal that caused it, if the step has several faults. */
-  readonly change?: string;
+  /** The injection or heal that caused it. */
+  readonly change: string;
   readonly subject: string;
+  readonly service: string;
+  /** Absent if the service has only one. */
+  readonly client?: string;
   readonly verdict: Verdict;
   readonly outageMs: number;
   /** Absent if the outage was only measured. */
   readonly budgetMs?: number;
   readonly toleranceMs: number;
-  /** The expectation of the check, which explains the budget. */
-  readonly expected: string;
   /** Start of the outage on the timeline. Absent if no request was lost. */
   readonly startMs?: number;
 }
 
-/** The latest snapshot of a director's service table. */
-export interface TableViewModel {
+/** The state of a node. */
+export interface NodeStatus {
+  readonly name: string;
+  readonly kind: string;
+  /** `running`, `exited`, `killed`, `gone` or `not responding`. */
+  readonly state: string;
+  /** The VIPs of black-box services without VRRP that this director does not have. */
+  readonly absentVips?: readonly string[];
+}
+
+/** A real server in the table of a director. */
+export interface RealServerView {
+  /** The node name, or the address if it belongs to no node. */
   readonly node: string;
-  readonly file: string;
-  readonly services: readonly {
-    readonly name: string;
-    readonly scheduler: string;
-    readonly servers: readonly (readonly [server: string, forward: string, weight: string])[];
-  }[];
+  readonly address: string;
+  readonly forward: string;
+  readonly weight: number;
+  readonly active: number;
+  readonly inactive: number;
+  /** New connections per second, if the driver reports it. */
+  readonly rate?: number;
+}
+
+export interface ServiceView {
+  /** The service name, or a description of the table entry if the lab does not define it. */
+  readonly name: string;
+  readonly entry: string;
+  readonly scheduler: string;
+  readonly realServers: readonly RealServerView[];
+}
+
+export interface TableView {
+  readonly node: string;
+  readonly services: readonly ServiceView[];
+}
+
+/** The directors that send adverts for a VRRP instance. */
+export interface InstanceMasters {
+  readonly instance: string;
+  readonly nodes: readonly string[];
+}
+
+/** A director's table from `timeMs` on. */
+export interface TableSnapshot extends TableView {
+  readonly timeMs: number;
+}
+
+/** A lab at one moment. */
+export interface LabMoment {
+  readonly nodes: readonly NodeStatus[];
+  readonly masters: readonly InstanceMasters[];
+  readonly tables: readonly TableView[];
+  /** Active faults and other changes, as `lab heal` names them. */
+  readonly activeChanges: readonly string[];
 }
 
 export interface FileViewModel {
@@ -247,21 +341,16 @@ export interface DiagramLabel {
   readonly kind: 'address' | 'vip' | 'lip' | 'device';
 }
 
-/** A short label for a node's current state. */
-export interface NodeBadge {
-  readonly tone: 'master' | 'good' | 'idle' | 'bad';
-  readonly text: string;
-  /** Metrics to show instead of the node kind. */
-  readonly detail?: string;
-}
-
 /** The packet path of a service. */
-export interface DiagramPath {
+interface DiagramPath extends PathLines {
   readonly service: string;
   readonly title: string;
   readonly request: string;
   readonly reply: string;
-  /** One polyline per hop, in the direction of travel. */
+}
+
+/** One polyline per hop, in the direction of travel. */
+export interface PathLines {
   readonly requests: readonly (readonly (readonly [number, number])[])[];
   readonly replies: readonly (readonly (readonly [number, number])[])[];
 }

@@ -120,8 +120,8 @@ export function buildDiagram(lab: Lab): Diagram {
 
   const links = placedNodes.flatMap((p) => p.links);
   const right = Math.max(left, ...placedNodes.map((p) => p.box.x + p.box.width));
-  const centre = new Map(placedNodes.map((p) => [p.box.name, p.box.y + p.box.height / 2]));
-  const toPolylines = (hops: readonly DiagramHop[] = []) => hops.map((hop) => getHopPoints(hop, links, centre));
+  const boxes = placedNodes.map((p) => p.box);
+  const toPolylines = (hops: readonly DiagramHop[] = []) => hops.map((hop) => getHopPoints(hop, { links, boxes }));
   const paths = getRoundTripHops(lab);
   return {
     width: right + MARGIN,
@@ -133,7 +133,7 @@ export function buildDiagram(lab: Lab): Diagram {
       from: left - 10,
       to: Math.max(left + 20, ...links.filter((s) => s.segment === row.segment).map((s) => s.x + 20)),
     })),
-    boxes: placedNodes.map((p) => p.box),
+    boxes,
     links,
     paths: graph.paths.map((path, i) => ({
       service: path.title.split('  ')[0] ?? '',
@@ -145,18 +145,21 @@ export function buildDiagram(lab: Lab): Diagram {
 }
 
 /** Returns the polyline of a hop: from the source node, along the segment, to the target node. */
-function getHopPoints(
+export function getHopPoints(
   { from, segment, to }: DiagramHop,
-  links: readonly DiagramLink[],
-  centre: ReadonlyMap<string, number>,
+  { links, boxes }: Pick<Diagram, 'links' | 'boxes'>,
 ): readonly (readonly [number, number])[] {
   const [source, target] = [from, to].map((node) => links.find((s) => s.node === node && s.segment === segment));
   if (!source || !target) return [];
+  const getCentreY = (link: DiagramLink) => {
+    const box = boxes.find(({ name }) => name === link.node);
+    return box ? box.y + box.height / 2 : link.from;
+  };
   return [
-    [source.x, centre.get(from) ?? source.from],
+    [source.x, getCentreY(source)],
     [source.x, source.to],
     [target.x, target.to],
-    [target.x, centre.get(to) ?? target.from],
+    [target.x, getCentreY(target)],
   ];
 }
 

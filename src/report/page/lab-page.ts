@@ -2,28 +2,27 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CheckResult } from '../../core/events.ts';
 import { listCaveats } from '../../core/model/caveats.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { RECORDING_FILE, type RecordingEntry } from '../../verify/recording/entries.ts';
+import { RECORDING_FILE } from '../../verify/recording/entries.ts';
 import { parseRecording, readReportData } from '../../verify/recording/saved-run.ts';
 import { describeRunError, describeRunHistory, getRunVerdict } from '../../verify/results/history.ts';
 import type { Report, RunHistory } from '../../verify/results/report-types.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/saved-lab.ts';
 import type { CheckViewModel, LabPage, StepViewModel } from './data.ts';
 import { buildDiagram } from './diagram.ts';
-import { findFaultRuns, readLegacyFaultRuns } from './fault-runs.ts';
-import { getRecordedTables, listReportFiles, parseEvidenceReference, readLegacyTables } from './files.ts';
+import { listReportFiles, parseEvidenceReference } from './files.ts';
 import { decodeReferencedFrames } from './frames.ts';
-import { parseHealthChanges } from './health-lanes.ts';
 import { readPackets } from './packets.ts';
-import { SAVED_LAB_SCHEMA, TIMELINE_EVENT_SCHEMA } from './schemas.ts';
-import { buildTimeline, getRunTimeRange, type KeyedResult, type TimelineEvent } from './timeline.ts';
+import { SAVED_LAB_SCHEMA } from './schemas.ts';
+import { buildTrace, type KeyedResult } from './trace.ts';
 
 /** Limits on how much of a report is embedded in the page. */
 export interface PageLimits {
   /** Larger files are linked instead of embedded. */
   readonly maxFileBytes: number;
-  /** Per probe. */
+  /** The number of probe requests. The limits for log lines, frames and traced requests are fractions of it. */
   readonly maxSamples: number;
 }
 
@@ -32,20 +31,15 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const lab = parseFileIfExists(join(folder, SAVED_LAB_FILE), (text) => parseJsonWithSchema(SAVED_LAB_SCHEMA, text));
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
   const byName = new Map(files.map((f) => [f.name, f]));
-  const readText = (name: string) => readTextIfIntact(folder, name);
-  const entries = parseRecording(readText(RECORDING_FILE));
-  const events = listTimelineEvents(entries, readLoggedEvents(folder, report.started));
-  const faultRuns =
-    entries.length > 0 ? findFaultRuns(lab, entries, report.results) : readLegacyFaultRuns(report.results, readText);
+  const entries = parseRecording(readTextIfIntact(folder, RECORDING_FILE));
   const abortReason = describeRunError(report);
-  const packets = readPackets(
-    folder,
-    lab?.segments.map((s) => s.name) ?? [],
-    report.results.flatMap((r) => r.frames ?? []),
-    faultRuns.flatMap((run) => getRunTimeRange(run) ?? []),
-  );
-  const health = lab ? parseHealthChanges(lab, (node) => readText(`log-${node}.txt`)) : [];
-  const observations = { announcements: packets.announcements, health };
+  const frames = report.results.flatMap((r) => r.frames ?? []);
+  const packets = readPackets(folder, lab?.segments.map((s) => s.name) ?? [], frames);
+  const diagram = lab && lab.nodes.length > 0 ? buildDiagram(lab) : undefined;
+  const run =
+    lab &&
+    diagram &&
+    buildTrace({ lab, entries, packets: packets.signalling }, diagram, report.results, limits.maxSamples);
   const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
     key,
     id: result.id,
@@ -57,7 +51,6 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     value: result.value,
     reproduce: result.reproduce,
     metrics: result.metrics ?? {},
-    ...(result.series && { series: result.series }),
     frames: lab ? decodeReferencedFrames(lab, result.frames ?? [], packets.referenced) : [],
   });
   return {
@@ -74,7 +67,7 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     ...(report.history?.flaky ? { flaky: describeFlakiness(report.history) } : {}),
     engine: { version: report.engine.version, kernel: report.engine.kernel },
     ...(report.virtualTime && { virtualTime: report.virtualTime }),
-    nodes: report.nodes,
+    nodes: report.nodes.map((node) => describeNode(node, lab)),
     software: report.software,
     earlierAttempts: report.retryReasons,
     unrevertedChanges: report.cleanupFailures,
@@ -82,14 +75,31 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
       ({ title, checks }): StepViewModel => ({
         title,
         checks: checks.map(toCheckPage),
-        timelines: faultRuns
-          .filter((run) => checks.some(({ result }) => run.results.has(result)))
-          .flatMap((run) => buildTimeline(lab, { ...run, checks }, events, observations, limits.maxSamples) ?? []),
+        outages: [],
+        ...run?.locateStep(checks),
       }),
     ),
-    ...(lab && lab.nodes.length > 0 ? { diagram: buildDiagram(lab) } : {}),
-    tables: entries.length > 0 ? getRecordedTables(entries) : readLegacyTables(folder, files),
+    ...(diagram && { diagram }),
+    ...(run && { trace: run.trace }),
     files,
+  };
+}
+
+/** The program that each kind of node runs without being told to. The image has all of them. */
+const DEFAULT_PROGRAMS: Readonly<Record<string, string>> = {
+  director: 'keepalived',
+  switch: 'frr',
+  realserver: 'nginx',
+};
+
+/** Leaves out the software that a node does not run. Without IPVS services, a director's own programs balance the load. */
+function describeNode({ driver, software = [], ...node }: Report['nodes'][number], lab: Lab | undefined) {
+  const programs = lab?.nodes.find(({ name }) => name === node.name)?.programs?.map(({ name }) => name) ?? [];
+  const usesDriver = !lab || lab.services.length + lab.snat.length > 0 || programs.length === 0;
+  return {
+    ...node,
+    ...(driver !== undefined && { driver: usesDriver ? driver : programs.join(', ') }),
+    software: software.filter((line) => [DEFAULT_PROGRAMS[node.kind], ...programs].includes(line.split(' ')[0])),
   };
 }
 
@@ -118,31 +128,6 @@ function groupByStep(results: readonly CheckResult[]): readonly StepResults[] {
     step.checks.push({ key: occurrence > 1 ? `${name}:${occurrence}` : name, result });
   }
   return steps;
-}
-
-/** Takes faults from the recording if there is one. Waits are only in the event log. */
-function listTimelineEvents(
-  entries: readonly RecordingEntry[],
-  logged: readonly TimelineEvent[],
-): readonly TimelineEvent[] {
-  if (entries.length === 0) return logged;
-  const faults = entries
-    .filter((entry) => entry.kind === 'fault')
-    .map(({ timeUs, text, healed }): TimelineEvent => ({ timeUs, text, kind: healed ? 'heal' : 'fault' }));
-  return [...faults, ...logged.filter(({ kind }) => kind === 'wait')].sort((a, b) => a.timeUs - b.timeUs);
-}
-
-/** Reads faults and waits from the event log. Events before `started` belong to an earlier run in the same folder. */
-function readLoggedEvents(folder: string, started: string): readonly TimelineEvent[] {
-  const startUs = Date.parse(started) * 1000;
-  const lines = parseFileIfExists(join(folder, 'events.ndjson'), (text) => text.split('\n')) ?? [];
-  return lines.flatMap((line): TimelineEvent[] => {
-    const event = parseJsonWithSchema(TIMELINE_EVENT_SCHEMA, line);
-    if (!event) return [];
-    const timeUs = event.type === 'fault' ? event.timeUs : Date.parse(event.at) * 1000;
-    const kind = event.type === 'fault' && event.healed ? 'heal' : event.type;
-    return timeUs >= startUs ? [{ timeUs, kind, text: event.text }] : [];
-  });
 }
 
 function parseFileIfExists<T>(path: string, parse: (text: string) => T): T | undefined {

@@ -1,8 +1,6 @@
 import * as z from 'zod';
-import { upgradeEvent } from '../../core/deprecations.ts';
 import { DEVICE_KINDS, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { upgradeSavedLab, upgradeSavedServices } from './legacy-keys.ts';
 
 const address = z.looseObject({ address: z.string(), prefix: z.number() });
 const link = z.looseObject({ name: z.string(), addresses: z.array(address), mac: z.string() });
@@ -60,32 +58,4 @@ const labSchema = z.looseObject({
   ),
 });
 
-/** lab.json of any version. */
-export const SAVED_LAB_SCHEMA = z.preprocess(upgradeSavedLab, labSchema) as unknown as z.ZodType<Lab>;
-
-/** table-NODE.json of any version. */
-export const SAVED_TABLE_SCHEMA = z.object({
-  services: z.preprocess(
-    upgradeSavedServices,
-    z.array(
-      z.looseObject({
-        protocol: z.string(),
-        address: z.string(),
-        port: z.number(),
-        scheduler: z.string(),
-        realServers: z.array(
-          z.looseObject({ address: z.string(), port: z.number(), forward: z.string(), weight: z.number() }),
-        ),
-      }),
-    ),
-  ),
-});
-
-/** The events.ndjson entries shown on a timeline: faults, heals and waits. */
-export const TIMELINE_EVENT_SCHEMA = z.preprocess(
-  upgradeEvent,
-  z.union([
-    z.object({ type: z.literal('fault'), text: z.string(), timeUs: z.number(), healed: z.literal(true).optional() }),
-    z.object({ type: z.literal('wait'), text: z.string(), at: z.string() }),
-  ]),
-);
+export const SAVED_LAB_SCHEMA = labSchema as unknown as z.ZodType<Lab>;

@@ -1,168 +1,214 @@
-import type { CheckResult } from '../../core/events.ts';
+// Builds the rows of a timeline from recorded entries and packets, for the report and for the live page.
+
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode } from '../../core/model/lookup.ts';
-import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
-import { isHeld } from '../../verify/analysis/samples.ts';
-import {
-  findAddressAnnouncements,
-  findMasterIntervals,
-  isAdvertForInstance,
-  isAdvertSentBy,
-} from '../../verify/analysis/vrrp-sender.ts';
+import { findNodeByAddress, getNode, listServices } from '../../core/model/lookup.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import { PacketStore } from '../../core/net/packet-store.ts';
+import { evaluateSample, isHeld } from '../../verify/analysis/samples.ts';
+import { readMasterTransitions } from '../../verify/analysis/transitions.ts';
+import { findAddressAnnouncements, findAdverts } from '../../verify/analysis/vrrp-sender.ts';
+import type { RecordingEntry } from '../../verify/recording/entries.ts';
 import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
-import type { LaneData, OutageViewModel, ProbeLine, Timeline, TimelineMarker } from './data.ts';
-import type { RecordedFaultRun, ResultContext } from './fault-runs.ts';
-import { buildHealthLanes, type HealthChange } from './health-lanes.ts';
-import type { CaptureTimeRange } from './packets.ts';
-import { packSamples } from './samples.ts';
+import { EntryLog, Recording, type TimeRange } from '../../verify/recording/recording.ts';
+import type { LaneData, PackedSamples, TableSnapshot, Timeline } from './data.ts';
 
-/** How much time a timeline shows before the fault. */
-const LEAD_IN_MS = 1500;
+/** A large lab has hundreds of each. The checks list every outage. */
+const MAX_PROBES = 12;
+const MAX_LANES = 48;
 
-/** A result, and the key that identifies it within its step. */
-export interface KeyedResult {
-  readonly key: string;
-  readonly result: CheckResult;
+/** What was seen of a lab. `packets` is in time order. */
+export interface Observations {
+  readonly lab: Lab;
+  readonly entries: readonly RecordingEntry[];
+  readonly packets: readonly Packet[];
 }
 
-export interface TimelineEvent {
-  readonly timeUs: number;
-  readonly kind: TimelineMarker['kind'];
-  readonly text: string;
+/** The period that a timeline shows, and the time that it calls 0. */
+export interface TimelineRange extends TimeRange {
+  readonly originUs: number;
 }
 
-/** Returns the time range covered by a run's samples, or undefined if there are none. */
-export function getRunTimeRange({ probes }: RecordedFaultRun): CaptureTimeRange | undefined {
-  let startUs = Number.POSITIVE_INFINITY;
-  let endUs = 0;
-  for (const { samples } of probes)
-    for (const s of samples) {
-      startUs = Math.min(startUs, s.at);
-      endUs = Math.max(endUs, s.end);
-    }
-  return endUs > 0 ? { startUs, endUs } : undefined;
+/** The samples of one client and service, in start order. */
+export interface SampleRow {
+  readonly client: string;
+  readonly service: string;
+  readonly samples: readonly ProbeSample[];
 }
 
-/** Returns undefined if the run has no samples. */
+/** The value of a lane from `timeMs` on: present or not, or a weight. */
+interface LaneChange {
+  readonly timeMs: number;
+  readonly value: boolean | number;
+}
+
+/** @param maxSamples Shared by all probes. The edges of every outage are kept in any case. */
 export function buildTimeline(
-  lab: Lab | undefined,
-  run: RecordedFaultRun & { readonly checks: readonly KeyedResult[] },
-  events: readonly TimelineEvent[],
-  { announcements, health }: { readonly announcements: readonly Packet[]; readonly health: readonly HealthChange[] },
+  observations: Observations,
+  tables: readonly TableSnapshot[],
+  { startUs, endUs, originUs }: TimelineRange,
   maxSamples: number,
-): Timeline | undefined {
-  const range = getRunTimeRange(run);
-  if (!range) return undefined;
-  const eventsInRange = events.filter((h) => h.timeUs >= range.startUs && h.timeUs <= range.endUs);
-  const faults = eventsInRange.filter((h) => h.kind === 'fault');
-  const originUs = faults[0]?.timeUs ?? range.startUs;
-  const toTimelineMs = (timeUs: number) => (timeUs - originUs) / 1000;
-  const startMs = Math.max(toTimelineMs(range.startUs), -LEAD_IN_MS);
-  const inView = announcements.filter((p) => p.timeUs >= originUs + startMs * 1000 && p.timeUs <= range.endUs);
+  rows = groupSamples(observations),
+): Timeline {
+  const toMs = (timeUs: number) => (timeUs - originUs) / 1000;
+  const recording = replayLeniently(observations, endUs);
+  const endMs = toMs(endUs);
+  const lanes = [
+    ...observations.lab.vrrp.flatMap((vrrp) => buildMasterLanes(recording, vrrp, toMs)),
+    ...buildNextHopLanes(recording, toMs),
+    ...buildWeightLanes(tables, endMs),
+  ];
+  const probes = rows.slice(0, MAX_PROBES);
+  const pack = (samples: readonly ProbeSample[]) => packSamples(samples, originUs, maxSamples / probes.length);
   return {
-    title: faults.map(({ text }) => text).join(', then ') || 'client impact',
-    startMs,
-    endMs: toTimelineMs(range.endUs),
-    probes: buildProbeLines(run, originUs, startMs, maxSamples),
-    ...(run.omittedRows && { omittedRows: run.omittedRows }),
-    pauses: (run.pauses ?? [])
-      .filter(({ startUs }) => startUs > originUs && startUs < range.endUs)
-      .map(({ startUs, endUs }) => ({
-        startMs: toTimelineMs(startUs),
-        endMs: toTimelineMs(Math.min(endUs, range.endUs)),
-      })),
-    markers: eventsInRange.map(({ timeUs, kind, text }) => ({ timeMs: toTimelineMs(timeUs), kind, text })),
-    lanes: [
-      ...(lab ? buildVrrpLanes(lab, inView, toTimelineMs) : []),
-      ...buildHealthLanes(health, { startUs: originUs + startMs * 1000, endUs: range.endUs }, toTimelineMs),
-    ],
-    outages: run.checks.flatMap(
-      ({ key, result }) => toOutagePage(key, result, toTimelineMs, run.results.get(result)) ?? [],
-    ),
+    startMs: toMs(startUs),
+    endMs,
+    probes: probes.map(({ samples, ...names }) => ({
+      ...names,
+      newConnections: pack(samples.filter((s) => s.kind === 'new')),
+      heldConnections: pack(samples.filter((s) => isHeld(s) || s.kind === 'stream')),
+    })),
+    lanes: lanes.slice(0, MAX_LANES),
+    omittedRows: rows.length - probes.length + Math.max(0, lanes.length - MAX_LANES),
+    pauses: recording.entries('pause').map((pause) => ({ startMs: toMs(pause.startUs), endMs: toMs(pause.timeUs) })),
+    markers: recording
+      .entries('fault')
+      .map(
+        ({ timeUs, spec, text, healed }) =>
+          ({ timeMs: toMs(timeUs), kind: healed ? 'heal' : 'fault', spec, text }) as const,
+      )
+      .sort((a, b) => a.timeMs - b.timeMs),
+    loads: [],
   };
 }
 
-function buildProbeLines(
-  { probes }: RecordedFaultRun,
-  originUs: number,
-  startMs: number,
-  maxSamples: number,
-): readonly ProbeLine[] {
-  return probes.map(({ samples: allSamples, ...names }) => {
-    const samples = allSamples.filter((s) => (s.at - originUs) / 1000 >= startMs);
+/** Returns a recording that sees all of the run. A check must refuse incomplete data, but a picture of it is still useful. */
+function replayLeniently({ lab, entries, packets }: Observations, nowUs: number): Recording {
+  const log = new EntryLog();
+  const store = new PacketStore();
+  for (const entry of entries) if (!['step', 'gap', 'collector'].includes(entry.kind)) log.append(entry);
+  for (const packet of packets) store.add(packet);
+  return new Recording(lab, log, store, { startUs: 0, timeUs: nowUs });
+}
+
+/** Groups samples by client and service, the most losses first. As in the checks, an unexpected response is a loss. */
+export function groupSamples({ lab, entries }: Pick<Observations, 'lab' | 'entries'>): readonly SampleRow[] {
+  const services = new Map(listServices(lab).map((service) => [service.name, service]));
+  const log = new EntryLog();
+  const recording = new Recording(lab, log, new PacketStore(), { startUs: 0, timeUs: Number.POSITIVE_INFINITY });
+  const rows = new Map<string, SampleRow & { samples: ProbeSample[]; lostCount: number }>();
+  // What a response must look like depends on its step, and on tables that were read after it.
+  const stepStarts = entries.flatMap(({ kind }, i) => (kind === 'step' || i === 0 ? i : []));
+  for (const [i, start] of stepStarts.entries()) {
+    const stepEntries = entries.slice(start, stepStarts[i + 1]);
+    for (const entry of stepEntries) log.append(entry);
+    for (const { node: client, service, sample: raw } of stepEntries.filter((entry) => entry.kind === 'sample')) {
+      const model = services.get(service);
+      const sample = model ? evaluateSample(recording, model, raw) : raw;
+      const row = rows.get(`${client} ${service}`) ?? { client, service, samples: [], lostCount: 0 };
+      rows.set(`${client} ${service}`, row);
+      row.samples.push(sample);
+      if (!sample.ok) row.lostCount++;
+    }
+  }
+  return [...rows.values()]
+    .sort((a, b) => b.lostCount - a.lostCount)
+    .map(({ client, service, samples }) => ({ client, service, samples: samples.sort((a, b) => a.at - b.at) }));
+}
+
+function packSamples(samples: readonly ProbeSample[], originUs: number, maxSamples: number): PackedSamples {
+  const stride = Math.max(1, Math.ceil(samples.length / maxSamples));
+  const retained = samples.filter(
+    (s, i) => i % stride === 0 || samples[i - 1]?.ok !== s.ok || samples[i + 1]?.ok === !s.ok,
+  );
+  const startsTenthMs = retained.map(({ at }) => Math.round((at - originUs) / 100));
+  return {
+    startDeltasTenthMs: startsTenthMs.map((start, i) => start - (startsTenthMs[i - 1] ?? 0)),
+    durationsTenthMs: retained.map((s) => Math.round((s.end - s.at) / 100)),
+    lostIndexes: retained.flatMap((s, i) => (s.ok ? [] : [i])),
+  };
+}
+
+function toIntervals(changes: readonly LaneChange[], endMs: number): LaneData['intervals'] {
+  return changes
+    .filter(({ value }, i) => value !== changes[i - 1]?.value)
+    .flatMap(({ timeMs, value }, i, distinct) =>
+      value === false
+        ? []
+        : { startMs: timeMs, endMs: distinct[i + 1]?.timeMs ?? endMs, ...(value !== true && { weight: value }) },
+    );
+}
+
+function buildMasterLanes(recording: Recording, vrrp: VrrpInstance, toMs: (timeUs: number) => number): LaneData[] {
+  const transitions = readMasterTransitions(recording, vrrp, 0);
+  const control = recording.packets({}, 'control');
+  return vrrp.members.map(({ node }) => {
+    const member = getNode(recording.lab, node);
+    const adverts = findAdverts(recording, vrrp, [member]);
+    // For its peers, a master lives until its last advert expires. The picture shows when it was killed.
+    const kills = recording.entries('fault').filter(({ spec, healed }) => spec === `kill:${node}` && !healed);
+    const changes = [
+      ...transitions.flatMap(({ director, timeUs, isUp }) => (director === node ? { timeUs, value: isUp } : [])),
+      ...adverts.flatMap(({ timeUs, priority }) => (priority > 0 ? { timeUs, value: true } : [])),
+      ...kills.map(({ timeUs }) => ({ timeUs, value: false })),
+    ].sort((a, b) => a.timeUs - b.timeUs);
     return {
-      ...names,
-      newConnections: packSamples(
-        samples.filter((s) => s.kind === 'new'),
-        originUs,
-        maxSamples,
+      kind: 'master',
+      node,
+      subject: vrrp.name,
+      intervals: toIntervals(
+        changes.map(({ timeUs, value }) => ({ timeMs: toMs(timeUs), value })),
+        toMs(recording.nowUs),
       ),
-      heldConnections: packSamples(
-        samples.filter((s) => isHeld(s) || s.kind === 'stream'),
-        originUs,
-        maxSamples / 2,
-      ),
+      advertTimesMs: adverts.filter((p) => p.priority > 0).map((p) => toMs(p.timeUs)),
+      resignTimesMs: adverts.filter((p) => p.priority === 0).map((p) => toMs(p.timeUs)),
+      announcementTimesMs: findAddressAnnouncements(vrrp, member, control).map((p) => toMs(p.timeUs)),
     };
   });
 }
 
-/** Builds a lane for each member of each VRRP instance from captured packets. */
-export function buildVrrpLanes(
-  lab: Lab,
-  packets: readonly Packet[],
-  toTimelineMs: (timeUs: number) => number,
-): readonly LaneData[] {
-  return lab.vrrp.flatMap((vrrp) => {
-    const periods = findMasterIntervals(lab, vrrp, packets);
-    return vrrp.members.map(({ node: name }): LaneData => {
-      const node = getNode(lab, name);
-      const nodeAdverts = packets.filter(
-        (p): p is VrrpPacket => isAdvertForInstance(vrrp, p) && isAdvertSentBy(node, p),
-      );
-      return {
-        node: name,
-        instance: vrrp.name,
-        advertTimesMs: nodeAdverts.filter((p) => p.priority > 0).map((p) => toTimelineMs(p.timeUs)),
-        resignTimesMs: nodeAdverts.filter((p) => p.priority === 0).map((p) => toTimelineMs(p.timeUs)),
-        announcements: findAddressAnnouncements(vrrp, node, packets).map((a) => ({
-          timeMs: toTimelineMs(a.timeUs),
-          address: a.address,
-        })),
-        activeIntervals: periods
-          .filter((r) => r.node === name)
-          .map((r) => ({ startMs: toTimelineMs(r.startUs), endMs: toTimelineMs(r.endUs) })),
-      };
+/** Builds a lane for each next hop that a router ever had for a VIP. */
+function buildNextHopLanes(recording: Recording, toMs: (timeUs: number) => number): LaneData[] {
+  const readings = recording.entries('route').map(({ timeUs, node, destination, nextHops }) => ({
+    timeMs: toMs(timeUs),
+    subject: `${destination} on ${node}`,
+    nodes: nextHops.map((hop) => findNodeByAddress(recording.lab, hop)?.name ?? hop),
+  }));
+  return [...new Set(readings.map(({ subject }) => subject))].flatMap((subject) => {
+    const own = readings.filter((reading) => reading.subject === subject);
+    return [...new Set(own.flatMap(({ nodes }) => nodes))].sort().map((node): LaneData => {
+      const changes = own.map(({ timeMs, nodes }) => ({ timeMs, value: nodes.includes(node) }));
+      return { kind: 'nexthop', node, subject, intervals: toIntervals(changes, toMs(recording.nowUs)) };
     });
   });
 }
 
-/** Returns undefined if the check did not measure an outage. */
-function toOutagePage(
-  key: string,
-  { subject, verdict, expected, metrics }: CheckResult,
-  toTimelineMs: (timeUs: number) => number,
-  { samples, change }: ResultContext = {},
-): OutageViewModel | undefined {
-  const { outageMs, budgetMs, toleranceMs = 0 } = metrics ?? {};
-  if (outageMs === undefined || !samples) return undefined;
-  const startUs = outageMs > 0 ? findOutageStartUs(samples, outageMs) : undefined;
-  return {
-    check: key,
-    ...(change && { change }),
-    subject,
-    verdict,
-    outageMs,
-    ...(budgetMs === undefined ? {} : { budgetMs }),
-    toleranceMs,
-    expected,
-    ...(startUs === undefined ? {} : { startMs: toTimelineMs(startUs) }),
-  };
-}
-
-/** Calculates the start of an outage backwards from the first response after the last loss. */
-function findOutageStartUs(samples: readonly ProbeSample[], outageMs: number): number | undefined {
-  const newConnections = samples.filter((s) => s.kind === 'new').sort((a, b) => a.at - b.at);
-  const lastLostIndex = newConnections.findLastIndex((s) => !s.ok);
-  const recovery = newConnections[lastLostIndex + 1];
-  return lastLostIndex < 0 || !recovery ? undefined : recovery.at - outageMs * 1000;
+/** Builds a lane for each real server whose weight changed on a director, or that was added or removed there. */
+function buildWeightLanes(tables: readonly TableSnapshot[], endMs: number): LaneData[] {
+  const lanes = new Map<
+    string,
+    { director: string; node: string; subject: string; weights: Map<TableSnapshot, number> }
+  >();
+  for (const table of tables)
+    for (const { name, entry, realServers } of table.services)
+      for (const { node, address, weight } of realServers) {
+        const key = `${table.node} ${entry} ${address}`;
+        const lane = lanes.get(key) ?? {
+          director: table.node,
+          node,
+          subject: `${name} on ${table.node}`,
+          weights: new Map(),
+        };
+        lanes.set(key, lane);
+        lane.weights.set(table, weight);
+      }
+  return [...lanes.values()]
+    .flatMap(({ director, weights, ...names }): LaneData[] => {
+      const changes = tables
+        .filter(({ node }) => node === director)
+        .map((table) => ({ timeMs: table.timeMs, value: weights.get(table) ?? false }));
+      const isConstant = changes.every(({ value }) => value === changes[0]?.value);
+      return isConstant ? [] : [{ kind: 'weight', ...names, intervals: toIntervals(changes, endMs) }];
+    })
+    .sort((a, b) => a.node.localeCompare(b.node) || a.subject.localeCompare(b.subject));
 }

@@ -13,14 +13,13 @@ const MAX_PAGE_BYTES = 5_000_000;
 
 /** Increasingly strict limits, tried in order until the page is small enough. */
 const LIMITS: readonly (PageLimits & { readonly notice?: string })[] = [
-  { maxFileBytes: 64 * 1024, maxSamples: 2000 },
-  { maxFileBytes: 8 * 1024, maxSamples: 800, notice: 'Only files below 8 KiB are shown here; the others are linked.' },
-  { maxFileBytes: 0, maxSamples: 400, notice: 'Files are linked instead of embedded, and probe data is downsampled.' },
+  { maxFileBytes: 64 * 1024, maxSamples: 80_000 },
   {
-    maxFileBytes: 0,
-    maxSamples: 100,
-    notice: 'Files are linked instead of embedded, and probe data is heavily downsampled.',
+    maxFileBytes: 8 * 1024,
+    maxSamples: 40_000,
+    notice: 'Only files below 8 KiB are shown here; the others are linked.',
   },
+  { maxFileBytes: 0, maxSamples: 4000, notice: 'Files are linked instead of embedded, and probe data is downsampled.' },
 ];
 
 /** Reads the HTML template produced by the build. */

@@ -2,7 +2,6 @@ import { Writable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { EXIT_CODES } from '../../core/errors/failure.ts';
 import { escapeUnprintable, toPrintableJson } from '../../core/text/escape.ts';
-import { createStyle, type Style } from './style.ts';
 
 /** All CLI output goes through this module, except the streams that `lab exec` passes through. */
 export type OutputChannel = 'stdout' | 'stderr';
@@ -14,23 +13,6 @@ function write(channel: OutputChannel, text: string): void {
 /** Writes to stdout, escaping control characters. */
 export function print(text: string): void {
   write('stdout', escapeUnprintable(text));
-}
-
-/** Switches to the alternate screen for `redraw`. Returns a function that switches back. */
-export function enterAlternateScreen(): () => void {
-  process.stdout.write('\x1b[?1049h\x1b[?25l');
-  return () => process.stdout.write('\x1b[?25h\x1b[?1049l');
-}
-
-/** Replaces the screen contents with `text`, truncated to the terminal size. */
-export function redraw(text: string, colorize: (line: string, style: Style) => string): void {
-  const { rows = 40, columns = 120 } = process.stdout;
-  const style = createStyle(process.stdout);
-  const lines = escapeUnprintable(text)
-    .split('\n')
-    .slice(0, rows - 1)
-    .map((line) => `${colorize(line.slice(0, columns - 1), style)}\x1b[K`);
-  process.stdout.write(`\x1b[H${lines.join('\n')}\n\x1b[J`);
 }
 
 /** Writes to stderr, escaping control characters. */

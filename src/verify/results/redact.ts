@@ -15,8 +15,14 @@ export function redactResult(result: CheckResult, { redact }: Redactor): CheckRe
 }
 
 export function redactDiagnosis(diagnosis: Diagnosis, { redact }: Redactor): Diagnosis {
-  const { summary, evidence, fix } = diagnosis;
-  return { ...diagnosis, summary: redact(summary), evidence: evidence.map((line) => redact(line)), fix: redact(fix) };
+  const { summary, evidence, fix, confirmation } = diagnosis;
+  return {
+    ...diagnosis,
+    summary: redact(summary),
+    evidence: evidence.map((line) => redact(line)),
+    fix: redact(fix),
+    ...(confirmation === undefined ? {} : { confirmation: redact(confirmation) }),
+  };
 }
 
 /** Masks secrets in the free text of an event. */

@@ -1,9 +1,8 @@
-/** Tests `lab ui` in a real browser, with `lab watch` running alongside it. */
+/** Tests `lab ui` in a real browser. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import axe from 'axe-core';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -15,8 +14,6 @@ const CHROMIUM = '/usr/bin/chromium';
 const LAB = 'ui-page';
 /** How long to wait for the page to update, allowing for a busy machine. */
 const UI_TIMEOUT_MS = 90_000;
-/** Whether to regenerate the README screenshots. */
-const UPDATE_SCREENSHOTS = process.env['LAB_PICTURES'] !== undefined;
 const folder = setUpLabSuite('ui', (name) => name === LAB);
 
 /** A proxy for the engine socket. Stopping and starting it looks like an engine restart to clients. */
@@ -59,8 +56,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
 
   beforeAll(async () => {
     await proxy.start();
-    const failover = UPDATE_SCREENSHOTS ? [{ failover: { service: 'web', kill: 'lb1', to: 'lb2' } }] : [];
-    file = writeLab(folder, { ...readFnatLabFile(), lab: LAB, scenario: [{ contract: 'web' }, ...failover] });
+    file = writeLab(folder, { ...readFnatLabFile(), lab: LAB, scenario: [{ contract: 'web' }] });
     await runLabOk(['up', file]);
     ui = spawnLab(['ui', file, '--no-open'], { env: { DOCKER_HOST: `unix://${proxy.path}` } });
     address = await new Promise<string>((resolve) =>
@@ -80,7 +76,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
 
   /** Opens the lab's page in a new browser context. */
   async function openLabPage(colorScheme: 'light' | 'dark' = 'light') {
-    const context = await browser.newContext({ colorScheme, viewport: { width: 1240, height: 900 } });
+    const context = await browser.newContext({ colorScheme, viewport: { width: 1440, height: 900 } });
     const page = await context.newPage();
     page.setDefaultTimeout(UI_TIMEOUT_MS);
     const console: string[] = [];
@@ -88,7 +84,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     page.on('pageerror', (error) => console.push(error.message));
     page.on('request', (request) => console.push(request.url()));
     await page.goto(address);
-    await page.getByRole('link', { name: LAB }).click();
+    await page.getByRole('link', { name: LAB, exact: true }).click();
     return { page, console, close: () => context.close() };
   }
 
@@ -108,7 +104,9 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     return readFileSync(await (await download).path());
   };
 
-  const locateInTopology = (page: Page, label: RegExp) => page.locator('.topology').getByRole('img', { name: label });
+  const locateInTopology = (page: Page, label: RegExp) => page.locator('.topology').getByRole('group', { name: label });
+
+  const selectNode = (page: Page, node: string) => page.getByRole('button', { name: `Node ${node}` }).click();
 
   it('shows an injected failover and the recovery in two browsers', { timeout: 600_000 }, async () => {
     const first = await openLabPage();
@@ -121,7 +119,8 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
 
     // The client probes slowly while the lab is idle and speeds up once a fault is injected.
     await first.page.getByText('client sends a request once a second').waitFor();
-    await first.page.getByRole('button', { name: 'kill:lb1' }).click();
+    await selectNode(first.page, 'lb1');
+    await first.page.getByRole('button', { name: 'kill:lb1', exact: true }).click();
     await first.page.getByText('client sends a request every 200 ms').waitFor();
     for (const { page } of [first, second]) {
       await waitForLogEvent(page, 'kill:lb1 is active');
@@ -132,9 +131,9 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     // The probe timeline shows the outage, and the topology shows the new master.
     await first.page.locator('.probe path.lost[d^="M"]').first().waitFor({ state: 'attached' });
     expect(await locateInTopology(first.page, /lb2 is master/).count()).toBe(1);
-    if (UPDATE_SCREENSHOTS) {
-      await first.page.evaluate('scrollTo(0, 0)');
-      await first.page.screenshot({ path: 'docs/ui.png', clip: { x: 272, y: 54, width: 960, height: 780 } });
+    for (const selector of ['.timeline', '.topology svg', '.fault-buttons', '.log li']) {
+      const box = await first.page.locator(selector).first().boundingBox();
+      expect(box && box.y >= 0 && box.y + box.height <= 900, `${selector} is on the screen`).toBe(true);
     }
 
     // Reloading during the fault restores the page's state.
@@ -152,6 +151,22 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await second.close();
   });
 
+  it('cuts and heals a link by keyboard', { timeout: 300_000 }, async () => {
+    const { page, close } = await openLabPage();
+    const link = page.getByRole('button', { name: 'Link of rs2 to lan' });
+    await link.press('Enter');
+    await page.getByRole('heading', { name: 'rs2 on lan' }).and(page.locator(':focus')).waitFor();
+    const cut = page.getByRole('button', { name: 'cut:rs2@lan', exact: true });
+    await cut.press('Enter');
+    await page.locator('.link.faulty').waitFor();
+    await page.getByRole('status').filter({ hasText: 'rs2' }).waitFor();
+    await page.keyboard.press('Enter');
+    await waitForLogEvent(page, 'cut:rs2@lan is healed');
+    await page.keyboard.press('Escape');
+    await link.and(page.locator(':focus')).waitFor();
+    await close();
+  });
+
   it('changes a weight on all directors, shows node logs and reports invalid faults', {
     timeout: 300_000,
   }, async () => {
@@ -163,6 +178,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await waitForLogEvent(page, 'lb2 changed the weight of rs1 in web from 100 to 7');
     await page.getByRole('button', { name: 'Heal all' }).click();
     await waitForLogEvent(page, 'lb2 changed the weight of rs1 in web from 7 to 100');
+    await selectNode(page, 'rs1');
     await page.getByRole('button', { name: 'Logs of rs1' }).click();
     await page.getByRole('figure', { name: 'Output of rs1' }).waitFor();
     await page.getByLabel('Fault to inject').fill('kil:lb1');
@@ -176,6 +192,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   }, async () => {
     const { page, close } = await openLabPage();
     await waitForLogEvent(page, 'is master of VI_1');
+    await selectNode(page, 'rs1');
     await page.getByRole('button', { name: 'Shell in rs1' }).click();
     const terminal = page.locator('.terminal:not([hidden]) .xterm-rows');
     await terminal.filter({ hasText: 'root@rs1' }).waitFor();
@@ -191,6 +208,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   }, async () => {
     const { page, close } = await openLabPage();
     const terminal = page.locator('.terminal:not([hidden]) .xterm-rows');
+    await selectNode(page, 'rs1');
     await page.getByRole('button', { name: 'Shell in rs1' }).click();
     await terminal.filter({ hasText: 'root@rs1' }).waitFor();
     await page.keyboard.type("echo '<i id=owned>' $((6 * 7)) | tee /proc/1/fd/1; sleep 1234\n");
@@ -206,6 +224,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await expect.poll(readLogs, { timeout: UI_TIMEOUT_MS, interval: 500 }).toContain('<i id=owned> 42');
     expect(await page.locator('#owned').count()).toBe(0);
 
+    await selectNode(page, 'client');
     await page.getByRole('button', { name: 'Shell in client' }).click();
     await terminal.filter({ hasText: 'root@client' }).waitFor();
     await page.keyboard.type('exit 3\n');
@@ -222,10 +241,16 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await page.getByRole('button', { name: 'Edit file' }).click();
     await page.getByRole('textbox', { name: `Lab file of ${LAB}` }).click();
     await page.keyboard.press('Control+Home');
+    await page.keyboard.press('Enter');
+    await page.keyboard.press('ArrowUp');
     await page.keyboard.type('driv');
     await page.getByRole('option', { name: 'driver' }).click();
     await page.keyboard.type('i');
     await page.getByRole('option', { name: 'ipvs' }).click();
+    // A validation result that changes the line's marks replaces the element under the pointer, and CodeMirror then drops
+    // the pending hover.
+    await page.getByText('valid', { exact: true }).waitFor();
+    await page.locator('.cm-lintRange-error').first().waitFor({ state: 'detached' });
     await page.locator('.cm-line', { hasText: 'driver: ipvs' }).getByText('driver').hover();
     await page.locator('.hint', { hasText: 'Load balancer that the directors run' }).waitFor();
     await close();
@@ -254,6 +279,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
 
   it('shows decoded packets live', { timeout: 300_000 }, async () => {
     const { page, close } = await openLabPage();
+    await page.getByRole('tab', { name: 'Packets' }).click();
     await page.getByLabel('Packet filter').fill('tcp[tcpflags] & tcp-syn != 0 and host 192.168.100.2');
     await page.getByRole('button', { name: 'Capture', exact: true }).click();
     await page.locator('.packets td').filter({ hasText: 'SYN ACK' }).first().waitFor();
@@ -273,6 +299,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     async (scheme) => {
       const { page, close } = await openLabPage(scheme);
       await waitForLogEvent(page, 'is master of VI_1');
+      await selectNode(page, 'lb1');
       await page.evaluate(axe.source);
       const violations = await page.evaluate(async () => {
         const { axe: pageAxe } = globalThis as unknown as {
@@ -288,6 +315,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
   it('runs the test and shows check results as they arrive', { timeout: 600_000 }, async () => {
     const { page, close } = await openLabPage();
     await waitForLogEvent(page, 'is master of VI_1');
+    await page.getByRole('tab', { name: 'Test' }).click();
     await page.getByRole('button', { name: 'Run test' }).click();
     await page.locator('.check').first().waitFor();
     await page.getByRole('heading', { name: /\d+ passed, \d+ failed/ }).waitFor({ timeout: 300_000 });
@@ -296,11 +324,6 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     const archivePath = join(folder, 'report.tar.gz');
     writeFileSync(archivePath, await clickAndDownload(page, 'Report with captures'));
     expect(execFileSync('tar', ['-tzf', archivePath]).toString().split('\n')).toContain(`${LAB}/lan.pcap`);
-    if (UPDATE_SCREENSHOTS) {
-      writeFileSync(join(folder, 'report.html'), report);
-      await page.goto(`${pathToFileURL(join(folder, 'report.html'))}#${LAB}`);
-      await page.locator('.timeline').first().screenshot({ path: 'docs/report-failover.png' });
-    }
     await close();
   });
 
@@ -313,15 +336,8 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await page.getByText('running', { exact: true }).first().waitFor();
     await page.locator('.badge-master').first().waitFor();
 
-    const watch = spawnLab(['watch', LAB]);
-    let lines = '';
-    watch.child.stdout?.on('data', (chunk: Buffer) => (lines += chunk.toString()));
-    await expect.poll(() => lines, { timeout: UI_TIMEOUT_MS, interval: 200 }).toContain('is master of VI_1');
     await page.getByRole('button', { name: 'Take down' }).click();
     await waitForLogEvent(page, 'the lab was removed');
-    await expect.poll(() => lines, { timeout: UI_TIMEOUT_MS, interval: 200 }).toContain('the lab was removed');
-    watch.child.kill('SIGINT');
-    expect((await watch.done).code).toBe(0);
     await expect.poll(() => listLabContainerNames(LAB), { timeout: UI_TIMEOUT_MS }).toEqual([]);
 
     await page.getByRole('button', { name: 'Edit file' }).click();

@@ -19,11 +19,12 @@ describe('lab files in the live page', () => {
 
   it('lists bundled labs and command-line labs by lab name', () => {
     const files = new LabFiles([join(folder, 'own')]);
-    expect(files.names).toEqual(expect.arrayContaining(['mine', 'dr-one-arm']));
+    expect(files.available.map(({ name }) => name)).toEqual(expect.arrayContaining(['mine', 'dr-one-arm']));
     expect(files.resolveArgument('mine')).toBe(join(folder, 'own'));
     expect(files.resolveArgument('dr-one-arm')).toBe('dr-one-arm');
     writeFileSync(path, 'nodes: 3\n');
-    expect(new LabFiles([path]).names).toContain('own');
+    expect(files.available).toContainEqual({ name: 'dr-one-arm', description: 'Direct routing, one-arm' });
+    expect(new LabFiles([path]).available.map(({ name }) => name)).toContain('own');
   });
 
   it.each(['../labs/dr-one-arm', '/etc/passwd', './labs/dr-one-arm/lab.yaml', 'dr-one-arm/../dr-one-arm', '', '..'])(
@@ -60,8 +61,8 @@ describe('lab files in the live page', () => {
     const files = new LabFiles([path]);
     const { version } = files.read('mine');
     files.save('mine', LAB.replace(/^lab: .*/m, 'lab: ours'), version);
-    expect(files.names).toContain('ours');
-    expect(files.names).not.toContain('mine');
+    expect(files.available.map(({ name }) => name)).toContain('ours');
+    expect(files.available.map(({ name }) => name)).not.toContain('mine');
     expect([files.read('ours').path, files.read('mine').path]).toEqual([path, path]);
   });
 

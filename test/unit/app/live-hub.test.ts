@@ -14,7 +14,7 @@ it('lists a lab started by another process on the engine event, without waiting 
   };
   const messages: PageMessage[] = [];
   const engine = { list, watchEvents: follow } as unknown as Engine;
-  const hub = new UiHub({ engine, files: { names: [] }, probe: true } as unknown as UiHubOptions);
+  const hub = new UiHub({ engine, files: { available: [] }, probe: true } as unknown as UiHubOptions);
   hub.join({ send: (message) => messages.push(message) });
   const waitOptions = { timeout: 5000, interval: 10 }; // Half the polling interval.
   await vi.waitFor(() => expect(messages).toMatchObject([{ type: 'labs', labs: [] }]), waitOptions);

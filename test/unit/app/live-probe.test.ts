@@ -91,7 +91,7 @@ services:
   });
   const otherProbe = new LiveProbe({ onSample, onLate, onDiscovery });
   await otherProbe.ensureRunning(withRunningNodes(['a', 'b']) as unknown as LabExecutor, undefined);
-  expect(otherProbe.client).toBe('b');
+  expect(otherProbe.status).toMatch(/^b sends /);
   otherProbe.stop('over');
   await otherProbe.ensureRunning(withRunningNodes(['a']) as unknown as LabExecutor, undefined);
   expect(otherProbe.status).toBe('no client of web is running');

@@ -1,15 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { renderWatchScreen } from '../../../src/app/cli/commands/watch.ts';
-import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../../../src/app/live/badges.ts';
 import { describeStateChanges } from '../../../src/app/live/changes.ts';
 import { GapDetector } from '../../../src/app/live/gaps.ts';
 import type { LiveState } from '../../../src/app/live/messages.ts';
 import { listUnmanagedVips } from '../../../src/app/live/poll.ts';
 import { parseUiRequest } from '../../../src/app/live/requests.ts';
-import { renderTimelineText } from '../../../src/app/live/timeline-text.ts';
-import { buildGraph } from '../../../src/report/graph/graph.ts';
-import type { Timeline } from '../../../src/report/page/data.ts';
 import { buildDiagram } from '../../../src/report/page/diagram.ts';
+import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../../../web/components/badges.ts';
+import { isFaultOn } from '../../../web/components/moment.ts';
+import { reducePageState } from '../../../web/live/state.ts';
 import { fnatLab, proxyPairLab } from '../../support/lab-fixtures.ts';
 
 const realServer = (node: string, weight: number) => ({
@@ -75,7 +73,7 @@ describe('live state changes', () => {
         activeChanges: ['kill:lb1'],
       }),
     ).toEqual([
-      { kind: 'node', text: 'lb1 is exited' },
+      { kind: 'node', text: 'lb1 has exited' },
       { kind: 'fault', text: 'kill:lb1 is active' },
     ]));
 
@@ -117,7 +115,7 @@ it('shows traffic for each director and its real servers', () => {
   expect(describeServiceTraffic(STATE.tables)).toEqual({
     web: ['→ lb1 (2 open, 6/s) → rs1 (1 open, 3/s), rs2 (1 open, 3/s)'],
   });
-  expect(buildNodeBadges(STATE)['lb1']).toEqual({ tone: 'master', text: 'master', detail: '2 open, 6/s' });
+  expect(buildNodeBadges(STATE, true)['lb1']).toEqual({ tone: 'master', text: 'master', detail: '2 open, 6/s' });
 });
 
 it('shows a VIP only on the directors that hold it', () => {
@@ -195,62 +193,22 @@ describe('page requests', () => {
   });
 });
 
-const TIMELINE: Timeline = {
-  title: '',
-  startMs: -60_000,
-  endMs: 0,
-  probes: [
-    {
-      client: 'client',
-      newConnections: { startDeltasTenthMs: [-600_000, 10_000, 10_000], durationsTenthMs: [1, 1, 1], lostIndexes: [1] },
-      heldConnections: { startDeltasTenthMs: [], durationsTenthMs: [], lostIndexes: [] },
-    },
-  ],
-  markers: [],
-  lanes: [
-    {
-      node: 'lb1',
-      instance: 'VI_1',
-      advertTimesMs: [],
-      resignTimesMs: [],
-      announcements: [],
-      activeIntervals: [{ startMs: -60_000, endMs: -57_500 }],
-    },
-  ],
-  outages: [],
-};
+it('keeps the event log in time order', () => {
+  const log = (timeMs: number) =>
+    ({ type: 'log', lab: 'mine', entries: [{ timeMs, kind: 'info', text: '' }] }) as const;
+  const state = [{ type: 'select', lab: 'mine' } as const, log(2), log(1), log(3)].reduce(reducePageState, {});
+  expect(state.lab?.log.map(({ timeMs }) => timeMs)).toEqual([1, 2, 3]);
+});
 
-describe('the terminal view', () => {
-  it('draws the timeline as text', () => {
-    const [, client = '', lb1 = ''] = renderTimelineText(TIMELINE);
-    expect(client.slice(0, 17)).toBe('client       ▂×▂ ');
-    expect(lb1.slice(0, 18)).toBe('lb1          ███··');
-  });
-
-  it('shows status, masters, faults, tables and events', () => {
-    const state = { ...STATE, activeChanges: ['cut:lb2'] };
-    const text = renderWatchScreen(state, undefined, TIMELINE, [{ timeMs: 0, kind: 'info', text: 'hello' }]);
-    for (const part of [
-      'mine  running, 1 of 1 node running',
-      'lb1 is master of VI_1',
-      'active faults: cut:lb2',
-      '-> rs1',
-      'weight 100',
-      'hello',
-    ])
-      expect(text).toContain(part);
-  });
-
-  it('draws the topology with the status of each node', () => {
-    const lab = fnatLab();
-    const nodes = lab.nodes.map(({ name, kind }) => ({ name, kind, state: name === 'lb2' ? 'exited' : 'running' }));
-    const text = renderWatchScreen({ ...STATE, nodes }, buildGraph(lab), undefined, []);
-    expect(text).toContain(`
-                  client   lb1      lb2      rs1          rs2
-                  client   master   exited   weight 100   weight 100
-                  │        │        │        │            │
-lan ──────────────●────────●────────●────────●────────────●────────────
-192.168.100.0/24
-`);
-  });
+it('assigns each fault to the node or link that it names', () => {
+  const faults = [
+    'kill:lb1',
+    'hang:lb1/keepalived',
+    'partition:lb1+lb2',
+    'kill:lb10',
+    'loss:lb1@lan=10%',
+    'cut:lb1@wan',
+  ];
+  expect(faults.filter((fault) => isFaultOn(fault, { node: 'lb1' }))).toEqual(faults.slice(0, 3));
+  expect(faults.filter((fault) => isFaultOn(fault, { node: 'lb1', segment: 'lan' }))).toEqual(['loss:lb1@lan=10%']);
 });

@@ -12,15 +12,12 @@ import {
   describeAliasConflict,
   describeDeprecation,
   getAliases,
-  upgradeEvent,
-  upgradeReport,
 } from '../../../src/core/deprecations.ts';
-import { readReports } from '../../../src/report/read.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-deprecations-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-function listCases(kind: 'labKey' | 'labValue' | 'lintRule' | 'flag' | 'reportKey' | 'eventKey') {
+function listCases(kind: 'labKey' | 'labValue' | 'lintRule' | 'flag') {
   return DEPRECATIONS[kind].flatMap(({ paths, names }) =>
     paths.flatMap((path) =>
       Object.entries(names).map(([oldName, newName]) => [path, oldName, String(newName)] as const),
@@ -156,29 +153,6 @@ describe('deprecated arguments', () => {
   });
 });
 
-describe('reports of earlier versions', () => {
-  it.each([...getAliases('checkId')])('check %s is read as %s', (oldId, newId) => {
-    const file = join(folder, 'results.json');
-    const result = `{"id":"${oldId}","subject":"web","step":"","verdict":"passed","promised":"a","seen":"b"}`;
-    writeFileSync(file, `{"lab":"x","engine":{"version":"1"},"nodes":[],"software":[],"results":[${result}]}`);
-    expect(readReports(file)[0]?.results).toMatchObject([{ id: newId, expected: 'a', actual: 'b' }]);
-  });
-
-  it.each(listCases('reportKey'))('%s: key %s is read as %s', (path, oldName, newName) => {
-    expect(upgradeReport(nest(path, { [oldName]: 1 }))).toEqual(nest(path, { [newName]: 1 }));
-  });
-
-  it.each(listCases('eventKey'))('%s event: key %s is read as %s', (type, oldName, newName) => {
-    const event = upgradeEvent({ type, [oldName]: 1 });
-    expect(event).toMatchObject({ type, [newName]: 1 });
-    expect(upgradeEvent(event)).toEqual(event);
-  });
-
-  it.each([...getAliases('eventType')])('event %s is read as %s', (oldName, newName) => {
-    expect(upgradeEvent({ type: oldName })).toEqual({ type: newName });
-  });
-});
-
 it('lists every alias in docs/deprecations.md', async () => {
   const rows = Object.values(DEPRECATIONS)
     .flat()
@@ -191,7 +165,6 @@ it('lists every alias in docs/deprecations.md', async () => {
 
 These names still work, but print a warning on stderr. Setting both a name and its replacement is an error.
 Old check IDs are accepted by \`lab test --grep\`, \`lab bisect --check\` and \`lab docs\`.
-Reports from earlier versions are converted silently when they are read. New reports use only the new names.
 
 This page is generated from the alias table: \`npx vitest run deprecations -u\`.
 

@@ -1,7 +1,7 @@
 /** Tests the report page against a recorded report with one passing lab and one broken lab. */
 
 import { randomBytes } from 'node:crypto';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -9,6 +9,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { listLabNames } from '../../../src/config/discovery.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { Failure } from '../../../src/core/errors/failure.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { listStepFaults } from '../../../src/core/model/step.ts';
 import { buildPageData } from '../../../src/report/page/build-page-data.ts';
@@ -21,7 +22,7 @@ import { writeHtml } from '../../../src/report/page/write.ts';
 import { redactLab } from '../../../src/verify/results/saved-lab.ts';
 
 const RECORDED_REPORT = 'test/report';
-const LIMITS = { maxFileBytes: 64 * 1024, maxSamples: 2000 };
+const LIMITS = { maxFileBytes: 64 * 1024, maxSamples: 80_000 };
 const HTML_TEMPLATE = '<main>@@DATA@@</main>';
 
 const folders: string[] = [];
@@ -55,18 +56,18 @@ describe('report page data', () => {
 
   it('lists every lab in the folder and links to its files', () => {
     expect(data.labs.map((l) => [l.name, l.folder, l.counts.failed])).toEqual([
-      ['dr-one-arm', 'dr-one-arm', 5],
+      ['dr-one-arm', 'dr-one-arm', 4],
       ['fnat-keepalived', 'fnat-keepalived', 0],
     ]);
     expect(getPageCheck(data, 'dr-one-arm', 'dr.bypass').evidence).toEqual([
-      { name: 'lan.pcap', detail: 'tcp.port == 80', href: './dr-one-arm/lan.pcap' },
+      { name: 'lan.pcap.gz', detail: expect.stringContaining('frame.number in'), href: './dr-one-arm/lan.pcap.gz' },
     ]);
   });
 
   it('lists one lab when given the folder of a single lab', () => {
     const [lab, ...others] = loadPage(join(RECORDED_REPORT, 'dr-one-arm')).labs;
     expect([lab?.folder, others]).toEqual(['', []]);
-    expect(lab?.files.find((f) => f.name === 'lan.pcap')?.href).toBe('./lan.pcap');
+    expect(lab?.files.find((f) => f.name === 'lan.pcap.gz')?.href).toBe('./lan.pcap.gz');
   });
 
   it('distinguishes runs of the same lab by folder', () => {
@@ -82,8 +83,8 @@ describe('report page data', () => {
   it('marks a lab as flaky if it passed in one run and failed in another', () => {
     const folder = copyReport();
     const file = join(folder, 'fnat-keepalived', 'results.json');
-    const unsteady = [{ check: 'vip.arp web', step: 'web', verdicts: ['failed', 'passed'] }];
-    const history = { runs: ['failed', 'passed'], flaky: true, unsteady };
+    const unstableChecks = [{ check: 'vip.arp web', step: 'web', verdicts: ['failed', 'passed'] }];
+    const history = { runs: ['failed', 'passed'], flaky: true, unstableChecks };
     writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), history }));
     expect(loadPage(folder).labs.map((l) => l.flaky)).toEqual([
       undefined,
@@ -130,9 +131,9 @@ describe('report page data', () => {
   it('shows the frames behind a verdict and marks the offending ones', () => {
     const { frames } = getPageCheck(data, 'dr-one-arm', 'dr.bypass');
     expect(frames.filter((f) => f.isUnexpected).map((f) => [f.from, f.to, f.src, f.protocol])).toEqual(
-      Array(3).fill(['rs1', 'lb', '192.168.100.254:80', 'TCP']),
+      Array(11).fill(['rs1', 'lb', '192.168.100.254:80', 'TCP']),
     );
-    expect(frames.filter((f) => !f.isUnexpected).map((f) => [f.from, f.to])).toEqual(Array(3).fill(['rs2', 'client']));
+    expect(frames.filter((f) => !f.isUnexpected).map((f) => [f.from, f.to])).toEqual(Array(5).fill(['rs2', 'client']));
     expect(frames[0]?.offsetMs).toBe(0);
     expect(frames.map((f) => f.offsetMs)).toEqual(frames.map((f) => f.offsetMs).sort((a, b) => a - b));
   });
@@ -151,21 +152,28 @@ describe('report page data', () => {
     });
   });
 
-  it('shows service tables, and the text of small files', () => {
-    const { tables, files } = getPageLab(data, 'fnat-keepalived');
-    expect(tables.map((t) => t.node)).toEqual(['lb1', 'lb2']);
-    expect(tables[0]?.services).toEqual([
-      {
-        name: 'tcp 192.168.100.254:80',
-        scheduler: 'rr',
-        servers: [
-          ['192.168.100.2:80', 'Masq', '100'],
-          ['192.168.100.3:80', 'Masq', '100'],
-        ],
-      },
-    ]);
-    expect(files.find((f) => f.name === 'log-lb1.txt')?.text).toContain('keepalived');
-    expect(files.find((f) => f.name === 'lan.pcap')?.text).toBeUndefined();
+  it('shows the text of small files', () => {
+    const { files } = getPageLab(data, 'fnat-keepalived');
+    expect(files.find((f) => f.name === 'log-rs1.txt')?.text).toContain('nginx');
+    expect(files.find((f) => f.name === 'lan.pcap.gz')).not.toHaveProperty('text');
+  });
+
+  it('lists the software that each node runs, and a proxy as the load balancer', () => {
+    const describeDirector = (page: PageData) =>
+      getPageLab(page, 'fnat-keepalived').nodes.find((n) => n.name === 'lb1');
+    expect(describeDirector(data)).toMatchObject({
+      driver: 'kernel LVS',
+      software: [expect.stringMatching(/^keepalived /)],
+    });
+    const folder = copyReport();
+    const path = join(folder, 'fnat-keepalived', 'lab.json');
+    const lab = JSON.parse(readFileSync(path, 'utf8')) as Lab;
+    const nodes = lab.nodes.map((node) => ({ ...node, programs: [{ name: 'nginx' }] }));
+    writeFileSync(path, JSON.stringify({ ...lab, nodes, services: [] }));
+    expect(describeDirector(loadPage(folder))).toMatchObject({
+      driver: 'nginx',
+      software: [expect.stringMatching(/^keepalived /), expect.stringMatching(/^nginx /)],
+    });
   });
 
   it('omits the diagram and frames when lab.json is missing', () => {
@@ -177,9 +185,10 @@ describe('report page data', () => {
 
   it('reads a corrupt capture up to the point of corruption', () => {
     const folder = copyReport();
-    truncateSync(join(folder, 'dr-one-arm', 'lan.pcap'), 600);
+    const capture = gunzipSync(readFileSync(join(folder, 'dr-one-arm', 'lan.pcap.gz')));
+    writeFileSync(join(folder, 'dr-one-arm', 'lan.pcap'), capture.subarray(0, 600));
     const frameCount = getPageCheck(loadPage(folder), 'dr-one-arm', 'dr.bypass').frames.length;
-    expect(frameCount).toBeLessThan(6);
+    expect(frameCount).toBeLessThan(16);
     writeFileSync(join(folder, 'dr-one-arm', 'lan.pcap'), Buffer.alloc(64, 'x'));
     expect(getPageCheck(loadPage(folder), 'dr-one-arm', 'dr.bypass').frames).toEqual([]);
   });
@@ -199,7 +208,7 @@ describe('report page data', () => {
   });
 });
 
-describe('saved models and tables', () => {
+describe('saved models', () => {
   const loadModel = (name: string) => {
     const parsed = readLab(join('labs', name, 'lab.yaml'));
     if (!parsed.ok) throw new Error(name);
@@ -221,110 +230,83 @@ describe('saved models and tables', () => {
       expect(saved).not.toContain(base64);
     }
   });
-
-  it('shows the same page for the old keys of the recorded report as for current keys', () => {
-    const name = 'fnat-keepalived';
-    const readRecorded = (file: string) => readFileSync(join(RECORDED_REPORT, name, file), 'utf8');
-    expect(readRecorded('lab.json')).toContain('"reals"');
-    expect(readRecorded('table-lb1.json')).toContain('"reals"');
-    const folder = copyReport();
-    writeFileSync(join(folder, name, 'lab.json'), JSON.stringify(redactLab(loadModel(name))));
-    writeFileSync(
-      join(folder, name, 'table-lb1.json'),
-      readRecorded('table-lb1.json').replace('"reals"', '"realServers"'),
-    );
-
-    const { diagram, steps, tables } = getPageLab(loadPage(folder), name);
-    expect(diagram).toBeDefined();
-    expect(tables).toHaveLength(2);
-    expect(getPageLab(loadPage(), name)).toMatchObject({ diagram, steps, tables });
-  });
 });
 
-describe('fault timeline', () => {
-  const [timeline, ...others] = getPageLab(loadPage(), 'fnat-keepalived').steps.flatMap((s) => s.timelines);
+describe('the trace of a run', () => {
+  const data = loadPage();
+  const { trace, steps } = getPageLab(data, 'fnat-keepalived');
+  const { timeline, lostRequests, tables } = requireDefined(trace, 'trace');
+  const killMs = requireDefined(
+    timeline.markers.find(({ spec }) => spec === 'kill:lb1'),
+    'kill',
+  ).timeMs;
+  const getMetric = (id: string, name: string) =>
+    requireDefined(getPageCheck(data, 'fnat-keepalived', id).metrics[name], name);
+  const findLane = (node: string) => timeline.lanes.find((lane) => lane.node === node);
 
-  it('appears once per fault', () => expect([timeline?.title, others]).toEqual(['lb1 killed', []]));
-
-  it('marks the injection at time zero and the heal after it', () =>
-    expect(timeline?.markers.filter((m) => m.kind !== 'wait').map((m) => [m.kind, m.text, m.timeMs > 0])).toEqual([
-      ['fault', 'lb1 killed', false],
-      ['heal', 'lb1 started again', true],
-    ]));
-
-  it('shows every lost connection and when the outage occurred', () => {
-    const { metrics } = getPageCheck(loadPage(), 'fnat-keepalived', 'failover.outage');
-    const [outage] = timeline?.outages ?? [];
-    expect(timeline?.probes[0]?.newConnections.lostIndexes.length).toBe(metrics['lost']);
-    expect(outage).toMatchObject({
-      check: 'failover.outage:web',
-      outageMs: metrics['outageMs'],
-      budgetMs: 3687.5,
-      toleranceMs: 0,
-      expected: expect.stringContaining('3 × 1.00 s + (256 − 80)/256 × 1.00 s'),
-    });
-    expect(outage?.startMs).toBeCloseTo(requireDefined(metrics['firstLossMs'], 'first loss'), 0);
+  it('covers the run with its steps, and marks each fault and heal', () => {
+    const periods = steps.map(({ period }) => period);
+    expect([...periods.map((p) => p?.startMs), timeline.endMs]).toEqual([0, ...periods.map((p) => p?.endMs)]);
+    expect(timeline.markers.map(({ kind, spec }) => `${kind} ${spec}`)).toEqual([
+      'fault stop:rs1/nginx',
+      'heal stop:rs1/nginx',
+      'fault kill:lb1',
+      'heal kill:lb1',
+    ]);
   });
 
+  it('places an outage where the check measured it, and names its cause', () => {
+    const outages = steps.at(-1)?.outages;
+    expect(outages).toMatchObject([
+      { change: 'lb1 is killed', outageMs: getMetric('failover.outage', 'outageMs'), budgetMs: 3687.5 },
+      { change: 'lb1 is restarted' },
+    ]);
+    expect(outages?.[0]?.startMs).toBeCloseTo(killMs + getMetric('failover.outage', 'firstLossMs'), 0);
+  });
+
+  it('follows every lost request to the node where it ended', () => {
+    const describe = (isAfterKill: boolean) =>
+      lostRequests.items
+        .filter(({ timeMs, hops }) => hops.length > 0 && timeMs >= killMs === isAfterKill)
+        .map(({ hops, outcome }) => `${hops.map(({ from, to }) => `${from}>${to}`).join(' ')}: ${outcome}`);
+    const repeat = (id: string, text: string) => Array(getMetric(id, 'lost')).fill(text);
+    expect(describe(false)).toEqual(repeat('fault.outage', 'client>lb1 lb1>rs1: The request got no further than rs1.'));
+    expect(describe(true)).toEqual(repeat('failover.outage', 'client>lb1: The request got no further than lb1.'));
+  });
+
+  it('follows a reply that a director drops', () =>
+    expect(getPageLab(data, 'dr-one-arm').trace?.lostRequests.items[0]).toMatchObject({
+      hops: [{ to: 'lb' }, { to: 'rs1' }, { to: 'lb', info: expect.stringContaining('SYN ACK') }],
+      outcome: 'The reply got no further than lb.',
+    }));
+
   it('shows the change of master', () => {
-    const lanes = Object.fromEntries((timeline?.lanes ?? []).map((l) => [l.node, l]));
-    const oldMasterInterval = lanes['lb1']?.activeIntervals[0];
-    const newMasterInterval = lanes['lb2']?.activeIntervals[0];
-    expect(oldMasterInterval?.endMs).toBeLessThan(100);
-    expect(newMasterInterval?.startMs).toBeCloseTo(
-      requireDefined(getPageCheck(loadPage(), 'fnat-keepalived', 'failover.master').metrics['firstAdvertMs'], 'advert'),
-      0,
-    );
-    expect(lanes['lb2']?.announcements[0]?.address).toBe('192.168.100.254');
+    expect(findLane('lb1')?.intervals[0]?.endMs).toBe(killMs);
+    expect(findLane('lb2')?.intervals).toHaveLength(1);
+    expect(findLane('lb2')?.intervals[0]?.endMs).toBe(findLane('lb1')?.intervals[1]?.startMs);
+    const { frames } = getPageCheck(data, 'fnat-keepalived', 'failover.master');
+    expect([frames.at(-1)?.from, findLane('lb2')?.intervals[0]?.startMs]).toEqual([
+      'lb2',
+      findLane('lb2')?.advertTimesMs?.[0],
+    ]);
+    expect(findLane('lb2')?.announcementTimesMs).not.toHaveLength(0);
+  });
+
+  it('shows the weights that changed, and each table', () => {
+    expect(findLane('rs1')?.intervals.map(({ weight }) => weight)).toEqual([100, 0, 100]);
+    expect(findLane('rs2')).toBeUndefined();
+    expect(tables[0]?.services).toMatchObject([{ name: 'web', realServers: [{ weight: 100 }, { weight: 100 }] }]);
   });
 
   it('preserves the start and end of an outage when downsampling', () => {
     const smallPage = buildPageData(RECORDED_REPORT, '', { maxFileBytes: 0, maxSamples: 20 });
-    const [smallTimeline] = getPageLab(smallPage, 'fnat-keepalived').steps.flatMap((s) => s.timelines);
-    const all = timeline?.probes[0]?.newConnections;
-    const downsampled = smallTimeline?.probes[0]?.newConnections;
-    expect(downsampled?.startDeltasTenthMs.length).toBeLessThan(all?.startDeltasTenthMs.length ?? 0);
-    expect(downsampled?.lostIndexes.length).toBeGreaterThan(1);
-  });
-});
-
-describe('a report with a recording', () => {
-  it('has a timeline for each repetition of a fault, and the last table of each director', () => {
-    const folder = join(copyReport(), 'fnat-keepalived');
-    const path = join(folder, 'results.json');
-    const metrics = { outageMs: 200, budgetMs: 300, toleranceMs: 40 };
-    const result = { id: 'fault.outage', subject: 'web', step: 'kill', verdict: 'passed', actual: '', metrics };
-    writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, 'utf8')), results: [result, result] }));
-    const entries = [1e6, 5e6].flatMap((startUs, run) => [
-      { kind: 'step', timeUs: startUs, step: 0 },
-      { kind: 'fault', timeUs: startUs + 50_000, text: 'lb1 killed', healed: false },
-      ...[true, false, false, true].flatMap((ok, n) => {
-        const timeUs = startUs + n * 100_000;
-        const sample = { kind: 'new', n, at: timeUs, end: timeUs, lag: 0, ok };
-        const entry = { kind: 'sample', timeUs, probe: 'probe', node: 'client', service: 'web', sample };
-        return [entry, { ...entry, service: 'unaffected', sample: { ...sample, ok: true } }];
-      }),
-      {
-        kind: 'table',
-        timeUs: startUs,
-        node: 'lb2',
-        table: {
-          services: [{ protocol: 'tcp', address: '10.0.0.1', port: 80 + run, scheduler: 'rr', realServers: [] }],
-        },
-      },
-      { kind: 'checkpoint', startUs, timeUs: startUs + 400_000, checks: ['fault.outage web'] },
-    ]);
-    writeFileSync(join(folder, 'recording.ndjson'), entries.map((entry) => `${JSON.stringify(entry)}\n`).join(''));
-
-    const { steps, tables } = getPageLab(loadPage(folder), 'fnat-keepalived');
-    expect(steps[0]?.timelines).toMatchObject(
-      ['fault.outage:web', 'fault.outage:web:2'].map((check) => ({
-        title: 'lb1 killed',
-        probes: [{ client: 'client', newConnections: { lostIndexes: [1, 2] } }],
-        outages: [{ check, startMs: 50, ...metrics }],
-      })),
-    );
-    expect(tables).toMatchObject([{ node: 'lb2', services: [{ name: 'tcp 10.0.0.1:81' }] }]);
+    const [all, few] = [trace, getPageLab(smallPage, 'fnat-keepalived').trace].map((t) => {
+      const { startDeltasTenthMs = [], lostIndexes = [] } = t?.timeline.probes[0]?.newConnections ?? {};
+      const getStart = (index = 0) => startDeltasTenthMs.slice(0, index + 1).reduce((sum, delta) => sum + delta, 0);
+      return { count: startDeltasTenthMs.length, edges: [lostIndexes[0], lostIndexes.at(-1)].map(getStart) };
+    });
+    expect(few?.count).toBeLessThan(all?.count ?? 0);
+    expect(few?.edges).toEqual(all?.edges);
   });
 });
 

@@ -1,4 +1,4 @@
-import { countFlag, defineCommand, negatedFlag, requiredArgument, variadicArgument } from '../define-command.ts';
+import { countFlag, defineCommand, negatedFlag, variadicArgument } from '../define-command.ts';
 
 export const uiCommand = defineCommand({
   name: 'ui',
@@ -15,14 +15,4 @@ export const uiCommand = defineCommand({
   ],
   examples: ['lab ui', 'lab ui ./mine', 'lab ui --port 8080 --no-open'],
   run: async ({ labs }, options) => (await import('./ui.ts')).runUi(labs, options),
-});
-
-export const watchCommand = defineCommand({
-  name: 'watch',
-  summary: 'Monitor a running lab in the terminal (prints one line per change when piped)',
-  arguments: { lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab') },
-  flags: { probe: negatedFlag('--no-probe', 'Do not send probe requests to the service') },
-  notes: ['Runs until Ctrl-C, even if the lab is removed or the engine is unreachable.'],
-  examples: ['lab watch fnat-keepalived', 'lab watch fnat-keepalived --no-probe'],
-  run: async ({ lab }, options) => (await import('./watch.ts')).runWatch(lab, options),
 });

@@ -1,0 +1,213 @@
+// Turns the recording of a run into what the report shows at any moment: tables, logs, frames and lost requests.
+
+import type { CheckResult } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNodeMacs } from '../../core/model/lookup.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import { PacketStore } from '../../core/net/packet-store.ts';
+import { isRequestFrame, type RequestHop, TRACE_WINDOW_US, traceRequest } from '../../verify/analysis/hops.ts';
+import { isHeld } from '../../verify/analysis/samples.ts';
+import type { RecordingEntry } from '../../verify/recording/entries.ts';
+import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
+import { packetHistoryUs } from '../../verify/recording/recording.ts';
+import type { Diagram, Excerpt, LostRequest, OutageViewModel, StepViewModel, Trace } from './data.ts';
+import { getHopPoints } from './diagram.ts';
+import { toFramePage } from './frames.ts';
+import { toServiceViews } from './tables.ts';
+import { buildTimeline, groupSamples, type Observations, type SampleRow } from './timeline.ts';
+
+/** How many samples take the room of one log line, frame or traced request. */
+const SAMPLES_PER_ITEM = { log: 8, frame: 8, request: 50 };
+
+/** A result, and the key that identifies it within its step. */
+export interface KeyedResult {
+  readonly key: string;
+  readonly result: CheckResult;
+}
+
+export interface TracedRun {
+  readonly trace: Trace;
+  /** Returns when the step with these results ran, and the outages that it measured. */
+  readonly locateStep: (checks: readonly KeyedResult[]) => Pick<StepViewModel, 'period' | 'outages'>;
+}
+
+/** When a check was decided, and the repetition of its step up to the next one. */
+interface ResultContext {
+  readonly timeUs: number;
+  readonly startUs: number;
+  readonly endUs: number;
+  readonly entries: readonly RecordingEntry[];
+}
+
+/**
+ * Returns undefined if no step was recorded.
+ * @param results Complete and in order, like the checks of the recording's checkpoints.
+ */
+export function buildTrace(
+  observations: Observations,
+  diagram: Diagram,
+  results: readonly CheckResult[],
+  maxSamples: number,
+): TracedRun | undefined {
+  const { lab, entries, packets } = observations;
+  const originUs = entries.find(({ kind }) => kind === 'step')?.timeUs;
+  if (originUs === undefined) return undefined;
+  // Nodes write the times of their own entries, so only the runner's are trusted.
+  const endUs = entries.findLast(({ kind }) => kind === 'end' || kind === 'checkpoint')?.timeUs ?? originUs;
+  const toMs = (timeUs: number) => (timeUs - originUs) / 1000;
+  const rows = groupSamples(observations);
+  const contexts = locateResults(entries, results, endUs);
+  const tables = entries
+    .filter((entry) => entry.kind === 'table')
+    .map(({ timeUs, node, table }) => ({ timeMs: toMs(timeUs), node, services: toServiceViews(lab, table) }))
+    .sort((a, b) => a.timeMs - b.timeMs);
+  const loads = [...contexts].flatMap(([{ series }, context]) => {
+    const startUs = context.entries.find((entry) => entry.kind === 'load')?.requests[0]?.[0];
+    return series && startUs !== undefined ? { startMs: toMs(startUs), seconds: series } : [];
+  });
+
+  const losses = rows.flatMap((row) => row.samples.flatMap((s) => (s.ok ? [] : { ...row, sample: s, timeUs: s.at })));
+  const eventTimesUs = [
+    ...entries.flatMap(({ kind, timeUs }) => (kind === 'fault' || kind === 'step' ? timeUs : [])),
+    ...rows.flatMap(({ samples }) => samples.flatMap((s, i) => (s.ok === (samples[i - 1]?.ok ?? true) ? [] : s.at))),
+  ].sort((a, b) => a - b);
+  const excerpt = <T extends { readonly timeUs: number }, U>(
+    all: readonly T[],
+    cost: number,
+    convert: (item: T) => U,
+  ) =>
+    ({
+      items: selectNearest(all, eventTimesUs, maxSamples / cost).map(convert),
+      total: all.length,
+    }) satisfies Excerpt<U>;
+  const store = new PacketStore();
+  for (const packet of packets) store.add(packet);
+  const logs = entries.filter((entry) => entry.kind === 'log');
+  const timeline = buildTimeline(observations, tables, { startUs: originUs, endUs, originUs }, maxSamples, rows);
+  return {
+    trace: {
+      timeline: { ...timeline, loads },
+      instancesByVip: mapVipsToInstances(lab),
+      tables,
+      logs: excerpt(logs, SAMPLES_PER_ITEM.log, ({ timeUs, node, text }) => ({ timeMs: toMs(timeUs), node, text })),
+      frames: excerpt(packets, SAMPLES_PER_ITEM.frame, (packet) => toFramePage(lab, packet, { originUs })),
+      lostRequests: excerpt(losses, SAMPLES_PER_ITEM.request, ({ client, service, sample }): LostRequest => {
+        const hops = traceSample(lab, store, client, sample);
+        const toLines = (isReply: boolean) =>
+          hops.flatMap((hop) => (hop.isReply === isReply ? [getHopPoints({ ...hop, ...hop.frame }, diagram)] : []));
+        return {
+          timeMs: toMs(sample.at),
+          client,
+          service,
+          reason: sample.why ?? 'lost',
+          outcome: describeOutcome(client, sample, hops),
+          hops: hops.map(({ frame, from, to }) => ({ ...toFramePage(lab, frame, { originUs }), from, to })),
+          path: { requests: toLines(false), replies: toLines(true) },
+        };
+      }),
+    },
+    locateStep: (checks) => {
+      const located = checks.flatMap((check) => {
+        const context = contexts.get(check.result);
+        return context ? { ...check, context } : [];
+      });
+      const [first] = located;
+      const last = located.at(-1);
+      return {
+        outages: located.flatMap((check) => toOutage(check, check.context, rows, toMs) ?? []),
+        ...(first && last && { period: { startMs: toMs(first.context.startUs), endMs: toMs(last.context.endUs) } }),
+      };
+    },
+  };
+}
+
+/** Returns the name of the VRRP instance that moves each address. */
+export function mapVipsToInstances({ vrrp }: Lab): Readonly<Record<string, string>> {
+  return Object.fromEntries(vrrp.flatMap(({ name, addresses }) => addresses.map(({ address }) => [address, name])));
+}
+
+function locateResults(entries: readonly RecordingEntry[], results: readonly CheckResult[], runEndUs: number) {
+  const contexts = new Map<CheckResult, ResultContext>();
+  const remaining = [...results];
+  const steps = entries.flatMap(({ kind, timeUs }, index) => (kind === 'step' ? { index, startUs: timeUs } : []));
+  for (const [i, { index, startUs }] of steps.entries()) {
+    const step = {
+      startUs,
+      endUs: steps[i + 1]?.startUs ?? runEndUs,
+      entries: entries.slice(index, steps[i + 1]?.index),
+    };
+    for (const { checks, timeUs } of step.entries.filter((entry) => entry.kind === 'checkpoint'))
+      for (const result of remaining.splice(0, checks.length)) contexts.set(result, { ...step, timeUs });
+  }
+  return contexts;
+}
+
+/** Returns the `count` items that are closest to one of the sorted event times, in time order. */
+function selectNearest<T extends { readonly timeUs: number }>(
+  items: readonly T[],
+  eventTimesUs: readonly number[],
+  count: number,
+): readonly T[] {
+  let next = 0;
+  return items
+    .toSorted((a, b) => a.timeUs - b.timeUs)
+    .map((item, index) => {
+      while ((eventTimesUs[next] ?? Infinity) < item.timeUs) next++;
+      const afterUs = item.timeUs - (eventTimesUs[next - 1] ?? -Infinity);
+      return { item, index, distanceUs: Math.min(afterUs, (eventTimesUs[next] ?? Infinity) - item.timeUs) };
+    })
+    .sort((a, b) => a.distanceUs - b.distanceUs)
+    .slice(0, Math.ceil(count))
+    .sort((a, b) => a.index - b.index)
+    .map(({ item }) => item);
+}
+
+/** Returns no hops for a held connection, whose handshake succeeded long before it broke. */
+function traceSample(lab: Lab, store: PacketStore, client: string, sample: ProbeSample): readonly RequestHop[] {
+  if (isHeld(sample)) return [];
+  const macs = lab.nodes.flatMap((node) => (node.name === client ? getNodeMacs(node) : []));
+  const frames = store.packetsSince(sample.at, sample.at + TRACE_WINDOW_US);
+  const request = frames.filter(isRequestFrame).find((p) => p.srcPort === sample.port && macs.includes(p.srcMac));
+  const adverts: readonly Packet[] = store.packetsSince(sample.at - packetHistoryUs(lab), sample.at - 1, 'control');
+  return request ? traceRequest(lab, [...adverts, ...frames], request) : [];
+}
+
+function describeOutcome(client: string, sample: ProbeSample, hops: readonly RequestHop[]): string {
+  const last = hops.at(-1);
+  if (isHeld(sample)) return 'A connection that was held open broke.';
+  if (!last) return 'The capture has no frame of this request.';
+  if (!last.isReply) return `The request got no further than ${last.to}.`;
+  if (last.to !== client) return `The reply got no further than ${last.to}.`;
+  return last.frame.kind === 'tcp' ? `The SYN-ACK was sent to ${client}.` : `The reply was sent to ${client}.`;
+}
+
+/** Returns undefined if the check did not measure the outage of a fault. */
+function toOutage(
+  { key, result: { subject, verdict, metrics } }: KeyedResult,
+  { entries, timeUs }: ResultContext,
+  rows: readonly SampleRow[],
+  toMs: (timeUs: number) => number,
+): OutageViewModel | undefined {
+  const { outageMs, budgetMs, toleranceMs = 0 } = metrics ?? {};
+  if (outageMs === undefined) return undefined;
+  const change = entries.filter((entry) => entry.kind === 'fault').findLast((fault) => fault.timeUs <= timeUs);
+  if (!change) return undefined;
+  const [service = '', client] = subject.split(', ');
+  const row = rows.find((r) => r.service === service && r.client === (client ?? r.client));
+  // An outage ends with the first response after the last loss.
+  const requests = row?.samples.filter(({ kind, end }) => kind === 'new' && end <= timeUs) ?? [];
+  const lastLost = requests.findLastIndex(({ ok }) => !ok);
+  const recovery = outageMs > 0 && lastLost >= 0 ? requests[lastLost + 1] : undefined;
+  return {
+    check: key,
+    change: change.text,
+    subject,
+    service,
+    ...(client !== undefined && { client }),
+    verdict,
+    outageMs,
+    ...(budgetMs !== undefined && { budgetMs }),
+    toleranceMs,
+    ...(recovery && { startMs: toMs(recovery.at) - outageMs }),
+  };
+}

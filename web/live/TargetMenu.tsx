@@ -1,0 +1,69 @@
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { type FaultTarget, isFaultOn } from '../components/moment.ts';
+import type { PageActions } from './page-props.ts';
+
+export interface TargetMenuProps {
+  readonly lab: string;
+  readonly target: FaultTarget;
+  readonly isRunning: boolean;
+  /** All faults that can be injected into the lab. */
+  readonly faults: readonly string[];
+  readonly active: readonly string[];
+  readonly page: PageActions;
+  readonly onLogs: () => void;
+  readonly onClose: () => void;
+}
+
+/** The faults of the selected node or link, and a node's shell and log. It takes the focus, and returns it on Escape. */
+export function TargetMenu({ lab, target, isRunning, faults, active, page, onLogs, onClose }: TargetMenuProps) {
+  const { node, segment } = target;
+  const heading = useRef<HTMLHeadingElement>(null);
+  const opener = useRef<Element | null>(null);
+  useLayoutEffect(() => {
+    opener.current = document.activeElement;
+    heading.current?.focus();
+  }, [target]);
+  const close = () => {
+    (opener.current as HTMLElement | null)?.focus();
+    onClose();
+  };
+  return (
+    <section class="target-menu" aria-labelledby="target-title" onKeyDown={({ key }) => key === 'Escape' && close()}>
+      <div class="head-row">
+        <h2 id="target-title" ref={heading} tabIndex={-1}>
+          {segment === undefined ? node : `${node} on ${segment}`}
+        </h2>
+        <span class="buttons">
+          {segment === undefined && (
+            <>
+              <button type="button" class="button" disabled={!isRunning} onClick={() => page.openShell(node)}>
+                Shell<span class="visually-hidden"> in {node}</span>
+              </button>
+              <button type="button" class="button" onClick={onLogs}>
+                Logs<span class="visually-hidden"> of {node}</span>
+              </button>
+            </>
+          )}
+          <button type="button" class="button" aria-label="Close the menu" onClick={close}>
+            ×
+          </button>
+        </span>
+      </div>
+      <div class="buttons fault-buttons">
+        {faults
+          .filter((fault) => isFaultOn(fault, target))
+          .map((fault) => (
+            <button
+              key={fault}
+              type="button"
+              class="button"
+              aria-pressed={active.includes(fault)}
+              onClick={() => page.send({ type: active.includes(fault) ? 'heal' : 'fault', lab, fault })}
+            >
+              {fault}
+            </button>
+          ))}
+      </div>
+    </section>
+  );
+}
