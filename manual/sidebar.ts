@@ -13,6 +13,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'load',
     'virtual-time',
     'explore',
+    'report',
     'live',
     'ci',
     'many-machines',
