@@ -247,8 +247,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await page.getByRole('option', { name: 'driver' }).click();
     await page.keyboard.type('i');
     await page.getByRole('option', { name: 'ipvs' }).click();
-    // A validation result that changes the line's marks replaces the element under the pointer, and CodeMirror then drops
-    // the pending hover.
+    // Validation redraws the line, so it must have finished before the pointer rests on it.
     await page.getByText('valid', { exact: true }).waitFor();
     await page.locator('.cm-lintRange-error').first().waitFor({ state: 'detached' });
     await page.locator('.cm-line', { hasText: 'driver: ipvs' }).getByText('driver').hover();
