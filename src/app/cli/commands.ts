@@ -80,11 +80,6 @@ export const commandsByTask: Readonly<Record<string, readonly (CommandEntry | Co
       load: async () => (await import('./commands/ui.ts')).uiCommand,
     },
     {
-      name: 'watch',
-      summary: 'Monitor a running lab in the terminal (prints one line per change when piped)',
-      load: async () => (await import('./commands/ui.ts')).watchCommand,
-    },
-    {
       name: 'logs',
       summary: 'Show node logs',
       load: async () => (await import('./commands/logs.ts')).logsCommand,

@@ -330,7 +330,6 @@ function explainLostReply(incident: Incident, hop: RequestHop, balancer: string 
   const isDetour = isDirect && lab.nodes.some((node) => node.name === from && findSubnetLink(node, frame.dst));
   if ((kind === 'director' || kind === 'switch') && to !== fault?.node && !isDetour) {
     const isMartian = kind === 'director' && frame.src === service?.vip;
-    const detours = incident.findSuspects([from], 'route').filter(() => !isDirect && kind === 'switch');
     return [
       ...detours,
       ...explainRouter(incident, hop),

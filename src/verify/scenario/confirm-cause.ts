@@ -113,7 +113,8 @@ export function addExperiment(experiments: Experiment[], recording: Recording, f
 /** Returns a correction for each router that a node could use for the destination of a suspected route. */
 function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
   const { node, destination } = suspect;
-  if (!destination) return [];
+  // Another route on a router could lead around the mistake.
+  if (!destination || getNode(lab, node).kind === 'switch') return [];
   const routers = lab.nodes.filter(({ name, kind }) => name !== node && (kind === 'director' || kind === 'switch'));
   const gateways = [
     ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)),
@@ -190,8 +191,11 @@ async function runExperiment(testbed: Testbed, experiment: Experiment, hasTime: 
   const groups = groupByCorrection(await findCurrentDifferences(testbed, experiment));
   let needed = groups[0] && (await tryCorrections(groups)) ? await minimize(groups, tryCorrections) : undefined;
   // One correction can break what another repairs.
-  for (const group of [...groups, ...groupByCorrection(experiment.alternatives)])
-    if (!needed && (await tryCorrections([group]))) needed = [group];
+  for (const group of groups) if (!needed && (await tryCorrections([group]))) needed = [group];
+  for (const description of new Set(experiment.alternatives.map(({ correction }) => correction?.description))) {
+    const routes = groupByCorrection(experiment.alternatives.filter((s) => s.correction?.description === description));
+    if (!needed && (await tryCorrections(routes))) needed = await minimize(routes, tryCorrections);
+  }
   // Without time to finish, `needed` may still hold innocent settings. The lab may also have recovered by itself.
   if (!needed || !hasTime() || (await failingTrial())) return undefined;
   const outcome = await withCorrections(testbed, needed.flat(), failingTrial);
@@ -223,7 +227,7 @@ async function findCurrentDifferences(testbed: Testbed, { differences }: Experim
 function groupByCorrection(suspects: readonly Suspect[]): readonly (readonly Suspect[])[] {
   const groups = new Map<string, Suspect[]>();
   for (const suspect of suspects) {
-    const key = `${suspect.correction?.description} ${suspect.destination ?? suspect.text}`;
+    const key = `${suspect.correction?.description} ${suspect.text}`;
     groups.set(key, [...(groups.get(key) ?? []).filter(({ node }) => node !== suspect.node), suspect]);
   }
   return [...groups.values()];

@@ -8,7 +8,7 @@ import { UiHub } from '../../live/hub.ts';
 import { LabFiles } from '../../live/lab-files.ts';
 import { startUiServer } from '../../live/server.ts';
 import { openSecretUrl } from '../browser.ts';
-import { countFlag, defineCommand, negatedFlag, requiredArgument, variadicArgument } from '../define-command.ts';
+import { countFlag, defineCommand, negatedFlag, variadicArgument } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
 export const uiCommand = defineCommand({
@@ -24,14 +24,6 @@ export const uiCommand = defineCommand({
   ],
   examples: ['lab ui', 'lab ui ./mine', 'lab ui --port 8080 --no-open'],
   run: ({ labs }, options) => runUi(labs, options),
-});
-
-export const watchCommand = defineCommand({
-  arguments: { lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab') },
-  flags: { probe: negatedFlag('--no-probe', 'Do not send probe requests to the service') },
-  notes: ['Runs until Ctrl-C, even if the lab is removed or the engine is unreachable.'],
-  examples: ['lab watch fnat-keepalived', 'lab watch fnat-keepalived --no-probe'],
-  run: async ({ lab }, options) => (await import('./watch.ts')).runWatch(lab, options),
 });
 
 interface UiOptions {
