@@ -6,6 +6,7 @@ export const USUAL_FIXES = {
   mtu: 'Use the same MTU on every node of the segment.',
   address: 'Add the address. In DR and TUN mode, every real server needs the VIP on lo or on its tunnel device.',
   prefix: 'Give the address the prefix of its subnet, or /32 for a VIP on lo.',
+  'stray-address': 'Remove the address, or move it to a subnet that the cluster does not use.',
   'duplicate-address': 'Remove the address, so that only one node or network stack responds to it.',
   'dpvs-network': 'Correct the address or route with dpip, or the LIP with ipvsadm.',
   route: 'Add or correct the route. In NAT and Full-NAT mode, replies must return through the active director.',

@@ -179,6 +179,15 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
         ];
     }
   }
+  // The subnet of a stray address, such as that of a Docker bridge, attracts packets for others.
+  const known = [...expected.map(({ address }) => address), ...vips, ...lab.nodes.flatMap(listStatic)];
+  for (const row of node.driver ? [] : listAddresses(snapshot))
+    if (row.prefix < 32 && !row.address.includes(':') && !row.address.startsWith('127.') && !known.includes(row.address))
+      yield [
+        'stray-address',
+        `${row.device} has the address ${row.address}/${row.prefix}, which is not in the lab file`,
+        correct(`${row.address} removed`, remove(row), add(row), row.address),
+      ];
   for (const [, address = '', device, mac = ''] of snapshot.output.neighbours.matchAll(
     /^(\S+) dev (\S+) lladdr (\S+)/gm,
   )) {
@@ -312,8 +321,10 @@ function* inspectSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapsho
       yield ['ecmp-hash', `${name} is ${value}`, { scope: `IPv${family}` }];
   }
   const isUnset = (key: string) => ![...values].some(([name, value]) => name.endsWith(key) && Number(value) > 0);
+  const acceptLocal = (value: number) => `sysctl -qw net.ipv4.conf.all.accept_local=${value}`;
+  const details = node.driver && correct('accept_local=1', acceptLocal(1), acceptLocal(0), 'accept_local');
   if (isUnset('accept_local'))
-    yield ['accept-local', 'accept_local is 0, so replies from its own VIP are dropped as martians', { scope: 'IPv4' }];
+    yield ['accept-local', 'accept_local is 0, so replies from its own VIP are dropped as martians', { scope: 'IPv4', ...details }];
 }
 
 function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {

@@ -118,10 +118,23 @@ export function traceFailedRequest(incident: Incident): Symptom | undefined {
       ),
       ...(balancer ? explainForwardingMethod(incident, balancer) : []),
       ...incident.findSuspects([last.from], 'neighbour'),
+      ...(balancer ? explainBypass(incident, hops) : []),
       ...(strayReply ? explainStrayReply(incident, strayReply) : []),
       ...(last.isReply ? explainLostReply(incident, last, balancer) : explainLostRequest(incident, last, balancer)),
     ],
   };
+}
+
+/** Finds a real server that sends its reply to a router, although the director must translate it and is next to it. */
+function explainBypass(incident: Incident, hops: readonly RequestHop[]): readonly Suspect[] {
+  const { lab, service, directors } = incident;
+  const [first, ...others] = hops.filter(({ isReply }) => isReply);
+  if (!first || !service || modes[service.mode].forwardingPath.replySender === 'real-server') return [];
+  const isAdjacent = directors.some((name) => findSubnetLink(getNode(lab, name), first.frame.src));
+  if (!isAdjacent || [first, ...others].some(({ to }) => directors.includes(to))) return [];
+  const servers = [...new Set([first.from, ...listServerNodes(incident)])];
+  const getRoute = (node: string) => incident.findBadRoutes([node], first.frame.dst, () => true)[0];
+  return servers.flatMap((node) => (getRoute(node)?.text === getRoute(first.from)?.text && getRoute(node)) || []);
 }
 
 /** Explains a reply that reached another director than its request did. That director cannot translate it. */
@@ -331,7 +344,6 @@ function explainLostReply(incident: Incident, hop: RequestHop, balancer: string 
   if ((kind === 'director' || kind === 'switch') && to !== fault?.node && !isDetour) {
     const isMartian = kind === 'director' && frame.src === service?.vip;
     return [
-      ...detours,
       ...explainRouter(incident, hop),
       ...(isMartian ? incident.findSuspects([to], 'accept-local') : []),
     ];
