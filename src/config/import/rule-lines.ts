@@ -11,7 +11,7 @@ const SUDO = /^sudo\s+(?:-\S+\s+)*/;
 /** The rows of `ipvsadm -Ln`: a service with its scheduler and flags, and a real server with its method and weight. */
 const SERVICE = /^(TCP|UDP|SCTP|FWM)\s+(\S+)(\s+IPv6)?\s+([a-z]+)\b(.*)$/;
 const SERVER = /^->\s+(\S+)\s+([A-Z]\w+)\s+(\d+)\s/;
-const OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
+const LINE_OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
 
 /**
  * Converts text to ipvsadm commands by stripping prompts, expanding variables and loops and translating `ipvsadm -Ln`
@@ -23,7 +23,7 @@ export function normalizeRuleLines(text: string): readonly ScriptLine[] {
     if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
     const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
     if (protocol !== undefined) {
-      service = `${OPTIONS[protocol]} ${endpoint}${ipv6 ? ' -6' : ''}`;
+      service = `${LINE_OPTIONS[protocol]} ${endpoint}${ipv6 ? ' -6' : ''}`;
       return [{ line, text: `-A ${service} -s ${scheduler}${toServiceOptions(flags)}` }];
     }
     const [, address, method, weight] = SERVER.exec(`${command} `) ?? [];

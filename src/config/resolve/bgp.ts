@@ -28,7 +28,7 @@ export function resolveBgp(
 ): BgpDomain {
   const path = ['bgp', name];
   validateDomainReferences(resolver, raw, services, path);
-  reportDomainConflicts(resolver, name, raw, path);
+  reportBgpConflicts(resolver, name, raw, path);
   const holdTimeMs = durationToMs(raw.hold ?? '180s');
   const keepaliveMs =
     raw.keepalive === undefined ? Math.max(1000, 1000 * Math.floor(holdTimeMs / 3000)) : durationToMs(raw.keepalive);
@@ -69,7 +69,7 @@ export function resolveBgp(
 }
 
 /** Reports conflicts with earlier domains: a shared segment in the same address family, or different AS numbers. */
-function reportDomainConflicts(resolver: Resolver, name: string, raw: RawBgp, path: YamlPath): void {
+function reportBgpConflicts(resolver: Resolver, name: string, raw: RawBgp, path: YamlPath): void {
   const others = getEarlierDomains(resolver.raw.bgp, name);
   reportSharedSegments(resolver, raw, others, path);
   for (const [other, { as, peer }] of others)

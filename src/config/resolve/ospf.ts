@@ -31,7 +31,7 @@ export function resolveOspf(
 ): OspfDomain {
   const path = ['ospf', name];
   validateDomainReferences(resolver, raw, services, path);
-  reportDomainConflicts(resolver, name, raw, path);
+  reportOspfConflicts(resolver, name, raw, path);
   const helloIntervalMs = durationToMs(raw.hello ?? '10s');
   const deadIntervalMs = durationToMs(raw.dead ?? '40s');
   if (deadIntervalMs < 2 * helloIntervalMs)
@@ -59,7 +59,7 @@ export function resolveOspf(
 }
 
 /** Reports conflicts with earlier domains: a shared segment or a different throttle. */
-function reportDomainConflicts(resolver: Resolver, name: string, raw: RawOspf, path: YamlPath): void {
+function reportOspfConflicts(resolver: Resolver, name: string, raw: RawOspf, path: YamlPath): void {
   const others = getEarlierDomains(resolver.raw.ospf, name);
   reportSharedSegments(resolver, raw, others, path);
   const first = others.find(([, o]) => isIpv6Domain(resolver, o) === isIpv6Domain(resolver, raw));

@@ -6,7 +6,7 @@ import type { YamlPath } from '../source.ts';
 import type { StepResolveContext } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = z
+const arpStepSchema = z
   .strictObject(
     {
       address: addressSchema('The address to resolve'),
@@ -17,10 +17,10 @@ const shape = z
   )
   .meta({ description: 'Sends one ARP request for an address and counts the captured replies' });
 
-function resolve(
+function resolveArpStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof arpStepSchema>,
   path: YamlPath,
 ): Step | undefined {
   resolver.resolveNodeName(context.nodes, raw.from, undefined, [...path, 'from']);
@@ -32,4 +32,4 @@ function resolve(
   return { kind: 'arp', address: raw.address, from: raw.from, replies: raw.replies };
 }
 
-export const arpStepDefinition = { shape, resolve };
+export const arpStepDefinition = { shape: arpStepSchema, resolve: resolveArpStep };

@@ -5,16 +5,16 @@ import { expectationSchema, resolveExpectation } from './expectation.ts';
 import type { StepResolveContext } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = expectationSchema;
+const checkStepSchema = expectationSchema;
 
-function resolve(
+function resolveCheckStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof checkStepSchema>,
   path: YamlPath,
 ): Step | undefined {
   const expect = resolveExpectation(resolver, context, raw, path);
   return expect && { kind: 'check', expect };
 }
 
-export const checkStepDefinition = { shape, resolve };
+export const checkStepDefinition = { shape: checkStepSchema, resolve: resolveCheckStep };

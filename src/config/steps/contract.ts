@@ -5,11 +5,11 @@ import type { YamlPath } from '../source.ts';
 import { type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = serviceNameSchema(
+const contractStepSchema = serviceNameSchema(
   'Uses packet captures to verify that a service or SNAT rule forwards traffic as its mode requires, or that a VRRP instance has one master',
 );
 
-function resolve(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
+function resolveContractStep(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
   if (context.snat.some((s) => s.name === name) || resolver.isInvalidEntry(`snat.${name}`))
     return { kind: 'snat', rule: name };
   const isService = listServices(context).some((s) => s.name === name);
@@ -21,4 +21,4 @@ function resolve(resolver: StepResolver, context: StepResolveContext, name: stri
   return isService ? { kind: 'contract', service: name } : undefined;
 }
 
-export const contractStepDefinition = { shape, resolve };
+export const contractStepDefinition = { shape: contractStepSchema, resolve: resolveContractStep };

@@ -6,7 +6,7 @@ import { faultStepDefinition } from './fault.ts';
 import { type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = z
+const cutStepSchema = z
   .strictObject(
     {
       service: serviceNameSchema('The service that `expect` applies to'),
@@ -24,10 +24,10 @@ const shape = z
       'Shorthand for the fault `cut:NODE@SEGMENT`, with `outage: until-healed` if the service becomes unreachable',
   });
 
-function resolve(
+function resolveCutStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof cutStepSchema>,
   path: YamlPath,
 ): Step | undefined {
   const node = resolver.resolveNodeName(context.nodes, raw.node, undefined, [...path, 'node']);
@@ -41,4 +41,4 @@ function resolve(
   return faultStepDefinition.resolve(resolver, context, { inject, service: raw.service, outage }, path);
 }
 
-export const cutStepDefinition = { shape, resolve };
+export const cutStepDefinition = { shape: cutStepSchema, resolve: resolveCutStep };

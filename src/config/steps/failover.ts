@@ -7,7 +7,7 @@ import { faultStepDefinition } from './fault.ts';
 import { resolveAnyServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = z
+const failoverStepSchema = z
   .strictObject(
     {
       service: serviceNameSchema('The service whose VIP moves'),
@@ -21,10 +21,10 @@ const shape = z
   });
 
 /** A failover is a fault that kills the master. */
-function resolve(
+function resolveFailoverStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof failoverStepSchema>,
   path: YamlPath,
 ): Step | undefined {
   const { service, kill, to } = raw;
@@ -65,4 +65,4 @@ function resolve(
   return faultStepDefinition.resolve(resolver, context, { inject: `kill:${kill}`, service }, path);
 }
 
-export const failoverStepDefinition = { shape, resolve };
+export const failoverStepDefinition = { shape: failoverStepSchema, resolve: resolveFailoverStep };

@@ -117,7 +117,7 @@ export const faultOptionsSchema = z.strictObject({
 
 type RawOptions = z.infer<typeof faultOptionsSchema>;
 
-const shape = z
+const faultStepSchema = z
   .union([faultSchema, faultOptionsSchema], {
     error: 'expected a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }',
   })
@@ -126,10 +126,10 @@ const shape = z
       'Injects a fault, checks its effect on every client and service, and heals it. Specify a fault, or `{ inject, ... }`',
   });
 
-function resolve(
+function resolveFaultStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof faultStepSchema>,
   path: YamlPath,
 ): FaultStep | undefined {
   const options: RawOptions = typeof raw === 'string' ? { inject: raw } : raw;
@@ -226,4 +226,4 @@ function resolveLimits({ outage, flow }: Pick<RawOptions, 'outage' | 'flow'>): D
   return { ...limits, outage: Object.fromEntries(Object.entries(outage).map(([name, text]) => [name, parse(text)])) };
 }
 
-export const faultStepDefinition = { shape, resolve };
+export const faultStepDefinition = { shape: faultStepSchema, resolve: resolveFaultStep };

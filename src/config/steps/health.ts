@@ -10,7 +10,7 @@ import { faultStepDefinition } from './fault.ts';
 import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = z
+const healthStepSchema = z
   .strictObject(
     {
       service: serviceNameSchema('The service'),
@@ -23,10 +23,10 @@ const shape = z
       "Shorthand for a fault that stops a real server's application. The health check must remove the server within the time that its timers allow, then add it again",
   });
 
-function resolve(
+function resolveHealthStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof healthStepSchema>,
   path: YamlPath,
 ): Step | undefined {
   const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
@@ -67,4 +67,4 @@ function resolve(
   return undefined;
 }
 
-export const healthStepDefinition = { shape, resolve };
+export const healthStepDefinition = { shape: healthStepSchema, resolve: resolveHealthStep };

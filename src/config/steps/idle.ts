@@ -9,7 +9,7 @@ import type { StepResolveContext } from './step-definition.ts';
 import { resolveSelection, selectionKeys, WAIT_RANGE } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = z
+const idleStepSchema = z
   .strictObject(
     {
       ...selectionKeys,
@@ -20,10 +20,10 @@ const shape = z
   )
   .meta({ description: 'Opens connections, leaves them idle without TCP keepalives, and then uses them again' });
 
-function resolve(
+function resolveIdleStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof idleStepSchema>,
   path: YamlPath,
 ): Step {
   const { selection, selected } = resolveSelection(resolver, context, raw, path);
@@ -36,4 +36,4 @@ function resolve(
   return { kind: 'idle', ...selection, durationMs: durationToMs(raw.for), flow: raw.flow ?? 'survives' };
 }
 
-export const idleStepDefinition = { shape, resolve };
+export const idleStepDefinition = { shape: idleStepSchema, resolve: resolveIdleStep };

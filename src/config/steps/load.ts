@@ -50,7 +50,7 @@ export function resolveLoad(
   return load;
 }
 
-const shape = z
+const loadStepSchema = z
   .union(
     [
       serviceNameSchema('The service'),
@@ -72,10 +72,10 @@ const shape = z
       'Sends HTTP load to a service with wrk, checks that no request fails, and reports the rate and latency',
   });
 
-function resolve(
+function resolveLoadStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof loadStepSchema>,
   path: YamlPath,
 ): Step | undefined {
   const options = typeof raw === 'string' ? { service: raw } : raw;
@@ -87,4 +87,4 @@ function resolve(
   return { kind: 'load', ...selection, load, durationMs };
 }
 
-export const loadStepDefinition = { shape, resolve };
+export const loadStepDefinition = { shape: loadStepSchema, resolve: resolveLoadStep };

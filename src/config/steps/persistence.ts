@@ -6,11 +6,11 @@ import type { YamlPath } from '../source.ts';
 import { resolveServiceName, type StepResolveContext, serviceNameSchema } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = serviceNameSchema(
+const persistenceStepSchema = serviceNameSchema(
   'Checks that a client stays with its real server for the persistence time, and moves afterwards',
 );
 
-function resolve(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
+function resolvePersistenceStep(resolver: StepResolver, context: StepResolveContext, name: string, path: YamlPath): Step | undefined {
   const service = resolveServiceName(resolver, context, name, path);
   if (service && !service.persistence) resolver.reportError(path, `service "${name}" has no persistence`);
   const isRoundRobin = service && ['rr', 'wrr'].includes(service.scheduler);
@@ -43,4 +43,4 @@ function resolve(resolver: StepResolver, context: StepResolveContext, name: stri
   return service && { kind: 'persistence', service: name };
 }
 
-export const persistenceStepDefinition = { shape, resolve };
+export const persistenceStepDefinition = { shape: persistenceStepSchema, resolve: resolvePersistenceStep };

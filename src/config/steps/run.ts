@@ -5,17 +5,17 @@ import { resolveExpectation, runCommandSchema } from './expectation.ts';
 import type { StepResolveContext } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = runCommandSchema;
+const runStepSchema = runCommandSchema;
 
 /** A `run` step is shorthand for a `check` step with a `run` expectation. */
-function resolve(
+function resolveRunStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  raw: z.infer<typeof shape>,
+  raw: z.infer<typeof runStepSchema>,
   path: YamlPath,
 ): Step | undefined {
   const expect = resolveExpectation(resolver, context, { run: raw }, path.slice(0, -1));
   return expect && { kind: 'check', expect };
 }
 
-export const runStepDefinition = { shape, resolve };
+export const runStepDefinition = { shape: runStepSchema, resolve: resolveRunStep };

@@ -8,7 +8,7 @@ import { faultOptionsSchema, faultStepDefinition } from './fault.ts';
 import type { StepResolveContext } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
 
-const shape = z
+const upgradeStepSchema = z
   .strictObject(
     {
       node: nodeNameSchema('The director'),
@@ -31,10 +31,10 @@ const shape = z
   });
 
 /** An upgrade is a fault that stops keepalived, and is healed with another version. */
-function resolve(
+function resolveUpgradeStep(
   resolver: StepResolver,
   context: StepResolveContext,
-  { node, keepalived, ...options }: z.infer<typeof shape>,
+  { node, keepalived, ...options }: z.infer<typeof upgradeStepSchema>,
   path: YamlPath,
 ): Step | undefined {
   const director = resolver.resolveNodeName(context.nodes, node, 'director', [...path, 'node']);
@@ -51,4 +51,4 @@ function resolve(
   return step && upgrade !== undefined ? { ...step, upgrade } : undefined;
 }
 
-export const upgradeStepDefinition = { shape, resolve };
+export const upgradeStepDefinition = { shape: upgradeStepSchema, resolve: resolveUpgradeStep };

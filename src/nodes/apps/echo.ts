@@ -1,6 +1,6 @@
 import { type AppDefinition, buildBuiltInServerConfig } from './app.ts';
 
-const PROGRAM = 'answer';
+const ECHO_PROGRAM = 'answer';
 /** Maximum number of ports on one node (images/node/src/udp-server/udp-server.c). */
 const MAX_PORTS = 64;
 
@@ -8,7 +8,7 @@ const MAX_PORTS = 64;
 export const echoApp: AppDefinition & { readonly program: string } = {
   transports: ['udp'],
   portKind: 'udp',
-  program: PROGRAM,
+  program: ECHO_PROGRAM,
   buildConfig: (node, ports) =>
     buildBuiltInServerConfig(echoApp, ['answer', node.name, ...ports.map(({ port }) => String(port))], ports),
   portLimits: [{ max: MAX_PORTS, portKinds: ['udp'], label: 'UDP' }],

@@ -3,13 +3,13 @@ import { scriptCommand } from '../../core/util/shell.ts';
 import { EMPTY_NODE_CONFIG } from '../base/node-config.ts';
 import { type AppDefinition, getListenCondition } from './app.ts';
 
-const PROGRAM = 'mariadbd';
+const MYSQL_PROGRAM = 'mariadbd';
 
 /** A MariaDB server that identifies itself as @@report_host; its account is `lab`, without a password. */
 export const mysqlApp: AppDefinition = {
   transports: ['tcp'],
   portKind: 'mysql',
-  program: PROGRAM,
+  program: MYSQL_PROGRAM,
   image: (parent) => ({ name: 'mariadb', parent, labels: { [LABEL.software]: '/lab/versions' } }),
   buildConfig(node, [first]) {
     const port = first?.port ?? 0;
@@ -19,7 +19,7 @@ export const mysqlApp: AppDefinition = {
       // Faults need KILL to signal processes that have dropped root.
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID'],
       programs: {
-        [PROGRAM]: {
+        [MYSQL_PROGRAM]: {
           command: ['mariadbd', '--defaults-file=/etc/mysql/lab.cnf', `--port=${port}`, `--report-host=${node.name}`],
           ready: [getListenCondition(mysqlApp, port)],
           after: [],

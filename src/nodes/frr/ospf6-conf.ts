@@ -13,7 +13,7 @@ import {
 import { REFERENCE_BANDWIDTH_MBPS, redistributeKernelRoutes, renderStandbyCosts } from './ospf-conf.ts';
 import { getRouterId } from './router-id.ts';
 
-const ROUTER_BLOCK = 'router ospf6';
+const OSPF6_ROUTER_BLOCK = 'router ospf6';
 
 /**
  * Renders ospf6d.conf (OSPFv3, RFC 5340) with per-interface timers. Interfaces that hold VIPs join the area as passive.
@@ -48,18 +48,18 @@ export function renderOspf6Conf(
       ' ipv6 ospf6 passive',
     ]),
     ...renderStandbyCosts(announcements, 'ipv6 ospf6'),
-    ROUTER_BLOCK,
+    OSPF6_ROUTER_BLOCK,
     ` ospf6 router-id ${getRouterId(lab, node)}`,
     ' log-adjacency-changes',
     ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
     ' timers lsa min-arrival 0',
     ...(throttleMs >= 5000 ? [] : [` timers throttle spf 0 ${throttleMs} ${throttleMs}`]),
-    ...announcements.filter((a) => a.parentBlocks[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
+    ...announcements.filter((a) => a.parentBlocks[0] === OSPF6_ROUTER_BLOCK).map((a) => ` ${a.line}`),
   ].join('\n')}\n`;
 }
 
 /** The highest cost of a link (ospf6d of FRR). */
-const MAX_COST = 'ipv6 ospf6 cost 65535';
+const OSPF6_MAX_COST = 'ipv6 ospf6 cost 65535';
 
 /** Returns the announcements for a domain's IPv6 VIPs. OSPFv3 is enabled per interface and announces its addresses. */
 export function getOspf6Announcements(
@@ -69,7 +69,7 @@ export function getOspf6Announcements(
   source: AnnouncementSource,
 ): readonly VipAnnouncement[] {
   const cost = getStandbyMetric(domain, node);
-  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK, cost)];
+  if (source === 'routes') return [redistributeKernelRoutes(OSPF6_ROUTER_BLOCK, cost)];
   const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);
   return getDomainVips(lab, domain)
     .map((vip) => findSubnetLink(node, vip)?.name ?? 'lo')
@@ -78,7 +78,7 @@ export function getOspf6Announcements(
     .map((block) => ({
       parentBlocks: [block],
       line: `ipv6 ospf6 area ${domain.area}`,
-      drainCommands: [block, MAX_COST],
-      restoreCommands: [block, cost > 0 ? `ipv6 ospf6 cost ${cost}` : `no ${MAX_COST}`],
+      drainCommands: [block, OSPF6_MAX_COST],
+      restoreCommands: [block, cost > 0 ? `ipv6 ospf6 cost ${cost}` : `no ${OSPF6_MAX_COST}`],
     }));
 }
