@@ -1,6 +1,6 @@
 # The 142 items of the DPVS release checklist (test/release/checklist.md in its repository), with lvslab's IDs and DPVS's priorities.
 # A scenario step claims an item with `covers: fnat-tcp-4to4`. `open` explains why no lab covers an item.
-# test/support/checklist.ts generates docs/dpvs-checklist.md from this file and the labs.
+# test/support/checklist.ts generates docs/generated/dpvs-checklist.md from this file and the labs.
 Devices:
   bond-0: { priority: 1, description: 'bond, mode 0' }
   bond-4: { priority: 1, description: 'bond, mode 4 (LACP)' }

@@ -42,7 +42,9 @@ export function collectManual(): Manual {
   const assets = new Map<string, string | Buffer>();
   const missingFiles: string[] = [];
   const markdownFiles = ['.', 'docs'].flatMap((folder) =>
-    readdirSync(folder).flatMap((file) => (file.endsWith('.md') ? join(folder, file) : [])),
+    readdirSync(folder, { recursive: folder === 'docs', encoding: 'utf8' }).flatMap((file) =>
+      file.endsWith('.md') ? join(folder, file) : [],
+    ),
   );
   const files = new Set([...markdownFiles, ...[...catalogue.keys()].map((name) => `labs/${name}/README.md`)]);
 
@@ -93,7 +95,7 @@ export function getTitle(pages: Manual['pages'], name: string): string {
 function getPageName(path: string): string {
   if (path === 'README.md') return 'index';
   if (/^labs\/[^/]+\/README\.md$/.test(path)) return `lab-${basename(dirname(path))}`;
-  if (/^(docs\/)?[^/]+\.md$/.test(path)) return basename(path, '.md').toLowerCase();
+  if (/^(docs\/.+|[^/]+)\.md$/.test(path)) return basename(path, '.md').toLowerCase();
   return `file-${path.replaceAll(/\W+/g, '-')}`;
 }
 

@@ -1,6 +1,6 @@
 import { buildMeasurementStep } from '../src/app/library/measurement.ts';
-import type { FaultKind } from '../src/core/model/fault.ts';
 import type { Lab } from '../src/core/model/lab.ts';
+import type { FaultKind } from '../src/core/model/step.ts';
 import { listStepFaults } from '../src/core/model/step.ts';
 import { FAULT_KINDS, faultDefinitions } from '../src/nodes/faults/definitions.ts';
 import type { FaultDefinition } from '../src/nodes/faults/fault.ts';

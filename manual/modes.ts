@@ -1,6 +1,5 @@
 import type { LabTemplate } from '../src/config/template.ts';
-import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../src/report/graph/walkthrough.ts';
-import { renderWalkthrough } from '../src/report/graph/walkthrough-text.ts';
+import { buildServiceWalkthroughs, buildSnatWalkthrough, renderWalkthrough } from '../src/report/graph/walkthrough.ts';
 import { createTemplateLab, filterCatalogue, renderLabLinks } from './labs.ts';
 import { joinBlocks, renderCode } from './markdown.ts';
 

@@ -1,54 +1,28 @@
 import { readdirSync } from 'node:fs';
 import { basename } from 'node:path';
 
-const HOW_TO_GUIDES = 'How-to guides';
-
 /** Page names in navigation order. A page is a file in docs/ or the root folder, or is generated. */
-const SECTIONS: Readonly<Record<string, readonly string[]>> = {
-  Tutorial: ['index', 'tutorial'],
-  [HOW_TO_GUIDES]: [
-    'writing',
-    'import',
-    'edit',
-    'load',
-    'virtual-time',
-    'explore',
-    'report',
-    'live',
-    'ci',
-    'many-machines',
-    'library',
-    'kernels',
-    'dpvs',
-    'images',
-  ],
-  Reference: [
-    'commands',
-    'lab-file',
-    'labs',
-    'faults',
-    'checks',
-    'schedulers',
-    'lint',
-    'api',
-    'known-behaviour',
-    'where',
-    'engines',
-    'dpvs-checklist',
-  ],
-  Explanation: ['modes', 'full-nat', 'verdicts', 'diagnosis', 'measured', 'flakes', 'mutants', 'security', 'peers'],
-  Project: ['contributing', 'architecture', 'decisions', 'changelog'],
-};
+const SECTIONS: readonly { title: string; folder?: string; names: readonly string[] }[] = [
+  { title: 'Tutorial', names: ['index', 'tutorial'] },
+  {
+    title: 'How-to guides',
+    folder: 'docs/guides',
+    names: ['import', 'writing', 'edit', 'report', 'live', 'load', 'virtual-time', 'explore', 'ci'],
+  },
+  {
+    title: 'Reference',
+    folder: 'docs/reference',
+    names: ['commands', 'lab-file', 'labs', 'faults', 'checks', 'schedulers', 'lint', 'api', 'dpvs-checklist'],
+  },
+  { title: 'Explanation', folder: 'docs/explanation', names: ['modes', 'full-nat', 'verdicts', 'diagnosis'] },
+  { title: 'Project', names: ['contributing', 'architecture', 'decisions', 'security', 'changelog'] },
+];
 
-/** Returns the sections of the sidebar. Files in docs/ that no section lists are how-to guides. */
+/** Returns the sections of the sidebar. The pages of a section's folder that are not listed come last in it. */
 export function listSections(): readonly { title: string; names: readonly string[] }[] {
-  const listed = Object.values(SECTIONS).flat();
-  const unlisted = readdirSync('docs')
-    .filter((file) => file.endsWith('.md'))
-    .map((file) => basename(file, '.md'))
-    .filter((name) => !listed.includes(name));
-  return Object.entries(SECTIONS).map(([title, names]) => ({
-    title,
-    names: title === HOW_TO_GUIDES ? [...names, ...unlisted] : names,
-  }));
+  const listed = SECTIONS.flatMap(({ names }) => names);
+  return SECTIONS.map(({ title, folder, names }) => {
+    const pages = folder ? readdirSync(folder).map((file) => basename(file, '.md')) : [];
+    return { title, names: [...names, ...pages.filter((name) => !listed.includes(name))] };
+  });
 }

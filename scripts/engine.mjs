@@ -79,7 +79,7 @@ async function install(report, packages, optionalPackages = []) {
 
 /**
  * Adds crun as an extra runtime if the engine has no configuration yet, because it starts containers with less overhead
- * (docs/decisions.md).
+ * (docs/explanation/decisions.md).
  */
 async function registerCrun() {
   if (existsSync(DAEMON_CONFIG) || !(await hasCommand('crun'))) return;
@@ -89,7 +89,7 @@ async function registerCrun() {
 
 /**
  * Without systemd, Docker puts all containers in one cgroup, which gets as much CPU time as a single process beside it.
- * At the root, the CPU weight of a lab under test also counts against the engine, `lab` and other work (docs/flakes.md).
+ * At the root, the CPU weight of a lab under test also counts against the engine, `lab` and other work (docs/explanation/reliability.md).
  */
 function getDaemonFlags() {
   // dockerd refuses an option that is also in its configuration.

@@ -21,7 +21,7 @@ async function captureReport(page) {
     await page.locator('.step-head').last().click();
     await page.getByRole('button', { name: 'Show all' }).click();
     await page.evaluate('scrollTo(0, 0)');
-    await page.screenshot({ path: 'docs/report-failover.png' });
+    await page.screenshot({ path: 'docs/screenshots/report-failover.png' });
   } finally {
     rmSync(folder, { recursive: true });
   }
@@ -41,7 +41,7 @@ async function captureLiveView(page) {
     await page.getByRole('button', { name: 'kill:lb1', exact: true }).click();
     await page.getByText('is getting responses again').waitFor();
     await page.waitForTimeout(3000);
-    await page.screenshot({ path: 'docs/ui.png' });
+    await page.screenshot({ path: 'docs/screenshots/ui.png' });
   } finally {
     ui.kill('SIGINT');
     runLab('down', LAB);

@@ -1,6 +1,6 @@
 import stringWidth from 'fast-string-width';
 import { escapeToSingleLine } from '../core/text/escape.ts';
-import { pluralize } from '../core/text/pluralize.ts';
+import { pluralize } from '../core/text/format.ts';
 import type { Redactor } from '../core/text/secrets.ts';
 
 /** A span on one line of a file. Line and column are 1-based, and the length is in characters. */

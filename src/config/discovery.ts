@@ -1,6 +1,6 @@
 import { readdirSync, type Stats, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { PACKAGE_ROOT } from '../core/util/package-root.ts';
+import { PACKAGE_ROOT } from '../core/util/folders.ts';
 
 /** The catalogue that comes with lvslab. */
 export const BUNDLED_LABS_FOLDER = join(PACKAGE_ROOT, 'labs');

@@ -1,9 +1,8 @@
 import type { z } from 'zod';
 import { didYouMean } from '../core/text/suggest.ts';
 import type { DiagnosticCollector } from './diagnostic.ts';
-import { labFileSchema, NODE_KEYS } from './schema/lab.ts';
-import type { RawLab } from './schema/raw-service.ts';
-import { splitServices } from './schema/raw-service.ts';
+import type { RawLab } from './schema/lab.ts';
+import { labFileSchema, NODE_KEYS, splitServices } from './schema/lab.ts';
 import type { LabSource, YamlPath } from './source.ts';
 
 type Issue = z.core.$ZodIssue;

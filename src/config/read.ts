@@ -4,18 +4,17 @@ import { basename, dirname, join, relative, resolve as resolvePath } from 'node:
 import { Failure } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { getStateFolder } from '../core/util/folders.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
-import { getStateFolder } from '../core/util/state-folder.ts';
 import { deriveLab, derivesFromFiles } from './derive/derive.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import { BUNDLED_LABS_FOLDER, getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
-import { IMPORT_LIMITS } from './keepalived/limits.ts';
-import { LAB_FILE_LIMITS } from './limits.ts';
+import { IMPORT_LIMITS } from './keepalived/files.ts';
 import { type LabOverrides, resolveLab } from './resolve/lab.ts';
 import type { ReferencedFileReader } from './resolve/resolver.ts';
 import { formatFileSize, locateCustomBuild, readFileSafely } from './safe-read.ts';
-import { type LabSource, parseLabSource } from './source.ts';
+import { LAB_FILE_LIMITS, type LabSource, parseLabSource } from './source.ts';
 
 /** Returns whether an argument is a path rather than a lab name. */
 export function isLabPath(argument: string): boolean {

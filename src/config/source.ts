@@ -1,5 +1,6 @@
 import {
   type Alias,
+  CST,
   type Document,
   isAlias,
   isCollection,
@@ -8,20 +9,225 @@ import {
   isPair,
   isScalar,
   isSeq,
+  Lexer,
   LineCounter,
   type Node,
   type Pair,
+  Parser,
   parseDocument,
   visit,
+  type YAMLError,
 } from 'yaml';
 import { fail, ok, type Result } from '../core/errors/result.ts';
-import { Redactor } from '../core/text/secrets.ts';
+import { PASSWORD_KEYWORD, Redactor } from '../core/text/secrets.ts';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLocation } from './diagnostic.ts';
-import { describeExceededLimit, findLimitViolation, LAB_FILE_LIMITS, type LimitViolation } from './limits.ts';
 import { formatFileSize } from './safe-read.ts';
-import { findSourceSecrets, type SourceSecrets } from './source-secrets.ts';
-import { getSyntaxErrors } from './syntax.ts';
-import { findKeysBeforeError, findUnparsedPaths, getItemStart } from './unparsed-paths.ts';
+
+/** A YAML syntax error, with a message that avoids YAML jargon. */
+export interface YamlSyntaxError {
+  readonly start: number;
+  readonly end: number;
+  readonly message: string;
+}
+
+/** Friendlier replacements for parser messages, by error code. */
+const MESSAGES_BY_CODE: Readonly<Record<string, string>> = {
+  DUPLICATE_KEY: 'duplicate key; remove one of them',
+  TAB_AS_INDENT: 'a tab is used for indentation; YAML needs spaces',
+  TAG_RESOLVE_FAILED: 'YAML tags are not supported; remove the part that begins with "!"',
+  BAD_DIRECTIVE: 'YAML directives are not supported; remove this line',
+  MULTILINE_IMPLICIT_KEY: 'expected a key and a value separated by a colon and a space: `kind: realserver`',
+  MULTIPLE_DOCS: 'a second YAML document starts here; a lab file must contain only one',
+  BLOCK_IN_FLOW: 'invalid YAML: separate entries in { } or [ ] with commas, and quote any value that contains ": "',
+};
+
+/** Replacements for error codes that cover several problems, matched by the parser's message. */
+const MESSAGES_BY_PATTERN: readonly (readonly [RegExp, string])[] = [
+  [/^Nested mappings/, 'invalid YAML: a value that contains ": " must be quoted'],
+  [/^A block sequence/, 'invalid YAML: list items and keys are mixed at the same level; indent the list below its key'],
+  [/^All mapping items/, 'invalid YAML: this line is indented differently from its sibling keys'],
+  [/^Unexpected flow-map-end/, 'invalid YAML: unmatched }'],
+  [/^Unexpected flow-seq-end/, 'invalid YAML: unmatched ]'],
+];
+
+/**
+ * Finds the offset of an unclosed brace, bracket or quote. The parser reports only where it expected the closing one.
+ */
+function findUnclosedDelimiter(document: Document, text: string, { message, pos }: YAMLError): number | undefined {
+  const quote = /^Missing closing (["'])/.exec(message)?.[1];
+  const closing = /end with an? ([}\]])$/.exec(message)?.[1];
+  let openingOffset: number | undefined;
+  visit(document, {
+    Node: (_key, node) => {
+      const [start, end] = node.range ?? [0, 0];
+      if (start >= pos[0]) return;
+      if (quote ? isScalar(node) && text[start] === quote : text[start] === (closing === '}' ? '{' : '['))
+        if (quote || text[end - 1] !== closing) openingOffset = start;
+    },
+  });
+  return quote || closing ? openingOffset : undefined;
+}
+
+function translateError(document: Document, text: string, error: YAMLError): YamlSyntaxError {
+  const openingOffset = findUnclosedDelimiter(document, text, error);
+  if (openingOffset !== undefined)
+    return {
+      start: openingOffset,
+      end: openingOffset + 1,
+      message: `invalid YAML: this ${text[openingOffset]} is not closed`,
+    };
+  const message =
+    MESSAGES_BY_CODE[error.code] ??
+    MESSAGES_BY_PATTERN.find(([pattern]) => pattern.test(error.message))?.[1] ??
+    `invalid YAML: ${error.message.charAt(0).toLowerCase()}${error.message.slice(1)}`;
+  return { start: error.pos[0], end: Math.max(error.pos[1], error.pos[0] + 1), message };
+}
+
+/**
+ * Returns a document's syntax errors, without the follow-on errors that the parser reports on the same line or after an
+ * unmatched closing bracket.
+ */
+function getSyntaxErrors(document: Document, text: string): readonly YamlSyntaxError[] {
+  // The parser only warns about unknown tags and directives, then ignores them.
+  const errors: readonly YAMLError[] = [...document.errors, ...document.warnings];
+  const firstUnexpected = errors.find((e) => e.code === 'UNEXPECTED_TOKEN');
+  const getLineStart = (e: YAMLError) => text.lastIndexOf('\n', e.pos[0] - 1);
+  const isFollowUp = (e: YAMLError) =>
+    (firstUnexpected !== undefined && e.code === 'UNEXPECTED_TOKEN' && e !== firstUnexpected) ||
+    (/^(MULTILINE_IMPLICIT_KEY|MISSING_CHAR)$/.test(e.code) &&
+      errors.some((o) => /^BLOCK_/.test(o.code) && getLineStart(o) === getLineStart(e)));
+  return errors.filter((e) => !isFollowUp(e)).map((e) => translateError(document, text, e));
+}
+
+/** Returns the offset at which an item of a mapping or list begins: at its key, or at itself. */
+function getItemStart(item: unknown): number {
+  const node = isPair(item) ? item.key : item;
+  return (isNode(node) && node.range?.[0]) || 0;
+}
+
+/**
+ * Returns a collection's items with their keys or indexes, starting at the last item that begins before `offset`. The
+ * parser reports an unterminated item at the start of the next one.
+ */
+function getItemsFrom(node: unknown, offset: number): readonly (readonly [string, unknown])[] {
+  if (!isMap(node) && !isSeq(node)) return [];
+  const items: readonly unknown[] = node.items;
+  const first = Math.max(
+    0,
+    items.findLastIndex((item) => getItemStart(item) < offset),
+  );
+  return items
+    .slice(first)
+    .map((item, i) =>
+      isPair(item)
+        ? [isScalar(item.key) ? String(item.key.value) : '', item.value]
+        : ([String(first + i), item] as const),
+    );
+}
+
+/** Returns the paths affected by a syntax error: from the entry that contains it to the end of its section. */
+function findUnparsedPaths(contents: unknown, offset: number): readonly string[] {
+  const [[section, entries] = ['', undefined]] = getItemsFrom(contents, offset);
+  return [`${section}.`, ...getItemsFrom(entries, offset).map(([entry]) => `${section}.${entry}`)];
+}
+
+/** Returns the keys that precede a syntax error within the same entry. */
+function findKeysBeforeError(contents: unknown, offset: number): readonly string[] {
+  const [[section, entries] = ['', undefined]] = getItemsFrom(contents, offset);
+  const [[entry, parts] = ['', undefined]] = getItemsFrom(entries, offset);
+  const all = getItemsFrom(parts, 0);
+  return all.slice(0, all.length - getItemsFrom(parts, offset).length).map(([key]) => `${section}.${entry}.${key}`);
+}
+
+/** Size limits for a lab file, as listed in docs/guides/writing.md. A 300-node lab uses about a tenth of each. */
+export const LAB_FILE_LIMITS = {
+  /** File size. */
+  bytes: 1024 * 1024,
+  /** YAML tokens: values, colons, brackets, the spaces between them, comments, line ends. */
+  tokens: 60_000,
+  /** Depth of nested mappings and lists. */
+  depth: 32,
+  /** Keys of one mapping, or items of one list. */
+  entries: 1000,
+  /** Aliases (`*name`). */
+  aliases: 1000,
+  /** Keys and values. Aliased values count once per use. */
+  values: 20_000,
+} as const;
+
+/** An exceeded limit, and the offset at which a file exceeds it. */
+interface LimitViolation {
+  readonly offset: number;
+  readonly message: string;
+}
+
+/** Returns the message for an exceeded limit. */
+function describeExceededLimit(unit: string, max: number): string {
+  return `the lab file exceeds the limit of ${max.toLocaleString('en')} ${unit}`;
+}
+
+/**
+ * Scans YAML token by token and stops at the first exceeded limit. No document is built, so the token limit bounds the
+ * running time.
+ */
+export function findLimitViolation(text: string): LimitViolation | undefined {
+  const parser = new Parser();
+  let tokens = 0;
+  let aliases = 0;
+  for (const token of new Lexer().lex(text)) {
+    const offset = parser.offset;
+    tokens++;
+    if (CST.tokenType(token) === 'alias') aliases++;
+    for (const _ of parser.next(token));
+    // This runs for every token, so avoid allocations.
+    let depth = 0;
+    let entries = 0;
+    for (const collection of parser.stack) {
+      if (!('items' in collection)) continue;
+      depth++;
+      if (collection.items.length > entries) entries = collection.items.length;
+    }
+    if (tokens > LAB_FILE_LIMITS.tokens)
+      return { offset, message: describeExceededLimit('YAML tokens', LAB_FILE_LIMITS.tokens) };
+    if (aliases > LAB_FILE_LIMITS.aliases)
+      return { offset, message: describeExceededLimit('aliases', LAB_FILE_LIMITS.aliases) };
+    if (depth > LAB_FILE_LIMITS.depth)
+      return { offset, message: describeExceededLimit('levels of nested mappings and lists', LAB_FILE_LIMITS.depth) };
+    if (entries > LAB_FILE_LIMITS.entries)
+      return { offset, message: describeExceededLimit('entries in one mapping or list', LAB_FILE_LIMITS.entries) };
+  }
+  return undefined;
+}
+
+const PASSWORD_KEY = new RegExp(`^(?:auth_)?${PASSWORD_KEYWORD.source}$`, 'i');
+
+/** The secrets of a lab file. */
+interface SourceSecrets {
+  readonly redactor: Redactor;
+  /** The file's lines with the value of every password key masked, in whichever YAML style it is written. */
+  readonly maskedLines: readonly string[];
+}
+
+/** Finds the secrets in a lab file, which need not be valid. */
+function findSourceSecrets(text: string, document: Document): SourceSecrets {
+  const redactor = new Redactor().scan([text]);
+  const characters = text.split('');
+  visit(document, {
+    Pair: (_, { key, value }, ancestors) => {
+      // A key at the depth of `nodes.NAME` or `services.NAME` is a name, not a setting.
+      const isEntryName = ancestors.length === 4;
+      if (isEntryName || !isScalar(key) || !PASSWORD_KEY.test(String(key.value))) return;
+      const node = isAlias(value) ? value.resolve(document) : value;
+      if (!isNode(node) || !node.range) return;
+      if (isScalar(node) && node.value !== null) redactor.addSecret(String(node.value).trim());
+      // An unescaped quote ends the YAML value early, but what follows it is still part of the password.
+      let end = node.range[1];
+      if (/["']/.test(text.charAt(end - 1))) while (/[^\s,}\]]/.test(text.charAt(end))) end++;
+      for (let i = node.range[0]; i < end; i++) if (/[^\s"']/.test(text.charAt(i))) characters[i] = '*';
+    },
+  });
+  return { redactor, maskedLines: characters.join('').split(/\r?\n/) };
+}
 
 /** The keys and indexes from the document root to a value. */
 export type YamlPath = readonly (string | number)[];

@@ -2,7 +2,7 @@ import { join, relative } from 'node:path';
 import { DEFAULT_MODE, type DriverName, MODES } from '../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway } from '../core/modes/index.ts';
 import type { ModeDefinition } from '../core/modes/mode.ts';
-import { PACKAGE_ROOT } from '../core/util/package-root.ts';
+import { PACKAGE_ROOT } from '../core/util/folders.ts';
 
 /** The modes that `lab init` offers. */
 export const TEMPLATE_MODES = [...MODES, 'snat'] as const;

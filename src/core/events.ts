@@ -1,4 +1,4 @@
-import type { LoadSecond } from './model/load.ts';
+import type { LoadSecond } from './model/step.ts';
 
 /** A progress event. The output layer renders events as text, and reports store them unchanged. */
 export type Event =

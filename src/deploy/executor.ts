@@ -10,8 +10,8 @@ import {
 } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
 import { raceWithAbort } from '../runtime/engine/streams.ts';
+import type { AbortableRunner } from './changes.ts';
 import { ChangeTracker, UNDO_TIMEOUT_MS } from './changes.ts';
-import type { AbortableRunner } from './command-runner.ts';
 import type { RunningLab } from './lab-state.ts';
 
 export { ObservationError };

@@ -1,21 +1,20 @@
 import { Failure } from '../core/errors/failure.ts';
 import type { EventSink } from '../core/events.ts';
+import { getFabricPortName } from '../core/model/dpvs.ts';
 import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
-import { getFabricPortName } from '../core/model/port-name.ts';
-import { pluralize } from '../core/text/pluralize.ts';
-import { findUnknownPackage } from '../nodes/images/packages.ts';
+import { pluralize } from '../core/text/format.ts';
+import { findUnknownPackage } from '../nodes/images/images.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
 import { getFabricId } from '../runtime/engine/labels.ts';
 import { ensureImages } from '../runtime/images/ensure-images.ts';
-import { formatUpCommand } from './diagnose.ts';
 import { ConcurrentCreationError, PlanRunner } from './execute.ts';
 import { chooseKernels, getLabImages } from './kernels/choose-kernels.ts';
 import { acquireLabLock, type LockedLabState } from './lab-lock.ts';
 import type { LabDeployment, RunningLab } from './lab-state.ts';
-import { inspectDeployment, requireRunningLab } from './observe.ts';
+import { formatUpCommand, inspectDeployment, requireRunningLab } from './observe.ts';
 import { type DeploymentPlan, diffLabs, getStartedNodes, planRemoval, reconcile } from './reconcile.ts';
 
 export interface DeployOptions {

@@ -1,7 +1,6 @@
-import type { ContainerRequirements } from '../core/model/container.ts';
 import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
-import type { LabNode } from '../core/model/node.ts';
+import type { ContainerRequirements, LabNode } from '../core/model/node.ts';
 import { getDriver } from '../nodes/drivers/index.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { buildNodeConfig } from '../nodes/provision/build-node-config.ts';

@@ -1,10 +1,9 @@
 import type { EventSink } from '../core/events.ts';
-import { KERNEL_PROGRAM } from '../core/model/fault.ts';
 import type { OptionalKernelFeature } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { Step } from '../core/model/step.ts';
-import { getExpectations, listStepFaults } from '../core/model/step.ts';
+import { getExpectations, KERNEL_PROGRAM, listStepFaults } from '../core/model/step.ts';
 import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';

@@ -1,3 +1,4 @@
+import type { Report } from '../verify/results/history.ts';
 import {
   findRunHistory,
   findUntestedFailure,
@@ -5,7 +6,6 @@ import {
   groupVerdictsByCheck,
 } from '../verify/results/history.ts';
 import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
-import type { Report } from '../verify/results/report-types.ts';
 
 /** A path relative to the repository, and a 1-based line. */
 export interface AnnotationLocation {

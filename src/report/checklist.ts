@@ -4,8 +4,8 @@ import { parse } from 'yaml';
 import * as z from 'zod';
 import type { CheckResult } from '../core/events.ts';
 import type { Lab } from '../core/model/lab.ts';
-import { PACKAGE_ROOT } from '../core/util/package-root.ts';
-import type { Report } from '../verify/results/report-types.ts';
+import { PACKAGE_ROOT } from '../core/util/folders.ts';
+import type { Report } from '../verify/results/history.ts';
 import { declareStepChecks } from '../verify/steps/plan.ts';
 
 const CHECKLIST_FOLDER = join(PACKAGE_ROOT, 'checklist');

@@ -1,10 +1,10 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { Failure } from '../core/errors/failure.ts';
+import { EXIT_CODES, Failure } from '../core/errors/failure.ts';
 import { countResults } from '../core/events.ts';
-import type { Report } from '../verify/results/report-types.ts';
-import type { Trial } from '../verify/results/trial.ts';
+import { getWorstRunVerdict, type Report } from '../verify/results/history.ts';
+import type { Trial } from '../verify/results/statistics.ts';
 
 /** How many folder levels to search for reports. */
 export const MAX_REPORT_DEPTH = 4;
@@ -171,4 +171,16 @@ export function readTrials(folder: string): readonly Trial[] | undefined {
   const parsed = trialsSchema.safeParse(readJson(path));
   if (parsed.success) return parsed.data;
   throw new Failure('no-report', { path, reason: 'not in the format written by `lab explore`' });
+}
+
+/**
+ * Returns 1 if a check failed or a lab failed to start, 130 if interrupted, 3 if a run ended early or a check was
+ * inconclusive or every lab was skipped, 2 if there was nothing to test, and 0 otherwise.
+ */
+export function getReportsExitCode(reports: readonly Report[]): number {
+  const verdict = getWorstRunVerdict(reports);
+  if (verdict === 'passed') return EXIT_CODES.ok;
+  if (verdict === 'untested') return EXIT_CODES.usage;
+  if (verdict === 'failed' || reports.some((r) => r.errorKind === 'failed')) return EXIT_CODES.failed;
+  return reports.some((r) => r.interrupted) ? EXIT_CODES.interrupted : EXIT_CODES.environment;
 }

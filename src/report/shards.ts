@@ -1,3 +1,11 @@
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import * as z from 'zod';
+import { Failure } from '../core/errors/failure.ts';
+import { ensureFolder, prepareOutputPath } from '../core/util/safe-files.ts';
+import type { Report } from '../verify/results/history.ts';
+import { readReports } from './read.ts';
+
 /** One of several parts of a set of labs. */
 export interface Shard {
   /** From 1 to `of`. */
@@ -37,4 +45,73 @@ export function splitIntoShards(
 
 function median(values: readonly number[]): number | undefined {
   return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)];
+}
+
+/** Records which shard a report folder belongs to. */
+const SHARD_FILE = 'shard.json';
+
+const manifestSchema = z.object({
+  shard: z.object({ index: z.int().min(1), of: z.int().min(1) }),
+  labs: z.array(z.string()).readonly(),
+  all: z.array(z.string()).readonly(),
+});
+
+/** A shard, the names of its labs, and the names of the labs in all shards. */
+export type ShardManifest = z.infer<typeof manifestSchema>;
+
+/** Creates the folder if needed. */
+export function writeShardManifest(folder: string, manifest: ShardManifest): void {
+  ensureFolder(folder);
+  writeFileSync(prepareOutputPath(join(folder, SHARD_FILE)), `${JSON.stringify(manifest, null, 2)}\n`);
+}
+
+/**
+ * Returns undefined if the report is not from a shard.
+ * @throws Failure if the file is invalid.
+ */
+export function readShardManifest(folder: string): ShardManifest | undefined {
+  const path = join(folder, SHARD_FILE);
+  if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return undefined;
+  try {
+    return manifestSchema.parse(JSON.parse(readFileSync(path, 'utf8')));
+  } catch {
+    throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --shard`' });
+  }
+}
+
+/** Maps lab names to seconds. Found in merged reports and in labs/. */
+export const DURATIONS_FILE = 'durations.json';
+
+const durationsSchema = z.record(z.string(), z.number().nonnegative());
+
+/** Returns the duration of each lab's longest run. */
+export function getLabDurationsMs(reports: readonly Report[]): ReadonlyMap<string, number> {
+  const durations = new Map<string, number>();
+  for (const { lab, ms } of reports) durations.set(lab, Math.max(ms, durations.get(lab) ?? 0));
+  return durations;
+}
+
+/** Formats a durations.json, sorted by lab to keep diffs small. */
+export function formatDurations(durations: ReadonlyMap<string, number>): string {
+  const rows = [...durations].sort(([a], [b]) => (a < b ? -1 : 1));
+  return `${JSON.stringify(Object.fromEntries(rows.map(([lab, ms]) => [lab, Number((ms / 1000).toFixed(1))])), null, 2)}\n`;
+}
+
+/**
+ * Reads each lab's duration in milliseconds from a durations.json or a report folder.
+ * @throws Failure if the path is neither.
+ */
+export function readDurations(path: string): ReadonlyMap<string, number> {
+  const stat = statSync(path, { throwIfNoEntry: false });
+  if (!stat?.isFile()) return getLabDurationsMs(readReports(path));
+  let value: unknown;
+  try {
+    value = JSON.parse(readFileSync(path, 'utf8'));
+  } catch (error) {
+    throw new Failure('no-durations', { path, reason: (error as Error).message });
+  }
+  const parsed = durationsSchema.safeParse(value);
+  if (!parsed.success)
+    throw new Failure('no-durations', { path, reason: 'expected an object that maps lab names to seconds' });
+  return new Map(Object.entries(parsed.data).map(([lab, seconds]) => [lab, seconds * 1000]));
 }

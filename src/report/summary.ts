@@ -1,17 +1,20 @@
+import { dirname, join } from 'node:path';
 import { sumCounts } from '../core/events.ts';
 import { formatMs } from '../core/net/duration.ts';
 import { escapeToSingleLine } from '../core/text/escape.ts';
-import { pluralize } from '../core/text/pluralize.ts';
+import { pluralize } from '../core/text/format.ts';
+import { getDerivedModes, listRegularFiles, prepareOutputPath, writeRestricted } from '../core/util/safe-files.ts';
 import {
   describeRunHistory,
   findRunHistory,
   getWorstRunVerdict,
   groupReportsByLab,
+  type Report,
 } from '../verify/results/history.ts';
 import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
-import type { Report } from '../verify/results/report-types.ts';
-import { formatCaveats } from './terminal/caveats.ts';
+import { findResultsFiles } from './read.ts';
 import { listOtherCounts, summarizeRunErrors } from './terminal/format.ts';
+import { formatCaveats } from './terminal/verdict.ts';
 
 /** GitHub limits a step summary to 1 MiB. */
 const MAX_LINE_LENGTH = 400;
@@ -83,4 +86,12 @@ function formatFailures(report: Report): readonly string[] {
 /** Escapes line breaks and every character that is special in Markdown or HTML. */
 function escapeMarkdown(text: string): string {
   return escapeToSingleLine(text).replaceAll(/[!-+\-/:-@[-`{-~]/g, (c) => `&#${c.charCodeAt(0)};`);
+}
+
+/** Writes a file that summarizes the reports in a folder, and returns its path. It is private if any of their files is. */
+export function writeSummaryFile(folder: string, name: string, content: string): string {
+  const path = prepareOutputPath(join(folder, name));
+  const sources = findResultsFiles(folder).flatMap((results) => listRegularFiles(dirname(results)));
+  writeRestricted(path, content, getDerivedModes(sources, folder).file);
+  return path;
 }

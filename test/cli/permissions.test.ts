@@ -2,7 +2,7 @@ import { chmodSync, cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { mergeReportFolders, writeMergedFolder } from '../../src/report/merge-folders.ts';
+import { mergeReportFolders, writeMergedFolder } from '../../src/report/merge.ts';
 import { writeHtml } from '../../src/report/page/write.ts';
 import { runLabOk } from '../support/cli.ts';
 

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { parse, stringify } from 'yaml';
-import type { Report } from '../../src/verify/results/report-types.ts';
+import type { Report } from '../../src/verify/results/history.ts';
 
 export interface CliResult {
   readonly code: number | null;

@@ -1,9 +1,8 @@
 /** Predicts the phases of fault steps, and runs their waits and checks on a simulated clock. Times are in milliseconds. */
 import { expect } from 'vitest';
-import type { Fault } from '../../src/core/model/fault.ts';
 import type { Lab } from '../../src/core/model/lab.ts';
 import { getDirectors, requireDefined } from '../../src/core/model/lookup.ts';
-import type { FaultStep } from '../../src/core/model/step.ts';
+import type { Fault, FaultStep } from '../../src/core/model/step.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
 import { parseFault } from '../../src/nodes/faults/parse.ts';
 import type { Action } from '../../src/verify/actions/action.ts';

@@ -1,5 +1,4 @@
-import type { RecordingEntry } from '../../src/verify/recording/entries.ts';
-import type { ProbeSample } from '../../src/verify/recording/probe-sample.ts';
+import type { ProbeSample, RecordingEntry } from '../../src/verify/recording/entries.ts';
 import { labFromYaml } from './lab-fixtures.ts';
 import { tableEntry } from './recording.ts';
 

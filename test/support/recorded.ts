@@ -13,7 +13,7 @@ import { findRunFolders } from '../../src/report/replay.ts';
 import { RECORDING_FILE, type RecordingEntry } from '../../src/verify/recording/entries.ts';
 import { packetHistoryUs } from '../../src/verify/recording/recording.ts';
 import { loadSavedRun, readReportData, type SavedRun } from '../../src/verify/recording/saved-run.ts';
-import { SAVED_LAB_FILE } from '../../src/verify/results/saved-lab.ts';
+import { SAVED_LAB_FILE } from '../../src/verify/results/evidence.ts';
 import { replayRun } from '../../src/verify/scenario/replay.ts';
 
 export const RECORDINGS_FOLDER = 'test/recorded';

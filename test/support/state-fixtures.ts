@@ -1,5 +1,5 @@
 /** A lab with one director and two real servers, and states of its table and health checkers. */
-import type { ServiceTable, TableRealServer, TableService } from '../../src/nodes/drivers/service-table.ts';
+import type { ServiceTable, TableRealServer, TableService } from '../../src/nodes/drivers/table-entry.ts';
 import type { CheckerStatus } from '../../src/nodes/keepalived/checker-dump.ts';
 import { labFromYaml } from './lab-fixtures.ts';
 

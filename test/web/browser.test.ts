@@ -11,8 +11,7 @@ import { type Browser, chromium } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildReportTemplate } from '../../scripts/page.mjs';
 import { requireDefined } from '../../src/core/model/lookup.ts';
-import { buildPageData } from '../../src/report/page/build-page-data.ts';
-import { renderPageHtml } from '../../src/report/page/html.ts';
+import { buildPageData, renderPageHtml } from '../../src/report/page/write.ts';
 
 const BROWSER_NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 const candidatePaths = (process.env['PATH'] ?? '')

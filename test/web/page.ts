@@ -1,7 +1,7 @@
 import { JSDOM, VirtualConsole } from 'jsdom';
 import { buildReportTemplate } from '../../scripts/page.mjs';
 import type { PageData } from '../../src/report/page/data.ts';
-import { renderPageHtml } from '../../src/report/page/html.ts';
+import { renderPageHtml } from '../../src/report/page/write.ts';
 
 const htmlTemplate = await buildReportTemplate();
 /** How long to wait for the first render. */

@@ -2,8 +2,8 @@
 import axe from 'axe-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { escapeUnprintable, mapStrings } from '../../src/core/text/escape.ts';
-import { buildPageData } from '../../src/report/page/build-page-data.ts';
 import type { PageData } from '../../src/report/page/data.ts';
+import { buildPageData } from '../../src/report/page/write.ts';
 import { type JsdomPage, open as opened } from './page.ts';
 
 const data = buildPageData('test/report', '2026-11-30T12:00:00.000Z', { maxFileBytes: 64 * 1024, maxSamples: 80_000 });

@@ -1,5 +1,5 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { LOAD_DISCLAIMER } from '../../src/core/model/load.ts';
+import { LOAD_DISCLAIMER } from '../../src/core/model/step.ts';
 import type { OutageViewModel, Period, ProbeLine, Timeline } from '../../src/report/page/data.ts';
 import { formatCountWithNoun, formatTime } from './format.ts';
 import { describeMoment } from './moment.ts';

@@ -1,5 +1,4 @@
-import type { PageMessage } from '../../src/app/live/messages.ts';
-import type { ShellRequest, UiRequest } from '../../src/app/live/requests.ts';
+import type { PageMessage, ShellRequest, UiRequest } from '../../src/app/live/messages.ts';
 
 /** A request before the connection assigns its ID. Shell requests use the shell ID instead. */
 type OutgoingRequest =

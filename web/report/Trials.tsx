@@ -1,5 +1,5 @@
 import type { LabPage } from '../../src/report/page/data.ts';
-import { describeImpact, type Trial } from '../../src/verify/results/trial.ts';
+import { describeImpact, type Trial } from '../../src/verify/results/statistics.ts';
 import { Scroll } from '../components/Scroll.tsx';
 import { VerdictMark } from '../components/VerdictMark.tsx';
 import { toFragment } from './route.ts';

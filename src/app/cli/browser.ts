@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { EXIT_CODES } from '../../core/errors/failure.ts';
-import { PRIVATE_MODES } from '../../core/util/permissions.ts';
+import { PRIVATE_MODES } from '../../core/util/safe-files.ts';
 import { isTerminal, print } from '../../report/terminal/print.ts';
 
 /** Opens a URL in the browser. Errors are ignored because callers also print the URL. */

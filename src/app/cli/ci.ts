@@ -6,8 +6,8 @@ import { Failure } from '../../core/errors/failure.ts';
 import { type AnnotationLocation, buildGithubAnnotations } from '../../report/annotations.ts';
 import { formatMarkdownSummary } from '../../report/summary.ts';
 import { print } from '../../report/terminal/print.ts';
-import type { Report } from '../../verify/results/report-types.ts';
-import { findStepLines } from '../../verify/scenario/step-lines.ts';
+import type { Report } from '../../verify/results/history.ts';
+import { findStepLines } from '../../verify/scenario/select-steps.ts';
 import { loadLab } from '../library/load-lab.ts';
 
 /** Reports checks that did not pass as GitHub Actions annotations. */

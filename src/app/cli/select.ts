@@ -1,16 +1,14 @@
-import { statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { BUNDLED_LABS_FOLDER, listLabsInFolder } from '../../config/discovery.ts';
+import { BUNDLED_LABS_FOLDER, isFile, listLabsInFolder } from '../../config/discovery.ts';
 import { isBundledLabName } from '../../config/read.ts';
 import { Failure } from '../../core/errors/failure.ts';
-import { DURATIONS_FILE, readDurations } from '../../report/durations.ts';
-import { type LastRun, readLastRuns, toLastRuns } from '../../report/last-runs.ts';
 import { readReports } from '../../report/read.ts';
-import type { ShardManifest } from '../../report/shard-file.ts';
-import { type Shard, splitIntoShards } from '../../report/shards.ts';
+import { type LastRun, readLastRuns, toLastRuns } from '../../report/saved-reports.ts';
+import { DURATIONS_FILE, readDurations, type Shard, type ShardManifest, splitIntoShards } from '../../report/shards.ts';
 import { printError } from '../../report/terminal/print.ts';
 import { groupReportsByLab } from '../../verify/results/history.ts';
-import { grepLab } from '../../verify/scenario/grep.ts';
+import { grepLab } from '../../verify/scenario/select-steps.ts';
 import { type LabOptions, loadLab } from '../library/load-lab.ts';
 
 /** A lab to test: its command-line argument and overrides. */
@@ -108,4 +106,25 @@ export function loadLabDurations(path: string | undefined): ReadonlyMap<string, 
   if (path !== undefined) return readDurations(path);
   const defaultPath = join('labs', DURATIONS_FILE);
   return statSync(defaultPath, { throwIfNoEntry: false }) ? readDurations(defaultPath) : new Map();
+}
+
+/**
+ * Returns the argument that stands for the lab file in the working directory.
+ * @throws Failure if there is none.
+ */
+export function getCurrentLab(): string {
+  if (!isFile('lab.yaml')) throw new Failure('no-lab-specified', {});
+  return '.';
+}
+
+/**
+ * Returns the name of the lab in the working directory. The rest of its file need not be valid, so that a lab can be
+ * inspected and removed in the middle of an edit.
+ * @throws Failure if there is no lab file, or it has no name.
+ */
+export function getCurrentLabName(): string {
+  const text = readFileSync(join(getCurrentLab(), 'lab.yaml'), 'utf8');
+  const name = /^lab:[ \t]*["']?([a-z][a-z0-9-]*)["']?[ \t]*(#.*)?\r?$/m.exec(text)?.[1];
+  if (name === undefined) throw new Failure('no-lab-specified', {});
+  return name;
 }

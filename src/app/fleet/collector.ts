@@ -3,8 +3,8 @@ import { dirname, join } from 'node:path';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import type { StoredReport } from '../../report/merge.ts';
+import type { Report } from '../../verify/results/history.ts';
 import { formatJunit } from '../../verify/results/report.ts';
-import type { Report } from '../../verify/results/report-types.ts';
 import {
   type ReceivedTaskMessage,
   type TaskAttemptId,

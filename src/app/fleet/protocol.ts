@@ -3,7 +3,7 @@ import * as z from 'zod';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
 import { REPORT_SCHEMA } from '../../report/read.ts';
-import type { Report } from '../../verify/results/report-types.ts';
+import type { Report } from '../../verify/results/history.ts';
 
 /** A message that a task writes to stdout for the collector. */
 export type TaskMessage =

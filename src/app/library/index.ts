@@ -2,9 +2,9 @@
 
 export { Failure } from '../../core/errors/failure.ts';
 export type { CheckResult, Counts, Diagnosis, Event, Verdict, VirtualTime } from '../../core/events.ts';
-export type { Distribution } from '../../verify/results/distribution.ts';
+export type { Report, RunVerdict } from '../../verify/results/history.ts';
 export { getRunVerdict } from '../../verify/results/history.ts';
-export type { Report, RunVerdict } from '../../verify/results/report-types.ts';
+export type { Distribution } from '../../verify/results/statistics.ts';
 export { Lab } from './lab.ts';
 export type {
   Capture,

@@ -5,13 +5,12 @@ import { withContainers } from '../../config/containers.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import type { Event } from '../../core/events.ts';
 import type { Lab as LabModel } from '../../core/model/lab.ts';
-import { formatUpCommand } from '../../deploy/diagnose.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
+import { injectPersistentFault } from '../../deploy/faults/active.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
-import { injectPersistentFault } from '../../deploy/faults/persistent.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { takeDown } from '../../deploy/lifecycle.ts';
-import { requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
+import { formatUpCommand, requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
@@ -19,11 +18,10 @@ import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { discoverServices } from '../../verify/actions/discover-services.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
+import type { Report } from '../../verify/results/history.ts';
 import { findUntestedFailure } from '../../verify/results/history.ts';
-import type { Report } from '../../verify/results/report-types.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
-import { waitForCaptureStart } from './capture.ts';
-import { buildTcpdumpCommand } from './capture-command.ts';
+import { buildTcpdumpCommand, waitForCaptureStart } from './capture.ts';
 import { EventChannel } from './channel.ts';
 import { applyBuildOverrides, loadLab } from './load-lab.ts';
 import { buildMeasurementStep, summarizeMeasurement, validateMeasurement } from './measurement.ts';
@@ -38,8 +36,8 @@ import {
   type TestOptions,
   type UpOptions,
 } from './options.ts';
-import { reloadRunningLab } from './reload-lab.ts';
 import { startLab } from './start-lab.ts';
+import { reloadRunningLab } from './update-lab.ts';
 
 const DEFAULT_BOOT_TIMEOUT_MS = 60_000;
 
@@ -243,7 +241,7 @@ export class Lab implements AsyncDisposable {
 }
 
 /** Options that configure the `Lab` object rather than the deployment. */
-type HandleOptions = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'start' | 'onEvent'>;
+type HandleOptions = Pick<UpOptions, 'signal' | 'startTimeoutMs' | 'onEvent'>;
 
 interface LabContext {
   readonly engine: Engine;

@@ -7,7 +7,7 @@ import type { LabSource } from '../../config/source.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import type { DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { pluralize } from '../../core/text/pluralize.ts';
+import { pluralize } from '../../core/text/format.ts';
 import { requiredHugePagesMb } from '../../nodes/drivers/index.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
 import { hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';

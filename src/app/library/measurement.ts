@@ -5,9 +5,9 @@ import type { Service } from '../../core/model/service.ts';
 import { type FaultStep, MAX_FLOWS } from '../../core/model/step.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { describeSeries } from '../../verify/analysis/samples.ts';
-import type { OutageStatistics } from '../../verify/results/outage-statistics.ts';
-import { summarizeOutages } from '../../verify/results/outage-statistics.ts';
-import type { Report } from '../../verify/results/report-types.ts';
+import type { Report } from '../../verify/results/history.ts';
+import type { OutageStatistics } from '../../verify/results/statistics.ts';
+import { summarizeOutages } from '../../verify/results/statistics.ts';
 
 export interface MeasurementSpec {
   readonly fault: string;

@@ -1,8 +1,8 @@
 import type { Readable } from 'node:stream';
 import type { Event } from '../../core/events.ts';
 import type { ClockChoice, DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
-import type { Distribution } from '../../verify/results/distribution.ts';
-import type { Report } from '../../verify/results/report-types.ts';
+import type { Report } from '../../verify/results/history.ts';
+import type { Distribution } from '../../verify/results/statistics.ts';
 import type { LabOptions } from './load-lab.ts';
 
 /** Options for `Lab.up`. The defaults match the command line. */

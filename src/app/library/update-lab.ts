@@ -1,23 +1,97 @@
+import { existsSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { withContainers } from '../../config/containers.ts';
+import { withScriptObservation } from '../../config/derive/scenario.ts';
+import { listLabNames } from '../../config/discovery.ts';
+import { findLabFile } from '../../config/read.ts';
 import { Failure } from '../../core/errors/failure.ts';
+import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import { runsCustomCommand } from '../../core/model/step.ts';
+import { describeJournalEntry, type JournalEntry, readJournal } from '../../deploy/changes.ts';
 import { applyEdit } from '../../deploy/edit/apply-edit.ts';
 import { describeNodeEdit, type EditPlan, listNodes, planEdit } from '../../deploy/edit/plan-edit.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
-import { describeJournalEntry, type JournalEntry, readJournal } from '../../deploy/journal.ts';
-import { acquireLabLock, type LockedLabState } from '../../deploy/lab-lock.ts';
+import { acquireLabLock, acquireTestLock, type LockedLabState } from '../../deploy/lab-lock.ts';
 import type { LabDeployment, RunningLab } from '../../deploy/lab-state.ts';
 import { createTakenDownFailure, type DeployOptions, type LabUpResult, prepareLab } from '../../deploy/lifecycle.ts';
-import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
-import { acquireTestLock } from '../../deploy/test-lock.ts';
+import { formatUpCommand, inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
+import { diffLabs } from '../../deploy/reconcile.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { getFaultFiles } from '../../nodes/provision/files.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { prepareReloadConfirmation } from '../../verify/actions/confirm-reload.ts';
 import { observeScripts } from '../../verify/scripts/observe.ts';
-import type { LabOptions } from './load-lab.ts';
-import { noteMissingCapabilities, withAttachments } from './reload-lab.ts';
+import { type LabOptions, loadLab } from './load-lab.ts';
 import { startLab } from './start-lab.ts';
+
+interface ReloadOptions {
+  /** The name or path of the lab file. Defaults to the one that the lab was started with. */
+  readonly argument?: string | undefined;
+  readonly allowOutside?: boolean | undefined;
+}
+
+/**
+ * Reads the files of a running lab again, with the options that it was started with, and returns the lab to test.
+ * @throws Failure if the files are invalid, or differ from the running lab in more than the scenario.
+ */
+export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadOptions = {}): Lab {
+  const { name, origin } = running;
+  const argument = options.argument ?? findOriginalArgument(running);
+  if (argument === undefined) {
+    emit({ type: 'note', text: `cannot find the lab file of ${name}; testing the lab as it was started` });
+    return running;
+  }
+  const file = findLabFile(argument);
+  const allowOutside = options.allowOutside || (origin?.file === resolve(file) && origin.allowOutside);
+  const lab = withAttachments(loadLab(argument, { ...origin?.overrides, name, allowOutside }), running);
+
+  const changed = [...diffLabs(running, { ...lab, scenario: running.scenario }), ...diffFaultFiles(running, lab)];
+  if (changed.length > 0)
+    throw new Failure('stale-lab', { lab: name, file, changed, upCommand: formatUpCommand({ name, lab }) });
+  noteMissingCapabilities(running, lab, emit);
+  return lab;
+}
+
+/** Adds what a running lab has but its file does not: containers and labels from the library, and what its scripts need. */
+function withAttachments(loaded: Lab, { nodes, labels, scriptObservation }: Lab): Lab {
+  const lab =
+    scriptObservation && loaded.scripts && !loaded.scriptObservation
+      ? withScriptObservation(loaded, scriptObservation)
+      : loaded;
+  const attached = nodes.filter(({ name }) => lab.nodes.some((node) => node.name === name));
+  const containers = attached.flatMap((n) => (n.container && 'id' in n.container ? [[n.name, n.container.id]] : []));
+  return { ...withContainers(lab, Object.fromEntries(containers)), ...(labels && { labels }) };
+}
+
+/** Reports the nodes in which a new scenario runs commands, apart from those that were `started` with it. */
+function noteMissingCapabilities(running: Lab, lab: Lab, emit: EventSink, started: readonly string[] = []): void {
+  for (const node of lab.nodes.filter(({ name, setup }) => !setup && !started.includes(name)))
+    if (runsCustomCommand(node, lab.scenario) && !runsCustomCommand(node, running.scenario))
+      emit({
+        type: 'note',
+        text: `${node.name} was started without the extra capabilities for \`run\` steps (such as CAP_KILL); recreate the lab if a command needs them`,
+      });
+}
+
+/** Returns undefined if the lab file was deleted or is on another machine. */
+function findOriginalArgument({ lab, from, origin }: Lab): string | undefined {
+  const folderName = origin ? basename(dirname(origin.file)) : lab;
+  if (from === undefined && listLabNames().includes(folderName)) return folderName;
+  const path = origin?.file ?? from;
+  return path !== undefined && existsSync(path) ? (from ?? path) : undefined;
+}
+
+/** The files that faults use belong to the scenario, but are copied into a node when it is created. */
+function diffFaultFiles(running: Lab, desired: Lab): readonly string[] {
+  return desired.nodes.flatMap((node) =>
+    getFaultFiles(desired, node)
+      .filter((file) => !getFaultFiles(running, node).some((copy) => copy.base64 === file.base64))
+      .map((file) => `node ${node.name} does not have the current ${file.path}`),
+  );
+}
 
 type UpdateOptions = DeployOptions & { readonly signal: AbortSignal };
 

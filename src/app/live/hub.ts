@@ -10,15 +10,14 @@ import { describeDeploymentState, listDeployments } from '../../deploy/observe.t
 import { PAGE_FILE } from '../../report/page/write.ts';
 import type { ContainerEvent, Engine } from '../../runtime/engine/engine.ts';
 import { type ActionContext, uiActions } from './actions.ts';
-import { createTarball } from './archive.ts';
 import { LiveCapture } from './capture.ts';
 import { DOWNLOAD_PATH_PREFIX } from './guard.ts';
 import type { LabFiles } from './lab-files.ts';
-import { LabTest } from './lab-test.ts';
+import { createTarball, LabTest } from './lab-test.ts';
 import type { LogEntry, PageMessage } from './messages.ts';
-import { parseUiRequest, type UiRequest } from './requests.ts';
+import { parseUiRequest, type UiRequest } from './messages.ts';
+import { WakeableTimer } from './poll.ts';
 import { ShellSessions } from './shells.ts';
-import { WakeableTimer } from './wakeable-timer.ts';
 import { LabWatcher } from './watcher.ts';
 
 /**

@@ -3,10 +3,10 @@ import { closeSync, constants, openSync, realpathSync, writeFileSync } from 'nod
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Diagnostic } from '../../config/diagnostic.ts';
 import { getLabFolders, isFile, listLabNames } from '../../config/discovery.ts';
-import { LAB_FILE_LIMITS } from '../../config/limits.ts';
 import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import { readFileSafely } from '../../config/safe-read.ts';
+import { LAB_FILE_LIMITS } from '../../config/source.ts';
 import type { AvailableLab, EditorDiagnostic, FileView } from './messages.ts';
 
 /**

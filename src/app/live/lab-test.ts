@@ -1,8 +1,13 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { createReadStream, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { createGzip } from 'node:zlib';
+import { pack } from 'tar-stream';
 import { Failure } from '../../core/errors/failure.ts';
 import type { CheckResult, Event } from '../../core/events.ts';
+import { getCopyMode } from '../../core/util/safe-files.ts';
 import { requireRunningLab } from '../../deploy/observe.ts';
 import type { CheckViewModel } from '../../report/page/data.ts';
 import { writeHtml } from '../../report/page/write.ts';
@@ -10,7 +15,7 @@ import { formatCounts } from '../../report/terminal/format.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { findUntestedFailure } from '../../verify/results/history.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
-import { reloadRunningLab } from '../library/reload-lab.ts';
+import { reloadRunningLab } from '../library/update-lab.ts';
 import type { TestView } from './messages.ts';
 
 const BOOT_TIMEOUT_MS = 60_000;
@@ -117,4 +122,24 @@ function toCheckPage(result: CheckResult, index: number): CheckViewModel {
     evidence: result.evidence.map((name) => ({ name, detail: '' })),
     frames: [],
   };
+}
+
+/** Streams a folder's files (not its subfolders) as a .tar.gz with the top-level folder `name`. */
+export function createTarball(folder: string, name: string): Readable {
+  const tar = pack();
+  const addFiles = async () => {
+    for (const file of readdirSync(folder, { withFileTypes: true }).filter((e) => e.isFile())) {
+      const path = join(folder, file.name);
+      const { size, mtime, mode } = statSync(path);
+      await pipeline(
+        createReadStream(path),
+        tar.entry({ name: `${name}/${file.name}`, size, mtime, mode: getCopyMode(mode) }),
+      );
+    }
+    tar.finalize();
+  };
+  addFiles().catch((error: Error) => tar.destroy(error));
+  const gzip = createGzip();
+  pipeline(tar, gzip).catch((error: Error) => gzip.destroy(error));
+  return gzip;
 }

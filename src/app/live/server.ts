@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { WebSocketServer } from 'ws';
-import { LAB_FILE_LIMITS } from '../../config/limits.ts';
+import { LAB_FILE_LIMITS } from '../../config/source.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import { checkRequestAccess, WEBSOCKET_PROTOCOL } from './guard.ts';
 import type { UiHub } from './hub.ts';

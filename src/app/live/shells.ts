@@ -2,9 +2,8 @@ import { StringDecoder } from 'node:string_decoder';
 import { realClock } from '../../core/util/clock.ts';
 import { requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { type SignalableExec, startSignalableExec } from '../../runtime/engine/signalable-exec.ts';
-import type { PageMessage } from './messages.ts';
-import type { ShellRequest } from './requests.ts';
+import { type SignalableExec, startSignalableExec } from '../../runtime/engine/exec-runner.ts';
+import type { PageMessage, ShellRequest } from './messages.ts';
 
 /** Output is paused when the page falls this far behind, so that Ctrl-C stays responsive. */
 const MAX_UNRENDERED_CHARS = 256 * 1024;

@@ -1,10 +1,8 @@
 // Completes a lab file from its directors' files. The result passes through the same resolver as a lab that is written by hand.
 
 import { basename } from 'node:path';
-import { toDisplayPath } from '../../config/keepalived/source-location.ts';
 import type { Result } from '../../core/errors/result.ts';
 import { fail, ok } from '../../core/errors/result.ts';
-import type { Caveats } from '../../core/model/caveats.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -17,11 +15,11 @@ import {
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { FileFinding, ProxyTimers } from '../../core/model/user-files.ts';
+import type { Caveats, FileFinding, ProxyTimers } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
 import { describeSupply, extendNode, withSupplies } from '../../nodes/stand-ins.ts';
@@ -39,11 +37,10 @@ import { ConfigFolder } from '../import/local-files.ts';
 import { readIpvsadmRules, tryReadConfigText } from '../import/read-rules.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { FirewallMark } from '../keepalived/marks.ts';
-import { formatConfigLocation, formatImportWarning, ImportNotes } from '../keepalived/notes.ts';
+import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
 import { preprocessConfig } from '../keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../keepalived/read-director.ts';
-import { flattenTree, hasNoBreakSpace } from '../keepalived/statements.ts';
-import { formatLabDuration } from '../keepalived/time-format.ts';
+import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../keepalived/statements.ts';
 import { validateSchema } from '../load.ts';
 import type { ProxyProgram } from '../proxy/proxy-config.ts';
 import type { LabOverrides } from '../resolve/lab.ts';
@@ -51,7 +48,7 @@ import { resolveLab } from '../resolve/lab.ts';
 import { resolveNode } from '../resolve/node.ts';
 import type { ReferencedFileReader } from '../resolve/resolver.ts';
 import { Resolver } from '../resolve/resolver.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { LabSource, YamlPath } from '../source.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
 import { deriveDirectorKeys, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { HealthCheck } from '../../core/model/health.ts';
 import type { App, ServedProtocol } from '../../core/model/keywords.ts';
+import type { HealthCheck } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import type {
   CheckerConfig,
@@ -9,7 +9,7 @@ import type {
   VirtualServerConfig,
 } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
-import { formatLabDuration } from '../keepalived/time-format.ts';
+import { formatLabDuration } from '../keepalived/statements.ts';
 
 /** Finds a health check that would take a service's real servers down in the lab, and explains why. */
 export function findFailingHealthCheck(service: VirtualServerConfig): ImportBlocker | undefined {

@@ -2,14 +2,14 @@
 
 import { posix, resolve } from 'node:path';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
-import { parseKniName } from '../../core/model/kni.ts';
+import { parseKniName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findEgressLink, findNodeByAddress, getAddressFamily, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
-import { MSMTPD_PACKAGE } from '../../nodes/apps/smtp.ts';
+import { MSMTPD_PACKAGE } from '../../nodes/apps/servers.ts';
 import type { NodeExtension } from '../../nodes/stand-ins.ts';
 import {
   createFile,
@@ -22,11 +22,10 @@ import {
 import { tryStat } from '../discovery.ts';
 import type { ImportedDirector } from '../import/directors.ts';
 import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
-import { TUNNEL_DEVICE } from '../keepalived/device-name.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
+import { toDisplayPath } from '../keepalived/notes.ts';
 import type { LoadedConfigFile } from '../keepalived/preprocessor.ts';
-import { toDisplayPath } from '../keepalived/source-location.ts';
-import { findLastStatement, findStatements } from '../keepalived/statements.ts';
+import { findLastStatement, findStatements, TUNNEL_DEVICE } from '../keepalived/statements.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import { parseServedPort } from '../resolve/node.ts';
 import type { DeriveContext, Entry } from './context.ts';

@@ -7,7 +7,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { getPortKind } from '../../nodes/apps/app.ts';
 import type { NodeExtension } from '../../nodes/stand-ins.ts';

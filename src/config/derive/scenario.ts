@@ -22,11 +22,10 @@ import { listStepFaults } from '../../core/model/step.ts';
 import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
-import { maxServerRemovalMs } from '../../nodes/faults/health-budget.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
-import { findServerProgram } from '../../nodes/faults/server-effects.ts';
+import { findServerProgram, maxServerRemovalMs } from '../../nodes/faults/server-effects.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../nodes/stand-ins.ts';
 import { listTakeoverPrograms } from '../import/directors.ts';
@@ -35,9 +34,9 @@ import { matchesLabService } from '../keepalived/custom-configs.ts';
 import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../steps/expectation.ts';
 import type { DeriveContext } from './context.ts';
+import { hasUnmanagedVip } from './context.ts';
 import { checksApplication } from './health.ts';
 import { MAIL_SINK } from './nodes.ts';
-import { hasUnmanagedVip } from './obstacles.ts';
 import { getStandInPath } from './scripts.ts';
 
 /** Stopping a server takes two cycles of its health check, so large clusters get a sample. */

@@ -14,7 +14,7 @@ import { isBalancerConfig } from '../import/formats.ts';
 import { type ConfigFolder, toUserFile } from '../import/local-files.ts';
 import type { RealServerConfig, ReferencedProgram, TrackerConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
-import { getTrackerKey } from '../keepalived/read-trackers.ts';
+import { getTrackerKey } from '../keepalived/read-vrrp.ts';
 import { explainUnexecutable, needsBashAsSh, SOCKET_REDIRECTION, splitCommand } from '../keepalived/script-format.ts';
 import { stripShell } from '../keepalived/statements.ts';
 import type { ProxyConfig } from '../proxy/proxy-config.ts';

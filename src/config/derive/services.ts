@@ -13,7 +13,7 @@ import type { Page } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
-import { findMatchingText } from '../../core/text/sample-text.ts';
+import { findMatchingText } from '../../core/text/patterns.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { DPVS_OPTION_KEYS } from '../../nodes/drivers/driver.ts';
 import { formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
@@ -26,12 +26,11 @@ import { formatInferredSubnet } from '../import/segments.ts';
 import { getCoveringSubnet, inferSnatRules } from '../import/snat.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { getPortDevice } from '../keepalived/read-dpvs.ts';
-import { formatLabDuration } from '../keepalived/time-format.ts';
-import { getCommonTunnel } from '../keepalived/tunnels.ts';
+import { getCommonTunnel } from '../keepalived/read-service.ts';
+import { formatLabDuration } from '../keepalived/statements.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
-import { findDeviceSegment } from './context.ts';
+import { findDeviceSegment, findInstanceObstacle, findServiceObstacle } from './context.ts';
 import { buildImportedHealth, inferServiceApp } from './health.ts';
-import { findInstanceObstacle, findServiceObstacle } from './obstacles.ts';
 
 export function deriveVirtualServices(context: DeriveContext): readonly DerivedEntry[] {
   const { cluster } = context;

@@ -3,11 +3,10 @@ import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import type { SharedVrrpInstance } from '../import/directors.ts';
 import { findHighestPriorityMember, getInstanceDevice } from '../import/directors.ts';
 import type { TrackedItemConfig } from '../keepalived/config-model.ts';
-import { getTrackedWeight, getTrackerKey } from '../keepalived/read-trackers.ts';
-import { formatLabDuration } from '../keepalived/time-format.ts';
+import { getTrackedWeight, getTrackerKey } from '../keepalived/read-vrrp.ts';
+import { formatLabDuration } from '../keepalived/statements.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
-import { findDeviceSegment } from './context.ts';
-import { findInstanceObstacle } from './obstacles.ts';
+import { findDeviceSegment, findInstanceObstacle } from './context.ts';
 
 /** RFC 3768 §5.2.2. */
 const DEFAULT_MULTICAST_GROUP = '224.0.0.18';

@@ -1,9 +1,56 @@
 // Reads what the topology and the predictions need from a frr.conf. FRR validates the file itself when it loads it.
 // The defaults are those of FRR 10.3 (bgpd/bgp_vty.h, lib/libospf.h, bfdd/bfd.h).
 
-import type { FrrAnnouncement, RoutingDaemon } from '../../core/model/frr.ts';
-import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import { hasStatement, matchLast, parseStatements, readNumber, type Statement } from './statements.ts';
+import { getAddressFamily } from '../../core/model/lookup.ts';
+import { announcesVip, type FrrAnnouncement, type RoutingDaemon } from '../../core/model/routing-protocols.ts';
+import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+
+/** A line of a frr.conf. */
+interface Statement {
+  /** Starts at 1. */
+  readonly lineNumber: number;
+  /** Without indentation, and with one space between words. */
+  readonly text: string;
+  /** The enclosing block, such as `router bgp 64512`, and the one within it, such as an address family. Empty if none. */
+  readonly block: string;
+  readonly subBlock: string;
+}
+
+const BLOCK = /^((router|interface|route-map|vrf|line|key chain) |(bfd|rpki|segment-routing)$)/;
+const SUB_BLOCK = /^(address-family|profile|peer) /;
+
+/** Splits a frr.conf into statements. As in vtysh, keywords open and close blocks; indentation and `!` do not. */
+export function parseStatements(conf: string): readonly Statement[] {
+  let block = '';
+  let subBlock = '';
+  return conf.split('\n').flatMap((line, i) => {
+    const text = line.trim().replaceAll(/\s+/g, ' ');
+    if (/^([!#]|$)/.test(text)) return [];
+    // Within a BFD peer, `profile` refers to one.
+    const isReference = subBlock.startsWith('peer ') && text.startsWith('profile ');
+    if (SUB_BLOCK.test(text) && !isReference) subBlock = text;
+    else if (BLOCK.test(text) || /^(exit|end$)/.test(text)) {
+      if (BLOCK.test(text)) block = text.replace(/ vrf default$/, '');
+      else if (subBlock === '' || text === 'end') block = '';
+      subBlock = '';
+    }
+    return { lineNumber: i + 1, text, block, subBlock };
+  });
+}
+
+/** Returns the groups of the last statement that matches, which overrides earlier ones. Empty if none does. */
+function matchLast(statements: readonly Statement[], pattern: RegExp): readonly (string | undefined)[] {
+  return pattern.exec(statements.findLast(({ text }) => pattern.test(text))?.text ?? '')?.slice(1) ?? [];
+}
+
+/** Returns the number in the first group of the last statement that matches. */
+function readNumber(statements: readonly Statement[], pattern: RegExp, defaultValue: number): number {
+  return Number(matchLast(statements, pattern)[0] ?? defaultValue);
+}
+
+function hasStatement(statements: readonly Statement[], pattern: RegExp): boolean {
+  return statements.some(({ text }) => pattern.test(text));
+}
 
 /** The settings of the default VRF. */
 export interface FrrConfig {
@@ -269,4 +316,46 @@ function readOspfAnnouncements(all: readonly Statement[], interfaces: FrrConfig[
       restoreCommands: ['interface lo', cost ? `${keyword} cost ${cost}` : `no ${keyword} cost 65535`],
     }));
   });
+}
+
+/**
+ * Returns a number that is lower for the director whose route to a VIP is preferred: by local preference, AS path length
+ * and MED (RFC 4271 §9.1), or by OSPF metric. Undefined if no statement announces the VIP.
+ */
+export function getRouteCost(config: FrrConfig, daemon: RoutingDaemon, vip: string, routeMapOut?: string) {
+  const announcement = config.announcements.find((a) => a.daemon === daemon && announcesVip(a, vip));
+  if (!announcement) return undefined;
+  const actions = [announcement.routeMap, routeMapOut].flatMap((name) =>
+    findRouteMapEntry(config.statements, name, vip),
+  );
+  const prepends = matchLast(actions, /^set as-path prepend (.+)/)[0]?.split(' ').length ?? 0;
+  const localPreference = readNumber(actions, /^set local-preference (\d+)/, 100);
+  return (
+    ((100 - localPreference) * 256 + prepends) * 2 ** 32 + readNumber(actions, /^set metric (\d+)/, announcement.metric)
+  );
+}
+
+/** Returns the first permitting entry whose prefix list has the VIP. Other conditions are assumed to hold. */
+function findRouteMapEntry(all: readonly Statement[], name: string | undefined, vip: string): readonly Statement[] {
+  const entries = all
+    .filter(({ text }) => text.startsWith(`route-map ${name} permit `))
+    .sort((a, b) => Number(a.text.split(' ')[3]) - Number(b.text.split(' ')[3]))
+    .map(({ text }) => all.filter(({ block }) => block === text));
+  const matches = (entry: readonly Statement[]) => {
+    const [list] = matchLast(entry, /^match ip(?:v6)? address prefix-list (\S+)/);
+    return list === undefined || permitsHostRoute(all, list, vip);
+  };
+  return entries.find(matches) ?? [];
+}
+
+function permitsHostRoute(all: readonly Statement[], list: string, vip: string): boolean {
+  const hostBits = getAddressFamily(vip) === 4 ? '32' : '128';
+  const rules = all.flatMap(({ text }) => {
+    const [, name, seq = 0, action, prefix = '', lengths] =
+      /^ip(?:v6)? prefix-list (\S+)(?: seq (\d+))? (permit|deny) (\S+)(.*)/.exec(text) ?? [];
+    const maxLength = / le (\d+)/.exec(lengths ?? '')?.[1] ?? (lengths ? hostBits : prefix.split('/')[1]);
+    const matches = name === list && (prefix === 'any' || (maxLength === hostBits && isInNetwork(vip, prefix)));
+    return matches ? { seq: Number(seq), action } : [];
+  });
+  return rules.sort((a, b) => a.seq - b.seq)[0]?.action === 'permit';
 }

@@ -1,12 +1,11 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
-import type { DirectorConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
+import type { ConfigStatement, DirectorConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import { readGroupEntry } from '../keepalived/read-dpvs.ts';
-import { getTrackedWeight } from '../keepalived/read-trackers.ts';
-import type { ConfigStatement } from '../keepalived/syntax-tree.ts';
+import { getTrackedWeight } from '../keepalived/read-vrrp.ts';
 import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
+import { findLocalServers } from './directors.ts';
 import type { MachineFacts } from './facts.ts';
-import { findLocalServers } from './local-servers.ts';
 
 /** How far below the given director its peer is, unless a tracker has a smaller weight. */
 const PRIORITY_STEP = 10;

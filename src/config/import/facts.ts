@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Address, isLinkLocal, isLoopback, parseAddress, parseSubnet, type Subnet } from '../../core/net/cidr.ts';
-import { IMPORT_LIMITS } from '../keepalived/limits.ts';
+import { IMPORT_LIMITS } from '../keepalived/files.ts';
 import { type FirewallMark, parseFirewallMarks } from '../keepalived/marks.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { readFileSafely } from '../safe-read.ts';

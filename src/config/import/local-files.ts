@@ -3,9 +3,8 @@ import type { Result } from '../../core/errors/result.ts';
 import { ok } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
 import { tryStat } from '../discovery.ts';
-import { expandGlob, resolveConfigFolder } from '../keepalived/files.ts';
-import { IMPORT_LIMITS } from '../keepalived/limits.ts';
-import { toDisplayPath } from '../keepalived/source-location.ts';
+import { expandGlob, IMPORT_LIMITS, resolveConfigFolder } from '../keepalived/files.ts';
+import { toDisplayPath } from '../keepalived/notes.ts';
 import type { FileContent } from '../safe-read.ts';
 import { readFileSafely } from '../safe-read.ts';
 

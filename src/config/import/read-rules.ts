@@ -1,10 +1,12 @@
-import { formatKniName } from '../../core/model/kni.ts';
+import { type ParseArgsConfig, parseArgs } from 'node:util';
+import { formatKniName } from '../../core/model/dpvs.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import { pluralize } from '../../core/text/pluralize.ts';
+import { pluralize } from '../../core/text/format.ts';
+import { stripShellComments } from '../../core/util/shell.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
-import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
+import { findModeByMethodName, getForwardingMethod } from '../../nodes/drivers/methods.ts';
 import type {
   ConfiguredAddress,
   DirectorConfig,
@@ -12,25 +14,347 @@ import type {
   RealServerConfig,
   VirtualServerConfig,
 } from '../keepalived/config-model.ts';
-import { resolveConfigFolder } from '../keepalived/files.ts';
-import { IMPORT_LIMITS } from '../keepalived/limits.ts';
+import { IMPORT_LIMITS, resolveConfigFolder } from '../keepalived/files.ts';
 import {
   ALL_PORTS_MARK_REASON,
   type FirewallMark,
   resolveMarkedPorts,
   UNKNOWN_MARK_REASON,
 } from '../keepalived/marks.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
+import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
 import { explainUntestableOptions, toDpvsOptions, toPortAddress, toSnatConfig } from '../keepalived/read-dpvs.ts';
-import { LIMIT_TOO_LOW_REASON, readHashFlags, toConnectionLimit, toPrefixLength } from '../keepalived/read-service.ts';
-import type { ConfigLocation } from '../keepalived/source-location.ts';
+import {
+  LIMIT_TOO_LOW_REASON,
+  parseTunnelOptions,
+  readHashFlags,
+  toConnectionLimit,
+  toPrefixLength,
+} from '../keepalived/read-service.ts';
 import { stripConfigComment, tokenizeConfigLine } from '../keepalived/tokenizer.ts';
-import { parseTunnelOptions } from '../keepalived/tunnels.ts';
 import { readFileSafely } from '../safe-read.ts';
-import { resolvePortName } from './port-names.ts';
-import { type DpipSetup, parseDpipCommand, readDpipCommands } from './read-dpip.ts';
-import { isShellScript, normalizeRuleLines } from './rule-lines.ts';
-import { findUsageError, parseRuleOptions, type RuleOptions, usesDpvsOption } from './rule-options.ts';
+
+/** One command of a script or transcript. */
+interface ScriptLine {
+  /** The line number, starting at 1. */
+  readonly line: number;
+  readonly text: string;
+}
+
+/** An assignment of a literal, which has spaces only if it is quoted. */
+const ASSIGNMENT = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(?:"([^"$`]*)"|'([^']*)'|([^"'\s$`]*))$/;
+const FOR_LOOP = /^for\s+(\w+)\s+in\s+(.*)$/;
+const LOOP_START = /^(for|while|until)\b/;
+const NUMBER_RANGE = /^(?:\{(\d+)\.\.(\d+)\}|\$\(seq (\d+) (\d+)\)|`seq (\d+) (\d+)`)$/;
+
+/** Returns the values of a `for` loop, or undefined if only a shell can tell. */
+function listLoopValues(words: string): readonly string[] | undefined {
+  const [first, last] = (NUMBER_RANGE.exec(words) ?? []).slice(1).flatMap((bound) => (bound ? Number(bound) : []));
+  if (first === undefined || last === undefined) return /^[\w\s.:/[\]-]+$/.test(words) ? words.split(/\s+/) : undefined;
+  const length = last - first + 1;
+  return length > IMPORT_LIMITS.range ? undefined : Array.from({ length }, (_, i) => String(first + i));
+}
+
+/** Returns the index of the `done` that ends the loop at `start`, or -1. */
+function findLoopEnd(lines: readonly ScriptLine[], start: number): number {
+  let depth = 0;
+  for (let i = start; i < lines.length; i++) {
+    const text = lines[i]?.text ?? '';
+    depth += Number(LOOP_START.test(text)) - Number(/^done\b/.test(text));
+    if (depth === 0) return i;
+  }
+  return -1;
+}
+
+/** Expands the variables and `for` loops that have literal values, and drops their assignments. */
+function expandScript(script: readonly ScriptLine[]): readonly ScriptLine[] {
+  const values = new Map<string, string>();
+  const commands: ScriptLine[] = [];
+  let remainingLines: number = IMPORT_LIMITS.lines;
+  const substitute = (text: string) =>
+    text.replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, a, b) => values.get(a ?? b) ?? match).slice(0, IMPORT_LIMITS.line);
+  const expand = (lines: readonly ScriptLine[], depth: number) => {
+    for (let i = 0; i < lines.length; i++) {
+      const { line = 0, text: original = '' } = lines[i] ?? {};
+      const text = substitute(original);
+      const [, name, ...value] = ASSIGNMENT.exec(text) ?? [];
+      const [, variable = '', words = ''] = FOR_LOOP.exec(text) ?? [];
+      const items = depth < IMPORT_LIMITS.depth && remainingLines > 0 ? listLoopValues(words) : undefined;
+      const end = items ? findLoopEnd(lines, i) : -1;
+      if (name !== undefined) values.set(name, value.join(''));
+      else if (items && end > i && remainingLines >= items.length * (end - i)) {
+        remainingLines -= items.length * (end - i);
+        for (const item of items) {
+          values.set(variable, item);
+          expand(lines.slice(i + 1, end), depth + 1);
+        }
+        i = end;
+      } else {
+        values.delete(variable || (/^(\w+)=/.exec(text)?.[1] ?? ''));
+        // Searching for the end of each further loop would take quadratic time.
+        if (items) remainingLines = 0;
+        commands.push({ line, text });
+      }
+    }
+  };
+  expand(
+    script.map(({ line, text }) => ({ line, text: text.replace(/^do\b\s*/, '') })),
+    0,
+  );
+  return commands;
+}
+
+/** A shell prompt in a pasted transcript. */
+const PROMPT = /^(?:(?:\[[^\]]*\]|[\w-]+@[\w.-]+(?::\S*)?)\s?)?[$#]\s?/;
+/** A line that no transcript has. In a script, `#` starts a comment instead of being root's prompt. */
+const SCRIPT_LINE = /^[ \t]*(?:#!|(?:\S*\/)?(?:ipvsadm|dpip) |-[Aa]|\w+=\S*(?:ipvsadm|dpip))/m;
+const SUDO = /^sudo\s+(?:-\S+\s+)*/;
+/** The rows of `ipvsadm -Ln`: a service with its scheduler and flags, and a real server with its method and weight. */
+const SERVICE = /^(TCP|UDP|SCTP|FWM)\s+(\S+)(\s+IPv6)?\s+([a-z]+)\b(.*)$/;
+const SERVER = /^->\s+(\S+)\s+([A-Z]\w+)\s+(\d+)\s/;
+const LINE_OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
+
+/**
+ * Converts text to ipvsadm commands by stripping prompts, expanding variables and loops and translating `ipvsadm -Ln`
+ * rows. Assignments and headers are dropped.
+ */
+function normalizeRuleLines(text: string): readonly ScriptLine[] {
+  let service = '';
+  return expandScript(splitCommands(text)).flatMap(({ line, text: command }): readonly ScriptLine[] => {
+    if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
+    const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
+    if (protocol !== undefined) {
+      service = `${LINE_OPTIONS[protocol]} ${endpoint}${ipv6 ? ' -6' : ''}`;
+      return [{ line, text: `-A ${service} -s ${scheduler}${toServiceOptions(flags)}` }];
+    }
+    const [, address, method, weight] = SERVER.exec(`${command} `) ?? [];
+    const mode = findModeByMethodName(method ?? '');
+    const option = mode ? getForwardingMethod(modes[mode].forwardingPath).longOption : '';
+    if (address !== undefined) return [{ line, text: `-a ${service} -r ${address} ${option} -w ${weight}` }];
+    return [{ line, text: command }];
+  });
+}
+
+/** Returns whether a shell can run the text, unlike a transcript with prompts or the output of ipvsadm. */
+function isShellScript(text: string): boolean {
+  return /^[ \t]*(?:\S*\/)?(?:ipvsadm|dpip) /m.test(text) || text.startsWith('#!');
+}
+
+/** Splits a script or a transcript into commands, without prompts and `sudo`. */
+function splitCommands(text: string): readonly ScriptLine[] {
+  const isScript = SCRIPT_LINE.test(text);
+  const commands: ScriptLine[] = [];
+  let continued: ScriptLine | undefined;
+  for (const [index, raw] of text
+    .split('\n')
+    .map((line) => line.trim())
+    .entries()) {
+    if (isScript && raw.startsWith('#')) continue;
+    const { line, text: start } = continued ?? { line: index + 1, text: '' };
+    const hasPrompt = !continued && !(isScript && /^\$[\w{]/.test(raw));
+    const joined = stripShellComments(start + (hasPrompt ? raw.replace(PROMPT, '') : raw));
+    continued = joined.endsWith('\\') ? { line, text: `${joined.slice(0, -1)} ` } : undefined;
+    if (!continued)
+      commands.push(...joined.split(/&&|;/).map((part) => ({ line, text: part.trim().replace(SUDO, '') })));
+  }
+  return commands;
+}
+
+/** Converts the flags at the end of a service row to ipvsadm options. */
+function toServiceOptions(text: string): string {
+  const [, timeoutSeconds] = /\bpersistent (\d+)/.exec(text) ?? [];
+  const [, mask] = /\bmask (\S+)/.exec(text) ?? [];
+  const [, flags] = /\(([\w,-]+)\)/.exec(text) ?? [];
+  return [
+    ...(timeoutSeconds === undefined ? [] : [` -p ${timeoutSeconds}`]),
+    ...(mask === undefined ? [] : [` -M ${mask}`]),
+    ...(flags === undefined ? [] : [` -b ${flags}`]),
+    ...(/\bops\b/.test(text) ? [' -o'] : []),
+  ].join('');
+}
+
+const flag = (short: string) => ({ type: 'boolean', short }) as const;
+const value = (short: string) => ({ type: 'string', short }) as const;
+
+/** The options of ipvsadm that only DPVS has. */
+const DPVS_OPTIONS = {
+  fullnat: flag('b'),
+  snat: flag('J'),
+  match: value('H'),
+  'add-laddr': flag('P'),
+  'del-laddr': flag('Q'),
+  laddr: value('z'),
+  ifname: value('F'),
+  'add-blklst': flag('U'),
+  'del-blklst': flag('V'),
+  blklst: value('k'),
+  'add-whtlst': flag('O'),
+  'del-whtlst': flag('Y'),
+  whtlst: value('2'),
+  synproxy: value('j'),
+  'conn-timeout': { type: 'string' },
+  'proxy-protocol': { type: 'string' },
+  'dest-check': { type: 'string' },
+  'expire-quiescent': { type: 'boolean' },
+  'hash-target': { type: 'string' },
+  quic: { type: 'boolean' },
+} as const satisfies ParseArgsConfig['options'];
+
+/** The options of ipvsadm(8) that build a table. */
+const OPTIONS = {
+  ...DPVS_OPTIONS,
+  'add-service': flag('A'),
+  'edit-service': flag('E'),
+  'delete-service': flag('D'),
+  'add-server': flag('a'),
+  'edit-server': flag('e'),
+  'delete-server': flag('d'),
+  clear: flag('C'),
+  'tcp-service': value('t'),
+  'udp-service': value('u'),
+  'sctp-service': { type: 'string' },
+  'fwmark-service': value('f'),
+  ipv6: flag('6'),
+  scheduler: value('s'),
+  'sched-flags': { type: 'string' },
+  persistent: value('p'),
+  netmask: value('M'),
+  pe: { type: 'string' },
+  ops: flag('o'),
+  'real-server': value('r'),
+  gatewaying: flag('g'),
+  ipip: flag('i'),
+  masquerading: flag('m'),
+  weight: value('w'),
+  'u-threshold': value('x'),
+  'l-threshold': value('y'),
+  'tun-type': { type: 'string' },
+  'tun-port': { type: 'string' },
+} as const satisfies ParseArgsConfig['options'];
+
+/** The options of one ipvsadm command, by long name. An option without a value is the empty string. */
+type RuleOptions = Readonly<Partial<Record<keyof typeof OPTIONS | 'tun-csum' | 'tun-remcsum', string>>>;
+
+/** The timeout of `-p` without a value (IPVS_SVC_PERSISTENT_TIMEOUT). */
+const DEFAULT_PERSISTENCE_SECONDS = '360';
+
+/** Parses the arguments of ipvsadm in all of their forms: `-At VIP`, `-w3`, `-w=3`, `--weight=3` and `--weight 3`. */
+function parseRuleOptions(words: readonly string[]): RuleOptions {
+  // parseArgs has no optional values.
+  const args = words.flatMap((word, i) =>
+    /^(-[AE6o]*p|--persistent)$/.test(word) && (words[i + 1] ?? '-').startsWith('-')
+      ? [word, DEFAULT_PERSISTENCE_SECONDS]
+      : word,
+  );
+  const parse = (options: ParseArgsConfig['options']) => parseArgs({ args, options, strict: false }).values;
+  // For a real server, -b is DPVS's forwarding method. For a service, it has the scheduler flags of kernel LVS.
+  const asServer = parse(OPTIONS);
+  const values =
+    'real-server' in asServer
+      ? asServer
+      : parse({ ...OPTIONS, fullnat: { type: 'boolean' }, 'sched-flags': value('b') });
+  return Object.fromEntries(
+    Object.entries(values).map(([name, text]) => [name, typeof text === 'string' ? text.replace(/^=/, '') : '']),
+  );
+}
+
+function usesDpvsOption(options: RuleOptions): boolean {
+  return Object.keys(options).some((name) => name in DPVS_OPTIONS);
+}
+
+/** Long options that change nothing in a lab's model. */
+const IGNORED_OPTIONS = /^(tun-(no|rem)?csum|numeric)$/;
+
+/** Returns why ipvsadm would refuse the options of a command that adds or edits something, if it would. */
+function findUsageError(options: RuleOptions): string | undefined {
+  const names = Object.keys(options);
+  if (!names.some((name) => /^(add|edit)-(service|server)$/.test(name))) return undefined;
+  const unknown = names.find((name) => name.length > 1 && !(name in OPTIONS) && !IGNORED_OPTIONS.test(name));
+  if (unknown !== undefined) return `ipvsadm has no option --${unknown}; see ipvsadm(8)`;
+  const methods = names.filter((name) => ['gatewaying', 'ipip', 'masquerading'].includes(name));
+  return methods.length > 1 ? 'ipvsadm accepts only one of -g, -i and -m' : undefined;
+}
+
+/** The names in services(5) of ports that are commonly balanced. ipvsadm accepts them in place of numbers. */
+const PORTS: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    ftp: 21,
+    ssh: 22,
+    telnet: 23,
+    smtp: 25,
+    domain: 53,
+    http: 80,
+    www: 80,
+    pop3: 110,
+    ntp: 123,
+    imap: 143,
+    imap2: 143,
+    ldap: 389,
+    https: 443,
+    syslog: 514,
+    submission: 587,
+    ldaps: 636,
+    imaps: 993,
+    pop3s: 995,
+    radius: 1812,
+    nfs: 2049,
+    mysql: 3306,
+    sip: 5060,
+    postgres: 5432,
+    postgresql: 5432,
+    amqp: 5672,
+    redis: 6379,
+    'http-alt': 8080,
+    webcache: 8080,
+  }),
+);
+
+/** Turns `10.0.0.1:http` into `10.0.0.1:80`. Returns any other text unchanged. */
+function resolvePortName(endpoint: string): string {
+  return endpoint.replace(/(?<=:)[\w-]+$/, (name) => String(PORTS.get(name) ?? name));
+}
+
+/** What the dpip commands of a script set up. */
+interface DpipSetup {
+  readonly addresses: ConfiguredAddress[];
+  /** Directly connected networks. */
+  readonly networks: ConfiguredAddress[];
+  readonly gateways: Address[];
+  /** The entries of each ipset. */
+  readonly ipsets: Map<string, string[]>;
+}
+
+/** Returns the words after `dpip`, without flags, or undefined for another command. */
+function parseDpipCommand(command: string): readonly string[] | undefined {
+  const [program = '', ...words] = command.replaceAll(/["']/g, '').split(/\s+/);
+  return /(^|\/)dpip$/.test(program) ? words.filter((word) => !word.startsWith('-')) : undefined;
+}
+
+function readDpipCommands(
+  commands: readonly { readonly text: string; readonly location: ConfigLocation }[],
+): DpipSetup {
+  const setup: DpipSetup = { addresses: [], networks: [], gateways: [], ipsets: new Map() };
+  for (const { text, location } of commands) {
+    const [object, action, target = '', ...words] = parseDpipCommand(text) ?? [];
+    if (action !== 'add') continue;
+    const getValue = (keyword: string) => words.find((_, i) => words[i - 1] === keyword) ?? '';
+    const subnet = parseSubnet(target);
+    const address = subnet?.address ?? parseAddress(target);
+    const gateway = parseAddress(getValue('via'));
+    const onPort = (value: Address, prefix?: number) =>
+      toPortAddress(value, formatKniName(getValue('dev')), location, prefix);
+    if (object === 'ipset')
+      setup.ipsets.set(target, [
+        ...(setup.ipsets.get(target) ?? []),
+        words.includes('nomatch') ? words.join(' ') : (words[0] ?? ''),
+      ]);
+    else if (object === 'addr' && address) setup.addresses.push(onPort(address, subnet?.prefix));
+    else if (object === 'route' && gateway) {
+      setup.gateways.push(gateway);
+      setup.networks.push(onPort(gateway));
+    } else if (object === 'route' && address) setup.networks.push(onPort(address, subnet?.prefix));
+  }
+  return setup;
+}
 
 /** The arguments of an ipvsadm command, in a script or in `ipvsadm-save` output. */
 const COMMAND = /^(?:\S*ipvsadm\s+)?(-.*)$/;

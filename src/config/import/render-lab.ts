@@ -2,26 +2,24 @@
 
 import { basename, relative, resolve } from 'node:path';
 import { stringify } from 'yaml';
-import { addsAddressWithDpip } from '../../core/model/dpip.ts';
+import { fail, ok, type Result } from '../../core/errors/result.ts';
+import { addsAddressWithDpip } from '../../core/model/dpvs.ts';
 import { MODES } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
-import type { Address } from '../../core/net/cidr.ts';
-import { subnetContains } from '../../core/net/cidr.ts';
+import { type Address, subnetContains } from '../../core/net/cidr.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
-import { findServiceObstacle } from '../derive/obstacles.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
+import { findServiceObstacle } from '../derive/context.ts';
+import type { Diagnostic } from '../diagnostic.ts';
+import { ImportNotes, type ImportWarning } from '../keepalived/notes.ts';
 import { listensOn } from '../proxy/proxy-config.ts';
-import type { NamedVirtualServer } from './cluster.ts';
-import { describeVirtualServer } from './cluster.ts';
-import type { ImportedDirector, SharedVrrpInstance } from './directors.ts';
-import { findHighestPriorityMember } from './directors.ts';
+import { findLimitViolation } from '../source.ts';
+import { describeVirtualServer, type NamedVirtualServer } from './cluster.ts';
+import { findHighestPriorityMember, type ImportedDirector, type SharedVrrpInstance } from './directors.ts';
 import type { InferredServer } from './infer-servers.ts';
-import type { ImportInput, ImportRequest } from './read-input.ts';
-import type { AddressAssignment } from './segments.ts';
-import { formatInferredSubnet, locateAddress } from './segments.ts';
+import { type ImportInput, type ImportRequest, readImportInput } from './read-input.ts';
+import { type AddressAssignment, formatInferredSubnet, locateAddress } from './segments.ts';
 import type { SnatSide } from './snat.ts';
-import type { InferredTopology } from './topology.ts';
-import { inferTopology } from './topology.ts';
+import { type InferredTopology, inferTopology } from './topology.ts';
 
 interface ImportContext {
   readonly input: ImportInput;
@@ -58,7 +56,7 @@ function toMapping(entries: readonly (readonly [string, unknown])[]): object | u
   return entries[0] && Object.fromEntries(entries);
 }
 
-export function renderImportedLab(input: ImportInput, request: ImportRequest, notes: ImportNotes): string {
+function renderImportedLab(input: ImportInput, request: ImportRequest, notes: ImportNotes): string {
   const services = input.services.filter(({ config }) => !findServiceObstacle(config, input));
   const topology = inferTopology(input, services, notes);
   const refer = (file: string) => {
@@ -402,4 +400,24 @@ function describeGuessedAddresses(assignments: readonly AddressAssignment[], own
         ? `${owner}'s address in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`
         : `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,
     );
+}
+
+/** The generated lab file, and what the import could not place. */
+export interface ImportResult {
+  readonly yaml: string;
+  /** The paths of the files that the lab is derived from. */
+  readonly inputs: readonly string[];
+  readonly warnings: readonly ImportWarning[];
+}
+
+/** Infers a topology for the user's files. Fails if they contain errors. */
+export function importLab(request: ImportRequest): Result<ImportResult, readonly Diagnostic[]> {
+  const notes = new ImportNotes();
+  const input = readImportInput(request, notes);
+  const yaml = input && renderImportedLab(input, request, notes);
+  const violation = yaml && findLimitViolation(yaml);
+  if (violation)
+    notes.addFileError(request.files[0] ?? '', `${violation.message}; import a subset of the configuration`);
+  if (yaml === undefined || notes.diagnostics.count > 0) return fail(notes.listErrors());
+  return ok({ yaml, inputs: [...notes.inputs.keys()], warnings: notes.getWarnings() });
 }

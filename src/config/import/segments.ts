@@ -1,14 +1,18 @@
 import {
   type Address,
+  formatAddress,
+  getHostRange,
+  isInNetwork,
   isLinkLocal,
+  parseAddress,
   parseSubnet,
   type Subnet,
   subnetContains,
   subnetsOverlap,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import type { ConfiguredAddress } from '../keepalived/config-model.ts';
-import { stripDeviceAlias, TUNNEL_DEVICE } from '../keepalived/device-name.ts';
+import type { AddressRange, ConfiguredAddress, VirtualServerConfig } from '../keepalived/config-model.ts';
+import { stripDeviceAlias, TUNNEL_DEVICE } from '../keepalived/statements.ts';
 import { getInstanceDevice, type ImportedDirector, type SharedVrrpInstance } from './directors.ts';
 import { listSnatAddresses } from './snat.ts';
 
@@ -211,4 +215,89 @@ export function nameSegments(segments: readonly InferredSegment[], vips: readonl
     count[kind]++;
     segment.name = unnamed.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
   }
+}
+
+/** The host ID from which allocation counts down in a large IPv6 subnet. */
+const MAX_IPV6_HOST_ID = 0xfffen;
+
+/** Allocates unused addresses for an imported lab. */
+export class AddressAllocator {
+  readonly #used = new Set<string>();
+
+  /** Marks addresses as in use. */
+  reserve(addresses: Iterable<Address>): void {
+    for (const { text } of addresses) this.#used.add(text);
+  }
+
+  /** Allocates the highest free address in a subnet, and in `range` if given. Returns undefined if there is none. */
+  allocate(subnet: Subnet, range?: AddressRange): Address | undefined {
+    const { value, family } = toNetwork(subnet).address;
+    const hostBits = BigInt((family === 4 ? 32 : 128) - subnet.prefix);
+    if (hostBits < 2n) return undefined;
+    const highest =
+      family === 4
+        ? value + (1n << hostBits) - 2n
+        : value + (hostBits > 16n ? MAX_IPV6_HOST_ID : (1n << hostBits) - 2n);
+    const first = range && range.first.value > value ? range.first.value : value + 1n;
+    for (
+      let candidate = range && range.last.value < highest ? range.last.value : highest;
+      candidate >= first;
+      candidate--
+    ) {
+      const address = parseAddress(formatAddress(candidate, family));
+      if (!address || !subnetContains(subnet, address) || this.#used.has(address.text)) continue;
+      this.#used.add(address.text);
+      return address;
+    }
+    return undefined;
+  }
+}
+
+const CLIENT_SUBNETS = {
+  4: ['198.51.100.0/24', '203.0.113.0/24', '192.0.2.0/24'],
+  6: ['2001:db8:ffff::/64', 'fd00:ffff::/64'],
+} as const;
+
+/** Adds the segment of a client that is behind the router to `segments`, and returns the addresses of both on it. */
+export function addClientSegment(
+  segments: InferredSegment[],
+  services: readonly VirtualServerConfig[],
+): { readonly client: readonly AddressAssignment[]; readonly gateway: readonly AddressAssignment[] } {
+  const families = [...new Set(services.map((s) => s.vip.family))].sort();
+  const denied = services.flatMap(({ dpvs }) => dpvs.deny ?? []);
+  const countDenied = (cidr: string) => denied.filter((entry) => isInNetwork(entry.replace(/\/.*/, ''), cidr)).length;
+  const gateway: AddressAssignment[] = [];
+  const segment: InferredSegment = {
+    name: 'outside',
+    subnets: [],
+    guesses: ['the client network is unknown; assuming that clients are behind a router'],
+    devices: new Map(),
+  };
+  const client = families.flatMap((family): AddressAssignment[] => {
+    // The client must be on the allow list, if there is one.
+    const allowed = services
+      .flatMap(
+        ({ dpvs }) =>
+          dpvs.allow?.flatMap((entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? []) ??
+          [],
+      )
+      .find((address) => address.family === family && !findInferredSegment(segments, address));
+    const known = segments.flatMap((seg) => seg.subnets);
+    const candidates = CLIENT_SUBNETS[family].toSorted((a, b) => countDenied(a) - countDenied(b));
+    const subnet = allowed ? guessSubnet(allowed, known) : findUnusedSubnet(candidates, segments);
+    segment.subnets.push(subnet);
+    const clientAddress = allowed ?? parseAddress(formatHostAddress(subnet, 10n));
+    const gatewayAddress = [1n, 2n]
+      .map((n) => parseAddress(formatHostAddress(subnet, n)))
+      .find((a) => a?.text !== allowed?.text);
+    if (gatewayAddress) gateway.push({ segment, subnet, address: gatewayAddress, isGuessed: false });
+    return clientAddress ? [{ segment, subnet, address: clientAddress, isGuessed: false }] : [];
+  });
+  segments.push(segment);
+  return { client, gateway };
+}
+
+function formatHostAddress(subnet: Subnet, host: bigint): string {
+  const { text } = toNetwork(subnet).address;
+  return text.includes(':') ? `${text}${host.toString(16)}` : text.replace(/\d+$/, String(host));
 }

@@ -2,16 +2,16 @@ import type { Mode } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway, requiresSharedLink } from '../../core/modes/index.ts';
 import { type Address, isLoopback, parseAddress, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
-import { stripDeviceAlias } from '../keepalived/device-name.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
-import { AddressAllocator } from './address-allocator.ts';
-import { addClientSegment } from './client-segment.ts';
+import { stripDeviceAlias } from '../keepalived/statements.ts';
 import type { NamedVirtualServer } from './cluster.ts';
 import type { ImportedDirector } from './directors.ts';
 import { type InferredServer, inferServers, listServers } from './infer-servers.ts';
 import type { ImportInput } from './read-input.ts';
 import {
+  AddressAllocator,
   type AddressAssignment,
+  addClientSegment,
   findInferredSegment,
   findUnusedSubnet,
   formatInferredSubnet,

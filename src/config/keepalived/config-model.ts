@@ -1,8 +1,14 @@
 import type { DriverName, Mode } from '../../core/model/keywords.ts';
 import type { ConnectionLimit, DpvsServiceOptions, TunnelOptions } from '../../core/model/service.ts';
 import type { Address } from '../../core/net/cidr.ts';
-import type { ConfigLocation } from './source-location.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
+import type { ConfigLocation } from './notes.ts';
+
+/** A keyword with its arguments and optional block. */
+export interface ConfigStatement {
+  readonly tokens: readonly string[];
+  readonly location: ConfigLocation;
+  readonly block?: readonly ConfigStatement[] | undefined;
+}
 
 /** The parts of a director's keepalived.conf that a lab can represent. Times are in milliseconds. */
 export interface DirectorConfig {

@@ -1,8 +1,8 @@
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
+import type { ConfigStatement } from './config-model.ts';
 import type { ImportNotes } from './notes.ts';
 import { hasNoBreakSpace } from './statements.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
 
 /**
  * The keywords that keepalived 2.4.3 accepts in a block (keepalived.conf(5)). `imported` keywords are represented in

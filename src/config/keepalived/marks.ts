@@ -1,5 +1,5 @@
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
+import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 
 /** A firewall rule that marks packets to an address. */
 export interface FirewallMark {

@@ -1,7 +1,18 @@
+import { relative } from 'node:path';
 import { Redactor } from '../../core/text/secrets.ts';
-import type { Diagnostic } from '../diagnostic.ts';
-import { DiagnosticCollector, redactDiagnostic } from '../diagnostic.ts';
-import { type ConfigLocation, toDisplayPath } from './source-location.ts';
+import { type Diagnostic, DiagnosticCollector, redactDiagnostic } from '../diagnostic.ts';
+
+/** A location in an imported file. Line numbers start at 1. */
+export interface ConfigLocation {
+  readonly file: string;
+  readonly line: number;
+}
+
+/** Returns the path relative to the working directory if the file is inside it. */
+export function toDisplayPath(file: string): string {
+  const relativePath = relative('', file);
+  return relativePath === '' || relativePath.startsWith('..') ? file : relativePath;
+}
 
 /** A note on a part of the configuration. */
 export interface ImportWarning {

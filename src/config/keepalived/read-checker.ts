@@ -1,4 +1,4 @@
-import type { CheckerConfig, CheckerKind, CheckerUrl } from './config-model.ts';
+import type { CheckerConfig, CheckerKind, CheckerUrl, ConfigStatement } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ImportNotes } from './notes.ts';
 import {
@@ -10,7 +10,6 @@ import {
   readNumberArg,
   readStringArg,
 } from './statements.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
 
 const KINDS: Readonly<Record<string, CheckerKind>> = {
   TCP_CHECK: 'tcp',

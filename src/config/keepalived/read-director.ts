@@ -1,14 +1,13 @@
 import { type Address, parseAddress } from '../../core/net/cidr.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
-import type { DirectorConfig, MailServerConfig, ReferencedProgram } from './config-model.ts';
+import type { ConfigStatement, DirectorConfig, MailServerConfig, ReferencedProgram } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { FirewallMark } from './marks.ts';
 import { ImportNotes } from './notes.ts';
 import type { PreprocessedConfig } from './preprocessor.ts';
 import { readDpvsNetwork } from './read-dpvs.ts';
 import { findReferencedMarks, readVirtualServers } from './read-service.ts';
-import { readTrackers } from './read-trackers.ts';
-import { readSyncGroups, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
+import { readSyncGroups, readTrackers, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
 import {
   findLastStatement,
   findStatements,
@@ -19,7 +18,6 @@ import {
   readStringArg,
   stripShell,
 } from './statements.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
 import { parseConfigTree } from './tree.ts';
 
 /** Keywords whose argument is a program to run. `misc_path` is part of a health check. */

@@ -1,22 +1,22 @@
 // The statements that only DPVS's keepalived has (tools/keepalived/keepalived/check/check_parser.c in DPVS 1.10.2).
+
+import { formatKniName } from '../../core/model/dpvs.ts';
 import { PROXY_VERSIONS } from '../../core/model/keywords.ts';
-import { formatKniName } from '../../core/model/kni.ts';
 import type { DpvsServiceOptions } from '../../core/model/service.ts';
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type {
+  ConfigStatement,
   ConfiguredAddress,
   DirectorConfig,
   ImportBlocker,
   SnatConfig,
   VirtualServerConfig,
 } from './config-model.ts';
-import type { ImportNotes } from './notes.ts';
+import type { ConfigLocation, ImportNotes } from './notes.ts';
 import { DEFAULT_DELAY_LOOP_MS } from './read-checker.ts';
 import { expandAddressRange, parseAddressRange } from './read-endpoints.ts';
-import type { ConfigLocation } from './source-location.ts';
 import { findLastStatement, findStatements, isKeywordEnabled, readDurationArgMs, readStringArg } from './statements.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
 
 /** ESTABLISH_TIMEOUT_MIN and ESTABLISH_TIMEOUT_MAX. */
 const MIN_ESTABLISHED_SECONDS = 1;

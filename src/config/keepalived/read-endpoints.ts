@@ -1,6 +1,6 @@
 import { type Address, formatAddress, parseAddress, parseSubnet, toNetwork } from '../../core/net/cidr.ts';
-import type { AddressRange } from './config-model.ts';
-import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
+import type { AddressRange, ConfigStatement } from './config-model.ts';
+import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import {
   ALL_PORTS_MARK_REASON,
   type FirewallMark,
@@ -8,10 +8,8 @@ import {
   resolveMarkedPorts,
   UNKNOWN_MARK_REASON,
 } from './marks.ts';
-import type { ImportNotes } from './notes.ts';
-import type { ConfigLocation } from './source-location.ts';
+import type { ConfigLocation, ImportNotes } from './notes.ts';
 import { findStatements, readStringArg } from './statements.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
 
 /** A virtual server's address and port. `marked` is set if they come from a firewall rule. */
 export interface ServiceEndpoint {

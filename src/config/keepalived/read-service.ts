@@ -3,11 +3,18 @@ import { requireDefined } from '../../core/model/lookup.ts';
 import type { ConnectionLimit } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { GUE_PORT, TUNNEL_KINDS } from '../../core/net/packet.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
-import type { ImportBlocker, ImportedTunnel, RealServerConfig, VirtualServerConfig } from './config-model.ts';
+import type {
+  ConfigStatement,
+  ImportBlocker,
+  ImportedTunnel,
+  RealServerConfig,
+  VirtualServerConfig,
+} from './config-model.ts';
+import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
-import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
 import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
 import { type CheckerDefaults, DEFAULT_DELAY_LOOP_MS, readCheckers } from './read-checker.ts';
@@ -23,8 +30,25 @@ import {
   readNumberArg,
   readStringArg,
 } from './statements.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
-import { parseTunnelOptions } from './tunnels.ts';
+
+/** Parses a real server's tunnel options. `checksum` is csum, nocsum or remcsum. */
+export function parseTunnelOptions(
+  type = 'ipip',
+  port: string | undefined,
+  checksum: string | undefined,
+): ImportedTunnel {
+  const kind = TUNNEL_KINDS.find((k) => k === type);
+  if (kind === undefined || checksum === 'remcsum' || (kind === 'gue' && port !== String(GUE_PORT))) return 'unknown';
+  return kind === 'ipip' ? undefined : { kind, checksum: checksum === 'csum' };
+}
+
+/** Returns the tunnel shared by a service's real servers, or `unknown` if they differ or it is unsupported. */
+export function getCommonTunnel({ realServers }: Pick<VirtualServerConfig, 'realServers'>): ImportedTunnel {
+  const [first, ...others] = realServers
+    .filter((r) => modes[r.mode].forwardingPath.outer !== 'none')
+    .map((r) => r.tunnel);
+  return others.every((t) => JSON.stringify(t) === JSON.stringify(first)) ? first : 'unknown';
+}
 
 /** keepalived's default connection timeout. */
 const DEFAULT_CONNECT_TIMEOUT_MS = 5000;

@@ -1,7 +1,6 @@
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import type { ConfiguredAddress } from './config-model.ts';
+import type { ConfigStatement, ConfiguredAddress } from './config-model.ts';
 import type { ImportNotes } from './notes.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
 
 /** Finds the last statement with one of these keywords, which is the one that takes effect. */
 export function findLastStatement(
@@ -126,3 +125,16 @@ export function stripShell(command: string): string {
 export function flattenTree(tree: readonly ConfigStatement[]): readonly ConfigStatement[] {
   return tree.flatMap((statement) => [statement, ...flattenTree(statement.block ?? [])]);
 }
+
+/** Formats a duration for a lab file, such as `2s` or `500ms`. */
+export function formatLabDuration(ms: number): string {
+  return ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`;
+}
+
+/** Converts an alias such as eth0:1 to its device name. */
+export function stripDeviceAlias(name: string): string {
+  return name.replace(/:.*$/, '');
+}
+
+/** The fallback device of the ipip module. Tutorials for TUN mode often put the director's VIP on it. */
+export const TUNNEL_DEVICE = 'tunl0';

@@ -1,7 +1,7 @@
-import { describeImportLimit, IMPORT_LIMITS } from './limits.ts';
+import type { ConfigStatement } from './config-model.ts';
+import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import type { ImportNotes } from './notes.ts';
 import type { ConfigLine } from './preprocessor.ts';
-import type { ConfigStatement } from './syntax-tree.ts';
 import { type ConfigToken, tokenizeConfigLine } from './tokenizer.ts';
 
 interface MutableStatement extends ConfigStatement {

@@ -1,8 +1,8 @@
 import { getAddressFamily, getAdvertFamily } from '../../core/model/lookup.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../core/model/vrrp.ts';
 import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
-import { stripDeviceAlias } from '../keepalived/device-name.ts';
-import { getTrackedWeight, getTrackerKey } from '../keepalived/read-trackers.ts';
+import { getTrackedWeight, getTrackerKey } from '../keepalived/read-vrrp.ts';
+import { stripDeviceAlias } from '../keepalived/statements.ts';
 import { type LintLocation, type LintSubject, locateKey, locateValue } from './rule.ts';
 
 /** A tracked script or interface that changes a director's priority. */

@@ -7,7 +7,7 @@ import { readFileText } from '../../nodes/base/node-config.ts';
 import { type Diagnostic, redactDiagnostic } from '../diagnostic.ts';
 import { isFile } from '../discovery.ts';
 import { type CustomConfigs, matchesLabService, readCustomConfigs } from '../keepalived/custom-configs.ts';
-import { type ConfigLocation, toDisplayPath } from '../keepalived/source-location.ts';
+import { type ConfigLocation, toDisplayPath } from '../keepalived/notes.ts';
 import { findLastStatement, flattenTree } from '../keepalived/statements.ts';
 import type { LabFile } from '../read.ts';
 import type { LabSource, YamlPath } from '../source.ts';

@@ -1,14 +1,12 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors } from '../../core/model/lookup.ts';
-import { getSegmentMtu } from '../../core/model/mtu.ts';
+import { getDirectors, getSegmentMtu } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { buildWalkthroughsByMode, type PathLeg } from '../../nodes/paths/packet-path.ts';
 import type { DirectorConfig } from '../keepalived/config-model.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import type { ConfigLocation } from '../keepalived/source-location.ts';
+import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
 import type { YamlPath } from '../source.ts';
 
 /** The input of a lint rule. */

@@ -3,9 +3,9 @@
 import { basename, posix } from 'node:path';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
-import { findMatchingText } from '../../core/text/sample-text.ts';
+import { findMatchingText } from '../../core/text/patterns.ts';
 import type { FileFinder, LocalFile } from '../import/local-files.ts';
-import type { ConfigLocation } from '../keepalived/source-location.ts';
+import type { ConfigLocation } from '../keepalived/notes.ts';
 import type { Backend, BackendServer, Listener, ProxyConfig, ProxyRoute, RequiredFile } from './proxy-config.ts';
 import { parseProxyDurationMs, splitEndpoint, TLS_PORTS } from './proxy-config.ts';
 

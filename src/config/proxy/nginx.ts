@@ -4,7 +4,8 @@ import { posix } from 'node:path';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
 import type { FileFinder, LocalFile } from '../import/local-files.ts';
-import { IMPORT_LIMITS } from '../keepalived/limits.ts';
+import type { ConfigStatement } from '../keepalived/config-model.ts';
+import { IMPORT_LIMITS } from '../keepalived/files.ts';
 import {
   findLastStatement,
   findStatements,
@@ -12,7 +13,6 @@ import {
   isKeywordEnabled,
   readStringArg,
 } from '../keepalived/statements.ts';
-import type { ConfigStatement } from '../keepalived/syntax-tree.ts';
 import type {
   Backend,
   BackendPort,

@@ -3,7 +3,7 @@
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import type { LocalFile } from '../import/local-files.ts';
-import type { ConfigLocation } from '../keepalived/source-location.ts';
+import type { ConfigLocation } from '../keepalived/notes.ts';
 
 export type ProxyProgram = 'haproxy' | 'nginx';
 

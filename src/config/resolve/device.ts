@@ -2,10 +2,10 @@ import type { Link } from '../../core/model/lookup.ts';
 import type { Device, HostAddress, Interface } from '../../core/model/node.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { getDeviceNameConflict } from '../../nodes/kernels/device-names.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
 import { resolveDeviceAddress, validateAssignableAddress } from './address.ts';
-import { resolveDeviceMtu } from './mtu.ts';
+import { resolveDeviceMtu } from './interfaces.ts';
 import type { Resolver } from './resolver.ts';
 
 type RawNode = RawLab['nodes'][string];

@@ -6,7 +6,7 @@ import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { matchesLabService, readCustomConfigs } from '../keepalived/custom-configs.ts';
-import type { RawService } from '../schema/raw-service.ts';
+import type { RawService } from '../schema/lab.ts';
 import type { Resolver } from './resolver.ts';
 
 export function resolveDpvsOptions(resolver: Resolver, name: string, raw: RawService): DpvsServiceOptions {

@@ -3,7 +3,7 @@ import type { UserFile } from '../../core/model/node.ts';
 import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
 import { FRR_CONF } from '../../nodes/frr/user-conf.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { Resolver } from './resolver.ts';
 
 /** Folders reserved for lvslab and the kernel. */

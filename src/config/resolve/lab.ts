@@ -1,12 +1,11 @@
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { withDerivedServices } from '../../core/model/derived-services.ts';
-import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import { KERNEL_PROGRAM, listStepFaults } from '../../core/model/step.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
@@ -14,15 +13,13 @@ import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enume
 import { explainIrreplaceableNode, markCustomServers } from '../containers.ts';
 import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
 import { validateSchema } from '../load.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
-import { resolveBlackBoxService } from './black-box.ts';
-import { resolveBuilds } from './builds.ts';
+import { resolveBlackBoxService } from './app.ts';
 import { crossCheck, reportUnusedSettings } from './cross-check.ts';
-import { addCustomSettings } from './custom-vrrp.ts';
 import { inheritDpvsOptions, validateClientAccess } from './dpvs-options.ts';
-import { validateSegmentMtus } from './mtu.ts';
-import { resolveNode } from './node.ts';
+import { validateSegmentMtus } from './interfaces.ts';
+import { resolveBuilds, resolveNode } from './node.ts';
 import { validateNodePorts } from './ports.ts';
 import { type BuildLocator, type ReferencedFileReader, Resolver } from './resolver.ts';
 import { resolveRouting } from './routing.ts';
@@ -30,7 +27,7 @@ import { resolveService } from './service.ts';
 import { resolveSnat } from './snat.ts';
 import { resolveSteps } from './step.ts';
 import { applySharedHealthPort } from './table-entry.ts';
-import { addSyncGroupContenders, resolveVrrp } from './vrrp.ts';
+import { addCustomSettings, addSyncGroupContenders, resolveVrrp } from './vrrp.ts';
 
 /** Options that the caller gives in addition to the lab file. */
 export interface LabOverrides {

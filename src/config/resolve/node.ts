@@ -1,20 +1,90 @@
-import { type DriverName, PORT_BACKENDS } from '../../core/model/keywords.ts';
-import { findSubnetLink, getLinks } from '../../core/model/lookup.ts';
+import { getFabricPortName } from '../../core/model/dpvs.ts';
+import {
+  type DriverName,
+  KERNEL_VERSION_PATTERN,
+  type KernelChoice,
+  PORT_BACKENDS,
+  STOCK_KERNELS,
+} from '../../core/model/keywords.ts';
+import type { CustomBuilds } from '../../core/model/lab.ts';
+import { findSubnetLink, getLinks, type Link } from '../../core/model/lookup.ts';
 import type { KniAddress, LabNode, Lip, Page, ServedPort } from '../../core/model/node.ts';
-import { getFabricPortName } from '../../core/model/port-name.ts';
 import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { DEFAULT_DRIVER, drivers } from '../../nodes/drivers/index.ts';
-import { HOST_KERNEL } from '../../nodes/kernels/index.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import { isBuiltInDeviceName } from '../../nodes/kernels/device-names.ts';
+import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
+import type { RawLab } from '../schema/lab.ts';
 import { validateAssignableAddress } from './address.ts';
-import { getLabKernelChoice } from './builds.ts';
 import { resolveDevices } from './device.ts';
 import { resolveFiles } from './files.ts';
-import { resolveFrrFile } from './frr-file.ts';
+import { resolveFrrFile } from './frr-domains.ts';
 import { resolveInterfaces } from './interfaces.ts';
 import type { Resolver } from './resolver.ts';
 import { resolveRoutes } from './route.ts';
-import { resolveSysctls } from './sysctls.ts';
+
+/** Returns the lab-wide kernel choice. */
+function getLabKernelChoice({ kernel }: RawLab): KernelChoice {
+  return typeof kernel === 'object' ? CUSTOMIZABLE_KERNEL : (kernel ?? 'auto');
+}
+
+/** Resolves the custom builds, if any, and reports those that cannot be used. */
+export function resolveBuilds(resolver: Resolver): CustomBuilds | undefined {
+  const { kernel, builds } = resolver.raw;
+  const version = typeof kernel === 'object' ? String(kernel.qemu) : undefined;
+  if (version !== undefined && KERNEL_VERSION_PATTERN.test(version) && !STOCK_KERNELS.includes(version))
+    resolver.reportError(
+      ['kernel', CUSTOMIZABLE_KERNEL],
+      `no known Debian release ships kernel ${version}; expected ${STOCK_KERNELS.join(', ')}, or a folder`,
+    );
+  const qemu =
+    version === undefined || KERNEL_VERSION_PATTERN.test(version)
+      ? version
+      : resolver.locateBuild(version, 'folder', ['kernel', CUSTOMIZABLE_KERNEL]);
+  const keepalived =
+    builds?.keepalived && resolver.resolveBuild(builds.keepalived, 'file or folder', ['builds', 'keepalived']);
+  const frr = builds?.frr && resolver.resolveBuild(builds.frr, 'folder', ['builds', 'frr']);
+  if (qemu === undefined && keepalived === undefined && frr === undefined) return undefined;
+  return { ...(qemu ? { qemu } : {}), ...(keepalived ? { keepalived } : {}), ...(frr ? { frr } : {}) };
+}
+
+/** Matches a per-device sysctl and captures the device name. The last component has no dot or slash (sysctl(8)). */
+const DEVICE_SYSCTL = /^net[./]ipv[46][./](?:conf|neigh)[./](.+)[./]\w+$/;
+/** Matches the per-device, IPVS and IP sysctls that take a single 32-bit integer. */
+const INTEGER_SYSCTL =
+  /^net[./]ipv[46][./](?:(?:conf|neigh)[./].+[./](?!stable_secret$)|vs[./](?!(?:sync_threshold|est_cpulist)$)|(?:ip_forward|ip_nonlocal_bind|bindv6only)$)/;
+const INT32_LIMIT = 2 ** 31;
+
+/** Resolves a node's sysctls. Reports unknown devices and values that the kernel would reject. */
+function resolveSysctls(
+  resolver: Resolver,
+  { name: node, ...links }: Pick<LabNode, 'name' | 'interfaces' | 'devices'>,
+): Readonly<Record<string, string>> {
+  const sysctls = Object.entries(resolver.raw.nodes[node]?.sysctls ?? {}).map(
+    ([name, value]) => [name, String(value)] as const,
+  );
+  const devices = getLinks(links).map((l: Link) => l.name);
+  for (const [name, value] of sysctls) {
+    const path = ['nodes', node, 'sysctls', name];
+    const device = DEVICE_SYSCTL.exec(name)?.[1];
+    if (
+      device !== undefined &&
+      !isBuiltInDeviceName(device) &&
+      !devices.includes(device) &&
+      !resolver.isIncomplete('segments')
+    )
+      resolver.reportError(path, `"${node}" has no device "${device}"; it has ${devices.join(', ')}`, 'key');
+    const number = Number(value);
+    if (
+      INTEGER_SYSCTL.test(name) &&
+      !(Number.isInteger(number) && number >= -INT32_LIMIT && number < INT32_LIMIT && value.trim() !== '')
+    )
+      resolver.reportError(
+        path,
+        `expected an integer from ${-INT32_LIMIT} to ${INT32_LIMIT - 1}, not ${value || 'nothing'}`,
+      );
+  }
+  return Object.fromEntries(sysctls);
+}
 
 type RawNode = RawLab['nodes'][string];
 /** IFNAMSIZ, excluding the terminating NUL. */

@@ -20,7 +20,7 @@ import { drivers } from '../../nodes/drivers/index.ts';
 import { getDeviceNameConflict } from '../../nodes/kernels/device-names.ts';
 import type { DiagnosticCollector } from '../diagnostic.ts';
 import type { FileContent } from '../safe-read.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { LabSource, YamlPath } from '../source.ts';
 import type { StepResolver } from '../steps/step-resolver.ts';
 import { MacAllocator } from './mac.ts';

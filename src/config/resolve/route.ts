@@ -12,10 +12,10 @@ import {
   type Subnet,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
 import type { Resolver } from './resolver.ts';
-import { resolveBfd } from './routing-domain.ts';
+import { resolveBfd } from './routing.ts';
 
 /** Resolves a node's gateway, device and blackhole routes. Each destination must be unique. */
 export function resolveRoutes(resolver: Resolver, node: LabNode, raw: RawLab['nodes'][string]): Route[] {

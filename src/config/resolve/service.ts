@@ -1,4 +1,4 @@
-import type { Protocol } from '../../core/model/keywords.ts';
+import type { Protocol, ServedProtocol } from '../../core/model/keywords.ts';
 import {
   findRoute,
   findSubnetLink,
@@ -8,25 +8,207 @@ import {
   getNodeAddresses,
   getRealServerName,
   hasAddress,
+  parseRealServerKey,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { parseRealServerKey } from '../../core/model/real-server-key.ts';
-import type { MultiPortEntry, Persistence, RealServer, VirtualService } from '../../core/model/service.ts';
+import type {
+  HealthCheck,
+  HealthCheckPage,
+  HealthMonitoring,
+  HealthProbe,
+  MultiPortEntry,
+  Persistence,
+  Quorum,
+  RealServer,
+  VirtualService,
+} from '../../core/model/service.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isLinkLocal, parseAddress } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { getDriversOrDefault } from '../../nodes/drivers/index.ts';
 import { masqueradesClients } from '../../nodes/provision/kernel-requirements.ts';
-import type { RawRealServer, RawService } from '../schema/raw-service.ts';
+import type { RawLab, RawRealServer, RawService } from '../schema/lab.ts';
+import { LOOPBACK_ADDRESSES } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
 import { validateAssignableAddress } from './address.ts';
-import { resolveApp, toServedProtocol, validateApp } from './app.ts';
-import { resolveExchange } from './black-box.ts';
+import { resolveApp, resolveExchange, toServedProtocol, validateApp } from './app.ts';
 import { resolveDpvsOptions } from './dpvs-options.ts';
-import { resolveHealthMonitoring, validateHealthOptions } from './health.ts';
 import type { Resolver } from './resolver.ts';
-import { resolveSorryServer } from './sorry-server.ts';
 import { resolveMultiPortEntry, resolveTablePort, validateOnePacketScheduling } from './table-entry.ts';
+
+type RawHealth = NonNullable<RawService['health']>;
+type RawPage = Exclude<NonNullable<RawHealth['http']>, readonly unknown[]>;
+type RawRule = NonNullable<RawLab['snat']>[string];
+
+/** Resolves the health check and quorum settings of a service or SNAT rule. */
+export function resolveHealthMonitoring({ health, quorum, alpha, omega }: RawService | RawRule): HealthMonitoring {
+  return {
+    ...(health ? { health: resolveHealthCheck(health) } : {}),
+    ...(quorum ? { quorum: resolveQuorum(quorum) } : {}),
+    ...(alpha ? { alpha } : {}),
+    ...(omega ? { omega } : {}),
+  };
+}
+
+/** The targets of a health check. `totalWeight` is undefined if the check sets weights dynamically. */
+interface MonitoredTargets {
+  readonly noun: string;
+  readonly totalWeight: number | undefined;
+}
+
+/** Reports health options that have no effect on their own, and a quorum that cannot be reached. */
+export function validateHealthOptions(
+  resolver: Resolver,
+  raw: RawService | RawRule,
+  path: YamlPath,
+  { noun, totalWeight }: MonitoredTargets,
+): void {
+  if (raw.quorum && totalWeight !== undefined && raw.quorum.weight > totalWeight)
+    resolver.reportError(
+      [...path, 'quorum', 'weight'],
+      `the ${noun} weights add up to ${totalWeight}, so this quorum can never be reached`,
+    );
+  if (raw.quorum && !raw.health)
+    resolver.reportError(
+      [...path, 'quorum'],
+      `without a health check no ${noun} is ever removed, so the quorum never changes; add health:`,
+      'key',
+    );
+  if (raw.alpha && !raw.health)
+    resolver.reportError(
+      [...path, 'alpha'],
+      `alpha keeps each ${noun} down until its first health check, but none is configured; add health:`,
+      'key',
+    );
+  if (raw.omega && raw.quorum?.down === undefined)
+    resolver.reportError(
+      [...path, 'omega'],
+      'omega runs the quorum-down command when keepalived stops, but none is configured; add quorum: { weight: 1, down: COMMAND }',
+      'key',
+    );
+}
+
+const DEFAULT_TIMEOUT = '3s';
+const DEFAULT_RETRY_DELAY = '1s';
+
+function resolveHealthCheck(raw: RawHealth): HealthCheck {
+  const customTimeout = typeof raw.custom === 'object' ? raw.custom.timeout : raw.custom;
+  return {
+    probe: resolveProbe(raw),
+    timeoutMs: durationToMs(raw.tcp ?? raw.udp ?? raw.ping ?? customTimeout ?? raw.timeout ?? DEFAULT_TIMEOUT),
+    intervalMs: durationToMs(raw.interval),
+    ...(raw.port === undefined ? {} : { port: raw.port }),
+    retry: raw.retry ?? 1,
+    retryDelayMs: durationToMs(raw.retry_delay ?? DEFAULT_RETRY_DELAY),
+    ...(raw.warmup === undefined ? {} : { warmupMs: durationToMs(raw.warmup) }),
+    inhibit: raw.inhibit ?? false,
+  };
+}
+
+function resolveProbe({ http, ssl, misc, dns, udp, ping, custom }: RawHealth): HealthProbe {
+  const web = http ?? ssl;
+  if (web !== undefined) {
+    const pages = Array.isArray(web) ? web : [web];
+    return { kind: http === undefined ? 'ssl' : 'http', pages: pages.map(resolvePage) };
+  }
+  if (misc !== undefined)
+    return { kind: 'misc', ...(typeof misc === 'string' ? { script: misc, dynamic: false } : misc) };
+  if (dns !== undefined) return { kind: 'dns', name: dns.name, type: dns.type ?? 'A' };
+  if (ping !== undefined) return { kind: 'ping' };
+  if (custom !== undefined) return { kind: 'custom', pages: typeof custom === 'object' ? custom.pages : 1 };
+  return { kind: udp === undefined ? 'tcp' : 'udp' };
+}
+
+function resolvePage(raw: RawPage): HealthCheckPage {
+  const { path, host, status, digest } = typeof raw === 'string' ? { path: raw } : raw;
+  return {
+    path,
+    ...(host === undefined ? {} : { host }),
+    ...(digest === undefined ? { status: status ?? 200 } : { digest, ...(status === undefined ? {} : { status }) }),
+  };
+}
+
+function resolveQuorum({ weight, up, down }: NonNullable<RawService['quorum']>): Quorum {
+  return { weight, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) };
+}
+
+/** The lab's nodes, and the `serve` protocol that a sorry server must provide. */
+interface SorryContext {
+  readonly nodes: readonly LabNode[];
+  readonly servedProtocol: ServedProtocol;
+}
+
+/** Resolves a sorry server that runs locally on each director. */
+function resolveLocalSorryServer(
+  resolver: Resolver,
+  raw: RawService,
+  address: string,
+  path: YamlPath,
+  { nodes, servedProtocol }: SorryContext,
+): VirtualService['sorry'] {
+  const notListening = getDirectors({ nodes }).find(
+    (d) => !d.serve.some((p) => p.protocol === servedProtocol && p.port === raw.port),
+  );
+  if (getAddressFamily(address) !== getAddressFamily(raw.vip))
+    resolver.reportError(path, `${address} does not match the VIP's address family`);
+  // net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address"
+  if (modes[raw.mode].forwardingPath.target === 'real')
+    resolver.reportError(
+      path,
+      `in ${raw.mode} mode a director cannot forward to ${address}; use ${describeMatchingModes((m) => m.forwardingPath.target === 'vip', 'or')}, or another node`,
+    );
+  if (notListening)
+    resolver.reportError(
+      path,
+      `"${notListening.name}" does not serve port ${raw.port}; add serve: [${raw.port}/${servedProtocol}] to it`,
+    );
+  return { node: 'localhost', address, port: raw.port };
+}
+
+/** Returns a node's port as a real server of the service, or undefined if it is not one. */
+function findRealServerPort({ reals: realServers, port }: RawService, node: string): number | undefined {
+  if (!Object.hasOwn(realServers, node)) return undefined;
+  const realServer = realServers[node];
+  return (typeof realServer === 'object' ? realServer.port : undefined) ?? port;
+}
+
+/** Resolves the sorry server, using its address in the VIP's family. */
+function resolveSorryServer(
+  resolver: Resolver,
+  name: string,
+  raw: RawService,
+  { nodes, servedProtocol }: SorryContext,
+): VirtualService['sorry'] {
+  if (raw.sorry === undefined) return undefined;
+  const path = ['services', name, 'sorry'];
+  if (LOOPBACK_ADDRESSES.includes(raw.sorry))
+    return resolveLocalSorryServer(resolver, raw, raw.sorry, path, { nodes, servedProtocol });
+  const node = resolver.resolveNodeName(nodes, raw.sorry, undefined, path);
+  if (!node) return undefined;
+  const address = getNodeAddresses(node).find((a) => getAddressFamily(a) === getAddressFamily(raw.vip));
+  const served = node.serve.filter((p) => p.protocol === servedProtocol).map((p) => p.port);
+  const port = findRealServerPort(raw, node.name) ?? served.find((p) => p === raw.port) ?? served[0];
+  if (address === undefined) resolver.reportError(path, `"${node.name}" has no address in the VIP's address family`);
+  if (port === undefined)
+    resolver.reportError(
+      path,
+      `"${node.name}" serves no ${servedProtocol} port; add serve: [${raw.port}/${servedProtocol}] to it`,
+    );
+  else if (modes[raw.mode].forwardingPath.target === 'vip') {
+    // Like the real servers, it receives client packets unmodified.
+    if (node.kind === 'host' || node.kind === 'client')
+      resolver.reportError(
+        path,
+        `in ${raw.mode} mode the sorry server must have the VIP; set kind: realserver on "${node.name}"`,
+      );
+    if (raw.port !== 0 && port !== raw.port)
+      resolver.reportError(
+        path,
+        `${raw.mode} mode does not rewrite ports; "${node.name}" must serve ${raw.port}/${servedProtocol}, not ${port}`,
+      );
+  }
+  return address === undefined || port === undefined ? undefined : { node: node.name, address, port };
+}
 
 /** Resolves one entry of the `services` section. Returns undefined if its VIP is invalid. */
 export function resolveService(

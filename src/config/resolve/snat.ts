@@ -4,10 +4,10 @@ import type { LabNode } from '../../core/model/node.ts';
 import { SNAT_WEIGHT, type SnatGateway, type SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { type Address, parseAddress, parseSubnet, type Subnet, subnetContains } from '../../core/net/cidr.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
-import { resolveHealthMonitoring, validateHealthOptions } from './health.ts';
 import type { Resolver } from './resolver.ts';
+import { resolveHealthMonitoring, validateHealthOptions } from './service.ts';
 
 type RawRule = NonNullable<RawLab['snat']>[string];
 

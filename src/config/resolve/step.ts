@@ -1,7 +1,7 @@
 import { STEP_KEYWORDS } from '../../core/model/keywords.ts';
 import { listServices } from '../../core/model/lookup.ts';
 import type { Step } from '../../core/model/step.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
 import { stepDefinitions } from '../steps/index.ts';
 import { type StepResolveContext, usesDriver } from '../steps/step-definition.ts';

@@ -1,10 +1,9 @@
-import { getServicesWithSameMark } from '../../core/model/lookup.ts';
+import { getServicesWithSameMark, includesRealServerNode, parseRealServerKey } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { includesRealServerNode, parseRealServerKey } from '../../core/model/real-server-key.ts';
 import type { MultiPortEntry, RealServer, VirtualService } from '../../core/model/service.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import type { RawRealServer, RawService } from '../schema/raw-service.ts';
+import type { RawRealServer, RawService } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
 import type { Resolver } from './resolver.ts';
 

@@ -11,11 +11,56 @@ import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack
 import { isLinkLocal, macToLinkLocal, parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type { RawLab } from '../schema/raw-service.ts';
+import type { TrackerConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
+import { readCustomConfigs } from '../keepalived/custom-configs.ts';
+import { getTrackerKey } from '../keepalived/read-vrrp.ts';
+import type { RawLab } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
 import { validateAssignableAddress } from './address.ts';
-import { resolveIpvlan } from './ipvlan.ts';
 import type { Resolver } from './resolver.ts';
+
+/** Adds each member's IPvlan address, if the instance uses IPvlan. */
+function resolveIpvlan(
+  resolver: Resolver,
+  instance: string,
+  raw: NonNullable<RawLab['vrrp']>[string],
+  members: readonly VrrpMember[],
+): readonly VrrpMember[] {
+  const { ipvlan } = raw;
+  if (ipvlan === undefined) return members;
+  const path = ['vrrp', instance, 'ipvlan'];
+  if (raw.vmac) resolver.reportError(path, 'ipvlan and vmac are mutually exclusive; remove vmac', 'key');
+  const other = Object.entries(resolver.raw.vrrp ?? {}).find(([, v]) => v.vmac && v.on === raw.on);
+  if (other && other[0] !== instance)
+    resolver.reportError(
+      path,
+      `instance "${other[0]}" uses vmac on this interface, and Linux does not allow both macvlan and IPvlan on one interface`,
+      'key',
+    );
+  if (raw.unicast)
+    resolver.reportError(
+      path,
+      "the other directors expect unicast adverts from the base interface's address; remove unicast",
+      'key',
+    );
+  for (const [name, text] of Object.entries(ipvlan)) {
+    const address = parseAddress(text);
+    if (!address) continue;
+    if (!(name in raw.priorities))
+      resolver.reportError([...path, name], `"${name}" is not a member of "${instance}"`, 'key');
+    if (address.family === 6)
+      resolver.reportError([...path, name], 'expected an IPv4 address: lvslab supports IPvlan only for IPv4 instances');
+    else if (resolver.findSubnet(address)?.segment !== raw.on && resolver.segments.has(raw.on))
+      resolver.reportError([...path, name], `${address.text} is outside segment "${raw.on}"`);
+    resolver.claimAddress(address, [...path, name], `the address of "${name}" on an IPvlan device`);
+  }
+  return members.map((member) => {
+    const memberAddress = Object.hasOwn(ipvlan, member.node) ? ipvlan[member.node] : undefined;
+    if (memberAddress === undefined)
+      resolver.reportError(path, `"${member.node}" has no IPvlan address; each director needs one`, 'key');
+    return memberAddress === undefined ? member : { ...member, ipvlan: memberAddress };
+  });
+}
 
 type RawVrrp = NonNullable<RawLab['vrrp']>[string];
 
@@ -381,4 +426,59 @@ function resolveTrack(
       );
   }
   return { weight, segment, devices };
+}
+
+type TrackerTimers = Pick<TrackerConfig, 'intervalMs' | 'rise' | 'fall'> & Partial<Pick<TrackerConfig, 'timeoutMs'>>;
+
+/** A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). */
+const BFD_STARTUP_MS = 3000;
+
+/** The wait for the next run, then `rise` or `fall` runs that may each time out (vrrp_script in keepalived.conf(5)). */
+function maxScriptDelayMs({ intervalMs, timeoutMs = intervalMs, rise, fall }: TrackerTimers): number {
+  return intervalMs + Math.max(rise, fall) * Math.max(intervalMs, timeoutMs);
+}
+
+/**
+ * Adds what only custom keepalived.conf files say about instances: their names and their trackers. If the lab file
+ * declares scripts, such a file cannot make them slower.
+ */
+export function addCustomSettings(
+  instances: readonly VrrpInstance[],
+  nodes: readonly LabNode[],
+): readonly VrrpInstance[] {
+  const { directors } = readCustomConfigs({ nodes: instances.length > 0 ? nodes : [], scenario: [] }, '');
+  const findCustom = ({ id, addresses }: VrrpInstance, node: string) => {
+    const all = directors.get(node)?.instances ?? [];
+    const hasAddress = ({ vips }: VrrpInstanceConfig) =>
+      vips.some((v) => addresses.some((a) => a.address === v.address.text));
+    return all.find(hasAddress) ?? all.find((instance) => instance.id === id);
+  };
+  const listDelaysMs = (vrrp: VrrpInstance) => {
+    const scripts = vrrp.track.filter((t) => 'script' in t);
+    const isAsDeclared = ({ intervalMs, fall }: TrackerConfig) =>
+      scripts.length === 0 || scripts.some((s) => s.intervalMs === intervalMs && s.fall === fall);
+    const custom = vrrp.members.flatMap(({ node }) =>
+      (findCustom(vrrp, node)?.tracked ?? []).flatMap(
+        (item) => directors.get(node)?.trackers.get(getTrackerKey(item)) ?? [],
+      ),
+    );
+    const configs = vrrp.members.flatMap(({ node }) => findCustom(vrrp, node) ?? []);
+    return [
+      ...configs.flatMap(({ keywordLocations }) => (keywordLocations.has('track_bfd') ? BFD_STARTUP_MS : [])),
+      ...configs.flatMap(({ tracked }) => (tracked.some((t) => t.kind === 'interface' && t.weight) ? 0 : [])),
+      ...scripts.map(maxScriptDelayMs),
+      ...vrrp.track.flatMap((t) => ('segment' in t && t.weight !== 0 ? 0 : [])),
+      ...custom.filter((t) => t.kind !== 'script').map((t) => t.delayMs),
+      ...custom.filter((t) => t.kind === 'script' && isAsDeclared(t)).map(maxScriptDelayMs),
+    ];
+  };
+  return instances.map((vrrp) => {
+    const group = instances.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
+    const delaysMs = group.flatMap(listDelaysMs);
+    const members = vrrp.members.map((member) => {
+      const instanceName = findCustom(vrrp, member.node)?.name ?? vrrp.name;
+      return instanceName === vrrp.name ? member : { ...member, instanceName };
+    });
+    return { ...vrrp, members, ...(delaysMs.length > 0 && { trackerDelayMs: Math.max(...delaysMs) }) };
+  });
 }

@@ -1,23 +1,63 @@
 import * as z from 'zod';
-import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../core/model/keywords.ts';
+import {
+  CLOCK_CHOICES,
+  DRIVERS,
+  KERNEL_CHOICES,
+  LINT_RULE_IDS,
+  STEP_KEYWORDS,
+  type StepKeyword,
+} from '../../core/model/keywords.ts';
 import { parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
-import { bgpSchema } from './bgp.ts';
-import { buildsSchema } from './builds.ts';
+import { stepDefinitions } from '../steps/index.ts';
 import { kernelRequirementsSchema, nodeSchema } from './node.ts';
-import { ospfSchema } from './ospf.ts';
 import {
   booleanSchema,
+  buildsSchema,
   enumSchema,
   expecting,
   identifierSchema,
   mtuSchema,
   nodeNameSchema,
+  oneOrMore,
   stringSchema,
   subnetSchema,
 } from './primitives.ts';
+import { bgpSchema, ospfSchema } from './routing.ts';
 import { serviceSchema, snatSchema, timeoutsSchema } from './service.ts';
-import { stepSchema } from './step.ts';
 import { vrrpSchema } from './vrrp.ts';
+
+type StepSchemas = { readonly [K in StepKeyword]: z.ZodOptional<(typeof stepDefinitions)[K]['shape']> };
+
+/** A scenario step: exactly one step keyword, plus optional `covers` labels, `probe` and `driver`. */
+const stepSchema = z
+  .strictObject(
+    {
+      ...(Object.fromEntries(
+        STEP_KEYWORDS.map((keyword) => [keyword, stepDefinitions[keyword].shape.optional()]),
+      ) as unknown as StepSchemas),
+      probe: booleanSchema(
+        'Set to false in a `run` or `check` step that interrupts a service on purpose or counts its connections. The probe pauses, and masters, weights and routes may change',
+      ).optional(),
+      driver: enumSchema('Run the step only if a director uses this driver', DRIVERS).optional(),
+      covers: oneOrMore(
+        identifierSchema('An item'),
+        'a name',
+        'Custom labels for what the step demonstrates, such as checklist items',
+      ).optional(),
+    },
+    expecting(`a step: one of ${STEP_KEYWORDS.join(', ')}`),
+  )
+  .refine((s) => STEP_KEYWORDS.filter((keyword) => s[keyword] !== undefined).length === 1, {
+    error: `expected exactly one of ${STEP_KEYWORDS.join(', ')}`,
+  })
+  .meta({
+    description: 'One step; steps run in order',
+    examples: [
+      { contract: 'web' },
+      { fault: { inject: 'kill:lb1', service: 'web' } },
+      { health: { service: 'web', stop: 'rs1' } },
+    ],
+  });
 
 /** The ways to write a segment's subnets, either directly or under `subnet`. */
 const subnetForms = [
@@ -168,7 +208,7 @@ export const labFileSchema = z
         .meta({ description: 'BGP domains, in which all directors announce VIPs' })
         .optional(),
       lint_ignore: lintSuppressionsSchema
-        .meta({ description: 'Lint rules to suppress, each with a reason (docs/lint.md)' })
+        .meta({ description: 'Lint rules to suppress, each with a reason (docs/generated/lint.md)' })
         .optional(),
       caveats: z
         .strictObject(
@@ -200,7 +240,7 @@ export const labFileSchema = z
   });
 
 /** A lab file that matches the schema. Its names and addresses have not been cross-checked yet. */
-export type LabFileContent = z.infer<typeof labFileSchema>;
+type LabFileContent = z.infer<typeof labFileSchema>;
 
 /** Returns the lab file's JSON Schema (draft 2020-12), for editors. */
 export function buildJsonSchema(): Record<string, unknown> {
@@ -209,3 +249,28 @@ export function buildJsonSchema(): Record<string, unknown> {
 
 /** Keys that a node can have in addition to its segments. */
 export const NODE_KEYS: readonly string[] = Object.keys(nodeSchema.shape);
+
+type RawEntry = NonNullable<LabFileContent['services']>[string];
+
+/** A service with a forwarding mode. */
+export type RawService = RawEntry & { [Key in 'mode' | 'reals']: NonNullable<RawEntry[Key]> };
+export type RawRealServer = RawService['reals'][string];
+
+/** A lab file whose `services` are only those with a forwarding mode. */
+export type RawLab = Omit<LabFileContent, 'services'> & {
+  readonly services?: Record<string, RawService>;
+  readonly blackBoxServices: Record<string, RawEntry>;
+};
+
+/** Separates the services that have a mode and real servers from the others. */
+export function splitServices({ services, ...lab }: LabFileContent): RawLab {
+  const entries = Object.entries(services ?? {});
+  const virtual = entries.filter((entry): entry is [string, RawService] => !!entry[1].mode && !!entry[1].reals);
+  const toRecord = <T>(list: readonly [string, T][]): Record<string, T> =>
+    Object.assign(Object.create(null), Object.fromEntries(list));
+  return {
+    ...lab,
+    ...(services && { services: toRecord(virtual) }),
+    blackBoxServices: toRecord(entries.filter(([, { mode, reals }]) => !mode || !reals)),
+  };
+}

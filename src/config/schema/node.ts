@@ -8,9 +8,6 @@ import {
   SERVED_PROTOCOLS,
 } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import { nodeBuildsSchema } from './builds.ts';
-import { dpvsNodeKeys } from './dpvs.ts';
-import { bfdSchema } from './ospf.ts';
 import {
   addressListSchema,
   addressSchema,
@@ -22,11 +19,14 @@ import {
   hostAddressSchema,
   integerSchema,
   mtuSchema,
+  nodeBuildsSchema,
   nodeNameSchema,
   oneOrMore,
   pathSchema,
   stringSchema,
 } from './primitives.ts';
+import { bfdSchema } from './routing.ts';
+import { dpvsNodeKeys } from './service.ts';
 
 /** Text without control characters: sysctl.conf has one line per setting. */
 const PRINTABLE = /^[^\p{Cc}]*$/u;

@@ -61,7 +61,7 @@ export function renderLabFileReference(): string {
   return `# Lab file
 
 This page lists every key of \`lab.yaml\`. \`NAME\` stands for a name that you choose, and \`[]\` for an item of a list. A required key
-is needed only if its parent is present and is a mapping. For an introduction, see [Write a lab](writing.md).
+is needed only if its parent is present and is a mapping. For an introduction, see [Write a lab](../guides/writing.md).
 
 It is generated from the schema by \`lab schema --reference\`.
 

@@ -3,9 +3,8 @@ import { SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import { DRIVERS, EXPECTATION_KINDS } from '../../core/model/keywords.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
 import { MAX_WEIGHT } from '../../core/model/service.ts';
-import type { Expectation } from '../../core/model/step.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { masterDownIntervalMs, soleMasterConfirmationMs } from '../../core/model/vrrp-timers.ts';
+import type { Expectation, Step } from '../../core/model/step.ts';
+import { masterDownIntervalMs, soleMasterConfirmationMs, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import {
@@ -34,7 +33,7 @@ import {
 import type { StepResolver } from './step-resolver.ts';
 
 /** A command and its expected result. */
-export const runCommandSchema = z
+const runCommandSchema = z
   .strictObject(
     {
       on: nodeNameSchema('The node'),
@@ -255,3 +254,32 @@ function isRegExp(value: string): boolean {
     return false;
   }
 }
+
+const checkStepSchema = expectationSchema;
+
+function resolveCheckStep(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof checkStepSchema>,
+  path: YamlPath,
+): Step | undefined {
+  const expect = resolveExpectation(resolver, context, raw, path);
+  return expect && { kind: 'check', expect };
+}
+
+export const checkStepDefinition = { shape: checkStepSchema, resolve: resolveCheckStep };
+
+const runStepSchema = runCommandSchema;
+
+/** A `run` step is shorthand for a `check` step with a `run` expectation. */
+function resolveRunStep(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof runStepSchema>,
+  path: YamlPath,
+): Step | undefined {
+  const expect = resolveExpectation(resolver, context, { run: raw }, path.slice(0, -1));
+  return expect && { kind: 'check', expect };
+}
+
+export const runStepDefinition = { shape: runStepSchema, resolve: resolveRunStep };

@@ -1,14 +1,21 @@
-import { z } from 'zod';
-import type { Fault } from '../../core/model/fault.ts';
+import * as z from 'zod';
 import { FLOW_OUTCOMES } from '../../core/model/keywords.ts';
+import { findVrrpInstanceByAddress, getPreferredMasters } from '../../core/model/lookup.ts';
 import { keepsClients } from '../../core/model/scheduling.ts';
 import type { Service } from '../../core/model/service.ts';
-import type { AllowedOutage, DamageLimits, FaultStep } from '../../core/model/step.ts';
-import { MAX_FLOWS } from '../../core/model/step.ts';
+import {
+  type AllowedOutage,
+  type DamageLimits,
+  type Fault,
+  type FaultStep,
+  MAX_FLOWS,
+  type Step,
+} from '../../core/model/step.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
+import { findSeparateHealthProgram, getServiceApp } from '../../nodes/apps/index.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
-import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
+import { findServerProgram, isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import {
   booleanSchema,
@@ -17,6 +24,7 @@ import {
   enumSchema,
   expecting,
   integerSchema,
+  keepalivedBuildSchema,
   nodeNameSchema,
   oneOrMore,
   pathSchema,
@@ -24,16 +32,18 @@ import {
 } from '../schema/primitives.ts';
 import type { YamlPath } from '../source.ts';
 import { expectationSchema, resolveExpectation } from './expectation.ts';
-import { backgroundLoadSchema, resolveLoad } from './load.ts';
-import type { StepResolveContext } from './step-definition.ts';
 import {
+  resolveAnyServiceName,
   resolveSelection,
+  resolveServiceName,
+  type StepResolveContext,
   selectionKeys,
   serviceNameSchema,
   validateClientAddressCount,
   WAIT_RANGE,
 } from './step-definition.ts';
 import type { StepResolver } from './step-resolver.ts';
+import { backgroundLoadSchema, resolveLoad } from './traffic.ts';
 
 const faultSchema = stringSchema(
   'a fault such as kill:lb1',
@@ -48,7 +58,7 @@ const outageSchema = z.union([z.enum(['until-healed', 'partial']), durationSchem
   error: `expected ${describeDurationRange(...WAIT_RANGE)}, until-healed or partial`,
 });
 
-export const faultOptionsSchema = z.strictObject({
+const faultOptionsSchema = z.strictObject({
   inject: oneOrMore(
     faultSchema,
     'a fault such as kill:lb1',
@@ -227,3 +237,204 @@ function resolveLimits({ outage, flow }: Pick<RawOptions, 'outage' | 'flow'>): D
 }
 
 export const faultStepDefinition = { shape: faultStepSchema, resolve: resolveFaultStep };
+
+const cutStepSchema = z
+  .strictObject(
+    {
+      service: serviceNameSchema('The service that `expect` applies to'),
+      node: nodeNameSchema('The node whose links are cut'),
+      links: z
+        .array(nodeNameSchema('A segment'), expecting('a list of segments'))
+        .min(1, { error: 'expected at least one segment' })
+        .meta({ description: 'The links to cut, by segment name' }),
+      expect: enumSchema('Expected behaviour of the service', ['responds', 'unreachable']),
+    },
+    expecting('{ service: ..., node: ..., links: [SEGMENT], expect: responds }'),
+  )
+  .meta({
+    description:
+      'Shorthand for the fault `cut:NODE@SEGMENT`, with `outage: until-healed` if the service becomes unreachable',
+  });
+
+function resolveCutStep(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof cutStepSchema>,
+  path: YamlPath,
+): Step | undefined {
+  const node = resolver.resolveNodeName(context.nodes, raw.node, undefined, [...path, 'node']);
+  for (const [i, link] of raw.links.entries()) {
+    if (node && !node.interfaces.some((f) => f.segment === link))
+      resolver.reportError([...path, 'links', i], `"${node.name}" has no interface on segment "${link}"`);
+  }
+  if (!raw.links.every((link) => node?.interfaces.some((f) => f.segment === link))) return undefined;
+  const inject = `cut:${raw.node}@${raw.links.join('+')}`;
+  const outage = raw.expect === 'responds' ? undefined : 'until-healed';
+  return faultStepDefinition.resolve(resolver, context, { inject, service: raw.service, outage }, path);
+}
+
+export const cutStepDefinition = { shape: cutStepSchema, resolve: resolveCutStep };
+
+const failoverStepSchema = z
+  .strictObject(
+    {
+      service: serviceNameSchema('The service whose VIP moves'),
+      kill: nodeNameSchema('The director that is killed and started again'),
+      to: nodeNameSchema('The director that must take over'),
+    },
+    expecting('{ service: ..., kill: DIRECTOR, to: DIRECTOR }'),
+  )
+  .meta({
+    description: 'Shorthand for the fault `kill:DIRECTOR`, which also validates the expected successor',
+  });
+
+/** A failover is a fault that kills the master. */
+function resolveFailoverStep(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof failoverStepSchema>,
+  path: YamlPath,
+): Step | undefined {
+  const { service, kill, to } = raw;
+  const resolvedService = resolveAnyServiceName(resolver, context, service, [...path, 'service']);
+  let namesAreValid = resolvedService !== undefined;
+  const vrrp = resolvedService && findVrrpInstanceByAddress(context, resolvedService.vip);
+  for (const [key, name] of [
+    ['kill', kill],
+    ['to', to],
+  ] as const) {
+    const director = resolver.resolveNodeName(context.nodes, name, 'director', [...path, key]);
+    if (!director) namesAreValid = false;
+    else if (resolvedService && !resolver.isIncomplete('vrrp') && !vrrp?.members.some((m) => m.node === name)) {
+      resolver.reportError([...path, key], `"${name}" is not a member of a vrrp instance for service "${service}"`);
+      namesAreValid = false;
+    }
+  }
+  if (!namesAreValid) return undefined;
+  const preferredMasters = vrrp ? getPreferredMasters(vrrp) : [];
+  const [successor, ...rest] = (vrrp?.members ?? []).filter((m) => m.node !== kill);
+  const tiedMember = successor && rest.find((m) => m.priority === successor.priority);
+  if (kill === to) resolver.reportError([...path, 'to'], `"${to}" cannot take over: it is the director being killed`);
+  else if (preferredMasters[0] && !preferredMasters.some((m) => m.node === kill))
+    resolver.reportError(
+      [...path, 'kill'],
+      `"${kill}" is not the master: "${preferredMasters[0].node}" has the highest priority`,
+    );
+  else if (successor && tiedMember)
+    resolver.reportError(
+      [...path, 'to'],
+      `"${successor.node}" and "${tiedMember.node}" have the same priority, so either may take over; use fault: kill:${kill}`,
+    );
+  else if (successor && successor.node !== to)
+    resolver.reportError(
+      [...path, 'to'],
+      `"${to}" will not take over: "${successor.node}" has the next highest priority`,
+    );
+  return faultStepDefinition.resolve(resolver, context, { inject: `kill:${kill}`, service }, path);
+}
+
+export const failoverStepDefinition = { shape: failoverStepSchema, resolve: resolveFailoverStep };
+
+const healthStepSchema = z
+  .strictObject(
+    {
+      service: serviceNameSchema('The service'),
+      stop: nodeNameSchema('The real server whose application is stopped and restarted'),
+    },
+    expecting('{ service: ..., stop: REALSERVER }'),
+  )
+  .meta({
+    description:
+      "Shorthand for a fault that stops a real server's application. The health check must remove the server within the time that its timers allow, then add it again",
+  });
+
+function resolveHealthStep(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  raw: z.infer<typeof healthStepSchema>,
+  path: YamlPath,
+): Step | undefined {
+  const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
+  const server = resolver.resolveRealServerName(context.nodes, raw.stop, [...path, 'stop']);
+  if (server && service && !service.realServers.some((realServer) => realServer.node === raw.stop)) {
+    const names = [...new Set(service.realServers.map((realServer) => realServer.node))];
+    resolver.reportError(
+      [...path, 'stop'],
+      `"${raw.stop}" is not a real server of "${service.name}"${didYouMean(raw.stop, names) || `; it has ${names.join(', ')}`}`,
+    );
+  }
+  if (service && !service.health)
+    resolver.reportError([...path, 'service'], `service "${service.name}" has no health check`);
+  if (service?.health?.probe.kind === 'ping')
+    resolver.reportError(
+      [...path, 'service'],
+      `service "${service.name}" uses a ping check, which still passes when the server program is stopped; use fault: kill:${raw.stop}, or another health check`,
+    );
+  const otherProgram = service && findSeparateHealthProgram(context, service, raw.stop);
+  if (service && otherProgram !== undefined)
+    resolver.reportError(
+      [...path, 'stop'],
+      `the health check of "${service.name}" probes port ${service.health?.port}, where ${otherProgram} keeps responding on ${raw.stop} after ${getServiceApp(service).program} stops; use fault: kill:${raw.stop}, or check the service port`,
+    );
+  if (!service || !server) return undefined;
+  const program = findServerProgram(context, service, raw.stop);
+  if (program !== undefined && !server.container)
+    return faultStepDefinition.resolve(
+      resolver,
+      context,
+      { inject: `stop:${raw.stop}/${program}`, service: service.name },
+      path,
+    );
+  resolver.reportError(
+    [...path, 'stop'],
+    `lvslab does not run the server of "${service.name}" on ${raw.stop}; use fault: kill:${raw.stop}`,
+  );
+  return undefined;
+}
+
+export const healthStepDefinition = { shape: healthStepSchema, resolve: resolveHealthStep };
+
+const upgradeStepSchema = z
+  .strictObject(
+    {
+      node: nodeNameSchema('The director'),
+      keepalived: keepalivedBuildSchema('The keepalived to install'),
+      ...faultOptionsSchema.pick({
+        service: true,
+        vip: true,
+        outage: true,
+        flows: true,
+        flow: true,
+        failback: true,
+        load: true,
+      }).shape,
+    },
+    expecting('{ node: DIRECTOR, keepalived: VERSION }'),
+  )
+  .meta({
+    description:
+      'Stops keepalived on a director, replaces it and starts it again, and measures the impact on clients. The new version runs until the end of the scenario',
+  });
+
+/** An upgrade is a fault that stops keepalived, and is healed with another version. */
+function resolveUpgradeStep(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  { node, keepalived, ...options }: z.infer<typeof upgradeStepSchema>,
+  path: YamlPath,
+): Step | undefined {
+  const director = resolver.resolveNodeName(context.nodes, node, 'director', [...path, 'node']);
+  if (!director) return undefined;
+  if (director.manual)
+    resolver.reportError([...path, 'node'], `"${node}" is manual, so lvslab does not run its keepalived`);
+  const upgrade = resolver.resolveKeepalivedBuild(director, keepalived, [...path, 'keepalived']);
+  const step = faultStepDefinition.resolve(
+    resolver,
+    context,
+    { ...options, inject: `stop:${node}/${KEEPALIVED}` },
+    path,
+  );
+  return step && upgrade !== undefined ? { ...step, upgrade } : undefined;
+}
+
+export const upgradeStepDefinition = { shape: upgradeStepSchema, resolve: resolveUpgradeStep };

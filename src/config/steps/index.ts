@@ -1,18 +1,21 @@
 import type { z } from 'zod';
 import type { StepKeyword } from '../../core/model/keywords.ts';
-import { arpStepDefinition } from './arp.ts';
-import { checkStepDefinition } from './check.ts';
-import { contractStepDefinition } from './contract.ts';
-import { cutStepDefinition } from './cut.ts';
-import { failoverStepDefinition } from './failover.ts';
-import { faultStepDefinition } from './fault.ts';
-import { healthStepDefinition } from './health.ts';
-import { idleStepDefinition } from './idle.ts';
-import { loadStepDefinition } from './load.ts';
-import { persistenceStepDefinition } from './persistence.ts';
-import { runStepDefinition } from './run.ts';
+import { checkStepDefinition, runStepDefinition } from './expectation.ts';
+import {
+  cutStepDefinition,
+  failoverStepDefinition,
+  faultStepDefinition,
+  healthStepDefinition,
+  upgradeStepDefinition,
+} from './fault.ts';
 import type { StepDefinition } from './step-definition.ts';
-import { upgradeStepDefinition } from './upgrade.ts';
+import {
+  arpStepDefinition,
+  contractStepDefinition,
+  idleStepDefinition,
+  loadStepDefinition,
+  persistenceStepDefinition,
+} from './traffic.ts';
 
 /** All step definitions by keyword, in the order of the reference documentation. */
 export const stepDefinitions = {

@@ -1,12 +1,10 @@
-import type { BgpDomain, StaticDomain } from './bgp.ts';
-import type { Caveats } from './caveats.ts';
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
-import type { OspfDomain } from './ospf.ts';
+import type { BgpDomain, OspfDomain, StaticDomain } from './routing-protocols.ts';
 import type { BlackBoxService, IpvsTimeouts, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
 import type { Step } from './step.ts';
-import type { FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
+import type { Caveats, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
 import type { VrrpInstance } from './vrrp.ts';
 
 /**

@@ -1,11 +1,9 @@
 import { macToLinkLocal, parseAddress, parseDestination, parseSubnet, subnetContains } from '../net/cidr.ts';
-import type { RoutingDomain } from './bgp.ts';
-import type { HealthCheck } from './health.ts';
 import type { Mode } from './keywords.ts';
 import type { Lab } from './lab.ts';
 import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
-import type { RealServer, Service, VirtualService } from './service.ts';
-import { isVirtualService } from './service.ts';
+import type { RoutingDomain } from './routing-protocols.ts';
+import { type HealthCheck, isVirtualService, type RealServer, type Service, type VirtualService } from './service.ts';
 import type { VrrpInstance, VrrpMember } from './vrrp.ts';
 
 /** A network interface or virtual device of a node. */
@@ -383,4 +381,40 @@ export type Bond = Extract<Device, { kind: 'bond' }>;
 export function findBonds(node: LabNode, segments: readonly string[]): readonly Bond[] {
   const interfaces = node.interfaces.filter((i) => segments.includes(i.segment)).map((i) => i.name);
   return node.devices.filter((d): d is Bond => d.kind === 'bond' && d.over.some((o) => interfaces.includes(o)));
+}
+
+/** The default Ethernet MTU in bytes (RFC 894). */
+export const DEFAULT_MTU = 1500;
+/** The smallest MTU of a link that carries IPv6 (RFC 8200 §5). */
+export const MIN_IPV6_MTU = 1280;
+
+export function getSegmentMtu(lab: Pick<Lab, 'segments'>, name: string): number {
+  return lab.segments.find((s) => s.name === name)?.mtu ?? DEFAULT_MTU;
+}
+
+/** Returns the MTU of an interface, which its bond may lower. */
+export function getInterfaceMtu(node: Pick<LabNode, 'devices'>, iface: Interface): number {
+  const bond = node.devices.find((d) => d.kind === 'bond' && d.over.includes(iface.name));
+  return bond?.mtu ?? iface.mtu ?? DEFAULT_MTU;
+}
+
+/**
+ * Returns whether any segment, interface or device has a custom MTU, in which case the path MTU of services matters.
+ */
+export function hasCustomMtu(lab: Pick<Lab, 'segments' | 'nodes'>): boolean {
+  return (
+    lab.segments.some((s) => s.mtu !== undefined) ||
+    lab.nodes.some((n) => [...n.interfaces, ...n.devices].some((l) => l.mtu !== undefined))
+  );
+}
+
+/** Parses a real server key: `rs1`, or `rs1:8002` if the service has several real servers on one node. */
+export function parseRealServerKey(key: string): { readonly node: string; readonly port: number | undefined } {
+  const [node = '', port] = key.split(':');
+  return { node, port: port === undefined ? undefined : Number(port) };
+}
+
+/** Returns whether any real server key refers to the node. */
+export function includesRealServerNode(realServers: Readonly<Record<string, unknown>>, node: string): boolean {
+  return Object.keys(realServers).some((key) => parseRealServerKey(key).node === node);
 }

@@ -1,4 +1,3 @@
-import type { FrrAnnouncement } from './frr.ts';
 import type {
   BondMode,
   DeviceKind,
@@ -10,7 +9,7 @@ import type {
   ServedProtocol,
   UoaMode,
 } from './keywords.ts';
-import type { Bfd } from './ospf.ts';
+import type { Bfd, FrrAnnouncement } from './routing-protocols.ts';
 
 export interface LabNode {
   readonly name: string;
@@ -190,4 +189,34 @@ export interface UserFile {
   readonly external?: { readonly path: string; readonly sha256: string };
   /** Permission bits of the original file (chmod(2)), which are preserved in the node. */
   readonly mode: number;
+}
+
+/** The privileges, devices and resource limits of a container. */
+export interface ContainerRequirements {
+  /** Linux capabilities to keep. All others are dropped. */
+  readonly capabilities: readonly string[];
+  readonly devices: readonly string[];
+  readonly tmpfs: Readonly<Record<string, string>>;
+  /** Makes the container's own /proc/sys/net writable. The rest of /proc/sys stays read-only. */
+  readonly writableNetSysctls: boolean;
+  /** Maximum memory in megabytes. */
+  readonly memoryMb: number;
+}
+
+/** The result of inspecting an image. */
+export interface ImageDetails {
+  /** The digest of the image configuration. It changes whenever the content does. */
+  readonly id: string;
+  readonly bytes: number;
+  /** CPU architecture in GOARCH form: amd64, arm64. */
+  readonly arch: string;
+  readonly labels: Readonly<Record<string, string>>;
+  /** Environment variables of its containers. */
+  readonly env: Readonly<Record<string, string>>;
+}
+
+/** The part of a container engine that a driver needs to find a custom image. */
+export interface ImageInspector {
+  /** Returns an image by name or ID, or undefined if the engine does not have it. */
+  inspectImage(reference: string): Promise<ImageDetails | undefined>;
 }

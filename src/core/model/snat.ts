@@ -1,5 +1,5 @@
-import type { HealthMonitoring } from './health.ts';
 import type { SnatProtocol } from './keywords.ts';
+import type { HealthMonitoring } from './service.ts';
 
 /** A director that applies an SNAT rule, and the devices it uses. */
 export interface SnatGateway {

@@ -1,7 +1,60 @@
-import type { Fault } from './fault.ts';
 import type { ExpectationKind, FlowOutcome } from './keywords.ts';
-import type { Load } from './load.ts';
+import type { UserFile } from './node.ts';
 import type { Service } from './service.ts';
+
+/**
+ * Has a key for each kind of fault. `nodes/faults/definitions.ts` adds them, because core cannot import that table.
+ * @public
+ */
+// biome-ignore lint/suspicious/noEmptyInterface: extended by declaration merging
+export interface FaultKinds {}
+export type FaultKind = keyof FaultKinds;
+
+/** A reversible fault, as named by `lab fault` and scenarios: see src/nodes/faults/definitions.ts. */
+export interface Fault {
+  /** The fault as written: `kill:lb1/keepalived`. */
+  readonly text: string;
+  readonly kind: FaultKind;
+  readonly node: string;
+  /** The other node of a partition. */
+  readonly other?: string;
+  /** The target program, if the fault does not affect the entire node. `kernel` means the node's guest kernel. */
+  readonly program?: string;
+  /** The segments on which the node's links are affected. */
+  readonly segments: readonly string[];
+  /** The fault's argument. Depending on the kind: milliseconds, a fraction, bits per second or an address. */
+  readonly amount?: string;
+  /** A replacement configuration file, provided by the scenario step. */
+  readonly configFile?: UserFile;
+}
+
+/** The program name that refers to a node's guest kernel, which runs as a process in its container. */
+export const KERNEL_PROGRAM = 'kernel';
+
+/** HTTP requests that wrk sends from a client, on connections that stay open. */
+export interface Load {
+  /** The total rate. Each connection waits for its response, so a slow service gets less. */
+  readonly requestsPerSecond: number;
+  readonly connections: number;
+}
+
+export const DEFAULT_LOAD: Load = { requestsPerSecond: 200, connections: 8 };
+export const DEFAULT_LOAD_DURATION_MS = 10_000;
+/** It takes this long to tell that a connection hangs. */
+export const MIN_LOAD_DURATION_MS = 3000;
+
+/** Every packet is captured, which limits the rate and the requests of one step. */
+export const MAX_LOAD = { requestsPerSecond: 2000, connections: 64, requests: 60_000 } as const;
+
+export const LOAD_DISCLAIMER = 'load figures compare runs on the same machine; they do not predict hardware';
+
+/** What happened to the requests that ended in one second. Latencies are absent if none got a response. */
+export interface LoadSecond {
+  readonly responses: number;
+  readonly errors: number;
+  readonly p50Ms?: number;
+  readonly p99Ms?: number;
+}
 
 /** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
 export type Step = { readonly covers?: readonly string[]; readonly isUnprobed?: true } & (

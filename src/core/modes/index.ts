@@ -1,10 +1,51 @@
 import { MODES, type Mode as ModeName } from '../model/keywords.ts';
 import type { VirtualService } from '../model/service.ts';
-import { dr } from './dr.ts';
-import { fnat } from './fnat.ts';
 import type { ForwardingPath, ModeDefinition } from './mode.ts';
-import { nat } from './nat.ts';
-import { tun } from './tun.ts';
+
+/**
+ * Direct routing: the director changes only the frame's MAC address. Real servers hold the VIP too, without answering
+ * ARP for it, share a segment with the director, and reply directly to the client.
+ */
+export const dr: ModeDefinition = {
+  forwardingPath: { source: 'client', target: 'vip', outer: 'none', replyTo: 'client', replySender: 'real-server' },
+  needsLips: false,
+  needsSegment: true,
+  mapsPorts: false,
+};
+
+/**
+ * Full-NAT: the director rewrites both addresses. Client → VIP becomes LIP → real server, so the real server needs no
+ * special route or address; the reply goes to the LIP, on the director.
+ */
+export const fnat: ModeDefinition = {
+  forwardingPath: { source: 'lip', target: 'real', outer: 'none', replyTo: 'lip', replySender: 'director' },
+  needsLips: true,
+  needsSegment: false,
+  mapsPorts: true,
+};
+
+/**
+ * NAT: the director rewrites only the destination. The real server sees the client's own address, so its reply must be
+ * routed through the director, which restores the VIP as its source.
+ */
+export const nat: ModeDefinition = {
+  forwardingPath: { source: 'client', target: 'real', outer: 'none', replyTo: 'client', replySender: 'director' },
+  needsLips: false,
+  needsSegment: false,
+  mapsPorts: true,
+};
+
+/**
+ * Tunnelling: the director encapsulates the unchanged packet and sends it to the real server, which may be several hops
+ * away. The real server decapsulates it on a device that has the VIP but does not answer ARP, and replies directly to
+ * the client.
+ */
+export const tun: ModeDefinition = {
+  forwardingPath: { source: 'client', target: 'vip', outer: 'ipip', replyTo: 'client', replySender: 'real-server' },
+  needsLips: false,
+  needsSegment: false,
+  mapsPorts: false,
+};
 
 /** Every forwarding mode of a service, by its name in a lab file. SNAT has no service: see core/model/snat.ts. */
 export const modes: Readonly<Record<ModeName, ModeDefinition>> = { nat, fnat, dr, tun };

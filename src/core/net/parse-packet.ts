@@ -1,3 +1,4 @@
+import { formatAddress, parseAddress } from './cidr.ts';
 import {
   type ClientAddress,
   GUE_PORT,
@@ -11,7 +12,50 @@ import {
   type UdpPacket,
 } from './packet.ts';
 import type { Frame } from './pcap.ts';
-import { readIpv4, readIpv6, readMac } from './read-address.ts';
+
+// Reads the addresses in packet headers as text. Each function throws a RangeError if the buffer is too short.
+
+/** Returns `length` bytes; throws a RangeError, like Buffer's own readers, if there are not enough. */
+function readBytes(bytes: Buffer, offset: number, length: number): Buffer {
+  if (offset + length > bytes.length)
+    throw new RangeError(`expected at least ${offset + length} bytes, got ${bytes.length}`);
+  return bytes.subarray(offset, offset + length);
+}
+
+/** A lab has a few hundred addresses. The limit stops a flood of spoofed addresses from exhausting memory. */
+const MAX_CACHED_ADDRESSES = 4096;
+
+/** Formats an address once, so that all packets with that address share one string. */
+function formatCached<K>(cache: Map<K, string>, key: K, format: () => string): string {
+  let text = cache.get(key);
+  if (text === undefined) {
+    text = format();
+    if (cache.size >= MAX_CACHED_ADDRESSES) cache.clear();
+    cache.set(key, text);
+  }
+  return text;
+}
+
+const macCache = new Map<number, string>();
+const ipv4Cache = new Map<number, string>();
+const ipv6Cache = new Map<string, string>();
+
+function readMac(bytes: Buffer, offset: number): string {
+  return formatCached(macCache, bytes.readUIntBE(offset, 6), () =>
+    bytes.toString('hex', offset, offset + 6).replace(/..(?=.)/g, '$&:'),
+  );
+}
+
+function readIpv4(bytes: Buffer, offset: number): string {
+  return formatCached(ipv4Cache, bytes.readUInt32BE(offset), () => bytes.subarray(offset, offset + 4).join('.'));
+}
+
+function readIpv6(bytes: Buffer, offset: number): string {
+  const addressBytes = readBytes(bytes, offset, 16);
+  return formatCached(ipv6Cache, addressBytes.toString('latin1'), () =>
+    formatAddress(BigInt(`0x${addressBytes.toString('hex')}`), 6),
+  );
+}
 
 const ETHER_IPV4 = 0x0800;
 const ETHER_ARP = 0x0806;
@@ -373,4 +417,50 @@ function parseVrrp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
       family === 4 ? readIpv4(data, 8 + i * size) : readIpv6(data, 8 + i * size),
     ),
   };
+}
+
+export interface ProxyHeader {
+  readonly version: 'v1' | 'v2';
+  readonly source: ClientAddress;
+  readonly destination: ClientAddress;
+  readonly lengthBytes: number;
+}
+
+const V1_LINE = /^PROXY TCP[46] (\S+) (\S+) (\d+) (\d+)\r\n/;
+const V1_MAX_BYTES = 107;
+/** The signature, followed by version 2 and the PROXY command. */
+const V2_PREFIX = Buffer.from('\r\n\r\n\0\r\nQUIT\n\x21', 'latin1');
+const V2_FIXED_BYTES = 16;
+
+/**
+ * Parses the PROXY protocol header at the start of a payload (HAProxy's proxy-protocol.txt, sections 2.1 and 2.2).
+ * Returns undefined if there is none, or if it names no client.
+ */
+export function parseProxyHeader(payload: Buffer): ProxyHeader | undefined {
+  if (payload.subarray(0, V2_PREFIX.length).equals(V2_PREFIX)) return parseBinaryHeader(payload);
+  const [line, from = '', to = '', fromPort, toPort] = V1_LINE.exec(payload.toString('latin1', 0, V1_MAX_BYTES)) ?? [];
+  const toEndpoint = (text: string, port?: string) => ({
+    address: parseAddress(text)?.text ?? text,
+    port: Number(port),
+  });
+  if (line === undefined) return undefined;
+  return {
+    version: 'v1',
+    source: toEndpoint(from, fromPort),
+    destination: toEndpoint(to, toPort),
+    lengthBytes: line.length,
+  };
+}
+
+function parseBinaryHeader(payload: Buffer): ProxyHeader | undefined {
+  const family = ([undefined, 4, 6] as const)[(payload[13] ?? 0) >> 4];
+  const addressBytes = family === 4 ? 4 : 16;
+  if (family === undefined || payload.length < V2_FIXED_BYTES + 2 * addressBytes + 4) return undefined;
+  const readEndpoint = (index: number) => {
+    const offset = V2_FIXED_BYTES + index * addressBytes;
+    const address = formatAddress(BigInt(`0x${payload.toString('hex', offset, offset + addressBytes)}`), family);
+    return { address, port: payload.readUInt16BE(V2_FIXED_BYTES + 2 * addressBytes + 2 * index) };
+  };
+  const lengthBytes = V2_FIXED_BYTES + payload.readUInt16BE(14);
+  return { version: 'v2', source: readEndpoint(0), destination: readEndpoint(1), lengthBytes };
 }

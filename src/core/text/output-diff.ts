@@ -1,4 +1,4 @@
-import { pluralize } from './pluralize.ts';
+import { pluralize } from './format.ts';
 
 /**
  * Strips output that varies between runs, such as versions and counters. The patterns match lines with whitespace

@@ -1,5 +1,19 @@
-import { lstatSync, mkdirSync, rmSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
+import {
+  closeSync,
+  constants,
+  fchmodSync,
+  fstatSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join, resolve, sep } from 'node:path';
 import { Failure } from '../errors/failure.ts';
 
 /**
@@ -40,5 +54,107 @@ export function ensureFolder(path: string, mode = 0o777): void {
     // Another process may have just created it.
     if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
       throw toFileAccessFailure(error as NodeJS.ErrnoException) ?? error;
+  }
+}
+
+/** The most that new files and folders may allow; the umask applies as well. */
+export interface OutputModes {
+  readonly file: number;
+  readonly folder: number;
+}
+
+export const PRIVATE_MODES: OutputModes = { file: 0o600, folder: 0o700 };
+export const DEFAULT_MODES: OutputModes = { file: 0o666, folder: 0o777 };
+
+/**
+ * Returns the mode for a copy of a file. The copy may have another owner and group, so it loses the setuid, setgid and sticky
+ * bits, and keeps for its group and others only what the original allowed both.
+ */
+export function getCopyMode(originalMode: number): number {
+  const shared = (originalMode >> 3) & originalMode & 0o7;
+  return (originalMode & 0o700) | (shared << 3) | shared;
+}
+
+/** Returns whether a mode lets every user read the file. */
+export function isWorldReadable(mode: number): boolean {
+  return (mode & 0o044) === 0o044;
+}
+
+/** Returns the modes for output in the folder `destination` that is derived from `sources`: private if any of them is. */
+export function getDerivedModes(sources: readonly string[], destination: string): OutputModes {
+  return sources.some((source) => isPrivate(source, resolve(destination))) ? PRIVATE_MODES : DEFAULT_MODES;
+}
+
+function isPrivate(source: string, destination: string): boolean {
+  const stats = statSync(source, { throwIfNoEntry: false });
+  if (!stats) return false;
+  if (!isWorldReadable(stats.mode)) return true;
+  // A folder that also contains the destination protects both alike.
+  const containsDestination = (folder: string) => join(destination, sep).startsWith(join(folder, sep));
+  for (let folder = dirname(realpathSync(source)); folder !== dirname(folder); folder = dirname(folder))
+    if (!containsDestination(folder) && (statSync(folder).mode & 0o011) !== 0o011) return true;
+  return false;
+}
+
+/** Returns the paths of the regular files directly in a folder; none if it is not a folder. */
+export function listRegularFiles(folder: string): readonly string[] {
+  if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory()) return [];
+  return readdirSync(folder, { withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(folder, entry.name));
+}
+
+/** Opens a file for writing with at most the given mode. Unlike open(2), it also restricts a file that already exists. */
+export function openRestricted(path: string, flags: 'w' | 'a', maxMode: number): number {
+  const fd = openSync(path, flags, maxMode);
+  try {
+    const stats = fstatSync(fd);
+    if (stats.isFile() && stats.mode & 0o6066 & ~maxMode) fchmodSync(fd, stats.mode & maxMode);
+    return fd;
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+}
+
+/** Writes a file with at most the given mode. */
+export function writeRestricted(path: string, content: string, maxMode: number): void {
+  const fd = openRestricted(path, 'w', maxMode);
+  try {
+    writeFileSync(fd, content);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/**
+ * Copies a file, or a folder recursively, without adding permissions. Skips links, which could lead out of a folder that another
+ * machine has sent, and special files.
+ */
+export function copyRestricted(source: string, destination: string, modes = DEFAULT_MODES): void {
+  const stats = lstatSync(source);
+  const mode = getCopyMode(stats.mode);
+  if (stats.isFile()) copyContent(source, destination, mode & modes.file);
+  if (!stats.isDirectory()) return;
+  const entries = readdirSync(source).filter(
+    (name) => !join(resolve(destination), sep).startsWith(resolve(source, name) + sep),
+  );
+  ensureFolder(destination, (mode | 0o700) & modes.folder);
+  for (const name of entries) copyRestricted(join(source, name), join(destination, name), modes);
+}
+
+/** fs.copyFile would give the copy the original's mode, including setuid, before it could be restricted. */
+function copyContent(source: string, destination: string, mode: number): void {
+  const input = openSync(source, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  let output: number | undefined;
+  try {
+    rmSync(destination, { force: true });
+    output = openSync(destination, 'wx', mode);
+    const buffer = Buffer.allocUnsafe(256 * 1024);
+    for (let length = readSync(input, buffer); length > 0; length = readSync(input, buffer))
+      writeFileSync(output, buffer.subarray(0, length));
+  } finally {
+    closeSync(input);
+    if (output !== undefined) closeSync(output);
   }
 }

@@ -18,8 +18,7 @@ import type { LabLock } from '../lab-lock.ts';
 import type { LabDeployment } from '../lab-state.ts';
 import { inspectDeployment } from '../observe.ts';
 import { getRunningKernels, planRepair } from '../reconcile.ts';
-import { NETWORK_FILES } from './network-files.ts';
-import { type EditPlan, listNodes, type NodeUpdate, sortBackupsFirst } from './plan-edit.ts';
+import { type EditPlan, listNodes, NETWORK_FILES, type NodeUpdate, sortBackupsFirst } from './plan-edit.ts';
 
 const LOG_LINE_COUNT = 15;
 

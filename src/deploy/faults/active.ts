@@ -1,11 +1,10 @@
-import type { Fault } from '../../core/model/fault.ts';
-import { formatList } from '../../core/text/list.ts';
+import type { Fault } from '../../core/model/step.ts';
+import { formatList } from '../../core/text/format.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
-import { UNDO_TIMEOUT_MS } from '../changes.ts';
+import { createUndoFailure, type JournalEntry, readJournal, UNDO_TIMEOUT_MS } from '../changes.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
-import { type JournalEntry, readJournal } from '../journal.ts';
 import { faultInjectors } from './injectors.ts';
 
 /**
@@ -115,4 +114,16 @@ export function parseJournalFaults(executor: LabExecutor, changes: readonly Jour
 
 function withDefinitions(activeFaults: readonly Fault[]): readonly FaultWithDefinition[] {
   return activeFaults.map((fault) => ({ fault, definition: faultDefinitions[fault.kind] }));
+}
+
+/**
+ * Injects a fault that outlives this process, and returns the injection time in microseconds on the engine's wall
+ * clock. Undoes the fault if the executor is aborted in the meantime.
+ */
+export async function injectPersistentFault(executor: LabExecutor, fault: Fault): Promise<number> {
+  const { signal } = executor;
+  const timeUs = await injectFault(executor, fault);
+  if (!signal.aborted) return timeUs;
+  const remaining = await executor.changes.undoAll();
+  throw remaining.length > 0 ? createUndoFailure(executor.running.name, remaining, signal.reason) : signal.reason;
 }

@@ -1,10 +1,9 @@
 import type { EventSink } from '../../core/events.ts';
-import type { Fault } from '../../core/model/fault.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
-import { createUndoFailure } from '../changes.ts';
+import { createUndoFailure, describeJournalEntry, type JournalEntry, readJournal } from '../changes.ts';
 import type { LabExecutor } from '../executor.ts';
-import { describeJournalEntry, type JournalEntry, readJournal } from '../journal.ts';
 import type { RunningLab } from '../lab-state.ts';
 import { requireRunningLab } from '../observe.ts';
 import { parseJournalFaults, reinjectFaults, undoJournalEntry } from './active.ts';

@@ -1,5 +1,3 @@
-import type { Fault, FaultKind } from '../../core/model/fault.ts';
-import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -12,33 +10,48 @@ import {
   getVirtualMacs,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import type { Fault, FaultKind } from '../../core/model/step.ts';
+import { KERNEL_PROGRAM } from '../../core/model/step.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { includesAddress } from '../../nodes/base/addresses.ts';
+import { includesAddress } from '../../nodes/base/devices.ts';
 import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findReelectingInstances } from '../../nodes/faults/effects.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
-import { getAnnouncingDomains, getDeletedVip } from '../../nodes/faults/targets.ts';
+import { getAnnouncingDomains, getDeletedVip } from '../../nodes/faults/fault.ts';
 import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../nodes/keepalived/conf.ts';
 import { getFaultFilePath } from '../../nodes/provision/files.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
-import { addServerFilter, removeServerFilter } from './filter.ts';
 import {
   addBridgeRules,
+  addServerFilter,
+  applyShaping,
   buildDropRules,
   getFabricPorts,
   getFaultTableName,
   keepsCarrier,
   removeBridgeRules,
+  removeServerFilter,
   replacesGuestKernel,
   setLinkState,
 } from './links.ts';
-import { killNode, runEngineFault, stopNode } from './node.ts';
+import {
+  buildPreferenceCommands,
+  buildVipCommands,
+  configureFrr,
+  findDrainObstacle,
+  findRoutingObstacle,
+  killNode,
+  listServerPrograms,
+  runEngineFault,
+  stopNode,
+  updateServerWeight,
+} from './node.ts';
 import {
   findProgramObstacle,
   reloadProgram,
@@ -47,9 +60,6 @@ import {
   reviveKeepalived,
   signalProgram,
 } from './program.ts';
-import { buildPreferenceCommands, buildVipCommands, configureFrr, findRoutingObstacle } from './routing.ts';
-import { findDrainObstacle, listServerPrograms, updateServerWeight } from './server.ts';
-import { applyShaping } from './shape.ts';
 
 /** Injects and heals one kind of fault in a running lab. */
 interface FaultInjector {

@@ -1,15 +1,20 @@
-import type { Fault } from '../../core/model/fault.ts';
-import { getNode } from '../../core/model/lookup.ts';
-import type { Interface } from '../../core/model/node.ts';
-import { getFabricPortName } from '../../core/model/port-name.ts';
-import { shellCommand } from '../../core/util/shell.ts';
-import type { TimestampUs } from '../../nodes/faults/fault.ts';
+import { LABEL } from '../../core/model/docker-labels.ts';
+import { getFabricPortName } from '../../core/model/dpvs.ts';
+import type { KernelName } from '../../core/model/keywords.ts';
+import { getNode, getRealServerPorts, getSegmentMtu } from '../../core/model/lookup.ts';
+import type { Interface, LabNode } from '../../core/model/node.ts';
+import type { Fault, FaultKind } from '../../core/model/step.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
+import { FAULT_KINDS } from '../../nodes/faults/definitions.ts';
+import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
 import { needsVethInterfaces } from '../../nodes/kernels/guest.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { mayNeedGuestKernel } from '../kernels/choose-kernels.ts';
 import { getRunningKernels } from '../reconcile.ts';
+import { findHopKernel } from '../requirements.ts';
+import { findServerMemberships } from './node.ts';
 
 const SET_PORTS_SCRIPT = 'state=$1; shift; for port; do ip link set $port $state; done';
 
@@ -137,4 +142,162 @@ export function replacesGuestKernel({ lab, running }: LabExecutor, node: string)
 /** Returns whether a node must not notice that its port is down, which its veth interface would. */
 export function keepsCarrier(executor: LabExecutor, node: string): boolean {
   return replacesGuestKernel(executor, node) && !needsVethInterfaces(getNode(executor.lab, node));
+}
+
+/** What to do with TCP segments sent to a real server's ports: reset them all, or drop those with a payload. */
+type FilterAction = 'reset' | 'silence';
+
+/** Installs and verifies a filter on a real server's ports, using nftables or falling back to tc. */
+export async function addServerFilter(
+  executor: LabExecutor,
+  { kind, node, text }: Fault,
+  action: FilterAction,
+): Promise<TimestampUs> {
+  const ports = [
+    ...new Set(
+      findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) =>
+        service.protocol === 'tcp' ? getRealServerPorts(service, realServer).map(String) : [],
+      ),
+    ),
+  ];
+  const applyWith = (tool: 'nft' | 'tc') =>
+    executor.tryRunTimed(node, scriptCommand('filter', tool, getFilterName(kind), action, ...ports));
+  const nft = await applyWith('nft');
+  if (nft.code === 0) return nft.startedAtUs;
+  const tc = await applyWith('tc');
+  if (tc.code !== 0)
+    throw new ObservationError(
+      `${text} requires nftables or traffic control, but the kernel of ${node} supports neither (nft: ${firstLine(nft.stderr)}; tc: ${firstLine(tc.stderr)})`,
+    );
+  return tc.startedAtUs;
+}
+
+export async function removeServerFilter(executor: LabExecutor, { kind, node }: Fault): Promise<TimestampUs> {
+  return (await executor.runTimed(node, scriptCommand('filter', 'remove', getFilterName(kind)))).startedAtUs;
+}
+
+function getFilterName(kind: FaultKind): string {
+  return `fault_${kind}`;
+}
+
+function firstLine(text: string): string {
+  return text.trim().split('\n')[0] ?? '';
+}
+
+/** How many times, 20 ms apart, to check whether netem has sent its queue. What it holds for longer is dropped. */
+const MAX_DRAIN_POLLS = 50;
+
+/** The names of a hop's devices in the fabric: its bridge with the node's port, and its two ends. */
+interface HopNames {
+  readonly port: string;
+  readonly bridge: string;
+  readonly nodeEnd: string;
+  readonly segmentEnd: string;
+  readonly folder: string;
+}
+
+/**
+ * Generates device names for a hop. `~` cannot clash with node or segment names, and using the interface's index keeps
+ * the names within the length limit.
+ */
+function getHopNames(executor: LabExecutor, node: LabNode, iface: Interface): HopNames {
+  const port = getFabricPortName(node.name, node.interfaces.indexOf(iface));
+  const allPorts = executor.lab.nodes.flatMap((n) => n.interfaces.map((_, i) => getFabricPortName(n.name, i)));
+  const bridge = `hop~${allPorts.indexOf(port)}`;
+  return { port, bridge, nodeEnd: `${bridge}n`, segmentEnd: `${bridge}s`, folder: `/lab/${bridge}` };
+}
+
+/**
+ * Inserts a hop, a small guest kernel running netem, between a node and its segment. Replaces any existing hop. The
+ * link stays up until the hop is ready.
+ * @throws ObservationError if no guest kernel is available.
+ */
+async function insertNetemHop(executor: LabExecutor, node: LabNode, iface: Interface, netem: string): Promise<void> {
+  const { running } = executor;
+  const { hop } = kernels[(running.fabric.labels[LABEL.kernel] as KernelName | undefined) ?? HOST_KERNEL];
+  if (!hop && findHopKernel(getRunningKernels(running)))
+    throw new ObservationError(
+      `${running.name} was started without the guest kernel that this fault needs; run \`lab up\` with --recreate`,
+    );
+  if (!hop)
+    throw new ObservationError(
+      `the kernel of ${node.name} does not support netem, and the lab has no guest kernel that could run it instead`,
+    );
+  await removeNetemHop(executor, node, iface);
+  const { port, bridge, nodeEnd, segmentEnd, folder } = getHopNames(executor, node, iface);
+  const devices = [port, iface.segment, bridge, nodeEnd, segmentEnd];
+  const boot = hop.command(`${folder}/init`, [nodeEnd, segmentEnd], getSegmentMtu(executor.lab, iface.segment));
+  await executor.runInFabric(scriptCommand('hop', 'insert', folder, ...devices, netem, hop.init, ...boot));
+}
+
+/** Removes the hop from a link, if there is one, after it has delivered the frames that it holds. */
+async function removeNetemHop(executor: LabExecutor, node: LabNode, iface: Interface): Promise<void> {
+  const { port, bridge, nodeEnd, segmentEnd, folder } = getHopNames(executor, node, iface);
+  // With learning on, each late frame would direct the node's incoming traffic back into the disconnected hop.
+  const bypassAndDrain = shellCommand(
+    `cd /sys/class/net; [ -e "$1" ] && [ -e "$4/brport" ] || exit 0
+    printf 'link set %s\\n' "$4 type bridge_slave learning off fdb_flush" "$1 master $2" | ip -batch -
+    for _ in $(seq "$5"); do
+      sleep 0.02
+      [ "$(cat "$4/statistics/rx_packets")" -lt "$(cat "$3/statistics/tx_packets")" ] || break
+    done`,
+    ...[port, iface.segment, nodeEnd, segmentEnd, String(MAX_DRAIN_POLLS)],
+  );
+  await executor.runInFabric(bypassAndDrain);
+  await executor.runInFabric(scriptCommand('hop', 'remove', folder, port, iface.segment, bridge, nodeEnd, segmentEnd));
+}
+
+/**
+ * Combines the active shaping faults on a link into netem arguments. The latest fault of each kind wins. Returns an
+ * empty string if there are none.
+ */
+export function buildNetemArgs(activeFaults: readonly FaultWithDefinition[], node: string, segment: string): string {
+  const linkFaults = activeFaults.filter(({ fault }) => fault.node === node && fault.segments.includes(segment));
+  const args = FAULT_KINDS.flatMap((kind) => {
+    const newest = linkFaults.findLast(({ fault }) => fault.kind === kind);
+    return newest?.definition.netem?.(newest.fault.amount ?? '') ?? [];
+  });
+  return args.length > 0 ? `netem limit 10000 ${args.join(' ')}` : '';
+}
+
+/** Applies all active shaping faults to the links that the given fault targets. */
+export async function applyShaping(
+  executor: LabExecutor,
+  { node: name, segments }: Fault,
+  activeFaults: readonly FaultWithDefinition[],
+): Promise<TimestampUs> {
+  const timeUs = await executor.nowUs();
+  const node = getNode(executor.lab, name);
+  for (const iface of node.interfaces.filter((i) => segments.includes(i.segment))) {
+    const netem = buildNetemArgs(activeFaults, name, iface.segment);
+    const shapedInNode = await shapeInNode(executor, name, iface, netem);
+    // Guest kernels have netem, but the host kernel may not.
+    if (netem !== '' && !shapedInNode) await insertNetemHop(executor, node, iface, netem);
+    else await removeNetemHop(executor, node, iface);
+  }
+  return timeUs;
+}
+
+/** Configures netem in the node's network stack. Returns false if that fails. */
+async function shapeInNode(executor: LabExecutor, node: string, { name }: Interface, netem: string): Promise<boolean> {
+  if (netem === '') {
+    // Deleting a qdisc drops its queue, so first let new packets through and wait for the delayed ones.
+    const drainAndDelete = shellCommand(
+      `tc qdisc change dev $1 root netem limit 10000 rate 0bit 2> /dev/null && for _ in $(seq $2); do
+        case $(tc -s qdisc show dev $1 root) in *'backlog 0b'*) break ;; *) sleep 0.02 ;; esac
+      done
+      tc qdisc del dev $1 root 2> /dev/null || true`,
+      name,
+      String(MAX_DRAIN_POLLS),
+    );
+    await executor.run(node, drainAndDelete);
+    return true;
+  }
+  // A replaced netem keeps its rate unless it gets a new one (findings/tc-netem-replace-keeps-rate.sh).
+  const args = netem.includes(' rate ') ? netem : `${netem} rate 0bit`;
+  const command = shellCommand('modprobe -q sch_netem || true; tc qdisc replace dev $1 root $2', name, args);
+  if ((await executor.tryRun(node, command)).code !== 0) return false;
+  const qdiscs = await executor.run(node, ['tc', 'qdisc', 'show', 'dev', name]);
+  if (!qdiscs.includes('netem')) throw new ObservationError(`${name} on ${node} has no netem qdisc`);
+  return true;
 }

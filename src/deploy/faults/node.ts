@@ -1,7 +1,17 @@
-import { getNode } from '../../core/model/lookup.ts';
-import { getFabricPortName } from '../../core/model/port-name.ts';
+import { getFabricPortName } from '../../core/model/dpvs.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, getNode, getRealServerName } from '../../core/model/lookup.ts';
+import type { VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import type { TimestampUs } from '../../nodes/faults/fault.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
+import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import { getAnnouncingDomains, type TimestampUs } from '../../nodes/faults/fault.ts';
+import { getRoutingDaemon } from '../../nodes/frr/domain.ts';
+import { getVipAnnouncements } from '../../nodes/frr/frr-conf.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import { PlanRunner } from '../execute.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
@@ -92,4 +102,99 @@ export async function restartExitedNodes(
     lock?.release();
   }
   return executor.nowUs();
+}
+
+/** Applies configuration commands to a node's FRR with vtysh(1). */
+export async function configureFrr(
+  executor: LabExecutor,
+  node: string,
+  lines: readonly string[],
+): Promise<TimestampUs> {
+  const args = ['configure terminal', ...lines].flatMap((line) => ['-c', line]);
+  return (await executor.runTimed(node, ['vtysh', ...args])).startedAtUs;
+}
+
+/** Returns why a director has no routes to withdraw or drain. */
+export async function findRoutingObstacle(executor: LabExecutor, { node }: Fault, activeFaults: readonly Fault[]) {
+  if (activeFaults.some((f) => f.kind === 'withdraw' && f.node === node)) return `${node} has withdrawn its VIPs`;
+  const status = await executor.run(node, ['svc', 'status']);
+  const daemons = getAnnouncingDomains(executor.lab, node).map(getRoutingDaemon);
+  return daemons.some((daemon) => status.includes(`${daemon} running`))
+    ? undefined
+    : `no routing daemon is running on ${node}`;
+}
+
+function getNodeAnnouncements(lab: Lab, name: string): readonly VipAnnouncement[] {
+  const node = getNode(lab, name);
+  return getVipAnnouncements(lab, node, getDriver(node).announces);
+}
+
+/** Builds the FRR commands that announce a director's VIPs, or withdraw them if `prefix` is `no `. */
+export function buildVipCommands(lab: Lab, node: string, prefix: string): string[] {
+  return getNodeAnnouncements(lab, node).flatMap(({ parentBlocks, line }) => [...parentBlocks, `${prefix}${line}`]);
+}
+
+/** Builds the FRR commands that make a director's routes the least preferred, or restore their usual preference. */
+export function buildPreferenceCommands(lab: Lab, node: string, level: 'last' | 'normal'): string[] {
+  return getNodeAnnouncements(lab, node).flatMap((a) => (level === 'last' ? a.drainCommands : a.restoreCommands));
+}
+
+/** Returns each service in which a node is a real server, with its entry there. */
+export function findServerMemberships(
+  lab: Lab,
+  node: string,
+): readonly { service: VirtualService; realServer: RealServer }[] {
+  return lab.services.flatMap((service) =>
+    service.realServers.filter((r) => r.node === node).map((realServer) => ({ service, realServer })),
+  );
+}
+
+function listRunningAdmins(executor: LabExecutor) {
+  return getDirectors(executor.lab)
+    .filter(({ name }) => executor.running.nodes.get(name)?.running)
+    .map((director) => ({
+      director,
+      admin: getDriver(director).createAdmin((command) => executor.run(director.name, command), director),
+    }));
+}
+
+/** Returns why draining a real server would change nothing. */
+export async function findDrainObstacle(executor: LabExecutor, node: string): Promise<string | undefined> {
+  const tables = await Promise.all(listRunningAdmins(executor).map(({ admin }) => admin.readTable()));
+  const rows = tables.flatMap((table) =>
+    findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) => {
+      const entry = findTableEntry(table, service)?.entry;
+      return (entry && findRealServerRow(entry, realServer)) ?? [];
+    }),
+  );
+  if (rows.length === 0) return `${node} is not in the table of any director`;
+  return rows.every(({ weight }) => weight === 0) ? `${node} already has weight 0` : undefined;
+}
+
+/** Changes a real server in the table of every running director. */
+export async function updateServerWeight(
+  executor: LabExecutor,
+  node: string,
+  command: (admin: BalancerAdmin, service: VirtualService, realServer: RealServer) => readonly string[],
+): Promise<TimestampUs> {
+  const timestampsUs = await Promise.all(
+    listRunningAdmins(executor).map(async ({ director, admin }) => {
+      const directorTimesUs: TimestampUs[] = [];
+      const table = await admin.readTable();
+      for (const membership of findServerMemberships(executor.lab, node)) {
+        const service = findTableEntry(table, membership.service)?.service ?? membership.service;
+        const realServer =
+          service.realServers.find((r) => getRealServerName(r) === getRealServerName(membership.realServer)) ??
+          membership.realServer;
+        directorTimesUs.push((await executor.runTimed(director.name, command(admin, service, realServer))).startedAtUs);
+      }
+      return directorTimesUs;
+    }),
+  );
+  return timestampsUs.flat().length > 0 ? Math.min(...timestampsUs.flat()) : executor.nowUs();
+}
+
+/** Returns the programs that serve on a real server. */
+export function listServerPrograms(lab: Lab, node: string): readonly string[] {
+  return [...new Set(findServerMemberships(lab, node).flatMap(({ service }) => getServiceApp(service).program ?? []))];
 }

@@ -1,9 +1,9 @@
-import type { Fault } from '../../core/model/fault.ts';
-import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import { getNode } from '../../core/model/lookup.ts';
+import type { Fault } from '../../core/model/step.ts';
+import { KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
-import { describeFaultTarget, targetsEntireNode } from '../../nodes/faults/targets.ts';
+import { describeFaultTarget, targetsEntireNode } from '../../nodes/faults/fault.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';

@@ -1,20 +1,26 @@
 import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getHealthCheckPort } from '../../core/model/lookup.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { AppDefinition, ServerDefinition } from './app.ts';
-import { bannerApp, connectApp, rawApp, rawOverUdpApp } from './banner.ts';
-import { adaptForCustomServer } from './custom-server.ts';
+import { toaApp, uoaApp } from './client-address.ts';
 import { dnsApp, dnsOverUdpApp } from './dns.ts';
-import { downloadApp } from './download.ts';
-import { echoApp } from './echo.ts';
 import { httpApp, httpsApp, withProxyProtocol } from './http.ts';
-import { mysqlApp } from './mysql.ts';
-import { sctpApp } from './sctp.ts';
-import { smtpApp } from './smtp.ts';
-import { syslogApp } from './syslog.ts';
-import { toaApp } from './toa.ts';
-import { uoaApp } from './uoa.ts';
-import { websocketApp } from './websocket.ts';
+import {
+  adaptForCustomServer,
+  bannerApp,
+  connectApp,
+  downloadApp,
+  echoApp,
+  mysqlApp,
+  rawApp,
+  rawOverUdpApp,
+  sctpApp,
+  smtpApp,
+  syslogApp,
+  websocketApp,
+} from './servers.ts';
 
 /** Apps by their name in the lab file. */
 const APPS_BY_NAME: Readonly<Record<AppName, AppDefinition>> = {
@@ -96,4 +102,25 @@ export function getServiceRequest(service: Service): { host: string; path: strin
 
 export function canHoldIdleConnections(service: Service): boolean {
   return service.protocol !== 'udp' && getServiceApp(service).countPersistentFlows(1) > 0;
+}
+
+/**
+ * Returns the program that responds to a service's health check on a separate port. Returns undefined if that is the
+ * service's own program or is unknown.
+ */
+export function findSeparateHealthProgram(
+  lab: Pick<Lab, 'nodes' | 'services'>,
+  service: VirtualService,
+  nodeName: string,
+): string | undefined {
+  const realServer = service.realServers.find((r) => r.node === nodeName);
+  if (!service.health || !realServer) return undefined;
+  const port = getHealthCheckPort(service.health, realServer);
+  if (port === realServer.port) return undefined;
+  const listed = lab.nodes.find((n) => n.name === nodeName)?.serve.find((s) => s.port === port);
+  const otherService = lab.services.find((s) => s.realServers.some((r) => r.node === nodeName && r.port === port));
+  const program = listed
+    ? serversByProtocol[listed.protocol].program
+    : otherService && getServiceApp(otherService).program;
+  return program === getServiceApp(service).program ? undefined : program;
 }

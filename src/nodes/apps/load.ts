@@ -1,5 +1,5 @@
-import { type Load, MAX_LOAD, MIN_LOAD_DURATION_MS } from '../../core/model/load.ts';
 import type { Service } from '../../core/model/service.ts';
+import { type Load, MAX_LOAD, MIN_LOAD_DURATION_MS } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
 import { getServiceApp, getServiceRequest } from './index.ts';

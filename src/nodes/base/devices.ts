@@ -1,7 +1,9 @@
+import * as z from 'zod';
+import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Link } from '../../core/model/lookup.ts';
 import type { Device, LabNode } from '../../core/model/node.ts';
-import { BONDING, GRE, IPIP, type KernelModule, VLAN } from './modules.ts';
-import { EMPTY_NODE_CONFIG, type NodeConfig } from './node-config.ts';
+import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { BONDING, EMPTY_NODE_CONFIG, GRE, IPIP, type KernelModule, type NodeConfig, VLAN } from './node-config.ts';
 
 /** The kernel modules of each kind of device. Every kernel has bridges. */
 const MODULES: Readonly<Record<Device['kind'], readonly KernelModule[]>> = {
@@ -57,4 +59,32 @@ function buildCreateCommands(device: Device): string[] {
     case 'ipip':
       return [`link add name ${name} type ${device.kind} local ${device.local} remote ${device.remote}`];
   }
+}
+
+/** Returns whether a list of addresses in CIDR notation includes an address. */
+export function includesAddress(assigned: readonly { readonly address: string }[], address: string): boolean {
+  return assigned.some((h) => h.address.startsWith(`${address}/`));
+}
+
+export const SHOW_ADDRESSES_COMMAND: readonly string[] = ['ip', '-json', 'addr', 'show'];
+
+const IP_ADDR_SCHEMA = z.array(
+  z.object({
+    ifname: z.string(),
+    addr_info: z.array(z.object({ local: z.string(), prefixlen: z.number(), scope: z.string() })).optional(),
+  }),
+);
+
+/**
+ * Extracts the global addresses from the output of `SHOW_ADDRESSES_COMMAND`.
+ * @throws ObservationError if the output is malformed.
+ */
+export function parseIpAddrOutput(json: string): readonly { readonly interface: string; readonly address: string }[] {
+  const links = parseJsonWithSchema(IP_ADDR_SCHEMA, json);
+  if (!links) throw new ObservationError('cannot parse the output of `ip -json addr show`');
+  return links.flatMap((l) =>
+    (l.addr_info ?? [])
+      .filter((a) => a.scope === 'global')
+      .map((a) => ({ interface: l.ifname, address: `${a.local}/${a.prefixlen}` })),
+  );
 }

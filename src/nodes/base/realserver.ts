@@ -11,11 +11,17 @@ import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { GUE_PORT, type TunnelKind } from '../../core/net/packet.ts';
-import { FOU, FOU6, GRE, IP6_GRE, IP6_TUNNEL, IPIP, type KernelModule } from './modules.ts';
 import {
   ASYMMETRIC_ROUTING_SYSCTLS,
   buildHostAddressCommand,
   EMPTY_NODE_CONFIG,
+  FOU,
+  FOU6,
+  GRE,
+  IP6_GRE,
+  IP6_TUNNEL,
+  IPIP,
+  type KernelModule,
   mergeNodeConfigs,
   type NodeConfig,
 } from './node-config.ts';

@@ -1,21 +1,14 @@
-import type { ContainerRequirements, ImageInspector } from '../../core/model/container.ts';
 import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import { getLinks, type Link } from '../../core/model/lookup.ts';
-import type { LabNode, UserFile } from '../../core/model/node.ts';
+import type { ContainerRequirements, ImageInspector, LabNode, UserFile } from '../../core/model/node.ts';
 import type { DpvsServiceOptions, RealServer, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { NodeConfig } from '../base/node-config.ts';
 import type { AnnouncementSource } from '../frr/domain.ts';
 import type { Image } from '../images/images.ts';
 import type { CapabilityProbe } from '../kernels/kernel.ts';
-import type {
-  AssignedAddress,
-  ServiceTable,
-  TableConnection,
-  TableRealServer,
-  TableTimeouts,
-} from './service-table.ts';
+import type { AssignedAddress, ServiceTable, TableConnection, TableRealServer, TableTimeouts } from './table-entry.ts';
 
 /** Runs a command inside a node and returns its output. */
 export type RunInNode = (command: readonly string[]) => Promise<string>;

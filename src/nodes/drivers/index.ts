@@ -2,12 +2,14 @@ import { DRIVERS, type DriverName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import { serverDefinitions } from '../apps/index.ts';
 import { CLI_IMAGE, type Image, NODE_IMAGE } from '../images/images.ts';
 import { kernels } from '../kernels/index.ts';
 import { dpvs } from './dpvs/driver.ts';
 import type { Driver } from './driver.ts';
 import { ipvs } from './ipvs/driver.ts';
+import type { TableTimeouts } from './table-entry.ts';
 
 /** Every driver, by its name in a lab file. */
 export const drivers: Readonly<Record<DriverName, Driver>> = { ipvs, dpvs };
@@ -71,4 +73,19 @@ export function getDriversOrDefault(nodes: readonly LabNode[]): readonly Driver[
 export function describeAbsentDriver(lab: Lab): string | undefined {
   const absent = getLabDrivers(lab).find((driver) => driver.isBuildAbsent?.());
   return absent && `no build of driver ${absent.name} is installed`;
+}
+
+/** Returns the lab's connection timeouts rounded up to seconds, or the driver's defaults. */
+export function getEffectiveTimeouts({ timeouts }: Pick<Lab, 'timeouts'>, driver: Driver): TableTimeouts {
+  if (!timeouts) return driver.defaultTimeouts;
+  const { tcpMs, finMs, udpMs } = timeouts;
+  return { tcp: Math.ceil(tcpMs / 1000), fin: Math.ceil(finMs / 1000), udp: Math.ceil(udpMs / 1000) };
+}
+
+/** Returns the longest time that any director keeps a service's closed connections. */
+export function maxConnectionLingerMs(lab: Lab, service: VirtualService): number {
+  return Math.max(
+    0,
+    ...getLabDrivers(lab).map((driver) => driver.connectionLingerMs(service, getEffectiveTimeouts(lab, driver))),
+  );
 }

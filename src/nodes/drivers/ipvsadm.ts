@@ -7,7 +7,7 @@ import type {
   TableService,
   TableTimeouts,
   TrafficCounters,
-} from './service-table.ts';
+} from './table-entry.ts';
 
 /**
  * Parses a non-negative integer. Output from a node is not trusted to come from a genuine ipvsadm.

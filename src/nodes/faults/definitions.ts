@@ -1,21 +1,21 @@
-import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import { getNode, getPreferredMasters, getService } from '../../core/model/lookup.ts';
+import { KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { getDriver } from '../drivers/index.ts';
 import { KEEPALIVED } from '../keepalived/conf.ts';
-import { getNodeDataPlane } from './data-plane.ts';
 import {
   getBlockedLinkAdvertEffect,
   getCarrierLossAdvertEffect,
   getLinkRoutingEffect,
   getNetworkRestartBudget,
+  getNodeDataPlane,
   getProgramAdvertEffect,
   getProgramRoutingEffect,
   getReelectionBudget,
 } from './effects.ts';
 import type { FaultDefinition, FaultParameter } from './fault.ts';
-import { describeFaultLinks, describeFaultTarget, getDeletedVip, targetsEntireNode } from './targets.ts';
+import { describeFaultLinks, describeFaultTarget, getDeletedVip, targetsEntireNode } from './fault.ts';
 
 /** The predictions for a fault that causes no failover, and whose effect no configured timer bounds. */
 const DEFAULTS = {
@@ -388,7 +388,7 @@ export const faultDefinitions = {
   }),
 } as const;
 
-declare module '../../core/model/fault.ts' {
+declare module '../../core/model/step.ts' {
   interface FaultKinds extends Record<keyof typeof faultDefinitions, true> {}
 }
 

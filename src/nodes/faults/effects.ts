@@ -1,7 +1,4 @@
-import { isBgp, isStatic, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
-import type { Fault } from '../../core/model/fault.ts';
-import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -10,20 +7,43 @@ import {
   getServiceVrrpInstances,
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
+import { isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service } from '../../core/model/service.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import {
   describeMasterDownInterval,
   describeSkewTime,
   masterDownIntervalMs,
   skewTimeMs,
-} from '../../core/model/vrrp-timers.ts';
+  type VrrpInstance,
+} from '../../core/model/vrrp.ts';
+import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
 import { getRoutingDaemon } from '../frr/domain.ts';
 import { KEEPALIVED } from '../keepalived/conf.ts';
-import { getNodeDataPlane, getTargetedDataPlane } from './data-plane.ts';
-import type { AdvertEffect, RoutingEffect } from './fault.ts';
-import { getDeletedVip, targetsEntireNode } from './targets.ts';
+import { type AdvertEffect, getDeletedVip, type RoutingEffect, targetsEntireNode } from './fault.ts';
+
+/**
+ * Returns the director's data plane if the fault targets that program. Without it, the director drops out of VRRP and
+ * OSPF.
+ */
+export function getTargetedDataPlane(lab: Lab, fault: Fault): DataPlane | undefined {
+  const dataPlane = getNodeDataPlane(lab, fault);
+  return fault.program !== undefined && dataPlane?.program === fault.program ? dataPlane : undefined;
+}
+
+/**
+ * Returns how long the targeted director takes to detect a restored link, if its data plane ports are monitored.
+ * Returns undefined if it sees the carrier immediately.
+ */
+export function getLinkUpDetection(lab: Lab, fault: Fault): DataPlane['detection'] {
+  return getNodeDataPlane(lab, fault)?.detection;
+}
+
+export function getNodeDataPlane(lab: Pick<Lab, 'nodes'>, fault: Fault): DataPlane | undefined {
+  const node = getNode(lab, fault.node);
+  return node.driver ? getDriver(node).dataPlane?.(node) : undefined;
+}
 
 /**
  * Returns the effect of a blocked link on an instance's adverts. Backups only take over if adverts stop for every

@@ -1,10 +1,9 @@
 import { Failure } from '../../core/errors/failure.ts';
-import type { Fault, FaultKind } from '../../core/model/fault.ts';
-import { KERNEL_PROGRAM } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { runsCustomCommand } from '../../core/model/step.ts';
+import type { Fault, FaultKind } from '../../core/model/step.ts';
+import { KERNEL_PROGRAM, runsCustomCommand } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { buildNodeConfig } from '../provision/build-node-config.ts';
 import { FAULT_KINDS, faultDefinitions } from './definitions.ts';

@@ -1,5 +1,3 @@
-import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/bgp.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
@@ -10,13 +8,15 @@ import {
   isPointToPoint,
 } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
+import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
 import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
-import { getLinkUpDetection, getTargetedDataPlane } from './data-plane.ts';
 import { faultDefinitions } from './definitions.ts';
-import { targetsEntireNode } from './targets.ts';
+import { getLinkUpDetection, getTargetedDataPlane } from './effects.ts';
+import { targetsEntireNode } from './fault.ts';
 
 /** The expected failover of a VRRP instance during a fault. */
 export interface VrrpFailover {

@@ -1,10 +1,10 @@
 import { fail, ok, type Result } from '../../core/errors/result.ts';
-import type { Fault, FaultKind } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
 import type { FaultDefinition, FaultTargetKind } from './fault.ts';
-import { getAnnouncingDomains } from './targets.ts';
+import { getAnnouncingDomains } from './fault.ts';
 
 const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
   node: 'NODE',

@@ -1,10 +1,8 @@
-import type { BgpDomain, RoutingDomain } from '../../core/model/bgp.ts';
-import type { VipAnnouncement } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { type AnnouncementSource, getDomainVips, getStandbyMetric } from './domain.ts';
-import { getRouterId } from './router-id.ts';
+import type { BgpDomain, RoutingDomain, VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import { type AnnouncementSource, getDomainVips, getRouterId, getStandbyMetric } from './domain.ts';
 
 /** The value of `timers connect`. FRR defaults to 10 s. */
 export const BGP_CONNECT_RETRY_SECONDS = 1;

@@ -1,5 +1,5 @@
-import { ROUTING_DAEMONS } from '../../core/model/frr.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
+import { ROUTING_DAEMONS } from '../../core/model/routing-protocols.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { createDebianImage, findBuildArtifacts, getPathKind, resolveCustomBuild } from '../images/custom-build.ts';
 import { type Image, insertBelowCustomFiles, LIBRARY_CHECK_FILES } from '../images/images.ts';

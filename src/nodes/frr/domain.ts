@@ -1,9 +1,14 @@
-import { type BgpDomain, isBgp, isStatic, type RoutingDomain } from '../../core/model/bgp.ts';
-import type { RoutingDaemon } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getRoutingDomains, getService } from '../../core/model/lookup.ts';
+import { getAddressFamily, getDirectors, getRoutingDomains, getService } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { OspfDomain } from '../../core/model/ospf.ts';
+import {
+  type BgpDomain,
+  isBgp,
+  isStatic,
+  type OspfDomain,
+  type RoutingDaemon,
+  type RoutingDomain,
+} from '../../core/model/routing-protocols.ts';
 
 /** The OSPF default of five seconds, capped at the hello interval. */
 export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
@@ -47,4 +52,19 @@ export type AnnouncementSource = 'addresses' | 'routes';
 /** Returns the unique VIPs that a domain announces. */
 export function getDomainVips(lab: Lab, domain: RoutingDomain): readonly string[] {
   return [...new Set(domain.services.map((s) => getService(lab, s).vip))];
+}
+
+/**
+ * Returns a router ID that is unique in the lab: a director's LIP (as in the DPVS tutorial), the node's first IPv4
+ * address, or an ID derived from its position in the node list.
+ */
+export function getRouterId(lab: Lab, node: LabNode): string {
+  const address = node.interfaces
+    .flatMap((i) => i.addresses.map((a) => a.address))
+    .find((a) => getAddressFamily(a) === 4);
+  const lip = getDirectors(lab).includes(node)
+    ? node.lips.find((l) => getAddressFamily(l.address) === 4)?.address
+    : undefined;
+  const position = lab.nodes.indexOf(node) + 1;
+  return lip ?? address ?? `0.0.${position >> 8}.${position & 255}`;
 }

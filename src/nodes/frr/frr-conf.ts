@@ -1,17 +1,50 @@
 import { basename } from 'node:path/posix';
-import { isBgp, isOspf, isStatic, type RoutingDomain } from '../../core/model/bgp.ts';
-import { announcesVip, ROUTING_DAEMONS, type RoutingDaemon, type VipAnnouncement } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import {
+  announcesVip,
+  type Bfd,
+  isBgp,
+  isOspf,
+  isStatic,
+  ROUTING_DAEMONS,
+  type RoutingDaemon,
+  type RoutingDomain,
+  type VipAnnouncement,
+} from '../../core/model/routing-protocols.ts';
+import { parseDestination } from '../../core/net/cidr.ts';
 import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram } from '../base/node-config.ts';
 import { getBgpAnnouncements, renderBfdPeers, renderBgpConf } from './bgp-conf.ts';
 import { getCustomFrrChecks, hasMgmtd } from './custom-frr.ts';
 import { type AnnouncementSource, getDomainVips, getNodeDomains, getRoutingDaemon, runsFrr } from './domain.ts';
-import { getOspfAnnouncements, renderOspfConf } from './ospf-conf.ts';
-import { getOspf6Announcements, renderOspf6Conf } from './ospf6-conf.ts';
-import { renderBfdProfile, renderMonitoredRoutes } from './static-conf.ts';
+import { getOspf6Announcements, getOspfAnnouncements, renderOspf6Conf, renderOspfConf } from './ospf-conf.ts';
 import { FRR_CONF, getLoadedMarker, START_SCRIPT, START_SCRIPT_PATH } from './user-conf.ts';
+
+function renderBfdProfile(name: string, { multiplier, intervalMs }: Bfd): readonly string[] {
+  return [
+    ` profile ${name}`,
+    `  detect-multiplier ${multiplier}`,
+    `  receive-interval ${intervalMs}`,
+    `  transmit-interval ${intervalMs}`,
+    ' exit',
+  ];
+}
+
+/** Renders the lab file's routes that BFD monitors. staticd installs each gateway while its session is up. */
+function renderMonitoredRoutes({ routes }: LabNode): readonly string[] {
+  return routes.flatMap(({ to, gateways = [], bfd }, i) => {
+    const target = parseDestination(to, 4);
+    if (!bfd || !target) return [];
+    const route = `${target.address.family === 4 ? 'ip' : 'ipv6'} route ${target.address.text}/${target.prefix}`;
+    return [
+      'bfd',
+      ...renderBfdProfile(`route${i}`, bfd),
+      'exit',
+      ...gateways.map((gateway) => `${route} ${gateway} bfd profile route${i}`),
+    ];
+  });
+}
 
 /** Returns a director's VIP announcements across all its domains, without duplicates. */
 export function getVipAnnouncements(lab: Lab, node: LabNode, source: AnnouncementSource): readonly VipAnnouncement[] {

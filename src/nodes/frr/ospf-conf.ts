@@ -1,20 +1,19 @@
-import type { VipAnnouncement } from '../../core/model/frr.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily } from '../../core/model/lookup.ts';
+import { findSubnetLink, getAddressFamily } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { OspfDomain } from '../../core/model/ospf.ts';
+import type { OspfDomain, VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { parseSubnet, toNetwork } from '../../core/net/cidr.ts';
 import {
   type AnnouncementSource,
   getDomainVips,
   getOspfNetworkType,
+  getRouterId,
   getStandbyMetric,
   ospfRetransmitIntervalMs,
 } from './domain.ts';
-import { getRouterId } from './router-id.ts';
 
 /** Reference bandwidth of link costs in Mbit/s, as in the DPVS tutorial. */
-export const REFERENCE_BANDWIDTH_MBPS = 1000;
+const REFERENCE_BANDWIDTH_MBPS = 1000;
 
 const ROUTER_BLOCK = 'router ospf';
 
@@ -58,7 +57,7 @@ export function renderOspfConf(
 }
 
 /** Renders the costs of a standby's VIP interfaces, which are the ones to restore after draining it. */
-export function renderStandbyCosts(announcements: readonly VipAnnouncement[], keyword: string): readonly string[] {
+function renderStandbyCosts(announcements: readonly VipAnnouncement[], keyword: string): readonly string[] {
   return announcements.flatMap(({ restoreCommands: [block = '', line = ''] }) =>
     line.startsWith(`${keyword} cost`) ? [block, ` ${line}`] : [],
   );
@@ -105,7 +104,7 @@ export function getOspfAnnouncements(
 }
 
 /** Returns an announcement that redistributes kernel routes. */
-export function redistributeKernelRoutes(router: string, standbyMetric: number): VipAnnouncement {
+function redistributeKernelRoutes(router: string, standbyMetric: number): VipAnnouncement {
   // Metric type 1 includes the path cost, so routers prefer the nearest directors.
   const statement = 'redistribute kernel metric-type 1';
   const line = standbyMetric > 0 ? `${statement} metric ${standbyMetric}` : statement;
@@ -115,4 +114,74 @@ export function redistributeKernelRoutes(router: string, standbyMetric: number):
     drainCommands: [router, `${statement} ${MAX_METRIC}`],
     restoreCommands: [router, line],
   };
+}
+
+const OSPF6_ROUTER_BLOCK = 'router ospf6';
+
+/**
+ * Renders ospf6d.conf (OSPFv3, RFC 5340) with per-interface timers. Interfaces that hold VIPs join the area as passive.
+ */
+export function renderOspf6Conf(
+  lab: Lab,
+  node: LabNode,
+  domains: readonly OspfDomain[],
+  announcements: readonly VipAnnouncement[],
+): string {
+  const throttleMs = Math.min(...domains.map((o) => o.throttleMs));
+  const vipInterfaceBlocks = [
+    ...new Set(announcements.filter((a) => a.line.startsWith('ipv6 ospf6 ')).map((a) => a.parentBlocks[0])),
+  ];
+  return `${[
+    ...domains.flatMap((domain) =>
+      node.interfaces
+        .filter((i) => domain.segments.includes(i.segment))
+        .flatMap((iface) => [
+          `interface ${iface.name}`,
+          ` ipv6 ospf6 area ${domain.area}`,
+          ` ipv6 ospf6 hello-interval ${domain.helloIntervalMs / 1000}`,
+          ` ipv6 ospf6 dead-interval ${domain.deadIntervalMs / 1000}`,
+          ` ipv6 ospf6 retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
+          ` ipv6 ospf6 network ${getOspfNetworkType(domain, iface.segment)}`,
+          ...(domain.bfd ? [` ipv6 ospf6 bfd profile ${domain.name}`] : []),
+        ]),
+    ),
+    ...vipInterfaceBlocks.flatMap((block) => [
+      block ?? '',
+      ...announcements.filter((a) => a.parentBlocks[0] === block).map((a) => ` ${a.line}`),
+      ' ipv6 ospf6 passive',
+    ]),
+    ...renderStandbyCosts(announcements, 'ipv6 ospf6'),
+    OSPF6_ROUTER_BLOCK,
+    ` ospf6 router-id ${getRouterId(lab, node)}`,
+    ' log-adjacency-changes',
+    ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
+    ' timers lsa min-arrival 0',
+    ...(throttleMs >= 5000 ? [] : [` timers throttle spf 0 ${throttleMs} ${throttleMs}`]),
+    ...announcements.filter((a) => a.parentBlocks[0] === OSPF6_ROUTER_BLOCK).map((a) => ` ${a.line}`),
+  ].join('\n')}\n`;
+}
+
+/** The highest cost of a link (ospf6d of FRR). */
+const OSPF6_MAX_COST = 'ipv6 ospf6 cost 65535';
+
+/** Returns the announcements for a domain's IPv6 VIPs. OSPFv3 is enabled per interface and announces its addresses. */
+export function getOspf6Announcements(
+  lab: Lab,
+  domain: OspfDomain,
+  node: LabNode,
+  source: AnnouncementSource,
+): readonly VipAnnouncement[] {
+  const cost = getStandbyMetric(domain, node);
+  if (source === 'routes') return [redistributeKernelRoutes(OSPF6_ROUTER_BLOCK, cost)];
+  const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);
+  return getDomainVips(lab, domain)
+    .map((vip) => findSubnetLink(node, vip)?.name ?? 'lo')
+    .filter((name) => !links.includes(name))
+    .map((name) => `interface ${name}`)
+    .map((block) => ({
+      parentBlocks: [block],
+      line: `ipv6 ospf6 area ${domain.area}`,
+      drainCommands: [block, OSPF6_MAX_COST],
+      restoreCommands: [block, cost > 0 ? `ipv6 ospf6 cost ${cost}` : `no ${OSPF6_MAX_COST}`],
+    }));
 }

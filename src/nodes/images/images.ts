@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { LABEL } from '../../core/model/docker-labels.ts';
-import { PACKAGE_ROOT } from '../../core/util/package-root.ts';
+import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 
 /** The base image. Pulled if a registry is reachable, otherwise built from the Debian mirror. */
 export const BASE_TAG = 'lvslab/base:trixie';
@@ -165,4 +165,14 @@ function withAncestors(image: Image): readonly Image[] {
 /** Returns the images and their ancestors without duplicates, parents first. */
 export function sortInBuildOrder(images: readonly Image[]): readonly Image[] {
   return [...new Map(images.flatMap(withAncestors).map((image) => [getImageTag(image), image])).values()];
+}
+
+/** Returns an image with Debian packages installed on top of `parent` (images/packages). */
+export function addPackages(parent: Image, packages: readonly string[]): Image {
+  return { ...NODE_IMAGE, name: 'packages', parent, arguments: { PACKAGES: packages.join(' ') } };
+}
+
+/** Returns the package that Debian does not have, given the error of a failed build of that image. */
+export function findUnknownPackage(output: string): string | undefined {
+  return /Debian has no package ([a-z0-9]\S*)/.exec(output)?.[1];
 }

@@ -1,4 +1,4 @@
-import type { HealthTimers } from '../../core/model/health.ts';
+import type { HealthTimers } from '../../core/model/service.ts';
 import type { TableEntryKey } from '../drivers/table-entry.ts';
 
 /** One health checker of a running keepalived. */

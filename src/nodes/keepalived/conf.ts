@@ -12,10 +12,9 @@ import {
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
-import type { NodeConfig } from '../base/node-config.ts';
+import { type NodeConfig, readFileText } from '../base/node-config.ts';
 import { deduplicateByTableEntry } from '../drivers/table-entry.ts';
-import { type ConfigBlock, renderConfigBlocks } from './config-blocks.ts';
-import type { KeepalivedDialect } from './dialect.ts';
+import { type ConfigBlock, type KeepalivedDialect, renderConfigBlocks } from './dialect.ts';
 import type { KeepalivedScope } from './scope.ts';
 import { buildTrackScript, type KeepalivedScript, listKeepalivedScripts } from './scripts.ts';
 import { buildSnatBlock, buildVirtualServerBlocks, formatKeepalivedSeconds, quoteScriptPath } from './server.ts';
@@ -243,4 +242,21 @@ export function getKeepalivedPidFiles(
     ...(getNodeVrrpInstances(lab, node).length > 0 ? ['/run/vrrp.pid'] : []),
     ...(services.length + snat.length > 0 ? ['/run/checkers.pid'] : []),
   ];
+}
+
+/**
+ * Searches a node's own keepalived.conf, and the other files in /etc/keepalived, for a statement.
+ * @returns The pattern's first group, or undefined if there is no match.
+ */
+export function findCustomStatement({ keepalived, files }: LabNode, pattern: RegExp): string | undefined {
+  if (!keepalived) return undefined;
+  const includedFiles = Object.entries(files).flatMap(([path, file]) =>
+    path.startsWith('/etc/keepalived/') ? [file] : [],
+  );
+  return [keepalived, ...includedFiles].flatMap((file) => pattern.exec(readFileText(file))?.[1] ?? [])[0];
+}
+
+/** A reload neither runs nor validates this script (reload_config in keepalived's core/main.c). */
+export function hasStartupScript(node: LabNode): boolean {
+  return findCustomStatement(node, /^[ \t]*(startup_script)\b/m) !== undefined;
 }

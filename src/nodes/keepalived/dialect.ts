@@ -2,8 +2,21 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import type { ConfigBlock } from './config-blocks.ts';
 import type { KeepalivedScript } from './scripts.ts';
+
+/** A configuration block: the text before the opening brace and the contents of the braces. */
+export type ConfigBlock = readonly [head: string, body: readonly (string | ConfigBlock)[]];
+
+/** Renders lines and blocks in the syntax shared by keepalived.conf and dpvs.conf. */
+export function renderConfigBlocks(lines: readonly (string | ConfigBlock)[], indent = ''): string {
+  return lines
+    .map((line) =>
+      typeof line === 'string'
+        ? `${indent}${line}\n`
+        : `${indent}${line[0]} {\n${renderConfigBlocks(line[1], `${indent}    `)}${indent}}\n`,
+    )
+    .join('');
+}
 
 /** The parts of keepalived.conf whose syntax depends on the driver. */
 export interface KeepalivedDialect {

@@ -1,14 +1,18 @@
 import { unreachable } from '../../core/errors/result.ts';
-import type { HealthCheck, HealthMonitoring } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getHealthCheckPort } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Persistence, RealServer, VirtualService } from '../../core/model/service.ts';
+import type {
+  HealthCheck,
+  HealthMonitoring,
+  Persistence,
+  RealServer,
+  VirtualService,
+} from '../../core/model/service.ts';
 import { SNAT_WEIGHT } from '../../core/model/snat.ts';
 import { formatNetmask } from '../../core/net/cidr.ts';
 import { getListedPort } from '../drivers/table-entry.ts';
-import type { ConfigBlock } from './config-blocks.ts';
-import type { KeepalivedDialect } from './dialect.ts';
+import type { ConfigBlock, KeepalivedDialect } from './dialect.ts';
 import type { SnatServer } from './scope.ts';
 import { buildHealthCheckScript, buildQuorumScript, buildSnatScript, type KeepalivedScript } from './scripts.ts';
 

@@ -1,8 +1,7 @@
-import { getInitialMac } from '../../core/model/lookup.ts';
-import { DEFAULT_MTU } from '../../core/model/mtu.ts';
+import { DEFAULT_MTU, getInitialMac } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import { buildMtuCommands } from '../base/devices.ts';
-import type { KernelModule } from '../base/modules.ts';
+import type { KernelModule } from '../base/node-config.ts';
 import type { InterfaceSetup } from './kernel.ts';
 
 /**

@@ -1,8 +1,7 @@
-import type { ContainerRequirements } from '../../core/model/container.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
-import type { Interface, LabNode } from '../../core/model/node.ts';
-import type { KernelModule } from '../base/modules.ts';
+import type { ContainerRequirements, Interface, LabNode } from '../../core/model/node.ts';
+import type { KernelModule } from '../base/node-config.ts';
 import type { Image } from '../images/images.ts';
 
 /** Whether a kernel works on this engine, with an explanation. */

@@ -1,4 +1,3 @@
-import { listNextHops } from '../../core/model/bgp.ts';
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -15,6 +14,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { getClientSourceAddress } from '../../core/model/routing.ts';
+import { listNextHops } from '../../core/model/routing-protocols.ts';
 import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import type { ForwardingPath } from '../../core/modes/mode.ts';

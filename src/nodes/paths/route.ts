@@ -1,4 +1,3 @@
-import { isBgp, isStatic, listNextHops } from '../../core/model/bgp.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findEgressLink,
@@ -16,6 +15,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { findAddressOwners } from '../../core/model/routing.ts';
+import { isBgp, isStatic, listNextHops } from '../../core/model/routing-protocols.ts';
 
 const MAX_HOPS = 16;
 

@@ -1,7 +1,7 @@
 import { OPTIONAL_KERNEL_FEATURES, type OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { findCustomStatement } from '../keepalived/custom-conf.ts';
+import { findCustomStatement } from '../keepalived/conf.ts';
 import { needsModules } from './files.ts';
 
 /** A kernel feature that a node needs in addition to its modules, and the reason. */

@@ -1,8 +1,8 @@
 import type { Counts, Diagnosis, Verdict, VirtualTime } from '../../core/events.ts';
-import type { CaveatList } from '../../core/model/caveats.ts';
-import type { LoadSecond } from '../../core/model/load.ts';
-import type { RunVerdict } from '../../verify/results/report-types.ts';
-import type { Trial } from '../../verify/results/trial.ts';
+import type { LoadSecond } from '../../core/model/step.ts';
+import type { CaveatList } from '../../core/model/user-files.ts';
+import type { RunVerdict } from '../../verify/results/history.ts';
+import type { Trial } from '../../verify/results/statistics.ts';
 
 /** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
 export interface PageData {

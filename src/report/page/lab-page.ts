@@ -1,22 +1,66 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CheckResult } from '../../core/events.ts';
-import { listCaveats } from '../../core/model/caveats.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
+import { listCaveats } from '../../core/model/user-files.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { RECORDING_FILE } from '../../verify/recording/entries.ts';
 import { parseRecording, readReportData } from '../../verify/recording/saved-run.ts';
-import { describeRunError, describeRunHistory, getRunVerdict } from '../../verify/results/history.ts';
-import type { Report, RunHistory } from '../../verify/results/report-types.ts';
-import { SAVED_LAB_FILE } from '../../verify/results/saved-lab.ts';
-import type { CheckViewModel, LabPage, StepViewModel } from './data.ts';
+import { SAVED_LAB_FILE } from '../../verify/results/evidence.ts';
+import {
+  describeRunError,
+  describeRunHistory,
+  getRunVerdict,
+  type Report,
+  type RunHistory,
+} from '../../verify/results/history.ts';
+import type { CheckViewModel, EvidenceViewModel, FileViewModel, LabPage, StepViewModel } from './data.ts';
 import { buildDiagram } from './diagram.ts';
-import { listReportFiles, parseEvidenceReference } from './files.ts';
-import { decodeReferencedFrames } from './frames.ts';
-import { readPackets } from './packets.ts';
+import { decodeReferencedFrames, readPackets } from './frames.ts';
 import { SAVED_LAB_SCHEMA } from './schemas.ts';
 import { buildTrace, type KeyedResult } from './trace.ts';
+
+/** File types that can be embedded in the page. */
+const TEXT_EXTENSIONS = /\.(txt|json|diff|xml|log)$/;
+
+/** Files that the page already presents in another form, or that are only meant for tools. */
+const NEVER_EMBEDDED = new Set(['results.json', 'lab.json', 'junit.xml', 'report.html']);
+
+/**
+ * Lists the files in a report folder and embeds small text files. `prefix` is the folder's path relative to the page.
+ */
+function listReportFiles(folder: string, prefix: string, maxEmbeddedBytes: number): readonly FileViewModel[] {
+  if (!existsSync(folder)) return []; // the evidence was not saved
+  return readdirSync(folder, { withFileTypes: true })
+    .filter((entry) => entry.isFile() && entry.name !== 'report.html')
+    .map(({ name }) => name)
+    .sort()
+    .map((name) => {
+      const path = join(folder, name);
+      const bytes = statSync(path).size;
+      const shouldEmbed =
+        bytes > 0 && bytes <= maxEmbeddedBytes && TEXT_EXTENSIONS.test(name) && !NEVER_EMBEDDED.has(name);
+      return {
+        name,
+        href: toRelativeHref(prefix, name),
+        bytes,
+        ...(shouldEmbed ? { text: readFileSync(path, 'utf8') } : {}),
+      };
+    });
+}
+
+/** Builds a link relative to the page, encoded so that a file name cannot be interpreted as another URL. */
+export function toRelativeHref(prefix: string, name: string): string {
+  return `./${[...prefix.split('/').filter((part) => part !== ''), name].map(encodeURIComponent).join('/')}`;
+}
+
+/** Parses an evidence reference of the form `FILE` or `FILE (detail)`. */
+function parseEvidenceReference(text: string, files: ReadonlyMap<string, FileViewModel>): EvidenceViewModel {
+  const [, name = text, detail = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
+  const file = files.get(name) ?? files.get(`${name}.gz`);
+  return { name: file?.name ?? name, detail, ...(file ? { href: file.href } : {}) };
+}
 
 /** Limits on how much of a report is embedded in the page. */
 export interface PageLimits {

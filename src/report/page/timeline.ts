@@ -8,8 +8,7 @@ import { PacketStore } from '../../core/net/packet-store.ts';
 import { evaluateSample, isHeld } from '../../verify/analysis/samples.ts';
 import { readMasterTransitions } from '../../verify/analysis/transitions.ts';
 import { findAddressAnnouncements, findAdverts } from '../../verify/analysis/vrrp-sender.ts';
-import type { RecordingEntry } from '../../verify/recording/entries.ts';
-import type { ProbeSample } from '../../verify/recording/probe-sample.ts';
+import type { ProbeSample, RecordingEntry } from '../../verify/recording/entries.ts';
 import { EntryLog, Recording, type TimeRange } from '../../verify/recording/recording.ts';
 import type { LaneData, PackedSamples, TableSnapshot, Timeline } from './data.ts';
 

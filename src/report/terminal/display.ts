@@ -1,10 +1,10 @@
 import { createLogUpdate } from 'log-update';
 import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { padToWidth } from '../../core/text/columns.ts';
+import { padToWidth } from '../../core/text/format.ts';
 import { EventFormatter, type FormatOptions, sanitizeEvent } from './format.ts';
 import type { OutputChannel } from './print.ts';
-import { createStyle, type Style } from './style.ts';
+import { createStyle, type Style } from './print.ts';
 
 /** Shows events. `close` restores the terminal. */
 export interface Display {

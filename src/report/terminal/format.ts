@@ -1,9 +1,9 @@
 import { unreachable } from '../../core/errors/result.ts';
 import { type CheckResult, type Counts, type Event, sumCounts, type Verdict } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { formatColumns } from '../../core/text/columns.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
-import { pluralize } from '../../core/text/pluralize.ts';
+import { formatColumns, pluralize } from '../../core/text/format.ts';
+import type { Report, RunHistory, RunVerdict } from '../../verify/results/history.ts';
 import {
   buildRunHistory,
   describeRunError,
@@ -13,9 +13,8 @@ import {
   getWorstRunVerdict,
   groupReportsByLab,
 } from '../../verify/results/history.ts';
-import { RECOVERY_OUTAGE_IDS, summarizeOutages } from '../../verify/results/outage-statistics.ts';
-import type { Report, RunHistory, RunVerdict } from '../../verify/results/report-types.ts';
-import type { Style } from './style.ts';
+import { RECOVERY_OUTAGE_IDS, summarizeOutages } from '../../verify/results/statistics.ts';
+import type { Style } from './print.ts';
 
 /** Returns a verdict's coloured label. */
 function formatVerdict(verdict: Verdict, style: Style): string {

@@ -1,6 +1,6 @@
 import { formatDiagnostic } from '../../config/diagnostic.ts';
 import type { LintWarning } from '../../config/lint/lint.ts';
-import { pluralize } from '../../core/text/pluralize.ts';
+import { pluralize } from '../../core/text/format.ts';
 
 /** Formats lint warnings with their source lines and how to disable them. Returns an empty string if there are none. */
 export function formatLintWarnings(warnings: readonly LintWarning[]): string {

@@ -1,12 +1,19 @@
 import { EXIT_CODES } from '../../core/errors/failure.ts';
+import { type Caveats, listCaveats } from '../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
-import { getWorstRunVerdict } from '../../verify/results/history.ts';
+import { getWorstRunVerdict, type Report } from '../../verify/results/history.ts';
 import { listDiagnosisDetails } from '../../verify/results/report.ts';
-import type { Report } from '../../verify/results/report-types.ts';
-import { formatCaveats } from './caveats.ts';
 import { abbreviateFrames } from './format.ts';
-import { print, printStyled } from './print.ts';
-import type { Style } from './style.ts';
+import { print, printStyled, type Style } from './print.ts';
+
+/** Formats what the verdict of a lab depends on, and what it does not cover, as lines. */
+export function formatCaveats(lab: string, caveats: Caveats = {}): readonly string[] {
+  return listCaveats(caveats).flatMap(({ heading, texts }) => [
+    '',
+    `${heading} in ${lab}:`,
+    ...texts.map((text) => `  ${escapeToSingleLine(text)}`),
+  ]);
+}
 
 /** Formats the diagnoses of all runs as lines. One that several runs of a lab share appears once. */
 export function formatDiagnoses(reports: readonly Pick<Report, 'lab' | 'diagnoses'>[]): readonly string[] {

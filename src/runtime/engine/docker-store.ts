@@ -2,7 +2,7 @@ import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import type Docker from 'dockerode';
 import { Failure } from '../../core/errors/failure.ts';
-import { getRegistryCredentials } from '../images/registry-login.ts';
+import { getRegistryCredentials } from '../images/registry.ts';
 import { DISK_FULL_PATTERN, hasHttpStatus } from './engine-error.ts';
 import type { ImageSpec, ImageStore, StoredImage, TransferProgressCallback } from './image-store.ts';
 

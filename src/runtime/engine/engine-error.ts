@@ -1,6 +1,6 @@
 import type { ContainerOwner } from '../../core/errors/engine-messages.ts';
-import { Failure } from '../../core/errors/failure.ts';
-import type { FailureDetails, FailureReason } from '../../core/errors/failure-messages.ts';
+import { Failure, type FailureDetails, type FailureReason } from '../../core/errors/failure.ts';
+import { realClock } from '../../core/util/clock.ts';
 
 /**
  * An error response from the container engine, described in terms of the lab. Usually a container has exited or been
@@ -53,4 +53,30 @@ function inferContainerState(status: number, message: string): 'paused' | 'remov
 /** Returns whether an error is an EngineError with one of the given HTTP statuses. */
 export function hasHttpStatus(error: unknown, ...statuses: readonly number[]): error is EngineError {
   return error instanceof EngineError && statuses.includes(error.status);
+}
+
+const ENGINE_RESTART_TIMEOUT_MS = 60_000;
+
+/**
+ * Retries `work` while the engine is unreachable, for operations that must survive an engine restart.
+ * @throws Failure `no-engine` on timeout. Other errors are rethrown immediately.
+ */
+export async function retryWhileEngineDown(
+  work: () => Promise<unknown>,
+  timeoutMs = ENGINE_RESTART_TIMEOUT_MS,
+): Promise<void> {
+  let lastError: unknown;
+  const done = await realClock.pollUntil(
+    () =>
+      work().then(
+        () => true,
+        (error: unknown) => {
+          if (!(error instanceof Failure) || error.reason !== 'no-engine') throw error;
+          lastError = error;
+          return undefined;
+        },
+      ),
+    { timeoutMs, intervalMs: 500 },
+  );
+  if (!done) throw lastError;
 }

@@ -1,6 +1,6 @@
 import type { Readable, Writable } from 'node:stream';
 import { Failure } from '../../core/errors/failure.ts';
-import type { ContainerRequirements, ImageInspector } from '../../core/model/container.ts';
+import type { ContainerRequirements, ImageInspector } from '../../core/model/node.ts';
 import type { Clock } from '../../core/util/clock.ts';
 import type { ImageStore } from './image-store.ts';
 import type { Swarm } from './swarm.ts';

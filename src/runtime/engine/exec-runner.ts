@@ -1,11 +1,13 @@
+import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
+import { constants } from 'node:os';
 import { addAbortSignal, PassThrough, Writable } from 'node:stream';
 import { debuglog } from 'node:util';
 import type Docker from 'dockerode';
 import { Failure } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { type CommandHandle, CommandServer, fitsInFrame } from './command-server.ts';
-import type { ContainerExecResult, ExecOptions, ExecStream, StreamOptions } from './engine.ts';
+import type { ContainerExecResult, Engine, ExecOptions, ExecStream, StreamOptions } from './engine.ts';
 import { hasHttpStatus } from './engine-error.ts';
 import { runToCompletion } from './streams.ts';
 
@@ -188,4 +190,29 @@ async function waitForExitCode(exec: Docker.Exec): Promise<number> {
     if (Date.now() > deadlineMs) throw new Failure('no-exit-code', {});
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
+}
+
+/** A command running in a container that can receive signals. */
+export interface SignalableExec extends ExecStream {
+  /** Sends a signal. Does nothing if the command has already exited. */
+  signal(signal: NodeJS.Signals): Promise<void>;
+}
+
+/**
+ * Starts a command in a container, with a terminal of type `term` if `tty` is set. The engine API cannot signal an
+ * exec, so a second exec finds the process by its LAB_EXEC ID and signals it.
+ */
+export async function startSignalableExec(
+  engine: Engine,
+  container: string,
+  argv: readonly string[],
+  { tty, term }: { readonly tty: boolean; readonly term: string },
+): Promise<SignalableExec> {
+  const id = randomUUID();
+  const run = await engine.execStream(container, argv, { tty, env: [`TERM=${term}`, `LAB_EXEC=${id}`] });
+  const signal = async (name: NodeJS.Signals) => {
+    const command = ['nodectl', 'signal', id, String(constants.signals[name])];
+    await engine.exec(container, command).catch(() => undefined); // already exited
+  };
+  return { ...run, signal };
 }

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { pack } from 'tar-stream';
 import { Failure } from '../../core/errors/failure.ts';
+import { getFabricPortName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
-import { getFabricPortName } from '../../core/model/port-name.ts';
 import type { NodeFile } from '../../nodes/base/node-config.ts';
 
 /**

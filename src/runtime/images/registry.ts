@@ -1,8 +1,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
-import { PACKAGE_ROOT } from '../../core/util/package-root.ts';
+import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 import { BASE_TAG } from '../../nodes/images/images.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { TransferProgressCallback } from '../engine/image-store.ts';
@@ -163,4 +164,29 @@ function createProgressLogger(prefix: string, log: LineLogger): TransferProgress
 /** Returns bytes as megabytes: `45 MB`. */
 export function formatMegabytes(bytes: number): string {
   return `${Math.round(bytes / 1e6)} MB`;
+}
+
+interface DockerConfig {
+  readonly auths?: Readonly<Record<string, { readonly auth?: string }>>;
+}
+
+/**
+ * Returns the credentials that `docker login` saved for an image's registry in config.json ($DOCKER_CONFIG or
+ * ~/.docker), if any. Credential helpers are not supported.
+ */
+export function getRegistryCredentials(reference: string): {
+  readonly authconfig?: { readonly username: string; readonly password: string; readonly serveraddress: string };
+} {
+  const registry = reference.split('/')[0] ?? '';
+  const file = join(process.env['DOCKER_CONFIG'] ?? join(homedir(), '.docker'), 'config.json');
+  let auth: string | undefined;
+  try {
+    auth = (JSON.parse(readFileSync(file, 'utf8')) as DockerConfig).auths?.[registry]?.auth;
+  } catch {
+    return {};
+  }
+  const [, username, password] = /^([^:]+):(.*)$/s.exec(Buffer.from(auth ?? '', 'base64').toString()) ?? [];
+  return username === undefined || password === undefined
+    ? {}
+    : { authconfig: { username, password, serveraddress: registry } };
 }

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { constants } from 'node:os';
 import { PassThrough, type Readable } from 'node:stream';
-import type { ContainerRequirements, ImageDetails } from '../../core/model/container.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
+import type { ContainerRequirements, ImageDetails } from '../../core/model/node.ts';
 import type { Clock } from '../../core/util/clock.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import type {

@@ -11,10 +11,9 @@ import { getRequestTimeoutMs, getRespondingServers, limitRequestCount } from '..
 import { computeBaseline, findBaseline } from '../analysis/responses.ts';
 import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import { formatCurlCommand } from './curl.ts';
 import { getLargeRequestBytes, getPaddingOptions } from './large-transfer.ts';
 import { sendToMissedServers } from './reach-servers.ts';
-import { sendBatch } from './requests.ts';
+import { formatCurlCommand, sendBatch } from './requests.ts';
 
 /** Enough for a proxy to use a server with 2% of the weight, with a probability of 98%. */
 const BASELINE_REQUESTS = 200;

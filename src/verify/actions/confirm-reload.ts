@@ -12,8 +12,8 @@ import { KEEPALIVED, KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import { CONFIG_LOAD_TIMEOUT_MS, type ConfigLoad, parseConfigLoads } from '../../nodes/keepalived/log.ts';
 import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
-import { findUnapplied } from '../analysis/table-changes.ts';
-import { readCheckerStates } from './health-checkers.ts';
+import { findUnapplied } from '../analysis/tables.ts';
+import { readCheckerStates } from './readiness.ts';
 
 /** How long keepalived gets to reload, and to bring the table in line with its configuration. */
 const APPLY_TIMEOUT_MS = 3000;

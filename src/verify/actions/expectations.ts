@@ -4,7 +4,7 @@ import type { Service } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { DocumentedOutput, Expectation, RequestSources, RunCommand } from '../../core/model/step.ts';
 import { diffOutputLines, normalizeOutputLines } from '../../core/text/output-diff.ts';
-import { matchWithTimeout } from '../../core/text/safe-regex.ts';
+import { matchWithTimeout } from '../../core/text/patterns.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { RequestBatch } from '../analysis/requests.ts';

@@ -1,9 +1,14 @@
-import type { Fault } from '../../core/model/fault.ts';
 import { getDirectors, getNode, getVrrpMemberNames } from '../../core/model/lookup.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import type { Fault } from '../../core/model/step.ts';
+import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { VrrpPacket } from '../../core/net/packet.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
+import {
+  copyKeepalived,
+  installKeepalived,
+  type KeepalivedIdentity,
+  readRunningKeepalived,
+} from '../../deploy/upgrade.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
 import { findKeepalivedReadyUs, findTimerStartUs } from '../analysis/keepalived-startup.ts';
@@ -86,4 +91,25 @@ export function findVrrpSettleTimeUs(recording: Recording, { lab, fault, failove
       return advert?.timeUs ?? findElectionStart(recording, fault, [vrrp]).startUs + 1000 * (budget.ms + JITTER_MS);
     });
   return Math.max(0, ...timesUs);
+}
+
+/** Returns the actions that replace the keepalived that the fault `stop` stops. */
+export function createUpgradeActions(stop: Fault, build: string) {
+  const { node } = stop;
+  const identify = (age: 'old' | 'new'): Action<KeepalivedIdentity | undefined> => ({
+    name: `identify the ${age} keepalived`,
+    run: (testbed) => readRunningKeepalived(testbed, node),
+  });
+  const copy: Action<KeepalivedIdentity> = {
+    name: 'copy keepalived',
+    run: (testbed) => copyKeepalived(testbed, node, build, (text) => testbed.emit({ type: 'note', text })),
+  };
+  const install: Action = {
+    name: 'install keepalived',
+    run: (testbed) => {
+      for (const action of [copy, createInjectAction(stop)]) testbed.recording.result<unknown>(action); // throws if it failed
+      return installKeepalived(testbed, node);
+    },
+  };
+  return { identifyOld: identify('old'), copy, install, identifyNew: identify('new') };
 }

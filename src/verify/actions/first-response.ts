@@ -2,7 +2,7 @@ import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPreferredMasters, getPrimaryClient, listServices, requireDefined } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
-import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { scriptCommand } from '../../core/util/shell.ts';

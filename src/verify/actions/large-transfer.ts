@@ -2,11 +2,12 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
   getAddressFamily,
+  getInterfaceMtu,
   getNode,
   getPrimaryClient,
+  getSegmentMtu,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
-import { getInterfaceMtu, getSegmentMtu } from '../../core/model/mtu.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';

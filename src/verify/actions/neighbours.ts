@@ -9,7 +9,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { NODE_SCRIPTS_FOLDER, scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { includesAddress } from '../../nodes/base/addresses.ts';
+import { includesAddress } from '../../nodes/base/devices.ts';
 import { getMaster } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';

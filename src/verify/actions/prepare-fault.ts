@@ -1,13 +1,12 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
-import type { FaultStep } from '../../core/model/step.ts';
+import type { Fault, FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
 import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
-import { createStopFault } from '../../nodes/faults/targets.ts';
+import { createStopFault } from '../../nodes/faults/fault.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
 import { findKeepalivedReadyUs } from '../analysis/keepalived-startup.ts';
@@ -16,8 +15,8 @@ import type { Testbed } from '../collect/testbed.ts';
 import { maxStartupElectionMs } from '../prediction/budget.ts';
 import type { Phase } from '../prediction/phases.ts';
 import type { Action } from './action.ts';
-import { waitForConnectionSync } from './connection-sync.ts';
 import { waitForKeepalivedStartup, waitForServersListening, waitForSoleMaster } from './readiness.ts';
+import { waitForConnectionSync } from './settle.ts';
 
 /** Returns whether a director may have to be made master before a step, which loses requests. */
 export function mayNeedHandOver(lab: Lab, step: FaultStep): boolean {

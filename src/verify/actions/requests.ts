@@ -1,3 +1,4 @@
+import { z } from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { findExtraClientAddresses } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -8,19 +9,97 @@ import {
   getPrimaryClient,
   hasAddress,
 } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
-import { getRealServers } from '../../core/model/service.ts';
-import { shellCommand } from '../../core/util/shell.ts';
+import { getRealServers, type Service } from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { getServiceApp, getServiceRequest, speaksHttp } from '../../nodes/apps/index.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
-import type { RequestBatch, RequestOptions, RequestResult } from '../analysis/requests.ts';
-import { getRequestTimeoutMs, limitRequestCount, parseRequests } from '../analysis/requests.ts';
+import {
+  getRequestTimeoutMs,
+  limitRequestCount,
+  parseRequests,
+  type RequestBatch,
+  type RequestOptions,
+  type RequestResult,
+  toRequestResult,
+} from '../analysis/requests.ts';
 import { REQUEST_TIMEOUT_MS, REQUESTS_PER_BATCH, readRequests } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
-import { buildCurlBatchCommand, formatCurlCommand, parseCurlBatch } from './curl.ts';
+
+type CurlOptions = RequestOptions & { readonly count: number; readonly timeoutMs: number };
+
+const END_OF_BODY = '\x1e';
+/** Results go to stderr, where a response body cannot imitate them. */
+const WRITE_OUT = `%{stderr}%{exitcode} %{http_code} %{num_connects} %{time_total} %{size_download} %{local_ip} %{errormsg}\\n`;
+const SUMMARY_SCHEMA = z.strictObject({ server: z.string(), digest: z.int(), hasText: z.boolean() });
+const NO_SUMMARY = { server: '', digest: 0, hasText: false };
+const TRANSFER_LINE = /^(\d+) (\d+) (\d+) ([\d.]+) (\d+) (\S*) (.*)$/gm;
+
+/** Returns curl's options for one transfer, each with its value. */
+function getTransferOptions(
+  service: Service,
+  { port = service.port, path, postBytes, timeoutMs }: CurlOptions,
+): string[] {
+  const { scheme = 'http' } = getServiceApp(service);
+  const endpoint = formatEndpoint(service.vip, port);
+  const host = service.request?.host;
+  return [
+    `--max-time ${timeoutMs / 1000}`,
+    ...(scheme === 'https' ? ['--insecure', '--http1.1'] : []),
+    // With this header, curl would abandon an upload when the response comes early.
+    ...(postBytes ? [] : ['--header Connection:close']),
+    ...(service.hasCustomServers ? ['--globoff', '--path-as-is', '--user-agent lvslab'] : []),
+    ...(host ? [`--connect-to ::${endpoint}`] : []),
+    `--url ${JSON.stringify(`${scheme}://${host ? `${host}:${port}` : endpoint}${path ?? getServiceRequest(service).path}`)}`,
+  ];
+}
+
+/** Builds the command that sends requests from one curl process, up to the first failure. */
+function buildCurlBatchCommand(service: Service, options: CurlOptions): readonly string[] {
+  const { count, postBytes = 0, headerBytes, path, sources = [] } = options;
+  const summary = service.hasCustomServers ? `=${service.response?.contains ?? ''}` : '';
+  const output = [
+    `--write-out "${summary ? '' : END_OF_BODY}${WRITE_OUT}"`,
+    ...(summary || path === undefined ? [] : ['--output /dev/null']),
+  ];
+  const padding = headerBytes ? [`--header X-Padding:${'x'.repeat(headerBytes)}`] : [];
+  const config = [...getTransferOptions(service, options), ...padding, ...output].join('\n');
+  return scriptCommand('curl-batch', service.vip, String(count), String(postBytes), summary, config, ...sources);
+}
+
+/** Returns the shell command for a single request. A POST body is read from stdin. */
+export function formatCurlCommand(service: Service, options: CurlOptions): string {
+  return [
+    'curl -sS --fail-with-body',
+    ...(options.sources ?? []).map((source) => `--interface ${source}`),
+    ...(options.postBytes ? ['--data-binary @-'] : []),
+    ...(options.headerBytes ? [`--header X-Padding:$(printf %0${options.headerBytes}d 0)`] : []),
+    ...getTransferOptions(service, options),
+  ].join(' ');
+}
+
+/** Parses the output of a batch. A transfer has a status only if it was complete and used exactly one new connection. */
+export function parseCurlBatch(service: Service, output: { stdout: string; stderr: string }): RequestResult[] {
+  const [portsLine = ''] = output.stdout.split('\n', 1);
+  const ports = portsLine.split(' ');
+  const bodies = output.stdout.slice(portsLine.length + 1).split(service.hasCustomServers ? '\n' : END_OF_BODY);
+  return [...output.stderr.matchAll(TRANSFER_LINE)].map((match, i) => {
+    const [, exitCode, status, connections, seconds, bytes, source = '', message] = match;
+    const transfer = { port: Number(ports[i]), source, ms: 1000 * Number(seconds), bytes: Number(bytes), unsent: 0 };
+    const body = bodies[i] ?? '';
+    const content = service.hasCustomServers
+      ? { ...(parseJsonWithSchema(SUMMARY_SCHEMA, body) ?? NO_SUMMARY), answer: '' }
+      : { ...NO_SUMMARY, answer: body };
+    if (exitCode === '0' && connections === '1')
+      return toRequestResult({ ...transfer, ...content, status: Number(status) }, service);
+    const error = exitCode === '0' ? `curl opened ${connections} connections` : `curl: (${exitCode}) ${message}`;
+    return { ...toRequestResult({ ...transfer, ...NO_SUMMARY, status: 0, answer: '' }), error };
+  });
+}
 
 type BatchOptions = RequestOptions & Pick<RequestBatch, 'client' | 'count' | 'timeoutMs'>;
 

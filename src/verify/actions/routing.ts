@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import { isBgp, isOspf, listNextHops, listStandbys, type RoutingDomain } from '../../core/model/bgp.ts';
 import { findNodeByAddress, getAddressFamily } from '../../core/model/lookup.ts';
+import { isBgp, isOspf, listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getDomainVips } from '../../nodes/frr/domain.ts';
 import { keepsDefaultOspfTimers } from '../../nodes/frr/ospf-conf.ts';

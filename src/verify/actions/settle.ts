@@ -1,23 +1,22 @@
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getNodeAddresses, getRoutingDomains } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
-import type { FaultStep } from '../../core/model/step.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { JITTER_MS, soleMasterConfirmationMs } from '../../core/model/vrrp-timers.ts';
+import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
+import type { Fault, FaultStep } from '../../core/model/step.ts';
+import { JITTER_MS, soleMasterConfirmationMs, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
+import type { TableConnection } from '../../nodes/drivers/table-entry.ts';
+import { getPossibleSuccessors, type VrrpFailover } from '../../nodes/faults/failovers.ts';
 import type { CheckerStatus } from '../../nodes/keepalived/checker-dump.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
-import type { ProbeSeries } from '../analysis/samples.ts';
-import { isHeld, listHeldConnections, readSeries } from '../analysis/samples.ts';
-import type { Transition, TransitionPattern } from '../analysis/transitions.ts';
+import { isHeld, listHeldConnections, type ProbeSeries, readSeries } from '../analysis/samples.ts';
 import {
   findChangesSince,
   findTrackerEventUs,
   matchesAny,
   readMasterTransitions,
   readTransitions,
+  type Transition,
+  type TransitionPattern,
 } from '../analysis/transitions.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import {
@@ -25,12 +24,11 @@ import {
   getPropagationBudget,
   getTrackerBudget,
   maxElectionMs,
+  maxHealthSettleMs,
   SCHEDULING_MARGIN_MS,
 } from '../prediction/budget.ts';
 import { BOND_RECOVERY, NEIGHBOUR_RETRY } from '../prediction/damage.ts';
-import { maxHealthSettleMs } from '../prediction/health-budget.ts';
-import type { Phase } from '../prediction/phases.ts';
-import { listFaultNodes, listTrackedInstances, reconnectsDirector } from '../prediction/phases.ts';
+import { listFaultNodes, listTrackedInstances, type Phase, reconnectsDirector } from '../prediction/phases.ts';
 import {
   getObservationMs,
   getTimerCycleMs,
@@ -40,10 +38,9 @@ import {
 } from '../prediction/transitions.ts';
 import type { ActionResult, Recording, TimeRange } from '../recording/recording.ts';
 import type { Action } from './action.ts';
-import { waitForBonds } from './bonds.ts';
 import { createChangeAction, createInjectAction, findVrrpSettleTimeUs } from './faults.ts';
-import { maxFirstResultMs, readServiceCheckers } from './health-checkers.ts';
-import { waitForRoutes } from './readiness.ts';
+import { waitForBonds } from './node-state.ts';
+import { maxFirstResultMs, readServiceCheckers, waitForRoutes } from './readiness.ts';
 
 /** Ends the current window of the probes, and begins the next. */
 export async function closeWindow(testbed: Testbed, isUnwatched = false): Promise<void> {
@@ -230,4 +227,36 @@ export async function waitForTimerCycle(
     const eventUs = findTrackerEventUs(testbed.recording, vrrp, sinceUs + 1000 * SCHEDULING_MARGIN_MS) ?? 0;
     await testbed.waitUntil(({ nowUs }) => nowUs >= eventUs + 1000 * maxElectionMs(vrrp), maxElectionMs(vrrp));
   }
+}
+
+/** The sync daemon (lvs_sync_daemon) buffers connections for up to 2 s. The rest is margin. */
+const SYNC_TIMEOUT_MS = 4000;
+
+/**
+ * Waits until the connection table of every possible successor satisfies `isSynced`. Returns silently on timeout; the
+ * check reports the problem.
+ */
+export async function waitForBackupConnections(
+  testbed: Testbed,
+  failovers: readonly VrrpFailover[],
+  isSynced: (connections: readonly TableConnection[]) => boolean,
+): Promise<void> {
+  const successors = [...new Set(failovers.flatMap((m) => getPossibleSuccessors(m).map((n) => n.name)))];
+  const readAll = () => Promise.all(successors.map((successor) => testbed.getAdmin(successor).listConnections()));
+  await testbed.poll(async () => (await readAll()).every(isSynced), SYNC_TIMEOUT_MS, 100);
+}
+
+/**
+ * If the sync daemon is enabled, waits until the backups have the master's current connections. Otherwise a newly
+ * opened connection would only survive by luck.
+ */
+export async function waitForConnectionSync(testbed: Testbed, failovers: readonly VrrpFailover[]): Promise<void> {
+  const master = failovers.find((m) => m.vrrp.syncDaemon)?.from;
+  if (!master) return;
+  const toKey = ({ client, clientPort }: TableConnection) => `${client} ${clientPort}`;
+  const masterKeys = (await testbed.getAdmin(master.name).listConnections()).map(toKey);
+  await waitForBackupConnections(testbed, failovers, (connections) => {
+    const backupKeys = new Set(connections.map(toKey));
+    return masterKeys.every((connection) => backupKeys.has(connection));
+  });
 }

@@ -1,5 +1,4 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { RoutingDomain } from '../../core/model/bgp.ts';
 import {
   findNodeByAddress,
   findRoutingDomain,
@@ -13,9 +12,10 @@ import {
   requireDefined,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import { JITTER_MS } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { getDomainVips } from '../../nodes/frr/domain.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';

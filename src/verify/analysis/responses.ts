@@ -1,7 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, hasAddress } from '../../core/model/lookup.ts';
+import { getDirectors, hasAddress, parseRealServerKey } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { parseRealServerKey } from '../../core/model/real-server-key.ts';
 import type { BlackBoxService, Service, VirtualService } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';

@@ -2,11 +2,11 @@ import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { pluralize } from '../../core/text/pluralize.ts';
-import type { ProbeSample } from '../recording/probe-sample.ts';
-import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
+import { pluralize } from '../../core/text/format.ts';
+import type { ProbeSample } from '../recording/entries.ts';
+import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
-import { computeDistribution } from '../results/distribution.ts';
+import { computeDistribution } from '../results/statistics.ts';
 import { describeUnexpectedResponse, formatStatus } from './responses.ts';
 
 /** What one client's probe reported about one service. */

@@ -1,7 +1,7 @@
 // A master is normally known by its adverts. These functions find the masters that send none.
 import { getNode, getNodeMacs, hasAddress } from '../../core/model/lookup.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import { JITTER_MS } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { Recording } from '../recording/recording.ts';
 import { findKeepalivedLaunchUs } from './keepalived-startup.ts';

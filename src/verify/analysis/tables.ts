@@ -1,7 +1,22 @@
+import type {
+  ConfiguredServer,
+  ConfiguredService,
+  ConfiguredSettings,
+  ConfiguredTable,
+} from '../../config/keepalived/configured-table.ts';
 import { getRealServerName, requireDefined } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
-import type { ServiceTable, TableService } from '../../nodes/drivers/service-table.ts';
-import { findTableEntry, getRowsWithEffectivePorts } from '../../nodes/drivers/table-entry.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import {
+  findTableEntry,
+  formatTableEntryKey,
+  getRowsWithEffectivePorts,
+  type ServiceTable,
+  type TableEntryKey,
+  type TableRealServer,
+  type TableService,
+} from '../../nodes/drivers/table-entry.ts';
+import { type CheckerStatus, selectEntryCheckers } from '../../nodes/keepalived/checker-dump.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { getHealthCheckingDirectors } from './directors.ts';
@@ -101,4 +116,132 @@ export function listServersInService(
   const getWeight = (server: RealServer, table: ServiceTable | undefined) =>
     table ? Number(findServerWeight(table, service, server)) : server.weight;
   return service.realServers.filter((server) => tables.every((table) => getWeight(server, table) > 0));
+}
+
+export function findByKey<T extends TableEntryKey>(
+  { services }: { readonly services: readonly T[] },
+  key: string,
+): T | undefined {
+  return services.find((service) => formatTableEntryKey(service) === key);
+}
+
+function getServiceSettings({
+  scheduler,
+  persistence = 0,
+  mask,
+  flags,
+  address,
+  family,
+}: TableService): ConfiguredSettings {
+  return {
+    lb_algo: scheduler,
+    persistence_timeout: persistence,
+    persistence_granularity: mask ?? (family === 6 || address.includes(':') ? 128 : 32),
+    ...Object.fromEntries(
+      ['ops', `${scheduler}-port`, `${scheduler}-fallback`].map((flag) => [flag, flags.join().includes(flag)]),
+    ),
+    flags: flags.join(),
+  };
+}
+
+function getServerSettings({ weight, forward, upper, lower }: TableRealServer): ConfiguredSettings {
+  return { weight, lb_kind: forward, uthreshold: upper, lthreshold: lower };
+}
+
+/**
+ * Returns how each service changed. keepalived applies a configuration row by row, so a service flaps only while one of
+ * its rows is in neither its first nor its last state.
+ */
+export function findServiceChanges(history: readonly RecordingEntry<'table'>[]) {
+  const toRows = (service: TableService) =>
+    new Map([
+      ['service', JSON.stringify(getServiceSettings(service))],
+      ['has servers', service.realServers.length > 0 ? 'yes' : undefined],
+      ...service.realServers.map(
+        (r) => [formatEndpoint(r.address, r.port), JSON.stringify(getServerSettings(r))] as const,
+      ),
+    ]);
+  const tables = history.map(({ table }) => new Map(table.services.map((s) => [formatTableEntryKey(s), toRows(s)])));
+  return [...new Set(tables.flatMap((table) => [...table.keys()]))].map((key) => {
+    const states = tables.map((table) => table.get(key));
+    const [first, last] = [states[0], states.at(-1)];
+    const rows = states.flatMap((state) => [...(state?.keys() ?? [])]);
+    const flappedMs = history.reduce((sumMs, { timeUs }, i) => {
+      const isFlap = rows.some((row) => ![first?.get(row), last?.get(row)].includes(states[i]?.get(row)));
+      return isFlap ? sumMs + ((history[i + 1]?.timeUs ?? timeUs) - timeUs) / 1000 : sumMs;
+    }, 0);
+    if (rows.every((row) => first?.get(row) === last?.get(row))) return { key, flappedMs, outcome: 'same' };
+    if (!first) return { key, flappedMs, outcome: 'new' };
+    return { key, flappedMs, outcome: last ? 'changed' : 'gone' };
+  });
+}
+
+/** Describes how a table differs from the configuration. Entries that neither configuration has are not keepalived's. */
+export function findUnapplied(
+  table: ServiceTable,
+  config: ConfiguredTable,
+  oldConfig: ConfiguredTable,
+  checkers: readonly CheckerStatus[],
+  untestedKeys: readonly string[],
+): readonly string[] {
+  const keys = new Set([...config.services, ...oldConfig.services].map(formatTableEntryKey));
+  for (const key of untestedKeys) keys.delete(key);
+  const differences = [...keys].flatMap((key) => {
+    const [service, entry] = [findByKey(config, key), findByKey(table, key)];
+    if (!service) return entry ? `${key} is still in the table` : [];
+    if (!entry) return `${key} is missing`;
+    const isIn = (row: TableRealServer, configured?: ConfiguredService) =>
+      configured?.realServers.some((server) => isRowOf(server, row));
+    const leftovers = entry.realServers.filter((row) => isIn(row, findByKey(oldConfig, key)) && !isIn(row, service));
+    return [
+      ...compareSettings(key, service.settings, getServiceSettings(entry)),
+      ...service.realServers.flatMap((server) =>
+        compareServer(service, server, entry, selectEntryCheckers(checkers, service, service.realServers)),
+      ),
+      ...leftovers.map((row) => `${row.address} in ${key} is still in the table`),
+    ];
+  });
+  return [
+    ...differences,
+    ...compareSettings('lvs_timeouts', config.settings, { ...table.timeouts, tcpfin: table.timeouts?.fin }),
+  ];
+}
+
+/** Describes the real servers that were in service before a reload, and fail their health check after it. */
+export function describeNewHealthFailures(
+  before: TableService,
+  config: ConfiguredTable,
+  checkers: readonly CheckerStatus[],
+): readonly string[] {
+  const key = formatTableEntryKey(before);
+  const service = findByKey(config, key);
+  return (service ? selectEntryCheckers(checkers, service, service.realServers) : [])
+    .filter((c) => c.state === 'down' && before.realServers.some((r) => r.address === c.realServer && r.weight > 0))
+    .map((c) => `${c.realServer} in ${key} fails its ${c.method} since the reload`);
+}
+
+function isRowOf(server: ConfiguredServer, row: Pick<TableRealServer, 'address' | 'port'>): boolean {
+  return row.address === server.address && [0, row.port].includes(server.port);
+}
+
+function compareServer(
+  service: ConfiguredService,
+  server: ConfiguredServer,
+  entry: TableService,
+  checkers: readonly CheckerStatus[],
+): readonly string[] {
+  const name = `${server.address} in ${formatTableEntryKey(service)}`;
+  const row = entry.realServers.find((r) => isRowOf(server, r));
+  const states = checkers.filter((c) => isRowOf(server, { address: c.realServer, port: c.port })).map((c) => c.state);
+  if (row?.weight && states.includes('down')) return [`${name} is in service although its health check fails`];
+  const isHealthy = states.length > 0 ? states.every((state) => state === 'passing') : !server.hasCheckers;
+  const mayBeOut = !isHealthy || (service.needsQuorum && checkers.some((c) => c.state !== 'passing'));
+  if (mayBeOut && !row?.weight) return [];
+  return row ? compareSettings(name, server.settings, getServerSettings(row)) : [`${name} is missing`];
+}
+
+function compareSettings(name: string, expected: ConfiguredSettings, actual: ConfiguredSettings): readonly string[] {
+  return Object.entries(expected)
+    .filter(([keyword, value]) => value !== undefined && actual[keyword] !== undefined && actual[keyword] !== value)
+    .map(([keyword, value]) => `${name} has ${keyword} ${actual[keyword]} instead of ${value}`);
 }

@@ -1,13 +1,13 @@
 // The timelines of a lab: which directors are master, which weights they give, and which of them routers use.
 
-import type { RoutingDomain } from '../../core/model/bgp.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getRealServerName, getRoutingDomains } from '../../core/model/lookup.ts';
+import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { JITTER_MS } from '../../core/model/vrrp-timers.ts';
+import { JITTER_MS } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
+import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { MasterPeriod } from './directors.ts';
 import { advertLifetimeMs, findMasterPeriods, getVipRoutes } from './directors.ts';

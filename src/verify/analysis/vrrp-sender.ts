@@ -1,4 +1,3 @@
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
@@ -9,6 +8,7 @@ import {
   getVirtualMacs,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { Fault } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';

@@ -4,8 +4,8 @@ import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { getProbeIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';
-import type { ProbeSample } from '../recording/probe-sample.ts';
-import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, parseProbeSample } from '../recording/probe-sample.ts';
+import type { ProbeSample } from '../recording/entries.ts';
+import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, parseProbeSample } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Recorder } from './recorder.ts';
 

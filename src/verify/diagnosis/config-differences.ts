@@ -3,7 +3,7 @@ import { createNodeFileSource, KEEPALIVED_CONF_DIR } from '../../config/keepaliv
 import { ImportNotes } from '../../config/keepalived/notes.ts';
 import { preprocessConfigFrom } from '../../config/keepalived/preprocessor.ts';
 import { readDirectorConfig } from '../../config/keepalived/read-director.ts';
-import { getTrackerKey } from '../../config/keepalived/read-trackers.ts';
+import { getTrackerKey } from '../../config/keepalived/read-vrrp.ts';
 import { readStringArg } from '../../config/keepalived/statements.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';

@@ -1,7 +1,7 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, Diagnosis } from '../../core/events.ts';
 import type { LintRuleId } from '../../core/model/keywords.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { parseUnexecutableScript } from '../../nodes/keepalived/log.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
@@ -126,7 +126,8 @@ function toDiagnosis(symptoms: readonly Symptom[], confirmed: ConfirmedCause | u
   // The trace describes a wrong route in terms of the failed request.
   const isLikely = ({ node, cause, text }: Suspect) =>
     text === likely?.text || (cause === 'route' && likely?.destination !== undefined && node === likely.node);
-  const suspects = confirmed?.suspects.map((s) => (likely && isLikely(s) ? { ...s, text: likely.text } : s)) ?? [likely ?? []].flat();
+  const suspects =
+    confirmed?.suspects.map((s) => (likely && isLikely(s) ? { ...s, text: likely.text } : s)) ?? [likely ?? []].flat();
   const [culprit] = suspects;
   if (!culprit) {
     const evidence = symptoms.slice(1, 3).map(({ observation }) => observation);

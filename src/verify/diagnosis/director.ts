@@ -1,10 +1,10 @@
-import type { Fault } from '../../core/model/fault.ts';
 import { findEgressLink, getForwardingMode, getNode } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import { pinsClientsToDeadServers } from '../../nodes/faults/health-budget.ts';
+import { pinsClientsToDeadServers } from '../../nodes/faults/server-effects.ts';
 import {
   findAdvertRejection,
   findFailingTrackScripts,

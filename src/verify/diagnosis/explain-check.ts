@@ -8,9 +8,8 @@ import {
 } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
+import { getDriver, getEffectiveTimeouts } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import { getEffectiveTimeouts } from '../../nodes/drivers/timeouts.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
 import { getOutageBudget } from '../prediction/damage.ts';

@@ -1,5 +1,4 @@
 import type { CheckResult } from '../../core/events.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
@@ -11,10 +10,10 @@ import {
 } from '../../core/model/lookup.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
-import type { Step } from '../../core/model/step.ts';
+import type { Fault, Step } from '../../core/model/step.ts';
 import { isSelected } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { createStopFault } from '../../nodes/faults/targets.ts';
+import { createStopFault } from '../../nodes/faults/fault.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';

@@ -1,5 +1,12 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getLinks, getNode, getNodeMacs, getNodeVrrpInstances, getRoutingDomains } from '../../core/model/lookup.ts';
+import {
+  findNodeByAddress,
+  getLinks,
+  getNode,
+  getNodeMacs,
+  getNodeVrrpInstances,
+  getRoutingDomains,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { formatEndpoint, parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import type { NodeConfig } from '../../nodes/base/node-config.ts';
@@ -182,7 +189,12 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
   // The subnet of a stray address, such as that of a Docker bridge, attracts packets for others.
   const known = [...expected.map(({ address }) => address), ...vips, ...lab.nodes.flatMap(listStatic)];
   for (const row of node.driver ? [] : listAddresses(snapshot))
-    if (row.prefix < 32 && !row.address.includes(':') && !row.address.startsWith('127.') && !known.includes(row.address))
+    if (
+      row.prefix < 32 &&
+      !row.address.includes(':') &&
+      !row.address.startsWith('127.') &&
+      !known.includes(row.address)
+    )
       yield [
         'stray-address',
         `${row.device} has the address ${row.address}/${row.prefix}, which is not in the lab file`,
@@ -235,13 +247,23 @@ function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output
       const details = correct(`the route ${replacement}`, apply, '', 'route', route.split(' ')[2] ?? '');
       yield ['route', `the route "${route}" replaces ${replacement} of the lab file`, details];
     } else if (!own && !generated.some((word) => toSubnet(word, word) === to) && !mayHaveVirtualRoutes) {
-      const details = correct('that route deleted', `ip route del ${route}`, '', 'route', to.replace(/\/(32|128)$/, ''));
+      const details = correct(
+        'that route deleted',
+        `ip route del ${route}`,
+        '',
+        'route',
+        to.replace(/\/(32|128)$/, ''),
+      );
       yield ['route', `the route "${route}" is not in the lab file`, details];
     }
   }
   for (const { to, via } of wanted.filter((one) => one.via && !actual.some((route) => route.to === one.to))) {
     const route = `${to} via ${via}`;
-    yield ['route', `the route ${route} is missing`, correct('that route added', formatAddRoute(route), '', 'route', 'del')];
+    yield [
+      'route',
+      `the route ${route} is missing`,
+      correct('that route added', formatAddRoute(route), '', 'route', 'del'),
+    ];
   }
   for (const [, priority, rule] of output.rules.matchAll(/^(?!0:|3276[67]:)(\d+):\s+(.*\S)/gm))
     if (!reference.ip.some((line) => line.startsWith('rule ')))
@@ -324,7 +346,11 @@ function* inspectSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapsho
   const acceptLocal = (value: number) => `sysctl -qw net.ipv4.conf.all.accept_local=${value}`;
   const details = node.driver && correct('accept_local=1', acceptLocal(1), acceptLocal(0), 'accept_local');
   if (isUnset('accept_local'))
-    yield ['accept-local', 'accept_local is 0, so replies from its own VIP are dropped as martians', { scope: 'IPv4', ...details }];
+    yield [
+      'accept-local',
+      'accept_local is 0, so replies from its own VIP are dropped as martians',
+      { scope: 'IPv4', ...details },
+    ];
 }
 
 function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
@@ -375,7 +401,13 @@ function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
     const isNative = !table.endsWith(' keepalived') && !output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`);
     // A rule without a counter may never have matched.
     const port = /dport (\d+) /.exec(rule)?.[1];
-    if (!isNative || !(handle ?? /^type .* hook .* policy drop/.test(rule)) || !/\b(drop|reject)\b/.test(rule) || rule.includes('packets 0 ')) continue;
+    if (
+      !isNative ||
+      !(handle ?? /^type .* hook .* policy drop/.test(rule)) ||
+      !/\b(drop|reject)\b/.test(rule) ||
+      rule.includes('packets 0 ')
+    )
+      continue;
     if (port && !ports.includes(Number(port))) continue;
     const quote = (text: string) => `'${text.replaceAll("'", '')}'`;
     const set = (text: string) =>

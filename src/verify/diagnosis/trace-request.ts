@@ -18,7 +18,7 @@ import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
-import { getDeletedVip } from '../../nodes/faults/targets.ts';
+import { getDeletedVip } from '../../nodes/faults/fault.ts';
 import { findAddressClaims } from '../analysis/directors.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import { isUnreachableError } from '../checks/forwarding/network-errors.ts';
@@ -343,10 +343,7 @@ function explainLostReply(incident: Incident, hop: RequestHop, balancer: string 
   const isDetour = isDirect && lab.nodes.some((node) => node.name === from && findSubnetLink(node, frame.dst));
   if ((kind === 'director' || kind === 'switch') && to !== fault?.node && !isDetour) {
     const isMartian = kind === 'director' && frame.src === service?.vip;
-    return [
-      ...explainRouter(incident, hop),
-      ...(isMartian ? incident.findSuspects([to], 'accept-local') : []),
-    ];
+    return [...explainRouter(incident, hop), ...(isMartian ? incident.findSuspects([to], 'accept-local') : [])];
   }
   return [
     ...incident.findSuspects(incident.directors, 'vrrp-address'),

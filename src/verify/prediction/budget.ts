@@ -1,9 +1,6 @@
 // Budgets for the timers of one protocol: VRRP, OSPF, BGP and BFD. service-budget.ts combines them for a service.
 
-import { isBgp, isOspf, isStatic, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
-import type { Fault } from '../../core/model/fault.ts';
-import type { HealthCheck } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
@@ -12,23 +9,80 @@ import {
   getServiceVrrpInstances,
   getVrrpMember,
 } from '../../core/model/lookup.ts';
-import type { Service, VirtualService } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { isBgp, isOspf, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import { type HealthCheck, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
 import {
   describeMasterDownInterval,
   describeSkewTime,
   masterDownIntervalMs,
   skewTimeMs,
-} from '../../core/model/vrrp-timers.ts';
+  type VrrpInstance,
+} from '../../core/model/vrrp.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { getPossibleSuccessors, type VrrpFailover, type Withdrawal } from '../../nodes/faults/failovers.ts';
-import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
+import { getSilentServerBudget, maxServerRemovalMs } from '../../nodes/faults/server-effects.ts';
 import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/bgp-conf.ts';
 import { ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
-import { extraWarmupMs, getServerRecoveryBudget, maxRecoveryAfterPartitionMs } from './health-budget.ts';
+
+/** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
+export function countCheckedPages({ probe }: HealthCheck): number {
+  if (probe.kind === 'custom') return probe.pages;
+  return probe.kind === 'http' || probe.kind === 'ssl' ? probe.pages.length : 0;
+}
+
+/** Returns whether an attempt can take up to its timeout on a reachable host. UDP_CHECK succeeds by timing out. */
+export function mayRunUntilTimeout({ probe }: HealthCheck): boolean {
+  return ['udp', 'misc', 'custom'].includes(probe.kind);
+}
+
+/**
+ * Returns how long a restarted server can stay out of the table. HTTP_GET and SSL_GET retry the failed page (after the
+ * retry delay, if that exceeds the interval) and then request all pages, one per interval. See epilog in keepalived's
+ * check/check_http.c.
+ */
+export function getServerRecoveryBudget(health: HealthCheck): Budget {
+  const { intervalMs } = health;
+  const pages = countCheckedPages(health);
+  const retryDelayMs = pages > 0 && health.retryDelayMs > intervalMs ? health.retryDelayMs : 0;
+  const intervals = retryDelayMs > 0 ? pages : pages + 1;
+  const attemptMs = mayRunUntilTimeout(health) ? health.timeoutMs : 0;
+  return {
+    ms: retryDelayMs + intervals * intervalMs + attemptMs,
+    description: `${retryDelayMs > 0 ? `retry delay ${formatMs(retryDelayMs)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(intervalMs)}${attemptMs > 0 ? ` + timeout ${formatMs(attemptMs)}` : ''}`,
+  };
+}
+
+/**
+ * Returns how long servers can stay out of the table after connectivity is restored: the rest of the health check in
+ * progress, plus the normal recovery time.
+ */
+export function maxRecoveryAfterPartitionMs(health: HealthCheck): number {
+  return health.timeoutMs + health.retryDelayMs + getServerRecoveryBudget(health).ms;
+}
+
+/**
+ * Returns how far beyond one interval a director can delay its first health check (register_checkers_thread in
+ * keepalived's check/check_api.c).
+ */
+export function extraWarmupMs({
+  intervalMs,
+  warmupMs = intervalMs,
+}: Pick<HealthCheck, 'intervalMs' | 'warmupMs'>): number {
+  return Math.max(0, warmupMs - intervalMs);
+}
+
+/** Returns how long a table can take to reflect the servers' health, including after a director starts. */
+export function maxHealthSettleMs(health: HealthCheck): number {
+  return extraWarmupMs(health) + Math.max(maxServerRemovalMs(health), maxRecoveryAfterPartitionMs(health));
+}
+
+/** Returns how long a director may take to fill its table. */
+export function tableTimeoutMs(health: HealthCheck | undefined): number {
+  return health ? maxHealthSettleMs(health) : 2000;
+}
 
 /**
  * Returns how long real servers stay down in `alpha` mode until their first health check. Undefined without `alpha`.

@@ -1,7 +1,6 @@
 // The damage that a phase permits for each client and service. Everything else that the probes record is a failure.
 
 import type { Budget } from '../../core/model/check-summary.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -16,7 +15,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
-import type { AllowedOutage, FaultStep } from '../../core/model/step.ts';
+import type { AllowedOutage, Fault, FaultStep } from '../../core/model/step.ts';
 import { getServiceOutage, isSelected } from '../../core/model/step.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import {

@@ -1,10 +1,9 @@
-import type { RoutingDomain } from '../../core/model/bgp.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
-import type { Expectation, FaultStep } from '../../core/model/step.ts';
+import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
+import type { Expectation, Fault, FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { VrrpFailover, Withdrawal } from '../../nodes/faults/failovers.ts';
 import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';

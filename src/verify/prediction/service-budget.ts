@@ -1,7 +1,6 @@
 // The outage that a fault may cause for a service, from the timers of its directors and health checks.
 
 import type { Budget } from '../../core/model/check-summary.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
@@ -12,19 +11,27 @@ import {
 import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { findSeparateHealthProgram } from '../../nodes/apps/health-check-program.ts';
+import { findSeparateHealthProgram } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findMasterlessInstances, restartsKeepalived } from '../../nodes/faults/failovers.ts';
 import {
   getRefusingServerBudget,
   getSilentServerBudget,
+  leavesServerUnaffected,
   pinsClientsToDeadServers,
-} from '../../nodes/faults/health-budget.ts';
-import { leavesServerUnaffected } from '../../nodes/faults/server-effects.ts';
-import { addBudgets, createBudget, getAdjacencyBudget, getElectionBudget, getPropagationBudget } from './budget.ts';
-import { maxRecoveryAfterPartitionMs, mayRunUntilTimeout } from './health-budget.ts';
+} from '../../nodes/faults/server-effects.ts';
+import {
+  addBudgets,
+  createBudget,
+  getAdjacencyBudget,
+  getElectionBudget,
+  getPropagationBudget,
+  maxRecoveryAfterPartitionMs,
+  mayRunUntilTimeout,
+} from './budget.ts';
 
 /** Returns how long an instance that the fault left without a master may take to elect one. */
 function getMasterlessBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {

@@ -1,5 +1,5 @@
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';

@@ -1,7 +1,4 @@
-import { listNextHops, listStandbys, type RoutingDomain } from '../../core/model/bgp.ts';
 import type { Budget } from '../../core/model/check-summary.ts';
-import type { Fault } from '../../core/model/fault.ts';
-import type { HealthTimers } from '../../core/model/health.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getDirectors,
@@ -9,12 +6,13 @@ import {
   getPreferredMasters,
   getRoutingDomains,
   getVrrpMemberNames,
+  parseRealServerKey,
 } from '../../core/model/lookup.ts';
-import { parseRealServerKey } from '../../core/model/real-server-key.ts';
-import type { RealServer, VirtualService } from '../../core/model/service.ts';
-import type { Expectation } from '../../core/model/step.ts';
+import { listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import type { HealthTimers, RealServer, VirtualService } from '../../core/model/service.ts';
+import type { Expectation, Fault } from '../../core/model/step.ts';
 import { getServiceOutage } from '../../core/model/step.ts';
-import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import {
@@ -23,11 +21,9 @@ import {
   getPossibleSuccessors,
   isOfStandby,
 } from '../../nodes/faults/failovers.ts';
-import { getSilentServerBudget } from '../../nodes/faults/health-budget.ts';
-import { listDisabledServers, losesQuorum } from '../../nodes/faults/server-effects.ts';
+import { getSilentServerBudget, listDisabledServers, losesQuorum } from '../../nodes/faults/server-effects.ts';
 import type { TransitionPattern } from '../analysis/transitions.ts';
-import { getTakeoverBudget, getWithdrawalBudget, maxStartupElectionMs } from './budget.ts';
-import { countCheckedPages } from './health-budget.ts';
+import { countCheckedPages, getTakeoverBudget, getWithdrawalBudget, maxStartupElectionMs } from './budget.ts';
 import type { Phase } from './phases.ts';
 import { listFaultNodes, listTrackedInstances, reconnectsDirector } from './phases.ts';
 import { getFailureDetectionBudget } from './service-budget.ts';

@@ -1,12 +1,11 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { Step } from '../../core/model/step.ts';
+import type { Fault, Step } from '../../core/model/step.ts';
 import { listStepFaults } from '../../core/model/step.ts';
-import { masterDownIntervalMs } from '../../core/model/vrrp-timers.ts';
+import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { PacketSelection, PacketStore } from '../../core/net/packet-store.ts';
-import type { ServiceTable } from '../../nodes/drivers/service-table.ts';
+import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
 import type { EntryKind, RecordingEntry } from './entries.ts';
 
 /** A period on the engine's wall clock. */

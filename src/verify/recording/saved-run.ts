@@ -8,10 +8,8 @@ import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { PcapReader } from '../../core/net/pcap.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { getPcapFileName } from '../results/evidence.ts';
-import { SAVED_LAB_FILE } from '../results/saved-lab.ts';
-import { type EntryKind, RECORDING_FILE, type RecordingEntry } from './entries.ts';
-import { LOAD_BATCH_SCHEMA } from './load-batch.ts';
+import { getPcapFileName, SAVED_LAB_FILE } from '../results/evidence.ts';
+import { type EntryKind, LOAD_BATCH_SCHEMA, RECORDING_FILE, type RecordingEntry } from './entries.ts';
 import type { PacketSource } from './recording.ts';
 
 /** A finished run: the lab with the scenario that ran, and everything that was recorded. */

@@ -1,21 +1,25 @@
 import { appendFileSync, closeSync, createReadStream, createWriteStream, existsSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { constants, createGzip } from 'node:zlib';
 import type { Event } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { listUserFiles } from '../../core/model/lab-secrets.ts';
-import { escapeUnprintable, toPrintableJson } from '../../core/text/escape.ts';
+import { collectLabSecrets, listUserFiles } from '../../core/model/lab-secrets.ts';
+import type { UserFile } from '../../core/model/node.ts';
+import type { Fault } from '../../core/model/step.ts';
+import { escapeUnprintable, mapStrings, toPrintableJson } from '../../core/text/escape.ts';
 import { Redactor } from '../../core/text/secrets.ts';
 import {
   DEFAULT_MODES,
+  ensureFolder,
   isWorldReadable,
   type OutputModes,
   openRestricted,
   PRIVATE_MODES,
+  prepareOutputPath,
+  toReportWriteError,
   writeRestricted,
-} from '../../core/util/permissions.ts';
-import { ensureFolder, prepareOutputPath, toReportWriteError } from '../../core/util/safe-files.ts';
+} from '../../core/util/safe-files.ts';
 
 /**
  * The evidence folder of a test run. Data is written as it arrives, so it survives an interruption. Write errors do not
@@ -127,4 +131,43 @@ export function getReportModes(lab: Lab): OutputModes {
 /** Returns the name of a segment's capture in the evidence folder. */
 export function getPcapFileName(segment: string): string {
   return `${segment}.pcap`;
+}
+
+/** The file in a report folder that holds the tested lab. */
+export const SAVED_LAB_FILE = 'lab.json';
+
+/**
+ * Prepares a lab for a report by removing the contents of custom files, the paths of the lab file and custom builds,
+ * and passwords.
+ */
+export function redactLab(lab: Lab): Lab {
+  const withoutContent = ({ path, mode }: UserFile): UserFile => ({ path, base64: '', mode });
+  const redactFault = (fault: Fault): Fault =>
+    fault.configFile ? { ...fault, configFile: withoutContent(fault.configFile) } : fault;
+  const { builds: _, from: __, origin: ___, ...rest } = lab;
+  const stripped: Lab = {
+    ...rest,
+    nodes: lab.nodes.map(({ setup, keepalived, builds: _, ...node }) => ({
+      ...node,
+      ...(setup ? { setup: withoutContent(setup) } : {}),
+      ...(keepalived ? { keepalived: withoutContent(keepalived) } : {}),
+      files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, withoutContent(file)])),
+    })),
+    vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
+    scenario: lab.scenario.map((step) => {
+      if (step.kind !== 'fault') return step;
+      const {
+        faults: [first, ...others],
+        interruption,
+        upgrade,
+      } = step;
+      return {
+        ...step,
+        faults: [redactFault(first), ...others.map(redactFault)],
+        ...(interruption && { interruption: { ...interruption, fault: redactFault(interruption.fault) } }),
+        ...(upgrade && { upgrade: basename(upgrade) }),
+      };
+    }),
+  };
+  return mapStrings(stripped, collectLabSecrets(lab).redact);
 }

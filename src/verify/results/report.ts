@@ -1,8 +1,8 @@
 import { type CheckResult, countResults, type Diagnosis, type Verdict } from '../../core/events.ts';
-import { listCaveats } from '../../core/model/caveats.ts';
+import { listCaveats } from '../../core/model/user-files.ts';
 import { createXmlElement, serializeXml, type XmlElement } from '../../core/text/xml.ts';
+import type { Report } from './history.ts';
 import { describeRunError, findRunHistory, getCheckKey, groupReportsByLab, groupVerdictsByCheck } from './history.ts';
-import type { Report } from './report-types.ts';
 
 /** Returns the lines that explain a result, as `label: text`. */
 export function listResultDetails({ expected, actual, reproduce }: CheckResult): readonly string[] {

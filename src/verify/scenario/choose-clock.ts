@@ -4,7 +4,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
 import { explainEngineLimit, explainRealTimeNeed } from '../../deploy/virtual-lab.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import type { Report } from '../results/report-types.ts';
+import type { Report } from '../results/history.ts';
 
 /** The options of a test that decide its clock. */
 export interface ClockOptions {

@@ -2,7 +2,6 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   describeMacOwner,
@@ -14,8 +13,9 @@ import {
   listServices,
 } from '../../core/model/lookup.ts';
 import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { injectFault } from '../../deploy/faults/active.ts';
@@ -133,7 +133,10 @@ function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
  * Runs experiments until one confirms a cause, for at most 10 s. It must follow the last verdict of the run.
  * @param keepsRunning Whether the lab stays up. A fault or a started program could then leave it with another master.
  */
-export function createConfirmAction(planned: readonly Experiment[], keepsRunning: boolean): Action<ConfirmedCause | undefined> {
+export function createConfirmAction(
+  planned: readonly Experiment[],
+  keepsRunning: boolean,
+): Action<ConfirmedCause | undefined> {
   const experiments = keepsRunning
     ? planned
         .filter(({ faults }) => faults.length === 0)
@@ -336,7 +339,12 @@ function listTrials(testbed: Testbed, { trials, service, faults, faultyNodes }: 
       : undefined;
   };
 
-  const all = { healthChecks: health && connectToServers, requests: sendRequests, vipOwner: countOwners, largeRequests: sendLargeRequests };
+  const all = {
+    healthChecks: health && connectToServers,
+    requests: sendRequests,
+    vipOwner: countOwners,
+    largeRequests: sendLargeRequests,
+  };
   return TRIAL_KINDS.flatMap((kind) => (trials.has(kind) && all[kind]) || []);
 }
 

@@ -5,15 +5,15 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
-import { probeKernel } from '../../deploy/kernels/probe.ts';
+import { probeKernel } from '../../deploy/kernels/choose-kernels.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { DEFAULT_DRIVER, drivers, getDriver } from '../../nodes/drivers/index.ts';
 import { applyCustomVersions } from '../../nodes/images/custom-build.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { kernels as kinds } from '../../nodes/kernels/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import { UPGRADE_CHECK_ID } from '../checks/configuration/upgrade.ts';
-import type { Report } from '../results/report-types.ts';
+import { UPGRADE_CHECK_ID } from '../checks/configuration/configuration.ts';
+import type { Report } from '../results/history.ts';
 
 const DRIVER_INFO_TIMEOUT_MS = 3000;
 

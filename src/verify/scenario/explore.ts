@@ -1,18 +1,17 @@
 import { createHash } from 'node:crypto';
 import { stringify } from 'yaml';
 import type { EventSink } from '../../core/events.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { FaultStep } from '../../core/model/step.ts';
+import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
+import { describeFaultTarget } from '../../nodes/faults/fault.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
-import { describeFaultTarget } from '../../nodes/faults/targets.ts';
-import { listDisconnectedClients } from '../prediction/paths.ts';
+import { listDisconnectedClients } from '../prediction/probe-series.ts';
+import type { Report } from '../results/history.ts';
 import { getRunVerdict } from '../results/history.ts';
-import type { Report } from '../results/report-types.ts';
-import type { Trial } from '../results/trial.ts';
-import { compareTrials, describeImpact } from '../results/trial.ts';
+import type { Trial } from '../results/statistics.ts';
+import { compareTrials, describeImpact } from '../results/statistics.ts';
 
 export interface ExplorationOptions {
   /** Tests the lab with this step as its scenario. `index` counts the runs, from 1. */

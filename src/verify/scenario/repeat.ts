@@ -5,8 +5,8 @@ import { Failure } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { ensureFolder, prepareOutputPath } from '../../core/util/safe-files.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import type { Report } from '../results/history.ts';
 import { getRunVerdict } from '../results/history.ts';
-import type { Report } from '../results/report-types.ts';
 import { type TestOutcome, type TestRun, testLab } from './test-lab.ts';
 
 export interface RepeatOptions {

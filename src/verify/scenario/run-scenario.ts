@@ -17,7 +17,12 @@ const MIN_REPEAT_MS = 100;
  * Runs a scenario step by step. Appends to `results` as it goes, so that they survive an interrupt. With `bail`, stops
  * after the first step that has a failure.
  */
-export async function runScenario(testbed: Testbed, bail: boolean, results: CheckResult[], keepsRunning = false): Promise<void> {
+export async function runScenario(
+  testbed: Testbed,
+  bail: boolean,
+  results: CheckResult[],
+  keepsRunning = false,
+): Promise<void> {
   const { lab, emit } = testbed;
   const experiments: Experiment[] = [];
   for (const [index, step] of lab.scenario.entries()) {

@@ -8,7 +8,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { faultInjectors } from '../../deploy/faults/injectors.ts';
 import type { DeployOptions } from '../../deploy/lifecycle.ts';
@@ -18,15 +18,15 @@ import { listNodePrograms, parseFaultOrThrow } from '../../nodes/faults/enumerat
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { buildIdleProgram, extendNode, findListeningProgram, withSupplies } from '../../nodes/stand-ins.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import type { ScriptRun } from './trace.ts';
 import {
   listMissingPrograms,
   listNetworkLookups,
   listProcessLookups,
   listWantedSupplies,
   selectOwnPaths,
-} from './lookups.ts';
-import type { ScriptRun } from './trace.ts';
-import { traceScript } from './trace.ts';
+  traceScript,
+} from './trace.ts';
 
 /** Each round can uncover what a script looks for only once the previous test has passed. */
 const MAX_ROUNDS = 8;

@@ -1,11 +1,18 @@
 // Runs a script under strace(1), and reads from its system calls what it looks for.
 
 import { posix } from 'node:path';
-import { getNode } from '../../core/model/lookup.ts';
-import type { UserScript } from '../../core/model/user-files.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { findNodeByAddress, findVrrpInstanceByAddress, getNode, hasAddress } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { Supply, UserScript } from '../../core/model/user-files.ts';
+import { describeSpecialAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { findMatchingText } from '../../core/text/patterns.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { withEnvironment } from '../../nodes/base/node-config.ts';
+import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
+import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { canSupplyProgram, findListeningProgram, SAFE_PATH } from '../../nodes/stand-ins.ts';
 
 /** One run of a script. */
 export interface ScriptRun {
@@ -26,7 +33,7 @@ export interface ScriptRun {
   readonly listsSockets: boolean;
 }
 
-export interface TracedCommand {
+interface TracedCommand {
   readonly argv: readonly string[];
   readonly exitCode: number | undefined;
   /** Whether it read the table of processes. */
@@ -97,4 +104,162 @@ export function parseTrace(lines: readonly string[]): Omit<ScriptRun, 'succeeded
     contacts,
     listsSockets: lines.some((line) => /NETLINK_SOCK_DIAG|\/net\/tcp6?"/.test(line)),
   };
+}
+
+// Turns what a script did into what the lab can supply. These are only candidates: taking each away shows whether it matters.
+
+const PROGRAM_FOLDER = /^(\/usr(\/local)?)?\/s?bin\/[^/]+$|^\/etc\/init\.d\//;
+
+/** Libraries and interpreters look for many files of their own here. */
+const SYSTEM_FOLDER = /^\/(proc|sys|dev|lib|lab|usr\/(lib|share\/(?!nginx)|local\/lib)|run\/(disabled-|script-trace))/;
+
+function listOperands({ argv }: TracedCommand): readonly string[] {
+  return argv.slice(1).filter((word) => !word.startsWith('-'));
+}
+
+/** Lists the patterns that a run required of some output. `grep -v` excludes its pattern instead. */
+function listFilters({ commands }: ScriptRun): readonly TracedCommand[] {
+  return commands.filter(
+    ({ argv: [program = '', ...args] }) =>
+      /^[ef]?grep$/.test(posix.basename(program)) && !args.some((arg) => /^-\w*v/.test(arg)),
+  );
+}
+
+/** Lists the processes that a run may have looked for: the operands of the programs that read or filtered the process table. */
+export function listProcessLookups(
+  run: ScriptRun,
+): readonly (Extract<Supply, { kind: 'process' }> & { readonly isFound: boolean })[] {
+  const scanners = run.commands.filter(({ listsProcesses }) => listsProcesses);
+  const filters = scanners[0] ? listFilters(run) : [];
+  return [...scanners, ...filters].flatMap((command) =>
+    listOperands(command)
+      .flatMap((pattern) => pattern.split(/\\?\|/))
+      .flatMap((pattern) => {
+        const title = findMatchingText(pattern) ?? '';
+        const name = posix.basename(title.split(/[ :]/)[0] ?? '');
+        const isName =
+          /^[A-Za-z][\w.-]{0,30}$/.test(name) && /^[\w ./:=-]+$/.test(title) && !['grep', KEEPALIVED].includes(name);
+        // A filter can find itself in the table.
+        return isName
+          ? {
+              kind: 'process',
+              name,
+              ...(title !== name && { title }),
+              isFound: scanners.includes(command) && command.exitCode === 0,
+            }
+          : [];
+      }),
+  );
+}
+
+/** Lists the ports and hosts that a run used. A port without an address is the director's own. */
+export function listNetworkLookups(
+  run: ScriptRun,
+  node: LabNode,
+  lab: Lab,
+): readonly Extract<Supply, { kind: 'port' | 'host' }>[] {
+  const words = run.commands.flatMap(({ argv }) => argv);
+  const usesTls = (port: number) =>
+    words.some((word) => word.startsWith('https://') && (port === 443 || word.includes(`:${port}`)));
+  const listed = run.listsSockets
+    ? words
+        .slice(1)
+        .flatMap((word) => /^(?:[^/]*:)?(\d{2,5})\W*$/.exec(word)?.[1] ?? [])
+        .map(Number)
+        .filter((port) => port < 65_536)
+    : [];
+  const contacts = [...run.contacts, ...listed.map((port) => ({ address: '127.0.0.1', port }))];
+  return contacts.flatMap(({ address: text, port }): readonly Extract<Supply, { kind: 'port' | 'host' }>[] => {
+    const address = parseAddress(text);
+    // Only a master has a VIP.
+    if (
+      !address ||
+      findVrrpInstanceByAddress(lab, address.text) ||
+      lab.services.some(({ vip }) => vip === address.text)
+    )
+      return [];
+    const server = port === undefined ? [] : [{ kind: 'port', port, usesTls: usesTls(port) } as const];
+    if (isLoopback(address) || address.value === 0n || hasAddress(node, address.text)) return server;
+    return describeSpecialAddress(address)
+      ? []
+      : [{ kind: 'host', address: address.text }, ...server.map((s) => ({ ...s, address: address.text }))];
+  });
+}
+
+/** Lists the programs that a run found nowhere, and the init scripts that it called. */
+export function listMissingPrograms({ missingPaths, foundPaths }: ScriptRun, source: string): readonly string[] {
+  const isFound = (name: string) =>
+    foundPaths.some((path) => PROGRAM_FOLDER.test(path) && posix.basename(path) === name);
+  const paths = missingPaths.filter((path) => PROGRAM_FOLDER.test(path) || /\/s?bin\//.test(path));
+  const names = paths.flatMap((path) => {
+    if (source.includes(path)) return path;
+    const name = posix.basename(path);
+    return source.includes(name) && !isFound(name) ? name : [];
+  });
+  return [...new Set(names)];
+}
+
+/** Returns the paths that the script itself names, as opposed to those that its programs use. */
+export function selectOwnPaths(paths: readonly string[], source: string): readonly string[] {
+  return paths.filter(
+    (path) =>
+      SAFE_PATH.test(path) &&
+      !SYSTEM_FOLDER.test(path) &&
+      !PROGRAM_FOLDER.test(path) &&
+      source.includes(posix.basename(path)),
+  );
+}
+
+/**
+ * Lists what a run looked for and the lab may lack. A file or a text may be meant to be absent, so it is only a candidate if
+ * the script has failed and nothing else is missing.
+ * @param source The script's command line and text.
+ */
+export function listWantedSupplies(
+  run: ScriptRun,
+  source: string,
+  node: LabNode,
+  lab: Lab,
+  isNew: (supply: Supply) => boolean,
+): readonly Supply[] {
+  const hasPort = (port: number, address: string | undefined) =>
+    findListeningProgram(lab, findNodeByAddress(lab, address ?? '') ?? node, port) &&
+    (!address || findNodeByAddress(lab, address));
+  const initScripts = run.foundPaths.filter((path) => path.startsWith('/etc/init.d/'));
+  const needed: readonly Supply[] = [
+    ...listProcessLookups(run).flatMap(({ isFound, ...process }) =>
+      isFound || listNodePrograms(lab, node).includes(process.name) ? [] : process,
+    ),
+    ...listNetworkLookups(run, node, lab).filter((s) =>
+      s.kind === 'host' ? !findNodeByAddress(lab, s.address) : !hasPort(s.port, s.address),
+    ),
+    ...[...listMissingPrograms(run, source), ...initScripts].flatMap(
+      (path): Supply | [] => ((SAFE_PATH.test(path) || canSupplyProgram(path)) && { kind: 'program', path }) || [],
+    ),
+    ...run.missingFolders.flatMap((path): Supply | [] =>
+      SAFE_PATH.test(path) && !SYSTEM_FOLDER.test(path) ? { kind: 'folder', path } : [],
+    ),
+  ];
+  if (needed.some(isNew) || run.succeeded) return needed.filter(isNew);
+  const patterns = listFilters(run).flatMap(
+    (filter) => (filter.exitCode === 1 && findMatchingText(listOperands(filter)[0] ?? '')) || [],
+  );
+  const path = selectOwnPaths(run.missingPaths, source).at(-1);
+  const process = path && /([\w-]+)\.pid$/.exec(path)?.[1];
+  const guesses: readonly Supply[] = [
+    ...(run.contacts[0] ? patterns.map((text) => ({ kind: 'text', text }) as const) : []),
+    ...(process && !listNodePrograms(lab, node).includes(process) ? [{ kind: 'process', name: process } as const] : []),
+    ...(path
+      ? [
+          {
+            kind: 'file',
+            path,
+            ...(process
+              ? { text: '', linkTo: `/run/${process}.pid` }
+              : { text: patterns.map((text) => `${text}\n`).join('') }),
+          } as const,
+        ]
+      : []),
+  ];
+  return guesses.filter(isNew);
 }

@@ -3,39 +3,33 @@ import {
   findRoutingDomain,
   getAnyService,
   getServiceVrrpInstances,
+  requireDefined,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
+import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
 import type { StepOf } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
-import type { Stage } from '../checks/check.ts';
-import { withPrerequisites } from '../checks/check.ts';
+import { type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
 import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
 import { buildTableChecks } from '../checks/configuration/table.ts';
-import { planAccessChecks } from '../checks/dpvs/access.ts';
-import { planExpiryChecks } from '../checks/dpvs/expiry.ts';
-import { planPassiveHealthChecks } from '../checks/dpvs/passive-health.ts';
-import { buildSynproxyChecks } from '../checks/dpvs/synproxy.ts';
+import { buildSynproxyChecks, planAccessChecks, planExpiryChecks, planPassiveHealthChecks } from '../checks/dpvs.ts';
 import { planIsolatedModeChecks } from '../checks/forwarding/mode.ts';
 import {
   buildErrorPacketsCheck,
   isRoutingError,
   planRetransmissionCheck,
 } from '../checks/forwarding/network-errors.ts';
-import { buildHealthTrafficChecks } from '../checks/health/health.ts';
-import { getHealthPrerequisites, planHealthResults } from '../checks/health/health-results.ts';
-import { buildVrrpChecks } from '../checks/redundancy/adverts.ts';
-import { planLipOwnerCheck } from '../checks/redundancy/neighbour.ts';
+import { buildHealthTrafficChecks, getHealthPrerequisites, planHealthResults } from '../checks/health.ts';
+import { buildStandbyCheck, buildVrrpChecks } from '../checks/redundancy/adverts.ts';
+import { planLipOwnerCheck, planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planRoutingChecks } from '../checks/redundancy/routes.ts';
 import { buildRoundRobinChecks, planSchedulerChecks } from '../checks/scheduling/scheduler.ts';
 import { planTableEntryChecks } from '../checks/scheduling/table-entry.ts';
-import { tableTimeoutMs } from '../prediction/health-budget.ts';
+import { tableTimeoutMs } from '../prediction/budget.ts';
 import { createHealthyState } from '../prediction/state.ts';
-import type { ServiceTraffic } from './steady-state.ts';
-import { planSteadyState } from './steady-state.ts';
+import { planSteadyState, type ServiceTraffic } from './steady-state.ts';
 import type { StepHandler } from './step-handler.ts';
 
 /** These checks explain why a service does not respond, so that must not block them. */
@@ -122,3 +116,27 @@ function planDetails(lab: Lab, service: VirtualService, { send, batches, traffic
     ],
   };
 }
+
+function planVrrpStep(lab: Lab, { instance }: StepOf<'vrrp'>): readonly Stage[] {
+  const vrrp = requireDefined(
+    lab.vrrp.find((v) => v.name === instance),
+    `instance ${instance}`,
+  );
+  const state = createHealthyState(lab);
+  const owners = vrrp.addresses.map(({ address }) => planVipOwnerCheck(lab, { name: address, vip: address }, state));
+  return [
+    { checks: buildConfigurationChecks(lab, instance) },
+    { waitingFor: 'a master', checks: buildVrrpChecks(lab, vrrp) },
+    ...withPrerequisites(
+      [{ id: 'vrrp.master', subject: instance }],
+      [...owners, { checks: [buildStandbyCheck(vrrp, state)] }],
+    ),
+  ];
+}
+
+/** The contract of a VRRP instance, which needs no service. */
+export const vrrpStepHandler: StepHandler<StepOf<'vrrp'>> = {
+  title: ({ vrrp }, { instance }) =>
+    `${instance} has one master${vrrp.some((v) => v.name === instance && v.addresses[0]) ? ', which holds its addresses' : ''}`,
+  plan: planVrrpStep,
+};

@@ -1,17 +1,16 @@
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices, requireDefined } from '../../core/model/lookup.ts';
 import { keepsClients } from '../../core/model/scheduling.ts';
 import { isVirtualService } from '../../core/model/service.ts';
-import type { FaultStep, StepOf } from '../../core/model/step.ts';
+import type { Fault, FaultStep, StepOf } from '../../core/model/step.ts';
 import { isSelected } from '../../core/model/step.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
 import { createChangeAction, createInjectAction } from '../actions/faults.ts';
 import type { OutageEnd } from '../actions/outage.ts';
-import { createOutageEndAction } from '../actions/outage.ts';
+import { createOutageEndAction, createSweepAction, findDetectionTimer } from '../actions/outage.ts';
 import {
   createAdvertWaitAction,
   createHandOverAction,
@@ -27,9 +26,8 @@ import {
   holdConnectionsOpen,
   readChange,
 } from '../actions/settle.ts';
-import { createSweepAction, findDetectionTimer } from '../actions/sweep.ts';
+import { formatFirstItems } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
-import { formatFirstItems } from '../analysis/tally.ts';
 import type { Transition } from '../analysis/transitions.ts';
 import { matchesAny } from '../analysis/transitions.ts';
 import { planExpectation } from '../checks/availability/expectations.ts';
@@ -46,19 +44,16 @@ import {
 import { planOtherClientsCheck } from '../checks/availability/reachability.ts';
 import type { Check, Evaluation, Prerequisite, Stage } from '../checks/check.ts';
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
-import { planReloadChecks } from '../checks/configuration/reload.ts';
+import { planReloadChecks, planUpgrade } from '../checks/configuration/configuration.ts';
 import { buildTableChecks } from '../checks/configuration/table.ts';
-import { planUpgrade } from '../checks/configuration/upgrade.ts';
-import { getHealthPrerequisites } from '../checks/health/health-results.ts';
-import { buildHealthTimingCheck } from '../checks/health/health-timing.ts';
+import { buildHealthTimingCheck, getHealthPrerequisites } from '../checks/health.ts';
 import { minPreemptionMs } from '../checks/redundancy/takeover.ts';
 import { buildTrackerChecks, buildTransitionChecks, describeSuccessors } from '../checks/redundancy/transitions.ts';
-import { planAffinityCheck } from '../checks/scheduling/client-affinity.ts';
+import { planAffinityCheck } from '../checks/scheduling/persistence.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
+import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';
 import type { Damage } from '../prediction/damage.ts';
 import { predictDamage } from '../prediction/damage.ts';
-import { tableTimeoutMs } from '../prediction/health-budget.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
 import { isSameSeries, listProbeSeries } from '../prediction/probe-series.ts';
@@ -70,7 +65,7 @@ import {
   predictServerRemovals,
   WATCH_MS,
 } from '../prediction/transitions.ts';
-import { PROBE_INTERVAL_MS } from '../recording/probe-sample.ts';
+import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { planSteadyState } from './steady-state.ts';
 import type { StepHandler } from './step-handler.ts';

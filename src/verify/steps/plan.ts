@@ -4,14 +4,16 @@ import type { Step, StepOf } from '../../core/model/step.ts';
 import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks, buildFindingCheck } from '../checks/configuration/configuration.ts';
-import { arpStepHandler } from './arp.ts';
-import { contractStepHandler } from './contract.ts';
+import { contractStepHandler, vrrpStepHandler } from './contract.ts';
 import { faultStepHandler } from './fault.ts';
-import { persistenceStepHandler } from './persistence.ts';
-import { snatStepHandler } from './snat.ts';
 import type { StepHandler } from './step-handler.ts';
-import { idleStepHandler, loadStepHandler } from './traffic.ts';
-import { vrrpStepHandler } from './vrrp.ts';
+import {
+  arpStepHandler,
+  idleStepHandler,
+  loadStepHandler,
+  persistenceStepHandler,
+  snatStepHandler,
+} from './traffic.ts';
 import { withClusterChecks } from './watch.ts';
 
 /** A stage whose checks have keys. A key identifies a check within its step in the recording. */

@@ -1,9 +1,9 @@
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
-import type { Fault } from '../../core/model/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getPrimaryClient, getServiceVrrpInstances, listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
@@ -22,8 +22,8 @@ import {
 } from '../checks/availability/reachability.ts';
 import type { Check, Prerequisite, Stage } from '../checks/check.ts';
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
-import { planLargeTransferCheck } from '../checks/forwarding/large-transfer.ts';
 import { buildModeChecks } from '../checks/forwarding/mode.ts';
+import { planLargeTransferCheck } from '../checks/forwarding/mtu.ts';
 import type { GetTraffic } from '../checks/forwarding/request-path.ts';
 import { buildStandbyCheck } from '../checks/redundancy/adverts.ts';
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';

@@ -1,20 +1,28 @@
 import type { Lab } from '../../core/model/lab.ts';
+import { getNode, getService, requireDefined } from '../../core/model/lookup.ts';
 import { getRealServers } from '../../core/model/service.ts';
-import type { ServiceSelection, StepOf } from '../../core/model/step.ts';
-import { isSelected } from '../../core/model/step.ts';
+import { isSelected, type ServiceSelection, type StepOf } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { formatList } from '../../core/text/list.ts';
+import { formatList } from '../../core/text/format.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
 import { findLoadProblem } from '../../nodes/apps/load.ts';
 import type { Action } from '../actions/action.ts';
+import { createAddressWaitAction } from '../actions/neighbours.ts';
 import type { OutageEnd } from '../actions/outage.ts';
 import { holdConnectionsOpen, testHeldConnections } from '../actions/settle.ts';
+import { createSnatReadyAction, createSnatTrafficAction } from '../actions/traffic.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { planLoad } from '../checks/availability/load.ts';
 import { buildIdleCheck } from '../checks/availability/outage.ts';
-import type { Evaluation, Stage } from '../checks/check.ts';
-import { withPrerequisites } from '../checks/check.ts';
+import { type Evaluation, type Stage, withPrerequisites } from '../checks/check.ts';
+import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
+import { buildSnatTableChecks } from '../checks/configuration/table.ts';
+import { buildErrorPacketsCheck, planRetransmissionCheck } from '../checks/forwarding/network-errors.ts';
+import { buildSnatChecks } from '../checks/forwarding/snat.ts';
+import { planArpRepliesCheck } from '../checks/redundancy/neighbour.ts';
+import { planPersistenceChecks } from '../checks/scheduling/persistence.ts';
+import { tableTimeoutMs } from '../prediction/budget.ts';
 import { listAllSeries, listProbeSeries } from '../prediction/probe-series.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { StepHandler } from './step-handler.ts';
@@ -86,6 +94,47 @@ export const idleStepHandler: StepHandler<StepOf<'idle'>> = {
     return [
       { waitingFor: 'the end of the idle time', requires, actions: [idle], checks },
       { actions: [releaseAction] },
+    ];
+  },
+};
+
+/** Checks the number of replies to an ARP request. */
+export const arpStepHandler: StepHandler<StepOf<'arp'>> = {
+  title: (_lab, { replies, address }) =>
+    `${replies === 1 ? 'one interface replies' : `${replies} interfaces reply`} to ARP for ${address}`,
+  plan: (lab, { from, address, replies }) => [
+    {
+      waitingFor: `a master to acquire ${address}`,
+      actions: lab.vrrp
+        .filter((v) => v.addresses.some((a) => a.address === address))
+        .map((v) => createAddressWaitAction(v, address)),
+    },
+    planArpRepliesCheck(lab, getNode(lab, from), address, replies),
+  ],
+};
+
+export const persistenceStepHandler: StepHandler<StepOf<'persistence'>> = {
+  title: (_lab, { service }) => `${service} keeps a client on the same real server until persistence expires`,
+  plan: (lab, { service }) => planPersistenceChecks(lab, getService(lab, service)),
+};
+
+export const snatStepHandler: StepHandler<StepOf<'snat'>> = {
+  title: (_lab, { rule }) => `${rule} translates the source address of outbound traffic`,
+  plan(lab, { rule: name }) {
+    const rule = requireDefined(
+      lab.snat.find((s) => s.name === name),
+      `SNAT rule ${name}`,
+    );
+    const traffic = createSnatTrafficAction(rule);
+    const errorCheck = buildErrorPacketsCheck(lab, name, (recording) => recording.packets(recording.result(traffic)));
+    return [
+      { waitingFor: 'the table to match the lab file', actions: [createSnatReadyAction(rule)] },
+      planNodeStateCheck(lab, name),
+      { checks: buildSnatTableChecks(lab, rule, tableTimeoutMs(rule.health)) },
+      { waitingFor: 'traffic', actions: [traffic], checks: [...buildSnatChecks(lab, rule), errorCheck] },
+      ...(rule.protocols.includes('tcp')
+        ? [planRetransmissionCheck(lab, name, (recording) => [recording.result(traffic).value], traffic.run)]
+        : []),
     ];
   },
 };

@@ -43,13 +43,13 @@ describe.for(DRIVERS)('every mode with every kind of failover on %s', (driver) =
     );
     const findReport = defineLabTests(rows.flat().filter((template) => validateTemplate(template) === undefined));
 
-    it('matches the table in docs/measured.md', () => {
+    it('matches the table in docs/explanation/measured-outages.md', () => {
       const formatCell = (template: LabTemplate) => `passed (${findReport(template)?.results.length})`;
       const table = rows.map((row) => {
         const cells = row.map((template) => (validateTemplate(template) ? 'no VIP' : formatCell(template)));
         return `| ${driver} | ${row[0]?.mode}, ${row[0]?.arm}-arm | ${cells.join(' | ')} |`;
       });
-      expect(readFileSync('docs/measured.md', 'utf8')).toContain(table.join('\n'));
+      expect(readFileSync('docs/explanation/measured-outages.md', 'utf8')).toContain(table.join('\n'));
     });
   });
 

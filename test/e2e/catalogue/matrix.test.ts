@@ -90,7 +90,9 @@ describe('mode × family × protocol × arm', () => {
         expect(results.length).toBeGreaterThan(0);
       });
 
-  it('matches the table in docs/measured.md', () => {
-    expect(readFileSync('docs/measured.md', 'utf8'), formatModeMatrix(table)).toContain(formatModeMatrix(table));
+  it('matches the table in docs/explanation/measured-outages.md', () => {
+    expect(readFileSync('docs/explanation/measured-outages.md', 'utf8'), formatModeMatrix(table)).toContain(
+      formatModeMatrix(table),
+    );
   });
 });

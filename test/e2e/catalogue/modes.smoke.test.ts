@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 

@@ -9,7 +9,7 @@ import { setUpLabSuite } from '../../support/docker.ts';
 const build = getConfiguredDpvsBuild();
 const folder = setUpLabSuite('checklist', (name) => name.startsWith('checklist-'));
 
-/** The items that DPVS 1.10.2 fails. See docs/dpvs.md. */
+/** The items that DPVS 1.10.2 fails. See docs/guides/dpvs.md. */
 const KNOWN_FAILURES = ['fragments-4', 'traceroute-6'];
 
 async function runChecklist(options: readonly string[]) {

@@ -9,7 +9,7 @@ const FIXTURES = 'test/fixtures/known-behaviour/dpvs';
 const TIMEOUT_MS = 600_000;
 const folder = setUpLabSuite('dpvs-known-behaviour', (lab) => lab.startsWith('dpvs-known-'));
 
-// A failure usually means that a new version behaves differently. Update docs/known-behaviour.md.
+// A failure usually means that a new version behaves differently. Update docs/reference/known-behaviour.md.
 it.skipIf(drivers.dpvs.checkBuild() !== undefined).each(readdirSync(FIXTURES).filter((file) => file.endsWith('.yaml')))(
   'shows the behaviour in %s',
   async (file) => {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { parseJob } from '../../../src/app/fleet/job.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { runLab, runLabOk, spawnLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 import { findFreePort } from '../../support/port.ts';

@@ -8,7 +8,7 @@ const FIXTURES = 'test/fixtures/known-behaviour';
 const TIMEOUT_MS = 600_000;
 const folder = setUpLabSuite('known-behaviour', (lab) => lab.startsWith('known-'));
 
-// A failure usually means that a new version behaves differently. Update docs/known-behaviour.md.
+// A failure usually means that a new version behaves differently. Update docs/reference/known-behaviour.md.
 it.each(readdirSync(FIXTURES).filter((file) => file.endsWith('.yaml')))(
   'shows the behaviour in %s',
   async (file) => {

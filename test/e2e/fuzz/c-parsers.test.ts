@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
-import { type ProbeSample, parseProbeSample } from '../../../src/verify/recording/probe-sample.ts';
+import { type ProbeSample, parseProbeSample } from '../../../src/verify/recording/entries.ts';
 import { docker } from '../../support/docker.ts';
 
 const SOURCES = 'images/node/src';

@@ -14,7 +14,7 @@ import { BASE_TAG, CLI_IMAGE, getImageTag, NODE_IMAGE } from '../../../src/nodes
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
 import { pushImage } from '../../../src/runtime/images/registry.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { runLab, spawnLab } from '../../support/cli.ts';
 import { installFromConda } from '../../support/conda.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { buildPageData } from '../../../src/report/page/build-page-data.ts';
+import { buildPageData } from '../../../src/report/page/write.ts';
 import { readFnatLabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 

@@ -14,7 +14,7 @@ import { realClock } from '../../../src/core/util/clock.ts';
 import { CLI_IMAGE, getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { runLab, runLabOk, spawnLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { registrySkipReason, startRegistry } from '../../support/registry.ts';

@@ -5,7 +5,7 @@ import { getDirectors, getRoutingDomains } from '../../../src/core/model/lookup.
 import { healFault } from '../../../src/deploy/faults/active.ts';
 import { bringUp, takeDown } from '../../../src/deploy/lifecycle.ts';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
-import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
+import type { ServiceTable } from '../../../src/nodes/drivers/table-entry.ts';
 import { parseFaultOrThrow } from '../../../src/nodes/faults/enumerate.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { startPacketCapture } from '../../../src/runtime/fabric/capture.ts';

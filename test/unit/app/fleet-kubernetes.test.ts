@@ -8,8 +8,7 @@ import { KubernetesApiError, type KubernetesClient } from '../../../src/app/flee
 import { TaskResultCollector } from '../../../src/app/fleet/collector.ts';
 import type { FleetJob } from '../../../src/app/fleet/job.ts';
 import { buildIndexedJob, getIndexedJobTasks, type IndexedJob } from '../../../src/app/fleet/kubernetes-manifests.ts';
-import { KubernetesRun } from '../../../src/app/fleet/kubernetes-run.ts';
-import { isPodStranded, type Pod, parseJobIndexes } from '../../../src/app/fleet/pods.ts';
+import { isPodStranded, KubernetesRun, type Pod, parseJobIndexes } from '../../../src/app/fleet/kubernetes-run.ts';
 import { createTaskMessageWriter, type TaskMessage } from '../../../src/app/fleet/protocol.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import { createPlaceholderReport } from '../../../src/report/merge.ts';

@@ -4,9 +4,8 @@ import { join } from 'node:path';
 import { Job as IndexedJob } from 'kubernetes-models/batch/v1';
 import { Pod, Secret } from 'kubernetes-models/v1';
 import { afterAll, describe, expect, it, vi } from 'vitest';
-import { getCaptureDestination, resolveCaptureStorage } from '../../../src/app/fleet/captures.ts';
+import { filterCaptureByTime, getCaptureDestination, resolveCaptureStorage } from '../../../src/app/fleet/captures.ts';
 import { TaskResultCollector } from '../../../src/app/fleet/collector.ts';
-import { filterCaptureByTime } from '../../../src/app/fleet/evidence.ts';
 import {
   buildTaskLabName,
   type FleetJob,
@@ -14,6 +13,7 @@ import {
   packJob,
   parseJob,
   parseJobIdFromLabName,
+  readTaskOutputs,
   sortTasksLongestFirst,
 } from '../../../src/app/fleet/job.ts';
 import {
@@ -24,7 +24,6 @@ import {
   buildStoreSecret,
   getIndexedJobTasks,
 } from '../../../src/app/fleet/kubernetes-manifests.ts';
-import { readTaskOutputs } from '../../../src/app/fleet/outputs.ts';
 import {
   createTaskMessageWriter,
   packFile,
@@ -36,7 +35,7 @@ import { countResults } from '../../../src/core/events.ts';
 import { PcapReader } from '../../../src/core/net/pcap.ts';
 import { createPlaceholderReport } from '../../../src/report/merge.ts';
 import { type JobSpec, SECRET_MOUNT_PATH, type Swarm, type SwarmSecret } from '../../../src/runtime/engine/swarm.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-fleet-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

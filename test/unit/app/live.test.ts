@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { describeStateChanges } from '../../../src/app/live/changes.ts';
-import { GapDetector } from '../../../src/app/live/gaps.ts';
 import type { LiveState } from '../../../src/app/live/messages.ts';
+import { parseUiRequest } from '../../../src/app/live/messages.ts';
 import { listUnmanagedVips } from '../../../src/app/live/poll.ts';
-import { parseUiRequest } from '../../../src/app/live/requests.ts';
+import { GapDetector } from '../../../src/app/live/probe.ts';
 import { buildDiagram } from '../../../src/report/page/diagram.ts';
 import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../../../web/components/badges.ts';
 import { isFaultOn } from '../../../web/components/moment.ts';

@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { expandMatrix, parseAxis } from '../../../src/app/cli/matrix.ts';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { formatMatrixSummary } from '../../../src/report/terminal/format.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 
 const axes = (...specs: string[]) =>
   specs.map((spec) => {

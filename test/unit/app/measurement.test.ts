@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { buildMeasurementStep, selectService, summarizeMeasurement } from '../../../src/app/library/measurement.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { proxyPairLab } from '../../support/lab-fixtures.ts';
 
 it.each([

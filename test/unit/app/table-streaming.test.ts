@@ -1,9 +1,9 @@
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { ServiceTableStreams } from '../../../src/app/live/table-streams.ts';
+import { ServiceTableStreams } from '../../../src/app/live/poll.ts';
 import type { LabExecutor } from '../../../src/deploy/executor.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
-import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
+import type { ServiceTable } from '../../../src/nodes/drivers/table-entry.ts';
 
 /** What `monitor` prints (images/node/src/monitor/ipvs.c). */
 const tableOutput = (weight: number) => `TCP 10.0.0.100:80 wrr persistent 50

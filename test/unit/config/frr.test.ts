@@ -4,11 +4,11 @@ import { readFrrConf } from '../../../src/config/frr/read-frr-conf.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { ok } from '../../../src/core/errors/result.ts';
-import { listNextHops } from '../../../src/core/model/bgp.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { collectLabSecrets } from '../../../src/core/model/lab-secrets.ts';
 import { getNode, getRoutingDomains } from '../../../src/core/model/lookup.ts';
-import { buildPreferenceCommands, buildVipCommands } from '../../../src/deploy/faults/routing.ts';
+import { listNextHops } from '../../../src/core/model/routing-protocols.ts';
+import { buildPreferenceCommands, buildVipCommands } from '../../../src/deploy/faults/node.ts';
 import { readFileText } from '../../../src/nodes/base/node-config.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 

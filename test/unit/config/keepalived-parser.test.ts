@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
-import { IMPORT_LIMITS } from '../../../src/config/keepalived/limits.ts';
+import type { ConfigStatement } from '../../../src/config/keepalived/config-model.ts';
+import { IMPORT_LIMITS } from '../../../src/config/keepalived/files.ts';
 import { ImportNotes } from '../../../src/config/keepalived/notes.ts';
 import { preprocessConfig } from '../../../src/config/keepalived/preprocessor.ts';
-import type { ConfigStatement } from '../../../src/config/keepalived/syntax-tree.ts';
 import { stripConfigComment, tokenizeConfigLine } from '../../../src/config/keepalived/tokenizer.ts';
 import { parseConfigTree } from '../../../src/config/keepalived/tree.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';

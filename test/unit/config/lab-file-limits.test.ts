@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
-import { LAB_FILE_LIMITS } from '../../../src/config/limits.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
-import { parseLabSource } from '../../../src/config/source.ts';
+import { LAB_FILE_LIMITS, parseLabSource } from '../../../src/config/source.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 
 /** Returns all errors in a lab file. bench/validation.mjs reports how long these inputs take. */

@@ -605,7 +605,7 @@ describe('the JSON schema', () => {
   it('matches the committed lab.schema.json', () =>
     expect(JSON.parse(readFileSync('lab.schema.json', 'utf8'))).toEqual(buildJsonSchema()));
   it('matches the reference documentation', () =>
-    expect(readFileSync('docs/lab-file.md', 'utf8').trim()).toBe(renderLabFileReference().trim()));
+    expect(readFileSync('docs/generated/lab-file.md', 'utf8').trim()).toBe(renderLabFileReference().trim()));
   it('has exactly the keys that the reference documents, each with a description', () => {
     // This traversal knows no schema keywords but these three, so it also finds keys below any that the generator skips.
     const listKeys = (value: unknown, path: string): string[] =>
@@ -616,7 +616,7 @@ describe('the JSON schema', () => {
         return listKeys(child, keyword === 'items' ? `${path}[]` : path);
       });
     const schemaKeys = [...new Set(listKeys(buildJsonSchema(), ''))].map((key) => key.slice(1));
-    const rows = readFileSync('docs/lab-file.md', 'utf8').matchAll(/^\| `(\S+)` \| (?:yes)? \| [^.]/gm);
+    const rows = readFileSync('docs/generated/lab-file.md', 'utf8').matchAll(/^\| `(\S+)` \| (?:yes)? \| [^.]/gm);
     const documentedKeys = [...rows].map(([, key = '']) => key).filter((key) => !key.endsWith('.NAME'));
     expect(schemaKeys).toContain('scenario[].fault.during[].master');
     expect(documentedKeys.sort()).toEqual(schemaKeys.sort());

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { lintLab } from '../../../src/config/lint/lint.ts';
 import { readLabFile } from '../../../src/config/read.ts';
-import { matchWithTimeout } from '../../../src/core/text/safe-regex.ts';
+import { matchWithTimeout } from '../../../src/core/text/patterns.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 import { getKernelRequirements } from '../../../src/nodes/provision/kernel-requirements.ts';
 

@@ -1390,7 +1390,7 @@ describe('linter', () => {
   });
 
   it('matches the generated rule reference', () =>
-    expect(renderLintReference()).toMatchFileSnapshot('../../../docs/lint.md'));
+    expect(renderLintReference()).toMatchFileSnapshot('../../../docs/generated/lint.md'));
 });
 
 describe.each(listLabNames())('lab %s', (name) => {

@@ -16,9 +16,8 @@ import {
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { estimateLabMemoryMb, estimateResourceDemand, runWithinCapacity } from '../../../src/deploy/pool.ts';
 import { buildGraph } from '../../../src/report/graph/graph.ts';
-import { renderGraphMermaid } from '../../../src/report/graph/mermaid.ts';
 import { renderGraphSvg } from '../../../src/report/graph/svg.ts';
-import { renderGraphText } from '../../../src/report/graph/text.ts';
+import { renderGraphMermaid, renderGraphText } from '../../../src/report/graph/text.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 
 function parseYaml(text: string): Lab {

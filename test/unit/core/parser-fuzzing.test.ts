@@ -23,7 +23,7 @@ import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { packLab, unpackLab } from '../../../src/runtime/engine/labels.ts';
 import { splitLogFrames } from '../../../src/runtime/engine/streams.ts';
 import { parseRequests } from '../../../src/verify/analysis/requests.ts';
-import { parseProbeSample } from '../../../src/verify/recording/probe-sample.ts';
+import { parseProbeSample } from '../../../src/verify/recording/entries.ts';
 import { hostileText } from '../../support/hostile-text.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseProxyHeader } from '../../../src/core/net/proxy-protocol.ts';
+import { parseProxyHeader } from '../../../src/core/net/parse-packet.ts';
 
 const SIGNATURE = '0d0a0d0a000d0a515549540a';
 const binary = (fields: string) => Buffer.from(`${SIGNATURE}${fields.replaceAll(' ', '')}`, 'hex');

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { findMatchingText } from '../../../src/core/text/sample-text.ts';
+import { findMatchingText } from '../../../src/core/text/patterns.ts';
 
 it.each([
   ['', ''],

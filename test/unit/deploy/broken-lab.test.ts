@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
-import { findDeploymentProblems } from '../../../src/deploy/diagnose.ts';
 import type { LabDeployment } from '../../../src/deploy/lab-state.ts';
+import { findDeploymentProblems } from '../../../src/deploy/observe.ts';
 import type { Container } from '../../../src/runtime/engine/engine.ts';
 import { getContainerName } from '../../../src/runtime/engine/labels.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';

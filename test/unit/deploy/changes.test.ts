@@ -1,9 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { Failure } from '../../../src/core/errors/failure.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
-import { createCommandChange, createUndoFailure } from '../../../src/deploy/changes.ts';
+import {
+  createCommandChange,
+  createUndoFailure,
+  readJournal,
+  serializeJournalEntry,
+} from '../../../src/deploy/changes.ts';
 import { LabExecutor, type LabExecutorOptions } from '../../../src/deploy/executor.ts';
-import { readJournal, serializeJournalEntry } from '../../../src/deploy/journal.ts';
 import type { RunningLab } from '../../../src/deploy/lab-state.ts';
 import type { Engine, ExecOptions } from '../../../src/runtime/engine/engine.ts';
 

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { listWantedSupplies } from '../../../src/verify/scripts/lookups.ts';
-import { parseTrace } from '../../../src/verify/scripts/trace.ts';
+import { listWantedSupplies, parseTrace } from '../../../src/verify/scripts/trace.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 import { renderInstance } from '../../support/keepalived-configs.ts';
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { readLab } from '../../../src/config/read.ts';
-import type { ContainerRequirements } from '../../../src/core/model/container.ts';
 import type { PortBackend } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
+import type { ContainerRequirements } from '../../../src/core/model/node.ts';
 import { explainKernels, UnsupportedLabError } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { predictFailovers } from '../../../src/nodes/faults/failovers.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';

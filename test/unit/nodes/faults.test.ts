@@ -1,14 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import type { Fault } from '../../../src/core/model/fault.ts';
-import type { HealthProbe } from '../../../src/core/model/health.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getService } from '../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
-import type { VirtualService } from '../../../src/core/model/service.ts';
+import type { HealthProbe, VirtualService } from '../../../src/core/model/service.ts';
+import type { Fault } from '../../../src/core/model/step.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { describeRedundancy } from '../../../src/deploy/faults/active.ts';
-import { buildNetemArgs } from '../../../src/deploy/faults/shape.ts';
+import { buildNetemArgs } from '../../../src/deploy/faults/links.ts';
 import { FAULT_KINDS, faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
 import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
@@ -20,7 +19,7 @@ import {
 import { extendForAnnouncementRace } from '../../../src/verify/prediction/budget.ts';
 import { getOutageBudget, predictDamage } from '../../../src/verify/prediction/damage.ts';
 import { getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
-import { buildHistogram, computeDistribution } from '../../../src/verify/results/distribution.ts';
+import { buildHistogram, computeDistribution } from '../../../src/verify/results/statistics.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
 

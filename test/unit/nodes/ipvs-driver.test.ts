@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { configureFullNat } from '../../../src/nodes/drivers/ipvs/full-nat.ts';
+import { configureFullNat } from '../../../src/nodes/drivers/ipvs/translation.ts';
 import {
   mergeTableDetails,
   parseCounterColumns,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Fault } from '../../../src/core/model/fault.ts';
+import type { Fault } from '../../../src/core/model/step.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import { type LabExecutor, ObservationError } from '../../../src/deploy/executor.ts';
 import { faultInjectors } from '../../../src/deploy/faults/injectors.ts';

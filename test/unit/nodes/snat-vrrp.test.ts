@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getDirectorSnatRules } from '../../../src/core/model/snat.ts';
-import { findNetworkDifferences } from '../../../src/nodes/drivers/dpvs/differences.ts';
+import { findNetworkDifferences } from '../../../src/nodes/drivers/dpvs/network.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 

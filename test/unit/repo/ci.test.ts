@@ -7,7 +7,7 @@ import { parse } from 'yaml';
 import { z } from 'zod';
 import { readLab } from '../../../src/config/read.ts';
 import { parseShard } from '../../../src/report/shards.ts';
-import { findStepLines } from '../../../src/verify/scenario/step-lines.ts';
+import { findStepLines } from '../../../src/verify/scenario/select-steps.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-ci-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -21,7 +21,9 @@ const action = parse(readFileSync('action.yml', 'utf8')) as {
   readonly inputs: Readonly<Record<string, { readonly description: string; readonly default: string }>>;
   readonly runs: { readonly using: string; readonly steps: readonly ActionStep[] };
 };
-const recipes = [...readFileSync('docs/ci.md', 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)].map((m) => m[1] ?? '');
+const recipes = [...readFileSync('docs/guides/ci.md', 'utf8').matchAll(/```yaml\n([\s\S]*?)```/g)].map(
+  (m) => m[1] ?? '',
+);
 
 /** Runs a CI script with a stub `lab` that prints its arguments, one per line. */
 function captureLabArgs(script: string, env: Readonly<Record<string, string>>): readonly string[] {
@@ -97,7 +99,7 @@ const jobSchema = z.strictObject({
   }),
 });
 
-describe('docs/ci.md', () => {
+describe('docs/guides/ci.md', () => {
   it('has valid YAML recipes that shard consistently', () => {
     expect(recipes).toHaveLength(4);
     const [oneJob, github, gitlab] = recipes.map((recipe) => parse(recipe));

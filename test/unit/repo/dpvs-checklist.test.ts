@@ -28,12 +28,12 @@ describe('DPVS release checklist', () => {
   it("covers every P1 item that needs none of DPVS's kernel modules", () =>
     expect(items.filter((i) => i.priority === 1 && i.open).map((i) => i.id)).toEqual(['toa-module', 'uoa-module']));
 
-  it('matches docs/dpvs-checklist.md (update with -u)', () =>
-    expect(renderChecklist(items, covers)).toMatchFileSnapshot('../../../docs/dpvs-checklist.md'));
+  it('matches docs/generated/dpvs-checklist.md (update with -u)', () =>
+    expect(renderChecklist(items, covers)).toMatchFileSnapshot('../../../docs/generated/dpvs-checklist.md'));
 
-  it('matches the counts in docs/dpvs.md (update with -u)', () =>
-    expect(updateChecklistCounts(readFileSync('docs/dpvs.md', 'utf8'), items, covers)).toMatchFileSnapshot(
-      '../../../docs/dpvs.md',
+  it('matches the counts in docs/guides/dpvs.md (update with -u)', () =>
+    expect(updateChecklistCounts(readFileSync('docs/guides/dpvs.md', 'utf8'), items, covers)).toMatchFileSnapshot(
+      '../../../docs/guides/dpvs.md',
     ));
 });
 

@@ -5,7 +5,7 @@ import { parse } from 'yaml';
 import { readLab } from '../../../src/config/read.ts';
 import { LINT_RULE_IDS } from '../../../src/core/model/keywords.ts';
 
-const [rows = [], observations = []] = readFileSync('docs/known-behaviour.md', 'utf8')
+const [rows = [], observations = []] = readFileSync('docs/reference/known-behaviour.md', 'utf8')
   .split('## Other observations')
   .map((section) =>
     section
@@ -17,8 +17,8 @@ const [rows = [], observations = []] = readFileSync('docs/known-behaviour.md', '
 
 /** Returns whether a link leads to what its text names: a lint rule, a step's `covers` label or the title of a test. */
 function isValidLink(text: string, target: string): boolean {
-  if (target.startsWith('lint.md')) return target === `lint.md#${text}` && LINT_RULE_IDS.some((id) => id === text);
-  const path = join('docs', target);
+  if (target.includes('lint.md')) return target === `../generated/lint.md#${text}` && LINT_RULE_IDS.some((id) => id === text);
+  const path = join('docs/reference', target);
   if (!existsSync(path)) return false;
   if (path.endsWith('.test.ts')) return readFileSync(path, 'utf8').includes(`'${text}'`);
   if (!path.endsWith('.yaml')) return true;

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type CheckResult, countResults, type Verdict } from '../../../src/core/events.ts';
 import { buildGithubAnnotations } from '../../../src/report/annotations.ts';
 import { formatMarkdownSummary } from '../../../src/report/summary.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 
 function makeResult(verdict: Verdict, actual: string, subject = 'web'): CheckResult {
   const defaults = { id: 'dr.source', step: 'web, fulfils: it', expected: '100 %', evidence: [], ms: 1 };

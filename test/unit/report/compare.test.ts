@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { CheckResult, Verdict } from '../../../src/core/events.ts';
-import { compareReports } from '../../../src/report/compare.ts';
-import { minRankSumPValue, rankSumPValue } from '../../../src/report/rank-sum.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import { compareReports, minRankSumPValue, rankSumPValue } from '../../../src/report/compare.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 
 const sequence = (n: number, from = 1) => Array.from({ length: n }, (_, i) => from + i);
 

@@ -4,16 +4,15 @@ import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import type { CheckResult, Event } from '../../../src/core/events.ts';
-import { formatColumns } from '../../../src/core/text/columns.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings, toPrintableJson } from '../../../src/core/text/escape.ts';
+import { formatColumns } from '../../../src/core/text/format.ts';
 import { buildGraph, type Graph } from '../../../src/report/graph/graph.ts';
-import { renderGraphMermaid } from '../../../src/report/graph/mermaid.ts';
-import { renderGraphText } from '../../../src/report/graph/text.ts';
+import { renderGraphMermaid, renderGraphText } from '../../../src/report/graph/text.ts';
 import { createDisplay } from '../../../src/report/terminal/display.ts';
 import { formatLabsSummary } from '../../../src/report/terminal/format.ts';
 import { print, printError, printJson } from '../../../src/report/terminal/print.ts';
 import { Evidence } from '../../../src/verify/results/evidence.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 
 const range = (from: number, to: number) =>

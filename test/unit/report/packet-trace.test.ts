@@ -11,8 +11,11 @@ import { formatEndpoint } from '../../../src/core/net/cidr.ts';
 import { parsePacket } from '../../../src/core/net/parse-packet.ts';
 import { PcapReader } from '../../../src/core/net/pcap.ts';
 import type { PacketWalkthrough } from '../../../src/nodes/paths/packet-path.ts';
-import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../../../src/report/graph/walkthrough.ts';
-import { renderWalkthrough } from '../../../src/report/graph/walkthrough-text.ts';
+import {
+  buildServiceWalkthroughs,
+  buildSnatWalkthrough,
+  renderWalkthrough,
+} from '../../../src/report/graph/walkthrough.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 function loadValidLab(file: string): Lab {

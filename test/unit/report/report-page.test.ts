@@ -12,14 +12,13 @@ import { Failure } from '../../../src/core/errors/failure.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { listStepFaults } from '../../../src/core/model/step.ts';
-import { buildPageData } from '../../../src/report/page/build-page-data.ts';
 import type { Diagram, PageData } from '../../../src/report/page/data.ts';
 import { buildDiagram } from '../../../src/report/page/diagram.ts';
-import { toRelativeHref } from '../../../src/report/page/files.ts';
+import { toRelativeHref } from '../../../src/report/page/lab-page.ts';
 import { getRoundTripHops } from '../../../src/report/page/paths.ts';
 import { SAVED_LAB_SCHEMA } from '../../../src/report/page/schemas.ts';
-import { writeHtml } from '../../../src/report/page/write.ts';
-import { redactLab } from '../../../src/verify/results/saved-lab.ts';
+import { buildPageData, writeHtml } from '../../../src/report/page/write.ts';
+import { redactLab } from '../../../src/verify/results/evidence.ts';
 
 const RECORDED_REPORT = 'test/report';
 const LIMITS = { maxFileBytes: 64 * 1024, maxSamples: 80_000 };

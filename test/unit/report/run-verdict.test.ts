@@ -3,23 +3,22 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { collectReportAttachments } from '../../../src/app/fleet/captures.ts';
 import { TaskResultCollector } from '../../../src/app/fleet/collector.ts';
-import { collectReportAttachments } from '../../../src/app/fleet/evidence.ts';
 import { createTaskMessageWriter } from '../../../src/app/fleet/protocol.ts';
 import type { Verdict } from '../../../src/core/events.ts';
 import { encodePcap } from '../../../src/core/net/pcap.ts';
 import type { Redactor } from '../../../src/core/text/secrets.ts';
 import { buildGithubAnnotations } from '../../../src/report/annotations.ts';
-import { getReportsExitCode } from '../../../src/report/exit.ts';
 import { mergeStoredReports } from '../../../src/report/merge.ts';
-import { REPORT_SCHEMA } from '../../../src/report/read.ts';
+import { getReportsExitCode, REPORT_SCHEMA } from '../../../src/report/read.ts';
 import { formatMarkdownSummary } from '../../../src/report/summary.ts';
 import { formatLabsSummary } from '../../../src/report/terminal/format.ts';
 import { formatDiagnoses } from '../../../src/report/terminal/verdict.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { getRunVerdict } from '../../../src/verify/results/history.ts';
 import { redactDiagnosis, redactResult } from '../../../src/verify/results/redact.ts';
 import { formatJunit } from '../../../src/verify/results/report.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
 
 function makeReport(verdicts: readonly Verdict[], overrides: Partial<Report> = {}): Report {
   const results = verdicts.map((verdict, i) => ({

@@ -4,8 +4,7 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { buildDiagram } from '../../../src/report/page/diagram.ts';
 import { buildTrace } from '../../../src/report/page/trace.ts';
-import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
-import type { ProbeSample } from '../../../src/verify/recording/probe-sample.ts';
+import type { ProbeSample, RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import { fnatLab, proxyPairLab } from '../../support/lab-fixtures.ts';
 
 const [HTTP, HTTPS] = ['10.20.0.10:80', '10.20.0.10:443'];

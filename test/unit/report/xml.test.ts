@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
 import type { Graph } from '../../../src/report/graph/graph.ts';
 import { renderGraphSvg } from '../../../src/report/graph/svg.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { formatJunit } from '../../../src/verify/results/report.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
 import { hostileText } from '../../support/hostile-text.ts';
 
 interface ParsedElement {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { buildCreateOptions } from '../../../src/runtime/engine/create-options.ts';
+import { buildCreateOptions } from '../../../src/runtime/engine/docker.ts';
 
 const engine = { podman: false, remapsUsers: false, apparmor: false, runtime: undefined };
 const needs = { capabilities: [], devices: [], tmpfs: {}, writableNetSysctls: false, memoryMb: 10 };

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Failure } from '../../../src/core/errors/failure.ts';
-import { retryWhileEngineDown } from '../../../src/runtime/engine/retry.ts';
+import { retryWhileEngineDown } from '../../../src/runtime/engine/engine-error.ts';
 
 const connectionRefused = () => new Failure('no-engine', { address: 'unix:///x', code: 'ECONNREFUSED' });
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { findFasterRuntime } from '../../../src/runtime/engine/runtime.ts';
+import { findFasterRuntime } from '../../../src/runtime/engine/docker.ts';
 
 const LOCAL_SOCKET = 'unix:///var/run/docker.sock';
 const engineInfo = (cgroupVersion: string) => ({

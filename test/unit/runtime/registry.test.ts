@@ -6,10 +6,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
 import { BASE_TAG, getImageTag, type Image, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
-import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
-import { isCurrentImage } from '../../../src/runtime/images/outdated-images.ts';
-import { pullImage, resolveRegistry } from '../../../src/runtime/images/registry.ts';
-import { getRegistryCredentials } from '../../../src/runtime/images/registry-login.ts';
+import { ensureImages, isCurrentImage } from '../../../src/runtime/images/ensure-images.ts';
+import { getRegistryCredentials, pullImage, resolveRegistry } from '../../../src/runtime/images/registry.ts';
 
 const TAG = getImageTag(NODE_IMAGE);
 const [DIGEST, OTHER_DIGEST] = ['a', 'b'].map((c) => `sha256:${c.repeat(64)}`) as [string, string];

@@ -3,7 +3,7 @@ import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { explainRealTimeNeed } from '../../../src/deploy/virtual-lab.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { suggestVirtualTime, usesVirtualTime } from '../../../src/verify/scenario/choose-clock.ts';
 
 function load(name: string): Lab {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { getService } from '../../../src/core/model/lookup.ts';
-import { formatCurlCommand, parseCurlBatch } from '../../../src/verify/actions/curl.ts';
+import { formatCurlCommand, parseCurlBatch } from '../../../src/verify/actions/requests.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 
 const web = getService(oneServerLab(''), 'web');

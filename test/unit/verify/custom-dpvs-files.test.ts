@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { parseIpvsadmTable } from '../../../src/nodes/drivers/ipvsadm.ts';
 import { buildConfigurationChecks } from '../../../src/verify/checks/configuration/configuration.ts';
-import { buildSnatTableChecks } from '../../../src/verify/checks/configuration/snat-table.ts';
+import { buildSnatTableChecks } from '../../../src/verify/checks/configuration/table.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, logEntry, tableEntry } from '../../support/recording.ts';

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { PRIVATE_MODES } from '../../../src/core/util/permissions.ts';
+import { PRIVATE_MODES } from '../../../src/core/util/safe-files.ts';
 import { readReportData } from '../../../src/verify/recording/saved-run.ts';
 import { Evidence } from '../../../src/verify/results/evidence.ts';
 

@@ -1,10 +1,10 @@
 /** Tests the evidence for a contract: keepalived log messages and captured health checks. */
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
-import type { HealthCheck, HealthProbe } from '../../../src/core/model/health.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
+import type { HealthCheck, HealthProbe } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
+import type { ServiceTable } from '../../../src/nodes/drivers/table-entry.ts';
 import {
   findAdvertRejection,
   findFaultStateMessages,
@@ -13,10 +13,16 @@ import {
   parseConfigLoads,
 } from '../../../src/nodes/keepalived/log.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
-import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
-import { getHealthCheckSignature, parseDnsQuestion } from '../../../src/verify/checks/health/health-packets.ts';
-import { getFirstHealthCheckBudget } from '../../../src/verify/prediction/budget.ts';
-import { getServerRecoveryBudget, maxHealthSettleMs } from '../../../src/verify/prediction/health-budget.ts';
+import {
+  buildHealthTrafficChecks,
+  getHealthCheckSignature,
+  parseDnsQuestion,
+} from '../../../src/verify/checks/health.ts';
+import {
+  getFirstHealthCheckBudget,
+  getServerRecoveryBudget,
+  maxHealthSettleMs,
+} from '../../../src/verify/prediction/budget.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, tableEntry } from '../../support/recording.ts';
 

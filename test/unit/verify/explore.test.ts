@@ -4,8 +4,8 @@ import { type CheckResult, countResults } from '../../../src/core/events.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import type { FaultStep } from '../../../src/core/model/step.ts';
 import { parseFaultOrThrow } from '../../../src/nodes/faults/enumerate.ts';
-import { listDisconnectedClients } from '../../../src/verify/prediction/paths.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
+import { listDisconnectedClients } from '../../../src/verify/prediction/probe-series.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { explore, listFaultPairs, listSingleFaults } from '../../../src/verify/scenario/explore.ts';
 
 function load(name: string): Lab {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getService } from '../../../src/core/model/lookup.ts';
-import { masterDownIntervalMs } from '../../../src/core/model/vrrp-timers.ts';
+import { masterDownIntervalMs } from '../../../src/core/model/vrrp.ts';
 import { minFailureDetectionMs } from '../../../src/verify/prediction/budget.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 

@@ -6,11 +6,11 @@ import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup
 import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import type { TableService } from '../../../src/nodes/drivers/service-table.ts';
+import type { TableService } from '../../../src/nodes/drivers/table-entry.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
 import { getServerWeights } from '../../../src/verify/analysis/tables.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
-import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
+import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { planStep } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';

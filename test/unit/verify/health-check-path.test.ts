@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { getNode, getService } from '../../../src/core/model/lookup.ts';
-import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
+import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { buildRecording, tcpPacket } from '../../support/recording.ts';
 

@@ -1,12 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { HealthCheck, HealthProbe } from '../../../src/core/model/health.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
-import type { VirtualService } from '../../../src/core/model/service.ts';
+import type { HealthCheck, HealthProbe, VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
-import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
-import { parseDnsQuestion } from '../../../src/verify/checks/health/health-packets.ts';
-import { planHealthResults } from '../../../src/verify/checks/health/health-results.ts';
+import { buildHealthTrafficChecks, parseDnsQuestion, planHealthResults } from '../../../src/verify/checks/health.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
 import {

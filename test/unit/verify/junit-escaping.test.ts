@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { formatJunit } from '../../../src/verify/results/report.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
 
 describe('a JUnit report', () => {
   const base = {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode, getNodeMacs, getPrimaryClient, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/local-node.ts';
+import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 import {
   findLocalConnections,
@@ -11,11 +11,10 @@ import {
   wasServerReached,
 } from '../../../src/verify/analysis/connection-attribution.ts';
 import type { Traffic, TransportPacket } from '../../../src/verify/analysis/traffic.ts';
-import { buildLocalNodeChecks } from '../../../src/verify/checks/forwarding/local-node.ts';
 import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
-import { isFrameFromAny } from '../../../src/verify/checks/forwarding/request-path.ts';
+import { buildLocalNodeChecks, isFrameFromAny } from '../../../src/verify/checks/forwarding/request-path.ts';
 import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/return-path.ts';
-import { buildHealthTrafficChecks } from '../../../src/verify/checks/health/health.ts';
+import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';

@@ -4,7 +4,7 @@ import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { explainByStall } from '../../../src/verify/analysis/stalls.ts';
 import type { Damage } from '../../../src/verify/prediction/damage.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
-import { summarizeOutages } from '../../../src/verify/results/outage-statistics.ts';
+import { summarizeOutages } from '../../../src/verify/results/statistics.ts';
 import type { PhaseOptions } from '../../support/phases.ts';
 import { runPhase } from '../../support/phases.ts';
 import {

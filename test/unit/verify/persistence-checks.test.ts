@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
-import { planAffinityCheck } from '../../../src/verify/checks/scheduling/client-affinity.ts';
-import { planPersistenceChecks } from '../../../src/verify/checks/scheduling/persistence.ts';
+import { planAffinityCheck, planPersistenceChecks } from '../../../src/verify/checks/scheduling/persistence.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import { getPhases } from '../../support/phases.ts';
 import { actionEntry, buildRecording, tcpPacket } from '../../support/recording.ts';

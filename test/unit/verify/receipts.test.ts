@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { getService } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { ReceiptTracker } from '../../../src/verify/collect/probes.ts';
-import type { ProbeSample } from '../../../src/verify/recording/probe-sample.ts';
+import type { ProbeSample } from '../../../src/verify/recording/entries.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, udpPacket } from '../../support/recording.ts';
 

@@ -1,11 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { Budget } from '../../../src/core/model/check-summary.ts';
-import type { HealthCheck, HealthProbe } from '../../../src/core/model/health.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getRoutingDomains, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
-import type { VirtualService } from '../../../src/core/model/service.ts';
+import type { HealthCheck, HealthProbe, VirtualService } from '../../../src/core/model/service.ts';
 import { formatMs } from '../../../src/core/net/duration.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { predictWithdrawals, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { parseConfiguredTable } from '../../../src/config/keepalived/configured-table.ts';
-import type { ServiceTable } from '../../../src/nodes/drivers/service-table.ts';
+import type { ServiceTable } from '../../../src/nodes/drivers/table-entry.ts';
 import type { CheckerStatus } from '../../../src/nodes/keepalived/checker-dump.ts';
-import { planReloadChecks } from '../../../src/verify/checks/configuration/reload.ts';
+import { planReloadChecks } from '../../../src/verify/checks/configuration/configuration.ts';
 import { getPhases } from '../../support/phases.ts';
 import { actionEntry, buildRecording, tableEntry } from '../../support/recording.ts';
 import { checkerStatus, serverRow, twoServerLab, webTable } from '../../support/state-fixtures.ts';

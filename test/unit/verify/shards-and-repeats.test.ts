@@ -1,13 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { type CheckResult, countResults, type Verdict } from '../../../src/core/events.ts';
-import { formatDurations, getLabDurationsMs } from '../../../src/report/durations.ts';
-import { toLastRuns } from '../../../src/report/last-runs.ts';
-import { parseShard, splitIntoShards } from '../../../src/report/shards.ts';
+import { toLastRuns } from '../../../src/report/saved-reports.ts';
+import { formatDurations, getLabDurationsMs, parseShard, splitIntoShards } from '../../../src/report/shards.ts';
 import { formatLabsSummary, formatRunHistory } from '../../../src/report/terminal/format.ts';
+import type { Report } from '../../../src/verify/results/history.ts';
 import { buildRunHistory } from '../../../src/verify/results/history.ts';
 import { formatJunit } from '../../../src/verify/results/report.ts';
-import type { Report } from '../../../src/verify/results/report-types.ts';
-import { grepLab } from '../../../src/verify/scenario/grep.ts';
+import { grepLab } from '../../../src/verify/scenario/select-steps.ts';
 import { getStepHandler } from '../../../src/verify/steps/plan.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 

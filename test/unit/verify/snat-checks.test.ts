@@ -1,7 +1,7 @@
 import { it } from 'vitest';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { createSnatReadyAction, createSnatTrafficAction } from '../../../src/verify/actions/snat.ts';
+import { createSnatReadyAction, createSnatTrafficAction } from '../../../src/verify/actions/traffic.ts';
 import { buildSnatChecks } from '../../../src/verify/checks/forwarding/snat.ts';
 import { evaluateFirstCheck, expectVerdicts } from '../../support/check-cases.ts';
 import { getCatalogueLab } from '../../support/loaded-once.ts';

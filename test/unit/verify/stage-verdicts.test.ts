@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { describeFrames, selectEvidenceFrames } from '../../../src/verify/analysis/frames.ts';
+import { describeFrames, selectEvidenceFrames } from '../../../src/verify/analysis/traffic.ts';
 import { type Check, type Evaluation, withPrerequisites } from '../../../src/verify/checks/check.ts';
 import { describeBlocker, evaluateCheck, evaluateStage, toCheckResult } from '../../../src/verify/checks/verdict.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { explainByStall } from '../../../src/verify/analysis/stalls.ts';
-import { evaluateDuration, toleranceMs } from '../../../src/verify/checks/tolerance.ts';
+import { evaluateDuration, toleranceMs } from '../../../src/verify/checks/verdict.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, jitterEntry, stallEntry } from '../../support/recording.ts';
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { VirtualService } from '../../../src/core/model/service.ts';
-import type { TableService } from '../../../src/nodes/drivers/service-table.ts';
+import type { TableService } from '../../../src/nodes/drivers/table-entry.ts';
 import { planTableEntryChecks } from '../../../src/verify/checks/scheduling/table-entry.ts';
 import { evaluateFirstCheck, expectVerdicts, USER_FILE, withNode } from '../../support/check-cases.ts';
 import { buildPool, buildServedBatch } from '../../support/scheduling.ts';

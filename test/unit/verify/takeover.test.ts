@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
-import { JITTER_MS } from '../../../src/core/model/vrrp-timers.ts';
+import { JITTER_MS } from '../../../src/core/model/vrrp.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { createHealAction, createInjectAction, findVrrpSettleTimeUs } from '../../../src/verify/actions/faults.ts';
 import { hasAnnouncementRace } from '../../../src/verify/analysis/vrrp-sender.ts';

@@ -8,7 +8,7 @@ import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { findClosestMatch } from '../../../core/text/suggest.ts';
 import { getCustomImageTags, usesCustomBuild } from '../../../deploy/kernels/choose-kernels.ts';
 import { print } from '../../../report/terminal/print.ts';
-import type { Report } from '../../../verify/results/report-types.ts';
+import type { Report } from '../../../verify/results/history.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
 import { declareStepChecks } from '../../../verify/steps/plan.ts';
 import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';

@@ -1,11 +1,11 @@
 import { createWriteStream } from 'node:fs';
 import { Failure } from '../../../core/errors/failure.ts';
-import { openRestricted, PRIVATE_MODES } from '../../../core/util/permissions.ts';
+import { openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { createSanitizedStream } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
-import { buildTcpdumpCommand } from '../../library/capture-command.ts';
+import { buildTcpdumpCommand } from '../../library/capture.ts';
 import { countFlag, defineCommand, requiredArgument, stringFlag, variadicArgument } from '../define-command.ts';
 import { execAttached } from './exec.ts';
 

@@ -1,6 +1,6 @@
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { formatColumns } from '../../../core/text/columns.ts';
+import { formatColumns } from '../../../core/text/format.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
 import { requiredHugePagesMb } from '../../../nodes/drivers/index.ts';
 import {

@@ -1,7 +1,6 @@
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
-import { formatColumns } from '../../../core/text/columns.ts';
-import { pluralize } from '../../../core/text/pluralize.ts';
+import { formatColumns, pluralize } from '../../../core/text/format.ts';
 import {
   type Comparison,
   compareReports,
@@ -12,8 +11,8 @@ import {
 } from '../../../report/compare.ts';
 import { readReports } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
-import { PROBE_INTERVAL_MS } from '../../../verify/recording/probe-sample.ts';
-import type { Report } from '../../../verify/results/report-types.ts';
+import { PROBE_INTERVAL_MS } from '../../../verify/recording/entries.ts';
+import type { Report } from '../../../verify/results/history.ts';
 import { commonFlags, defineCommand, requiredArgument } from '../define-command.ts';
 
 export const compareCommand = defineCommand({

@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { openRestricted, PRIVATE_MODES } from '../../../core/util/permissions.ts';
+import { openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import { raceWithAbort } from '../../../runtime/engine/streams.ts';

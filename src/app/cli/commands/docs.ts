@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import sirv from 'sirv';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { PACKAGE_ROOT } from '../../../core/util/package-root.ts';
+import { PACKAGE_ROOT } from '../../../core/util/folders.ts';
 import { isTerminal, print } from '../../../report/terminal/print.ts';
 import { openBrowser } from '../browser.ts';
 import { countFlag, defineCommand, negatedFlag, optionalArgument } from '../define-command.ts';

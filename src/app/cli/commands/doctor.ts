@@ -4,9 +4,13 @@ import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { LABEL } from '../../../core/model/docker-labels.ts';
 import type { KernelName } from '../../../core/model/keywords.ts';
 import { KERNEL_CHOICES } from '../../../core/model/keywords.ts';
-import { formatColumns } from '../../../core/text/columns.ts';
-import { explainKernels, getLabImages } from '../../../deploy/kernels/choose-kernels.ts';
-import { getImageWithKernel, probeKernel } from '../../../deploy/kernels/probe.ts';
+import { formatColumns } from '../../../core/text/format.ts';
+import {
+  explainKernels,
+  getImageWithKernel,
+  getLabImages,
+  probeKernel,
+} from '../../../deploy/kernels/choose-kernels.ts';
 import type { Driver } from '../../../nodes/drivers/driver.ts';
 import { DEFAULT_DRIVER, drivers, listAvailableImages } from '../../../nodes/drivers/index.ts';
 import { getImageTag, type Image, NODE_IMAGE } from '../../../nodes/images/images.ts';

@@ -1,8 +1,8 @@
 import { didYouMean } from '../../../core/text/suggest.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
-import { getCurrentLabName } from '../current-lab.ts';
 import { booleanFlag, defineCommand, variadicArgument } from '../define-command.ts';
+import { getCurrentLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 export const downCommand = defineCommand({

@@ -1,11 +1,10 @@
 import type { Readable, Writable } from 'node:stream';
 import { Failure } from '../../../core/errors/failure.ts';
-import { formatUpCommand } from '../../../deploy/diagnose.ts';
-import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
+import { formatUpCommand, requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import { exitOnClosedStdout } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine, ExecStream } from '../../../runtime/engine/engine.ts';
-import { type SignalableExec, startSignalableExec } from '../../../runtime/engine/signalable-exec.ts';
+import { type SignalableExec, startSignalableExec } from '../../../runtime/engine/exec-runner.ts';
 import { defineCommand, requiredArgument, variadicArgument } from '../define-command.ts';
 
 const UNFILTERED_NOTE =

@@ -2,12 +2,15 @@ import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { listServices } from '../../../core/model/lookup.ts';
 import type { PacketWalkthrough } from '../../../nodes/paths/packet-path.ts';
-import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../../../report/graph/walkthrough.ts';
-import { renderWalkthrough } from '../../../report/graph/walkthrough-text.ts';
+import {
+  buildServiceWalkthroughs,
+  buildSnatWalkthrough,
+  renderWalkthrough,
+} from '../../../report/graph/walkthrough.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
-import { getCurrentLab } from '../current-lab.ts';
 import { commonArguments, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
+import { getCurrentLab } from '../select.ts';
 import { findLabDefinition } from './graph.ts';
 
 export const explainCommand = defineCommand({

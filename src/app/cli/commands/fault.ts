@@ -1,15 +1,15 @@
-import { formatColumns } from '../../../core/text/columns.ts';
+import { formatColumns } from '../../../core/text/format.ts';
+import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
+import { injectPersistentFault } from '../../../deploy/faults/active.ts';
 import { healAll } from '../../../deploy/faults/heal.ts';
-import { injectPersistentFault } from '../../../deploy/faults/persistent.ts';
-import { describeJournalEntry, readJournal } from '../../../deploy/journal.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { FAULT_KINDS, faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import { parseFaultOrThrow } from '../../../nodes/faults/enumerate.ts';
 import { formatFaultSyntax } from '../../../nodes/faults/parse.ts';
 import { print } from '../../../report/terminal/print.ts';
-import { getCurrentLabName } from '../current-lab.ts';
 import { commonArguments, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
+import { getCurrentLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 export const faultCommand = defineCommand({

@@ -2,14 +2,13 @@ import { Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { inspectDeployment } from '../../../deploy/observe.ts';
 import { buildGraph } from '../../../report/graph/graph.ts';
-import { renderGraphMermaid } from '../../../report/graph/mermaid.ts';
 import { renderGraphSvg } from '../../../report/graph/svg.ts';
-import { renderGraphText } from '../../../report/graph/text.ts';
+import { renderGraphMermaid, renderGraphText } from '../../../report/graph/text.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
-import { getCurrentLab } from '../current-lab.ts';
 import { booleanFlag, commonArguments, commonFlags, defineCommand } from '../define-command.ts';
+import { getCurrentLab } from '../select.ts';
 
 export const graphCommand = defineCommand({
   arguments: {

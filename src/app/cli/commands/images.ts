@@ -1,14 +1,12 @@
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { formatColumns } from '../../../core/text/columns.ts';
-import { pluralize } from '../../../core/text/pluralize.ts';
+import { formatColumns, pluralize } from '../../../core/text/format.ts';
 import { listAvailableImages, listCurrentImages, listProjectImages } from '../../../nodes/drivers/index.ts';
 import { BASE_TAG, getImageTag, type Image, isCustomImage } from '../../../nodes/images/images.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
-import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import { ensureImages, pruneImages, pruneStages } from '../../../runtime/images/ensure-images.ts';
 import { loadImages, saveImages } from '../../../runtime/images/image-file.ts';
 import { getImageStates, type ImageState } from '../../../runtime/images/image-state.ts';
-import { pruneImages, pruneStages } from '../../../runtime/images/outdated-images.ts';
 import {
   formatMegabytes,
   getDigestFilePath,

@@ -3,27 +3,25 @@ import { existsSync, lstatSync, realpathSync, rmSync, writeFileSync } from 'node
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { formatDiagnostic } from '../../../config/diagnostic.ts';
 import { isFile, listLabNames } from '../../../config/discovery.ts';
-import { importLab } from '../../../config/import/import.ts';
 import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { tryReadConfigText } from '../../../config/import/read-rules.ts';
+import { importLab } from '../../../config/import/render-lab.ts';
 import type { ImportWarning } from '../../../config/keepalived/notes.ts';
 import { formatImportWarning } from '../../../config/keepalived/notes.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
 import { readLabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { listCaveats } from '../../../core/model/caveats.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
+import { listCaveats } from '../../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
-import { formatList } from '../../../core/text/list.ts';
-import { pluralize } from '../../../core/text/pluralize.ts';
-import { getDerivedModes } from '../../../core/util/permissions.ts';
-import { ensureFolder } from '../../../core/util/safe-files.ts';
-import { getStateFolder } from '../../../core/util/state-folder.ts';
+import { formatList, pluralize } from '../../../core/text/format.ts';
+import { getStateFolder } from '../../../core/util/folders.ts';
+import { ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
-import { getCurrentLab } from '../current-lab.ts';
 import { commonFlags, defineCommand, repeatableFlag, stringFlag, variadicArgument } from '../define-command.ts';
+import { getCurrentLab } from '../select.ts';
 
 export const importCommand = defineCommand({
   arguments: {

@@ -5,18 +5,23 @@ import type { Service } from '../../../core/model/service.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { VrrpPacket } from '../../../core/net/packet.ts';
-import { formatColumns } from '../../../core/text/columns.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
+import { formatColumns } from '../../../core/text/format.ts';
 import { realClock } from '../../../core/util/clock.ts';
-import { type DeploymentProblem, findDeploymentProblems, formatUpCommand } from '../../../deploy/diagnose.ts';
+import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
 import { LabExecutor, ObservationError } from '../../../deploy/executor.ts';
-import { describeJournalEntry, readJournal } from '../../../deploy/journal.ts';
 import { peekLabLock } from '../../../deploy/lab-lock.ts';
 import type { LabDeployment, RunningLab } from '../../../deploy/lab-state.ts';
-import { inspectDeployment, requireRunningLab } from '../../../deploy/observe.ts';
-import { includesAddress, parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../../nodes/base/addresses.ts';
+import {
+  type DeploymentProblem,
+  findDeploymentProblems,
+  formatUpCommand,
+  inspectDeployment,
+  requireRunningLab,
+} from '../../../deploy/observe.ts';
+import { includesAddress, parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../../nodes/base/devices.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
-import type { ServiceTable } from '../../../nodes/drivers/service-table.ts';
+import type { ServiceTable } from '../../../nodes/drivers/table-entry.ts';
 import { formatTableEntryKey } from '../../../nodes/drivers/table-entry.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { CommandLimitError, type Container, type Engine } from '../../../runtime/engine/engine.ts';
@@ -24,8 +29,8 @@ import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error
 import { startPacketCapture } from '../../../runtime/fabric/capture.ts';
 import { verifyWiring } from '../../../runtime/fabric/wiring.ts';
 import { findAdvertSenders, isAdvertForInstance } from '../../../verify/analysis/vrrp-sender.ts';
-import { getCurrentLabName } from '../current-lab.ts';
 import { commonArguments, commonFlags, defineCommand } from '../define-command.ts';
+import { getCurrentLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 export const inspectCommand = defineCommand({

@@ -1,13 +1,12 @@
 import { Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { DEFAULT_LOAD, DEFAULT_LOAD_DURATION_MS, LOAD_DISCLAIMER } from '../../../core/model/load.ts';
 import type { Step } from '../../../core/model/step.ts';
+import { DEFAULT_LOAD, DEFAULT_LOAD_DURATION_MS, LOAD_DISCLAIMER } from '../../../core/model/step.ts';
 import { formatLatencyMs } from '../../../core/net/duration.ts';
-import { formatColumns } from '../../../core/text/columns.ts';
+import { formatColumns } from '../../../core/text/format.ts';
 import { findLoadProblem } from '../../../nodes/apps/load.ts';
-import type { Report } from '../../../verify/results/report-types.ts';
+import type { Report } from '../../../verify/results/history.ts';
 import { buildMeasurementStep, selectService } from '../../library/measurement.ts';
-import { getCurrentLab } from '../current-lab.ts';
 import {
   booleanFlag,
   commonArguments,
@@ -17,7 +16,8 @@ import {
   positiveIntegerFlag,
   stringFlag,
 } from '../define-command.ts';
-import { type MeasurementOptions, runMeasurement } from './run-measurement.ts';
+import { getCurrentLab } from '../select.ts';
+import { type MeasurementOptions, runMeasurement } from './measure.ts';
 
 export const loadCommand = defineCommand({
   arguments: {

@@ -4,8 +4,8 @@ import type { Redactor } from '../../../core/text/secrets.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import { exitOnClosedStdout, isTerminal, print, printRaw } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
-import { getCurrentLabName } from '../current-lab.ts';
 import { booleanFlag, commonArguments, countFlag, defineCommand, optionalArgument } from '../define-command.ts';
+import { getCurrentLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 export const logsCommand = defineCommand({

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BUNDLED_LABS_FOLDER, listLabsInFolder } from '../../../config/discovery.ts';
-import { formatColumns } from '../../../core/text/columns.ts';
+import { formatColumns } from '../../../core/text/format.ts';
 import { describeDeploymentState, listDeployments } from '../../../deploy/observe.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { booleanFlag, commonFlags, defineCommand } from '../define-command.ts';

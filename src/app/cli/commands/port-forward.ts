@@ -7,11 +7,11 @@ import { scriptCommand } from '../../../core/util/shell.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import { print } from '../../../report/terminal/print.ts';
-import { startSignalableExec } from '../../../runtime/engine/signalable-exec.ts';
+import { startSignalableExec } from '../../../runtime/engine/exec-runner.ts';
 import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import { listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
-import { getCurrentLabName } from '../current-lab.ts';
 import { commonArguments, defineCommand, variadicArgument } from '../define-command.ts';
+import { getCurrentLabName } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 
 export const portForwardCommand = defineCommand({

@@ -13,8 +13,12 @@ import { print } from '../../../report/terminal/print.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
-import { type CaptureDestination, getCaptureDestination, saveFullCaptures } from '../../fleet/captures.ts';
-import { collectReportAttachments } from '../../fleet/evidence.ts';
+import {
+  type CaptureDestination,
+  collectReportAttachments,
+  getCaptureDestination,
+  saveFullCaptures,
+} from '../../fleet/captures.ts';
 import {
   buildTaskLabName,
   type FleetJob,

@@ -4,21 +4,20 @@ import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { DRIVER_CHOICES, DRIVERS } from '../../../core/model/keywords.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
-import { getReportsExitCode } from '../../../report/exit.ts';
-import { saveLastRuns, toLastRuns } from '../../../report/last-runs.ts';
-import { type ShardManifest, writeShardManifest } from '../../../report/shard-file.ts';
+import { getReportsExitCode } from '../../../report/read.ts';
+import { saveLastRuns, toLastRuns } from '../../../report/saved-reports.ts';
+import { type ShardManifest, writeShardManifest } from '../../../report/shards.ts';
+import { writeSummaryFile } from '../../../report/summary.ts';
 import { formatBatchSummary, formatRunHistory, formatRunSummary } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
-import { writeSummaryFile } from '../../../report/write-summary.ts';
+import type { Report } from '../../../verify/results/history.ts';
 import { findUntestedFailure, groupReportsByLab } from '../../../verify/results/history.ts';
 import { formatJunit } from '../../../verify/results/report.ts';
-import type { Report } from '../../../verify/results/report-types.ts';
 import { isRepeated, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import { appendSummary, createAnnotator } from '../ci.ts';
-import { getCurrentLab } from '../current-lab.ts';
 import {
   booleanFlag,
   choiceFlag,
@@ -35,7 +34,7 @@ import {
 } from '../define-command.ts';
 import { parseAxis } from '../matrix.ts';
 import { isReportFolderFull, tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
-import { findPreviousFailures, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
+import { findPreviousFailures, getCurrentLab, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
 import { importArguments } from './import.ts';
 import { testMultipleLabs } from './test-many.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
-import { PACKAGE_ROOT } from '../../../core/util/package-root.ts';
+import { PACKAGE_ROOT } from '../../../core/util/folders.ts';
 import { isTerminal, print } from '../../../report/terminal/print.ts';
 import { loadLab } from '../../library/load-lab.ts';
 import { UiHub } from '../../live/hub.ts';

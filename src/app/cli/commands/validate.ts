@@ -4,12 +4,12 @@ import { findLabFile, readLabFile } from '../../../config/read.ts';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { listServices } from '../../../core/model/lookup.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
-import { pluralize } from '../../../core/text/pluralize.ts';
+import { pluralize } from '../../../core/text/format.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
-import { getCurrentLab } from '../current-lab.ts';
 import { booleanFlag, commonFlags, defineCommand, variadicArgument } from '../define-command.ts';
+import { getCurrentLab } from '../select.ts';
 import { importArguments } from './import.ts';
 
 export const validateCommand = defineCommand({

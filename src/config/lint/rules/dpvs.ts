@@ -1,13 +1,13 @@
 // Rules about DPVS.
 
 import {
+  DEFAULT_MTU,
   getAddressFamily,
   getDirectors,
   getNode,
   getRealServerFamily,
   getRealServerName,
 } from '../../../core/model/lookup.ts';
-import { DEFAULT_MTU } from '../../../core/model/mtu.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { gcd, getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
@@ -15,9 +15,8 @@ import { modes } from '../../../core/modes/index.ts';
 import { stripShellComments } from '../../../core/util/shell.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { IPV4_FORWARDING_SYSCTLS, readFileText } from '../../../nodes/base/node-config.ts';
-import { DPVS_CONF } from '../../../nodes/drivers/dpvs/conf.ts';
-import { countDevices, findSetting } from '../../../nodes/drivers/dpvs/custom-conf.ts';
-import { isVirtio } from '../../../nodes/drivers/dpvs/ports.ts';
+import { countDevices, DPVS_CONF, findSetting } from '../../../nodes/drivers/dpvs/conf.ts';
+import { isVirtio } from '../../../nodes/drivers/dpvs/scope.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
 import { findHiddenPathMtu, type LintRule, listDrainedNodes, locateKey, reportAt } from '../rule.ts';

@@ -1,7 +1,6 @@
 // Rules about health checks, quorums and sorry servers.
 
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
-import type { HealthTimers } from '../../../core/model/health.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -10,16 +9,15 @@ import {
   getRealServerName,
   getRealServerPorts,
 } from '../../../core/model/lookup.ts';
-import type { RealServer, VirtualService } from '../../../core/model/service.ts';
-import { describeMasterDownInterval, masterDownIntervalMs } from '../../../core/model/vrrp-timers.ts';
+import type { HealthTimers, RealServer, VirtualService } from '../../../core/model/service.ts';
+import { describeMasterDownInterval, masterDownIntervalMs } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { getSilentServerBudget, pinsClientsToDeadServers } from '../../../nodes/faults/health-budget.ts';
-import type { CheckerKind, VirtualServerConfig } from '../../keepalived/config-model.ts';
+import { getSilentServerBudget, pinsClientsToDeadServers } from '../../../nodes/faults/server-effects.ts';
+import type { CheckerKind, ConfigStatement, VirtualServerConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import { findLastStatement, findStatements, readStringArg } from '../../keepalived/statements.ts';
-import type { ConfigStatement } from '../../keepalived/syntax-tree.ts';
 import {
   getUpstreamConfigs,
   hasGeneratedConfig,

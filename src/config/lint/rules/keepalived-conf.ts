@@ -5,21 +5,20 @@ import type { RealServer, VirtualService } from '../../../core/model/service.ts'
 import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { formatList } from '../../../core/text/list.ts';
-import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
-import type { RealServerConfig, VirtualServerConfig } from '../../keepalived/config-model.ts';
+import { formatList } from '../../../core/text/format.ts';
+import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
+import type { ConfigStatement, RealServerConfig, VirtualServerConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import type { KeywordRejection } from '../../keepalived/notes.ts';
 import {
   findLastStatement,
   findStatements,
   flattenTree,
+  formatLabDuration,
   hasNoBreakSpace,
   mentionsKeyword,
   readStringArg,
 } from '../../keepalived/statements.ts';
-import type { ConfigStatement } from '../../keepalived/syntax-tree.ts';
-import { formatLabDuration } from '../../keepalived/time-format.ts';
 import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from '../elections.ts';
 import { getUpstreamConfigs, type LintFinding, type LintRule, type LintSubject, reportAt } from '../rule.ts';
 

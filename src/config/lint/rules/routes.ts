@@ -1,7 +1,5 @@
 // Rules about the paths of requests, replies and ICMP errors.
 
-import { listNextHops } from '../../../core/model/bgp.ts';
-import { announcesVip } from '../../../core/model/frr.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findRoute,
@@ -14,19 +12,20 @@ import {
   getNode,
   getNodeAddresses,
   getRoutingDomains,
+  getSegmentMtu,
   getServiceClients,
   isIpvsSysctlEnabled,
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
-import { getSegmentMtu } from '../../../core/model/mtu.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
+import { announcesVip, listNextHops } from '../../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
 import { buildWalkthroughsByMode } from '../../../nodes/paths/packet-path.ts';
 import { buildNodeConfig } from '../../../nodes/provision/build-node-config.ts';
-import { parseStatements } from '../../frr/statements.ts';
+import { parseStatements } from '../../frr/read-frr-conf.ts';
 import { findStatements, flattenTree } from '../../keepalived/statements.ts';
 import {
   findHiddenPathMtu,

@@ -4,10 +4,10 @@ import { getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
 import { listKeepalivedScripts } from '../../../nodes/keepalived/scripts.ts';
-import { getTrackerKey } from '../../keepalived/read-trackers.ts';
+import type { ConfigStatement } from '../../keepalived/config-model.ts';
+import { getTrackerKey } from '../../keepalived/read-vrrp.ts';
 import { explainUnexecutable } from '../../keepalived/script-format.ts';
 import { findStatements, getCommandProgram, readStringArg, stripShell } from '../../keepalived/statements.ts';
-import type { ConfigStatement } from '../../keepalived/syntax-tree.ts';
 import {
   getUpstreamConfigs,
   getUpstreamDirectors,

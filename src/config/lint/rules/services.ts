@@ -1,11 +1,5 @@
 // Rules about what a service forwards, and how it chooses a real server.
 
-import {
-  getMaglevWeights,
-  HASH_ENTRIES,
-  MAGLEV_WEIGHT_BITS,
-  minSourceHashShares,
-} from '../../../core/model/hash-shares.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findRoutingDomain,
@@ -17,7 +11,11 @@ import {
 } from '../../../core/model/lookup.ts';
 import {
   dropsClientsWhenDrained,
+  getMaglevWeights,
   getSchedulableServers,
+  HASH_ENTRIES,
+  MAGLEV_WEIGHT_BITS,
+  minSourceHashShares,
   remapsOthersWhenDrained,
 } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
@@ -26,8 +24,8 @@ import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { findDoubleBalancedInstances } from '../../../nodes/base/realserver.ts';
+import { maxConnectionLingerMs } from '../../../nodes/drivers/index.ts';
 import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
-import { maxConnectionLingerMs } from '../../../nodes/drivers/timeouts.ts';
 import type { DirectorConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import { findStatements, flattenTree, readStringArg } from '../../keepalived/statements.ts';

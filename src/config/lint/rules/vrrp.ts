@@ -18,8 +18,7 @@ import {
 import type { LabNode } from '../../../core/model/node.ts';
 import type { Service, VirtualService } from '../../../core/model/service.ts';
 import { isSelected } from '../../../core/model/step.ts';
-import { VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
-import { masterDownIntervalMs } from '../../../core/model/vrrp-timers.ts';
+import { masterDownIntervalMs, VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';

@@ -1,4 +1,4 @@
-import { addsAddressWithDpip } from '../../../core/model/dpip.ts';
+import { addsAddressWithDpip } from '../../../core/model/dpvs.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily, getForwardingMode, getServiceLips } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
@@ -10,8 +10,7 @@ import { LATE_SETUP_FILES } from '../../base/node-config.ts';
 import { getForwardingMethod } from '../methods.ts';
 import { buildNetworkCommands, buildRouteCommands } from './network.ts';
 import { ACCESS_LISTS, buildIpsetCommands, listAccessEntries, listServiceOptions } from './options.ts';
-import { getDpvsPortByLinkName } from './ports.ts';
-import { isManagedByKeepalived } from './scope.ts';
+import { getDpvsPortByLinkName, isManagedByKeepalived } from './scope.ts';
 import { buildDpvsSnatCommands } from './snat.ts';
 
 type Command = readonly string[];

@@ -6,13 +6,11 @@ import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { scriptCommand } from '../../../core/util/shell.ts';
 import { formatKeepalivedAddress } from '../../keepalived/conf.ts';
-import type { ConfigBlock } from '../../keepalived/config-blocks.ts';
-import type { KeepalivedDialect } from '../../keepalived/dialect.ts';
+import type { ConfigBlock, KeepalivedDialect } from '../../keepalived/dialect.ts';
 import type { KeepalivedScript } from '../../keepalived/scripts.ts';
 import { getForwardingMethod, getHashFlags } from '../methods.ts';
 import { ACCESS_LISTS, getAccessListName, listAccessEntries, listServiceOptions } from './options.ts';
-import { getDpvsPortByLinkName, isVirtio } from './ports.ts';
-import { getKeepalivedServices } from './scope.ts';
+import { getDpvsPortByLinkName, getKeepalivedServices, isVirtio } from './scope.ts';
 
 /** The track script that lets VRRP instances detect a dead or hung DPVS. */
 const LIVENESS_SCRIPT = 'dpvs_is_alive';

@@ -1,4 +1,4 @@
-import { formatKniName } from '../../../core/model/kni.ts';
+import { formatKniName } from '../../../core/model/dpvs.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   getAddressFamily,
@@ -10,12 +10,12 @@ import {
 import type { LabNode } from '../../../core/model/node.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
-import { parseIpAddrOutput } from '../../base/addresses.ts';
-import { VHOST_NET } from '../../base/modules.ts';
+import { parseIpAddrOutput } from '../../base/devices.ts';
 import {
   EMPTY_NODE_CONFIG,
   IPV4_FORWARDING_SYSCTLS,
   type NodeConfig,
+  VHOST_NET,
   withEnvironment,
 } from '../../base/node-config.ts';
 import type { Image } from '../../images/images.ts';
@@ -36,26 +36,41 @@ import {
   parseThresholdColumns,
 } from '../ipvsadm.ts';
 import { getForwardingMethod } from '../methods.ts';
-import type { ServiceTable } from '../service-table.ts';
-import { parseAccessLists } from './access-lists.ts';
+import type { ServiceTable } from '../table-entry.ts';
 import {
   checkDpvsBuild,
   DPVS_RUNTIME_IMAGE,
   describeDpvsBuild,
+  explainDpvsStartFailure,
   getDpvsImage,
   inspectDpvsBuild,
   isDpvsBuildAbsent,
 } from './build.ts';
 import { buildDpvsServerCommand, buildDpvsSetupCommands } from './commands.ts';
-import { closesSynproxyWindow, DPVS_CONF, getUoaMode, getWorkerCount, hasKni, renderDpvsConf } from './conf.ts';
-import { describeOverrides, findConfigWarnings } from './custom-conf.ts';
+import {
+  closesSynproxyWindow,
+  DPVS_CONF,
+  describeOverrides,
+  findConfigWarnings,
+  getUoaMode,
+  getWorkerCount,
+  hasKni,
+  renderDpvsConf,
+} from './conf.ts';
 import { DPVS_DIALECT, DPVS_ONLY_STATEMENTS } from './dialect.ts';
-import { findNetworkDifferences } from './differences.ts';
-import { listServiceOptions } from './options.ts';
-import { formatDpdkPortName, getActiveDpvsPorts, getLinkNameForPort, isVirtio } from './ports.ts';
-import { dpvsHasAddresses, getKeepalivedServices, getKernelLinks, kernelHasAddresses } from './scope.ts';
+import { findNetworkDifferences } from './network.ts';
+import { listServiceOptions, parseAccessLists } from './options.ts';
+import {
+  dpvsHasAddresses,
+  formatDpdkPortName,
+  getActiveDpvsPorts,
+  getKeepalivedServices,
+  getKernelLinks,
+  getLinkNameForPort,
+  isVirtio,
+  kernelHasAddresses,
+} from './scope.ts';
 import { getExpectedSnatEntries, getKeepalivedSnatServers } from './snat.ts';
-import { explainDpvsStartFailure } from './start-failures.ts';
 import { parseDpvsAddresses, parseDpvsConnections, sumPortAllocationFailures } from './tables.ts';
 import { validateDpvsDirector, validateDpvsService } from './unsupported.ts';
 

@@ -5,7 +5,7 @@ import { getDirectorSnatRules, SNAT_WEIGHT, type SnatRule } from '../../../core/
 import { formatEndpoint, getHostRange } from '../../../core/net/cidr.ts';
 import type { SnatServer } from '../../keepalived/scope.ts';
 import type { ExpectedSnatEntry, UnsupportedLabSetting } from '../driver.ts';
-import { getDpvsPortByLinkName } from './ports.ts';
+import { getDpvsPortByLinkName } from './scope.ts';
 
 /** The choice does not matter, because each SNAT service has a single address. */
 const SCHEDULER = 'rr';

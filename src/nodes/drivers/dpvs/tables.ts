@@ -1,7 +1,7 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Route } from '../../../core/model/node.ts';
 import { splitEndpoint } from '../ipvsadm.ts';
-import type { TableConnection } from '../service-table.ts';
+import type { TableConnection } from '../table-entry.ts';
 
 /** An address assigned to a DPVS port. */
 export interface PortAddress {

@@ -14,8 +14,7 @@ import { modes } from '../../../core/modes/index.ts';
 import { kernels, PASSTHROUGH_KERNEL } from '../../kernels/index.ts';
 import type { DriverLabView, UnsupportedLabSetting, UnsupportedServiceFeature } from '../driver.ts';
 import { getWorkerCount } from './conf.ts';
-import { getDpvsPort, isVirtio } from './ports.ts';
-import { isManagedByKeepalived, kernelHasAddresses } from './scope.ts';
+import { getDpvsPort, isManagedByKeepalived, isVirtio, kernelHasAddresses } from './scope.ts';
 import { findConflictingSnatRules } from './snat.ts';
 
 /** Reports combinations of address families that DPVS cannot translate. */

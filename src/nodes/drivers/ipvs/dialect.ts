@@ -1,14 +1,73 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getAddressFamily, getNodeVrrpInstances, getVrrpMember } from '../../../core/model/lookup.ts';
+import { getAddressFamily, getNodeVrrpInstances, getVirtualMacs, getVrrpMember } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
+import type { TunnelOptions, VirtualService } from '../../../core/model/service.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
-import { findDoubleBalancedInstances } from '../../base/realserver.ts';
+import { modes } from '../../../core/modes/index.ts';
+import { GUE_PORT } from '../../../core/net/packet.ts';
+import { EMPTY_NODE_CONFIG, IPVLAN, MACVLAN, type NodeConfig } from '../../base/node-config.ts';
+import { DECAPSULATION_DEVICES, findDoubleBalancedInstances } from '../../base/realserver.ts';
 import { formatKeepalivedAddress } from '../../keepalived/conf.ts';
 import type { KeepalivedDialect } from '../../keepalived/dialect.ts';
-import { getHashFlags } from '../methods.ts';
+import type { KeepalivedScript } from '../../keepalived/scripts.ts';
+import { type ForwardingMethod, formatTunnelColumn, getForwardingMethod, getHashFlags } from '../methods.ts';
 import { getTableEntryKey } from '../table-entry.ts';
-import { buildBackupOnlyScript } from './local-node.ts';
-import { getIpvsMethod } from './method.ts';
+
+/** How each tool spells an IPVS forwarding method, including its encapsulation. */
+type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & {
+  /** The options of ipvsadm(8). */
+  readonly options: readonly string[];
+};
+
+/** Adds the options for a tunnel type other than IP-in-IP. */
+function withEncapsulation(
+  { keepalived, column, option }: ForwardingMethod,
+  { kind, checksum }: TunnelOptions,
+): IpvsMethod {
+  const port = kind === 'gue' ? [String(GUE_PORT)] : [];
+  return {
+    keepalived: [keepalived, 'type', kind, ...port.map((p) => `port ${p}`), ...(checksum ? ['csum'] : [])].join(' '),
+    column: formatTunnelColumn(column, { kind, checksum }),
+    options: [
+      option,
+      '--tun-type',
+      kind,
+      ...port.flatMap((p) => ['--tun-port', p]),
+      ...(checksum ? ['--tun-csum'] : []),
+    ],
+  };
+}
+
+/** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
+export function getIpvsMethod({ mode, tunnel }: Pick<VirtualService, 'mode' | 'tunnel'>): IpvsMethod {
+  const { forwardingPath } = modes[mode];
+  const method = getForwardingMethod({ ...forwardingPath, source: 'client' });
+  if (forwardingPath.outer !== 'none' && tunnel) return withEncapsulation(method, tunnel);
+  return { keepalived: method.keepalived, column: method.column, options: [method.option] };
+}
+
+/** Disables balancing while the director runs a backup sync daemon (ipvs-sysctl.rst). */
+const BACKUP_ONLY_SYSCTL = '/proc/sys/net/ipv4/vs/backup_only';
+
+/**
+ * Builds the VRRP notify script that enables balancing only while the director holds a VIP, not counting its hidden
+ * copy as a real server. The script reads the current addresses, so invocations can safely run out of order.
+ */
+export function buildBackupOnlyScript(lab: Lab, node: LabNode): KeepalivedScript | undefined {
+  const shared = findDoubleBalancedInstances(lab, node);
+  if (shared.length === 0) return undefined;
+  const vips = [
+    ...new Set(lab.services.filter((s) => shared.some((v) => v.services.includes(s.name))).map((s) => s.vip)),
+  ];
+  const command = [
+    'only=1',
+    `for vip in ${vips.join(' ')}; do`,
+    `  [ -z "$(ip -o addr show to "$vip" | grep -vE ": (lo|${DECAPSULATION_DEVICES.join('|')}) ")" ] || only=0`,
+    'done',
+    `echo "$only" > ${BACKUP_ONLY_SYSCTL}`,
+  ];
+  return { path: '/lab/scripts/balance.sh', command: command.join('\n') };
+}
 
 function buildTimeoutLine({ timeouts }: Lab): string[] {
   if (!timeouts) return [];
@@ -61,3 +120,80 @@ export const IPVS_DIALECT: KeepalivedDialect = {
   // keepalived accepts lb_kind only at the service level.
   forwarding: (service) => [`lvs_method ${getIpvsMethod(service).keepalived}`],
 };
+
+/** Matches the keepalived.conf statement that enables a virtual MAC device. */
+const USES_VMAC = /(^|[{}])[ \t]*use_vmac\b/m;
+
+const USES_IPVLAN = /(^|[{}])[ \t]*use_ipvlan\b/m;
+
+/** Tests a director's custom keepalived.conf, if it has one. */
+function customConfigMatches({ keepalived }: LabNode, pattern: RegExp): boolean {
+  return keepalived !== undefined && pattern.test(Buffer.from(keepalived.base64, 'base64').toString());
+}
+
+/** Destinations of IGMP and MLD membership reports (RFC 3376 §4.2.14, RFC 3810 §5.2.14). */
+const MEMBERSHIP_REPORTS = [
+  { protocol: 'ip', prio: 21, to: '224.0.0.22' },
+  { protocol: 'ipv6', prio: 22, to: 'ff02::16' },
+] as const;
+
+/** Builds filters that drop membership reports sent from an instance's virtual MAC addresses. */
+function buildReportDropFilters(vrrp: VrrpInstance, device: string): readonly string[] {
+  return [
+    `qdisc replace dev ${device} clsact`,
+    ...getVirtualMacs(vrrp).flatMap((mac) =>
+      MEMBERSHIP_REPORTS.map(
+        ({ protocol, prio, to }) =>
+          `filter add dev ${device} egress prio ${prio} protocol ${protocol} flower src_mac ${mac} dst_ip ${to} action drop`,
+      ),
+    ),
+  ];
+}
+
+/**
+ * Prepares a director for virtual MAC devices:
+ * - Each device, and its parent interface, answers ARP only for its own addresses.
+ * - The device accepts adverts from a director with the same MAC address.
+ * - Membership reports are dropped, or switches would learn the MAC address on the backup's port.
+ * keepalived normally does this itself (vrrp_if_config.c, vrrp_nftables.c), but the lab kernel has no nftables and
+ * rejects the request ("Unable to set parameters for vrrp.1" with keepalived 2.3.3).
+ */
+export function configureVmac(lab: Lab, node: LabNode): NodeConfig {
+  const allInstances = getNodeVrrpInstances(lab, node);
+  const instances = customConfigMatches(node, USES_VMAC)
+    ? allInstances
+    : allInstances.filter((v) => v.vmac !== undefined);
+  if (instances.length === 0) return EMPTY_NODE_CONFIG;
+  const parentDevices = [...new Set(instances.map((v) => getVrrpMember(v, node.name).device))];
+  return {
+    ...EMPTY_NODE_CONFIG,
+    modules: [MACVLAN],
+    sysctls: {
+      // Set the defaults, because keepalived creates the devices later.
+      'net.ipv4.conf.default.arp_ignore': '1',
+      'net.ipv4.conf.default.accept_local': '1',
+      'net.ipv4.conf.default.rp_filter': '0',
+      ...Object.fromEntries(
+        parentDevices.flatMap((device) => [
+          [`net/ipv4/conf/${device}/arp_ignore`, '1'],
+          [`net/ipv4/conf/${device}/arp_filter`, '1'],
+        ]),
+      ),
+    },
+    tc: instances.flatMap((v) => buildReportDropFilters(v, getVrrpMember(v, node.name).device)),
+  };
+}
+
+/** Prepares a director for IPvlan devices. The parent interface must not also answer ARP for their addresses. */
+export function configureIpvlan(lab: Lab, node: LabNode): NodeConfig {
+  const allMembers = getNodeVrrpInstances(lab, node).map((v) => getVrrpMember(v, node.name));
+  const members = customConfigMatches(node, USES_IPVLAN)
+    ? allMembers
+    : allMembers.filter((m) => m.ipvlan !== undefined);
+  if (members.length === 0) return EMPTY_NODE_CONFIG;
+  return {
+    ...EMPTY_NODE_CONFIG,
+    modules: [IPVLAN],
+    sysctls: Object.fromEntries(members.map(({ device }) => [`net/ipv4/conf/${device}/arp_ignore`, '1'])),
+  };
+}

@@ -20,7 +20,7 @@ import { getDirectorSnatRules } from '../../../core/model/snat.ts';
 import { describeMatchingModes, modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
-import { parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../base/addresses.ts';
+import { parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../base/devices.ts';
 import {
   ASYMMETRIC_ROUTING_SYSCTLS,
   buildHostAddressCommand,
@@ -60,7 +60,7 @@ import {
   parseTunnelColumn,
 } from '../ipvsadm.ts';
 import { getHashFlags } from '../methods.ts';
-import type { ServiceTable, TableRealServer } from '../service-table.ts';
+import type { ServiceTable, TableRealServer } from '../table-entry.ts';
 import { getListedPort, getServiceModes, getTableEntryKey } from '../table-entry.ts';
 import {
   checkCustomKeepalived,
@@ -69,13 +69,15 @@ import {
   getIpvsDirectorImage,
   KEEPALIVED_VERSION_COMMAND,
 } from './custom-keepalived.ts';
-import { IPVS_DIALECT } from './dialect.ts';
-import { configureFullNat, findFullNatConflicts, findLipConflicts } from './full-nat.ts';
-import { configureFwmark } from './marking.ts';
-import { getIpvsMethod } from './method.ts';
+import { configureIpvlan, configureVmac, getIpvsMethod, IPVS_DIALECT } from './dialect.ts';
 import { IP_VS, TC_NAT_MODULE, usesIpvs } from './module.ts';
-import { configureTcSnat } from './snat.ts';
-import { configureIpvlan, configureVmac } from './vmac.ts';
+import {
+  configureFullNat,
+  configureFwmark,
+  configureTcSnat,
+  findFullNatConflicts,
+  findLipConflicts,
+} from './translation.ts';
 
 /** Separates the sections of a script's output. */
 const MARKER = '--lvslab--';

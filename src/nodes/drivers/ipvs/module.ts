@@ -1,7 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { listStepFaults } from '../../../core/model/step.ts';
-import type { KernelModule } from '../../base/modules.ts';
+import type { KernelModule } from '../../base/node-config.ts';
 
 /** The kernel module of IPVS. */
 export const IP_VS: KernelModule = { name: 'ip_vs', autoloadCommands: ['ipvsadm -Ln'] };

@@ -10,12 +10,12 @@ import {
   getPrimaryClient,
   getRealServerName,
   getService,
+  parseRealServerKey,
 } from '../../../core/model/lookup.ts';
-import { parseRealServerKey } from '../../../core/model/real-server-key.ts';
 import { getRealServers, isVirtualService } from '../../../core/model/service.ts';
 import type { Expectation } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { formatList } from '../../../core/text/list.ts';
+import { formatList } from '../../../core/text/format.ts';
 import type { Action } from '../../actions/action.ts';
 import type { CommandSample, ServiceSample } from '../../actions/expectations.ts';
 import {
@@ -25,17 +25,21 @@ import {
   sampleUnreachableService,
 } from '../../actions/expectations.ts';
 import { advertLifetimeMs, findMasterPeriods } from '../../analysis/directors.ts';
-import { describeFrames } from '../../analysis/frames.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
-import { explainFailedRequests, getRespondingServers, isBatchSuccessful } from '../../analysis/requests.ts';
+import {
+  explainFailedRequests,
+  formatTally,
+  getRespondingServers,
+  isBatchSuccessful,
+} from '../../analysis/requests.ts';
 import { describeRequestFailure } from '../../analysis/responses.ts';
 import { findRealServer, getServerWeights, getWeightHistory } from '../../analysis/tables.ts';
-import { formatTally } from '../../analysis/tally.ts';
+import { describeFrames } from '../../analysis/traffic.ts';
 import { readAdverts } from '../../analysis/vrrp-sender.ts';
 import { SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Stage } from '../check.ts';
-import { type ConditionHistory, evaluateTimeWindow } from './time-window.ts';
+import { type ConditionHistory, evaluateTimeWindow } from './invariants.ts';
 
 type ExpectationOf<K extends Expectation['kind']> = Extract<Expectation, { kind: K }>;
 

@@ -4,24 +4,20 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { findRoutingDomain, getDirectors, listServices } from '../../../core/model/lookup.ts';
+import type { Expectation } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { pluralize } from '../../../core/text/pluralize.ts';
-import { getSilentServerBudget } from '../../../nodes/faults/health-budget.ts';
-import type { ProbeSeries } from '../../analysis/samples.ts';
-import { isHeld, readSeries } from '../../analysis/samples.ts';
+import { pluralize } from '../../../core/text/format.ts';
+import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
+import { formatFirstItems, formatTally } from '../../analysis/requests.ts';
+import { isHeld, type ProbeSeries, readSeries } from '../../analysis/samples.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';
-import { formatFirstItems, formatTally } from '../../analysis/tally.ts';
-import type { Transition } from '../../analysis/transitions.ts';
-import { readTransitions } from '../../analysis/transitions.ts';
+import { readTransitions, type Transition } from '../../analysis/transitions.ts';
 import { minFailureDetectionMs, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
-import type { RecordingEntry } from '../../recording/entries.ts';
-import { RECORDING_FILE } from '../../recording/entries.ts';
-import type { ProbeSample } from '../../recording/probe-sample.ts';
+import { type ProbeSample, RECORDING_FILE, type RecordingEntry } from '../../recording/entries.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { Check, Evaluation, Prerequisite } from '../check.ts';
-import { passIf } from '../check.ts';
-import { getLossTiming } from '../tolerance.ts';
+import { type Check, type Evaluation, type Prerequisite, passIf } from '../check.ts';
+import { getLossTiming } from '../verdict.ts';
 import { findProbePause } from './outage.ts';
 
 /** What one window of the run permits. Anything else that was recorded in it is a failure. */
@@ -177,4 +173,71 @@ export function buildInvariantChecks(lab: Lab, rules: WindowRules): readonly Che
     ...(listServices(lab).length + lab.vrrp.length > 0 ? [buildStabilityCheck(lab, rules)] : []),
     ...(first ? [buildAvailabilityCheck(others[0] ? lab.lab : first, rules)] : []),
   ];
+}
+
+/** Whether a condition was met at one point in time. */
+interface TimedObservation extends Omit<Evaluation, 'verdict'> {
+  readonly timeUs: number;
+  readonly isMet: boolean;
+}
+
+/** The observations of a condition in time order, and the period that they cover. */
+export interface ConditionHistory {
+  readonly observations: readonly TimedObservation[];
+  readonly endUs: number;
+  /** Set if the condition is unknown between observations. Otherwise each one marks a change. */
+  readonly isPolled?: boolean;
+  /** The nodes on which the condition depends. */
+  readonly nodes: readonly string[];
+}
+
+/**
+ * Checks that a condition is met within `timeoutMs` of `startUs`, and then holds for `durationMs`. Both are exact.
+ * Without a timeout, the first observation must meet it.
+ */
+export function evaluateTimeWindow(
+  { observations, endUs, nodes, isPolled }: ConditionHistory,
+  startUs: number,
+  { timeoutMs, durationMs }: Pick<Expectation, 'timeoutMs' | 'durationMs'>,
+): Evaluation {
+  const first = timeoutMs > 0 ? (observations.find((o) => o.isMet) ?? observations.at(-1)) : observations[0];
+  if (!first) return { verdict: 'inconclusive', actual: 'nothing was observed' };
+  const { timeUs, isMet, ...details } = first;
+  const elapsedMs = ((isMet ? timeUs : endUs) - startUs) / 1000;
+  const timing =
+    timeoutMs > 0 ? { startUs, endUs: isMet ? timeUs : endUs, nodes, delayMs: elapsedMs - timeoutMs } : undefined;
+  if (!isMet) return { final: timeoutMs === 0, ...details, verdict: 'failed', timing };
+  const measured = timing && {
+    value: `after ${formatMs(elapsedMs)}`,
+    metrics: { durationMs: elapsedMs, budgetMs: timeoutMs, toleranceMs: 0 },
+  };
+  if (timing && timing.delayMs > 0)
+    return {
+      ...details,
+      ...measured,
+      verdict: 'failed',
+      final: true,
+      timing,
+      actual: `${details.actual}, but only after ${formatMs(elapsedMs)}`,
+    };
+  const holdUntilUs = timeUs + 1000 * durationMs;
+  // A poll that straddles the end of the period must also succeed, or its last part would be unobserved.
+  const lapse = observations.find(
+    (o, i) => !o.isMet && o.timeUs > timeUs && ((isPolled && observations[i - 1]) || o).timeUs < holdUntilUs,
+  );
+  if (lapse) {
+    const { timeUs: lapseUs, isMet: _, actual, ...rest } = lapse;
+    return {
+      ...rest,
+      verdict: 'failed',
+      final: true,
+      actual: `${actual} (the expectation was met at first, for ${formatMs((lapseUs - timeUs) / 1000)})`,
+    };
+  }
+  if (endUs < holdUntilUs)
+    return {
+      verdict: 'inconclusive',
+      actual: `${details.actual}, but it was observed for only ${formatMs((endUs - timeUs) / 1000)}`,
+    };
+  return { ...details, ...measured, verdict: 'passed' };
 }

@@ -1,15 +1,15 @@
-import type { Load, LoadSecond } from '../../../core/model/load.ts';
 import type { Service } from '../../../core/model/service.ts';
+import type { Load, LoadSecond } from '../../../core/model/step.ts';
 import { formatLatencyMs } from '../../../core/net/duration.ts';
-import { pluralize } from '../../../core/text/pluralize.ts';
-import { createLoadStartAction, createLoadStopAction } from '../../actions/load.ts';
+import { pluralize } from '../../../core/text/format.ts';
+import { createLoadStartAction, createLoadStopAction } from '../../actions/traffic.ts';
+import { formatTally } from '../../analysis/requests.ts';
 import { findBaseline } from '../../analysis/responses.ts';
 import { getProbedNodes } from '../../analysis/stalls.ts';
-import { formatTally } from '../../analysis/tally.ts';
 import type { RecordingEntry } from '../../recording/entries.ts';
 import { RECORDING_FILE } from '../../recording/entries.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
-import { getPercentile } from '../../results/distribution.ts';
+import { getPercentile } from '../../results/statistics.ts';
 import type { Evaluation, Stage } from '../check.ts';
 
 /** A connection that reports nothing for this long is waiting for a response. It sends at least one request a second. */

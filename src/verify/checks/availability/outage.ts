@@ -5,9 +5,9 @@ import { getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/mod
 import type { Service } from '../../../core/model/service.ts';
 import { isVirtualService } from '../../../core/model/service.ts';
 import type { StepOf } from '../../../core/model/step.ts';
-import { JITTER_MS } from '../../../core/model/vrrp-timers.ts';
+import { JITTER_MS } from '../../../core/model/vrrp.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
-import { pluralize } from '../../../core/text/pluralize.ts';
+import { pluralize } from '../../../core/text/format.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { OutageEnd, OutageObservation } from '../../actions/outage.ts';
@@ -15,7 +15,7 @@ import { explainIncompleteRecovery, mustRecover, OVERTIME_MS, observeOutage } fr
 import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
 import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
-import { describeFrames } from '../../analysis/frames.ts';
+import { formatTally } from '../../analysis/requests.ts';
 import type { ProbeSeries } from '../../analysis/samples.ts';
 import {
   describeSeries,
@@ -27,8 +27,7 @@ import {
 import type { TimingFailure } from '../../analysis/stalls.ts';
 import { getProbedNodes } from '../../analysis/stalls.ts';
 import { getServerWeights, listServersInService } from '../../analysis/tables.ts';
-import { formatTally } from '../../analysis/tally.ts';
-import { isServiceRequest } from '../../analysis/traffic.ts';
+import { describeFrames, isServiceRequest } from '../../analysis/traffic.ts';
 import { readTransitions } from '../../analysis/transitions.ts';
 import {
   findAdverts,
@@ -41,13 +40,12 @@ import type { Damage } from '../../prediction/damage.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import { describePhase } from '../../prediction/phases.ts';
 import { WATCH_MS } from '../../prediction/transitions.ts';
-import { RECORDING_FILE } from '../../recording/entries.ts';
-import type { ProbeSample } from '../../recording/probe-sample.ts';
-import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS } from '../../recording/probe-sample.ts';
+import type { ProbeSample } from '../../recording/entries.ts';
+import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, RECORDING_FILE } from '../../recording/entries.ts';
 import type { ActionRef, Recording, TimeRange } from '../../recording/recording.ts';
 import type { Check, Evaluation, Prerequisite } from '../check.ts';
 import { passIf } from '../check.ts';
-import { evaluateDuration, getLossTiming } from '../tolerance.ts';
+import { evaluateDuration, getLossTiming } from '../verdict.ts';
 
 /** Requests that fail for this long in a row show that a service is down. */
 const MIN_DOWN_US = 225_000;

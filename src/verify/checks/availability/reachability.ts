@@ -3,7 +3,7 @@ import { getDirectors, getNode, getRealServerName } from '../../../core/model/lo
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { BlackBoxService, RealServer, Service, VirtualService } from '../../../core/model/service.ts';
 import { isVirtualService } from '../../../core/model/service.ts';
-import { formatList } from '../../../core/text/list.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
 import { losesQuorum } from '../../../nodes/faults/server-effects.ts';
 import type { Action } from '../../actions/action.ts';
@@ -16,17 +16,17 @@ import type { RequestBatch } from '../../analysis/requests.ts';
 import {
   describeResponses,
   explainFailedRequests,
+  formatTally,
   getRespondingServers,
   isBatchSuccessful,
   limitRequestCount,
 } from '../../analysis/requests.ts';
 import { describeRequestFailure, findBaseline, listExpectedServers } from '../../analysis/responses.ts';
 import { listServersInService } from '../../analysis/tables.ts';
-import { formatTally } from '../../analysis/tally.ts';
 import { describeServiceEndpoints, isServiceRequest, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
-import { PROBE_TIMEOUT_MS } from '../../recording/probe-sample.ts';
+import { PROBE_TIMEOUT_MS } from '../../recording/entries.ts';
 import type { ActionRef, Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
 import { passIf } from '../check.ts';

@@ -1,7 +1,12 @@
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNodeAddresses, getNodeVrrpInstances, getVrrpMember, requireDefined } from '../../../core/model/lookup.ts';
-import { getInterfaceMtu } from '../../../core/model/mtu.ts';
+import {
+  getInterfaceMtu,
+  getNodeAddresses,
+  getNodeVrrpInstances,
+  getVrrpMember,
+  requireDefined,
+} from '../../../core/model/lookup.ts';
 import type { Device, Interface, LabNode, Route } from '../../../core/model/node.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { getNetworkStack } from '../../../nodes/provision/files.ts';

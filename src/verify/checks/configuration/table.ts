@@ -1,31 +1,33 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getAddressFamily, getDirectors, getForwardingMode } from '../../../core/model/lookup.ts';
+import {
+  findVrrpInstanceByAddress,
+  getAddressFamily,
+  getDirectors,
+  getForwardingMode,
+  getNode,
+} from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
-import type { SnatRule } from '../../../core/model/snat.ts';
-import { getDirectorSnatRules } from '../../../core/model/snat.ts';
+import { getDirectorSnatRules, type SnatRule } from '../../../core/model/snat.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
-import { formatList } from '../../../core/text/list.ts';
-import { getDriver } from '../../../nodes/drivers/index.ts';
-import type {
-  ServiceTable,
-  TableRealServer,
-  TableService,
-  TableTimeouts,
-} from '../../../nodes/drivers/service-table.ts';
+import { formatList } from '../../../core/text/format.ts';
+import type { ExpectedSnatEntry } from '../../../nodes/drivers/driver.ts';
+import { getDriver, getEffectiveTimeouts } from '../../../nodes/drivers/index.ts';
 import {
   deduplicateByTableEntry,
   findTableEntry,
   formatTableEntryKey,
   getTableEntryKey,
+  type ServiceTable,
+  type TableRealServer,
+  type TableService,
+  type TableTimeouts,
 } from '../../../nodes/drivers/table-entry.ts';
-import { getEffectiveTimeouts } from '../../../nodes/drivers/timeouts.ts';
-import { getHealthCheckingDirectors } from '../../analysis/directors.ts';
+import { getHealthCheckingDirectors, getMaster } from '../../analysis/directors.ts';
+import { formatFirstItems } from '../../analysis/requests.ts';
 import { findResolvedEntry } from '../../analysis/tables.ts';
-import { formatFirstItems } from '../../analysis/tally.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { Check } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Check, passIf } from '../check.ts';
 
 /** How many existing entries to list when the expected one is missing. */
 const MAX_ENTRIES_SHOWN = 5;
@@ -108,7 +110,7 @@ function getTableProperties(lab: Lab, service: VirtualService): readonly TablePr
   ];
 }
 
-export const ABSENT = 'no such service';
+const ABSENT = 'no such service';
 
 /** Describes the extra and missing items in a director's list. */
 function describeListDifference(director: LabNode, expected: string, actual: string): readonly string[] {
@@ -126,7 +128,7 @@ function describeListDifference(director: LabNode, expected: string, actual: str
   ];
 }
 
-export function formatSorted(values: readonly string[]): string {
+function formatSorted(values: readonly string[]): string {
   return [...values].sort().join(', ');
 }
 
@@ -160,7 +162,7 @@ function formatPerDirector(names: readonly string[], values: readonly string[]):
 }
 
 /** Returns a check that each of these directors' tables has the expected value. */
-export function buildPropertyCheck(
+function buildPropertyCheck(
   subject: string,
   nodes: readonly LabNode[],
   waitMs: number,
@@ -219,7 +221,7 @@ function findServicesAddedLater(
 }
 
 /** Returns the check that the tables of these directors hold the lab's services and SNAT rules, and nothing else. */
-export function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNode[], waitMs: number): Check {
+function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNode[], waitMs: number): Check {
   const masterOnly = lab.services.filter((s) => s.suspends === 'table');
   // Services that exist only on the master are covered by their own table checks.
   const optional = [...findServicesAddedLater(lab, subject), ...masterOnly];
@@ -267,7 +269,7 @@ export function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly
   return buildPropertyCheck(subject, nodes, waitMs, property, getActual);
 }
 
-export function hasCustomTable({ manual, keepalived }: LabNode): boolean {
+function hasCustomTable({ manual, keepalived }: LabNode): boolean {
   return manual || keepalived !== undefined;
 }
 
@@ -277,4 +279,51 @@ function getSnatMatchExpressions(director: LabNode, rule: SnatRule): readonly st
   return getDriver(director)
     .getExpectedSnatEntries(director, rule)
     .map((s) => s.address);
+}
+
+/**
+ * Checks that the director's table contains an SNAT rule and no unexpected entries. Skipped if the driver does not list
+ * SNAT rules.
+ */
+export function buildSnatTableChecks(lab: Lab, rule: SnatRule, waitMs: number): readonly Check[] {
+  const vrrp = rule.backups && findVrrpInstanceByAddress(lab, rule.to);
+  return buildDirectorSnatChecks(lab, rule, waitMs).map((check, i) => ({
+    ...check,
+    evaluate: (recording) => {
+      const [active = rule] = vrrp ? getDirectorSnatRules([rule], getMaster(recording, vrrp).name) : [];
+      return (buildDirectorSnatChecks(lab, active, waitMs)[i] ?? check).evaluate(recording);
+    },
+  }));
+}
+
+function buildDirectorSnatChecks(lab: Lab, rule: SnatRule, waitMs: number): readonly Check[] {
+  const director = getNode(lab, rule.director);
+  const shown = getDriver(director).getExpectedSnatEntries(director, rule);
+  if (shown.length === 0) return [];
+  if (hasCustomTable(director)) return [buildCustomSnatCheck(lab, rule, shown, waitMs)];
+  const describe = (
+    s: Pick<TableService, 'address' | 'scheduler'> & { readonly realServers: ExpectedSnatEntry['realServers'] },
+  ) =>
+    `${s.address} ${s.scheduler} → ${formatSorted(s.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${r.forward} ${r.weight}`)) || 'no address'}`;
+  const property = { id: 'table.snat', label: 'SNAT services', getExpected: () => formatSorted(shown.map(describe)) };
+  const addresses = shown.map((s) => s.address);
+  const getActual = ({ services }: ServiceTable) =>
+    formatSorted(services.filter((s) => addresses.includes(s.address)).map(describe)) || ABSENT;
+  return [
+    buildPropertyCheck(rule.name, [director], waitMs, property, getActual),
+    buildServiceListCheck(lab, rule.name, [director], waitMs),
+  ];
+}
+
+/** A custom configuration may spell a match otherwise, but backups too must translate each protocol to the address. */
+function buildCustomSnatCheck(lab: Lab, rule: SnatRule, entries: readonly ExpectedSnatEntry[], waitMs: number): Check {
+  const getProtocol = ({ address }: { readonly address: string }) => address.replace(/,.*/, '');
+  const protocols = entries.map(getProtocol);
+  const directors = getDirectors(lab).filter(({ name }) => getDirectorSnatRules([rule], name).length > 0);
+  const label = `protocols translated to ${rule.to}`;
+  const property = { id: 'table.snat', label, getExpected: () => formatSorted(protocols) };
+  return buildPropertyCheck(rule.name, directors, waitMs, property, ({ services }) => {
+    const active = services.filter((s) => s.realServers.some((r) => r.address === rule.to && r.weight > 0));
+    return formatSorted(protocols.filter((protocol) => active.some((s) => getProtocol(s) === protocol)));
+  });
 }

@@ -3,13 +3,13 @@ import { getDirectors, getNodeMacs } from '../../../core/model/lookup.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { ClientAddress, Packet, TcpPacket } from '../../../core/net/packet.ts';
-import { parseProxyHeader } from '../../../core/net/proxy-protocol.ts';
+import { parseProxyHeader } from '../../../core/net/parse-packet.ts';
 import type { ClientOption } from '../../../nodes/drivers/driver.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
-import { citeFrames } from '../../analysis/frames.ts';
-import { formatFirstItems } from '../../analysis/tally.ts';
+import { formatFirstItems } from '../../analysis/requests.ts';
 import type { Traffic, TransportPacket } from '../../analysis/traffic.ts';
 import {
+  citeFrames,
   findServerArrivals,
   getDestinationEndpoint,
   getRealServerNodes,

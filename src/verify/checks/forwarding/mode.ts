@@ -1,6 +1,5 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNode, splitServiceByMode } from '../../../core/model/lookup.ts';
-import { hasCustomMtu } from '../../../core/model/mtu.ts';
+import { getNode, hasCustomMtu, splitServiceByMode } from '../../../core/model/lookup.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath, modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
@@ -13,9 +12,8 @@ import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
 import { buildClientOptionCheck, getClientOption } from './client-option.ts';
-import { buildLocalNodeChecks } from './local-node.ts';
 import { planPathMtuCheck } from './mtu.ts';
-import { buildSourceAddressCheck, type GetTraffic } from './request-path.ts';
+import { buildLocalNodeChecks, buildSourceAddressCheck, type GetTraffic } from './request-path.ts';
 import { buildReturnPathChecks } from './return-path.ts';
 import { buildTunnelTtlCheck, planTunnelMtuCheck } from './tunnel.ts';
 

@@ -1,16 +1,21 @@
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { describeMacOwner, getLinks, getRequestPorts, hasAddress } from '../../../core/model/lookup.ts';
-import { getInterfaceMtu } from '../../../core/model/mtu.ts';
+import {
+  describeMacOwner,
+  getInterfaceMtu,
+  getLinks,
+  getRequestPorts,
+  hasAddress,
+} from '../../../core/model/lookup.ts';
 import type { IcmpPacket, Packet, TcpPacket } from '../../../core/net/packet.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { createResendAction } from '../../actions/reach-servers.ts';
-import { describeFrames, selectEvidenceFrames } from '../../analysis/frames.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
-import { formatTally } from '../../analysis/tally.ts';
+import { formatTally } from '../../analysis/requests.ts';
 import type { TransportPacket } from '../../analysis/traffic.ts';
 import {
+  describeFrames,
   getConnectionKey,
   getDestinationEndpoint,
   getDirectorAddresses,
@@ -18,6 +23,7 @@ import {
   isConnectionPacket,
   isTooBig,
   opensConnection,
+  selectEvidenceFrames,
 } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';

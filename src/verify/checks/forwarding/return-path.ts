@@ -5,9 +5,9 @@ import { findReturnPathDirectors } from '../../../core/model/routing.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath } from '../../../core/modes/index.ts';
 import type { Packet } from '../../../core/net/packet.ts';
-import { formatList } from '../../../core/text/list.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { findServerReplies, mapConnectionsToServers, wasServerReached } from '../../analysis/connection-attribution.ts';
-import { formatTally } from '../../analysis/tally.ts';
+import { formatTally } from '../../analysis/requests.ts';
 import type { Traffic, TransportPacket } from '../../analysis/traffic.ts';
 import {
   describeServiceEndpoints,

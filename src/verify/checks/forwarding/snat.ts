@@ -8,10 +8,9 @@ import {
   createSnatTrafficAction,
   SNAT_REQUEST_COUNT,
   SNAT_TIMEOUT_MS,
-} from '../../actions/snat.ts';
-import { citeFrames } from '../../analysis/frames.ts';
-import { formatTally } from '../../analysis/tally.ts';
-import { isEchoRequest } from '../../analysis/traffic.ts';
+} from '../../actions/traffic.ts';
+import { formatTally } from '../../analysis/requests.ts';
+import { citeFrames, isEchoRequest } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Check } from '../check.ts';
 import { passIf } from '../check.ts';

@@ -1,13 +1,23 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getDirectors, getNodeMacs, getPrimaryClient } from '../../../core/model/lookup.ts';
-import { getInterfaceMtu, getSegmentMtu } from '../../../core/model/mtu.ts';
+import {
+  getDirectors,
+  getInterfaceMtu,
+  getNodeMacs,
+  getPrimaryClient,
+  getSegmentMtu,
+} from '../../../core/model/lookup.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { createTransferAction } from '../../actions/large-transfer.ts';
 import { findLocalConnections } from '../../analysis/connection-attribution.ts';
-import { citeFrames } from '../../analysis/frames.ts';
-import { formatTally } from '../../analysis/tally.ts';
-import { findServerArrivals, getDirectorAddresses, isServiceRequest, isTooBig } from '../../analysis/traffic.ts';
+import { formatTally } from '../../analysis/requests.ts';
+import {
+  citeFrames,
+  findServerArrivals,
+  getDirectorAddresses,
+  isServiceRequest,
+  isTooBig,
+} from '../../analysis/traffic.ts';
 import type { Check, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
 import { MTU_TOLERANCE_BYTES, planMtuCheck } from './mtu.ts';

@@ -12,16 +12,16 @@ import {
   requireDefined,
 } from '../../../core/model/lookup.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
-import { soleMasterConfirmationMs } from '../../../core/model/vrrp-timers.ts';
+import { soleMasterConfirmationMs } from '../../../core/model/vrrp.ts';
 import { describeSpecialAddress, parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet, VrrpPacket } from '../../../core/net/packet.ts';
-import { formatList } from '../../../core/text/list.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { findRecentSenders, getCurrentMasters, getEligibleMasters, isSoleMaster } from '../../analysis/directors.ts';
-import { citeFrames } from '../../analysis/frames.ts';
 import { findElectionJoinUs } from '../../analysis/keepalived-startup.ts';
 import { describeSilentMasters, findLoggedState } from '../../analysis/silent-masters.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';
+import { citeFrames } from '../../analysis/traffic.ts';
 import type { AdvertSender } from '../../analysis/vrrp-sender.ts';
 import { findAdvertSenders, findLatestAdverts, isAdvertSentBy } from '../../analysis/vrrp-sender.ts';
 import { maxElectionMs, maxStartupElectionMs } from '../../prediction/budget.ts';

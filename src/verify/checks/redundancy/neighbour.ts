@@ -1,5 +1,4 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
-import type { Fault } from '../../../core/model/fault.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   describeMacOwner,
@@ -18,12 +17,12 @@ import {
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { Service, VirtualService } from '../../../core/model/service.ts';
+import type { Fault } from '../../../core/model/step.ts';
 import type { Packet } from '../../../core/net/packet.ts';
-import { formatList } from '../../../core/text/list.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../../actions/neighbours.ts';
 import { getActiveDirector, getEgressSegment, isMuted } from '../../analysis/directors.ts';
-import { citeFrames } from '../../analysis/frames.ts';
-import { getRealServerNodes } from '../../analysis/traffic.ts';
+import { citeFrames, getRealServerNodes } from '../../analysis/traffic.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
 import type { Check, Stage } from '../check.ts';

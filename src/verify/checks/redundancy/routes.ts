@@ -1,14 +1,13 @@
-import type { RoutingDomain } from '../../../core/model/bgp.ts';
-import { isBgp, isOspf, isStatic, listNextHops, listStandbys } from '../../../core/model/bgp.ts';
 import type { Budget } from '../../../core/model/check-summary.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
-import type { Fault } from '../../../core/model/fault.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { describeMacOwner, getNode } from '../../../core/model/lookup.ts';
-import type { Bfd } from '../../../core/model/ospf.ts';
+import type { Bfd, RoutingDomain } from '../../../core/model/routing-protocols.ts';
+import { isBgp, isOspf, isStatic, listNextHops, listStandbys } from '../../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
+import type { Fault } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { formatList } from '../../../core/text/list.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { isOfStandby, type Withdrawal } from '../../../nodes/faults/failovers.ts';
 import { getDomainVips } from '../../../nodes/frr/domain.ts';
 import type { Action } from '../../actions/action.ts';
@@ -23,17 +22,15 @@ import {
 import { countAvailableClients, hasCustomEcmpHash } from '../../analysis/client-addresses.ts';
 import { findLocalConnections } from '../../analysis/connection-attribution.ts';
 import { getVipRoutes, hasNextHops } from '../../analysis/directors.ts';
-import { citeFrames } from '../../analysis/frames.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
-import { describeResponses, explainFailedRequests, isBatchSuccessful } from '../../analysis/requests.ts';
-import { formatTally } from '../../analysis/tally.ts';
-import { findServerArrivals, readTraffic } from '../../analysis/traffic.ts';
+import { describeResponses, explainFailedRequests, formatTally, isBatchSuccessful } from '../../analysis/requests.ts';
+import { citeFrames, findServerArrivals, readTraffic } from '../../analysis/traffic.ts';
 import { getRouteRecoveryBudget, getWithdrawalBudget, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
-import { minSamplesToReachAll } from '../scheduling/probability.ts';
-import { evaluateTimer } from '../tolerance.ts';
+import { minSamplesToReachAll } from '../scheduling/scheduler-test.ts';
+import { evaluateTimer } from '../verdict.ts';
 
 /** Returns the protocol name that prefixes check IDs. */
 function getRoutingProtocol(domain: RoutingDomain): 'ospf' | 'bgp' | 'static' {

@@ -1,25 +1,28 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
-import type { Fault } from '../../../core/model/fault.ts';
-import { getNode, getVrrpMember } from '../../../core/model/lookup.ts';
+import { getAddressFamily, getNode, getVrrpMember } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { VrrpInstance } from '../../../core/model/vrrp.ts';
-import { VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
-import { masterDownIntervalMs, skewTimeMs } from '../../../core/model/vrrp-timers.ts';
+import type { Fault } from '../../../core/model/step.ts';
+import { masterDownIntervalMs, skewTimeMs, VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet } from '../../../core/net/packet.ts';
-import type { VrrpFailover } from '../../../nodes/faults/failovers.ts';
-import { getPossibleSuccessors } from '../../../nodes/faults/failovers.ts';
+import { formatList, pluralize } from '../../../core/text/format.ts';
+import { getPossibleSuccessors, type VrrpFailover } from '../../../nodes/faults/failovers.ts';
+import type { Action } from '../../actions/action.ts';
 import { createHealAction, createInjectAction, findElectionStart, findFailbackAdvert } from '../../actions/faults.ts';
-import type { MasterPeriod } from '../../analysis/directors.ts';
-import { advertLifetimeMs, findMasterPeriods, getCurrentMasters } from '../../analysis/directors.ts';
-import { citeFrames } from '../../analysis/frames.ts';
+import { advertLifetimeMs, findMasterPeriods, getCurrentMasters, type MasterPeriod } from '../../analysis/directors.ts';
 import { findKeepalivedLaunchUs } from '../../analysis/keepalived-startup.ts';
-import { findAdverts, isMuting } from '../../analysis/vrrp-sender.ts';
-import { getBackupWaitBudget, getPreemptionBudget, getRejoinBudget, maxElectionMs } from '../../prediction/budget.ts';
-import type { Recording } from '../../recording/recording.ts';
-import type { Check, Evaluation } from '../check.ts';
-import type { ProtocolTimer } from '../tolerance.ts';
-import { evaluateTimer, toleranceMs } from '../tolerance.ts';
+import { citeFrames } from '../../analysis/traffic.ts';
+import { findAddressAnnouncements, findAdverts, isMuting } from '../../analysis/vrrp-sender.ts';
+import {
+  getBackupWaitBudget,
+  getPreemptionBudget,
+  getRejoinBudget,
+  maxElectionMs,
+  SCHEDULING_MARGIN_MS,
+} from '../../prediction/budget.ts';
+import type { Recording, TimeRange } from '../../recording/recording.ts';
+import { type Check, type Evaluation, passIf } from '../check.ts';
+import { evaluateTimer, type ProtocolTimer, toleranceMs } from '../verdict.ts';
 import { getMissedAdvertsTiming } from './adverts.ts';
 
 /** Linux reports carrier changes at most once a second (net/core/link_watch.c). */
@@ -177,4 +180,51 @@ function evaluateTakeover(
   }
   const isConfirmed = master.startUs > overlap.endUs && recording.nowUs >= overlap.endUs + 1500 * vrrp.advertIntervalMs;
   return { ...result, verdict: isConfirmed ? 'passed' : 'inconclusive', final: false, actual };
+}
+
+/** Checks that the new master announces every address of an instance after a change (RFC 5798 §6.4). */
+export function buildAnnouncementChecks(
+  phase: 'failover' | 'return',
+  vrrp: VrrpInstance,
+  masters: readonly LabNode[],
+  change: Action<TimeRange>,
+  timeoutMs: number,
+): readonly Check[] {
+  const addresses = vrrp.addresses.map((a) => a.address);
+  if (addresses.length === 0) return [];
+  const methods = new Set(
+    addresses.map((a) => (getAddressFamily(a) === 6 ? 'neighbour advertisement' : 'gratuitous ARP')),
+  );
+  const check: Check = {
+    id: `${phase}.garp`,
+    subject: vrrp.name,
+    expected: `${formatAlternatives(masters)} announces ${formatList(addresses)} by ${[...methods].join(' or ')}`,
+    waitMs: timeoutMs + SCHEDULING_MARGIN_MS,
+    evaluate: (recording) => {
+      const { startUs, value: window } = recording.result(change);
+      const packets = recording.packets({ startUs }, 'control');
+      const master = findMasterPeriods(recording, vrrp, startUs)
+        .filter((period) => period.startUs >= startUs)
+        .flatMap((period) => masters.filter(({ name }) => name === period.node))
+        .at(-1);
+      const announced = master ? findAddressAnnouncements(vrrp, master, packets) : [];
+      const missing = addresses.filter((address) => !announced.some((p) => p.address === address));
+      const summary = announced
+        .slice(0, 1)
+        .map(
+          (p) =>
+            `${pluralize(announced.length, 'time')}, first after ${formatMs(Math.max(0, p.timeUs - window.startUs) / 1000)}`,
+        );
+      return {
+        verdict: passIf(missing.length === 0),
+        actual: [...summary, ...(missing.length > 0 ? [`none for ${formatList(missing)}`] : [])].join('; '),
+        // keepalived announces along with its first advert, so only a late takeover can be due to a stall.
+        timing: master
+          ? undefined
+          : { startUs, endUs: recording.nowUs, nodes: masters.map((n) => n.name), delayMs: SCHEDULING_MARGIN_MS },
+        ...citeFrames(announced),
+      };
+    },
+  };
+  return [check];
 }

@@ -1,7 +1,7 @@
 import { getNode, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { formatList } from '../../../core/text/list.ts';
+import { formatList } from '../../../core/text/format.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { VrrpFailover } from '../../../nodes/faults/failovers.ts';
 import { findSplitBrainInstances, getPossibleSuccessors, isOfStandby } from '../../../nodes/faults/failovers.ts';
@@ -10,7 +10,7 @@ import { createChangeAction } from '../../actions/faults.ts';
 import { createRestartWaitAction } from '../../actions/prepare-fault.ts';
 import { readChange } from '../../actions/settle.ts';
 import { advertLifetimeMs, findRecentSenders, getCurrentMasters } from '../../analysis/directors.ts';
-import { citeFrames } from '../../analysis/frames.ts';
+import { citeFrames } from '../../analysis/traffic.ts';
 import { readMasterTransitions } from '../../analysis/transitions.ts';
 import { getPreemptionBudget, getTakeoverBudget, getTrackerBudget, maxElectionMs } from '../../prediction/budget.ts';
 import type { Phase } from '../../prediction/phases.ts';
@@ -18,11 +18,10 @@ import { listFaultNodes, listTrackedInstances } from '../../prediction/phases.ts
 import type { Recording, TimeRange } from '../../recording/recording.ts';
 import type { Check, Evaluation } from '../check.ts';
 import { passIf } from '../check.ts';
-import { evaluateTimer } from '../tolerance.ts';
+import { evaluateTimer } from '../verdict.ts';
 import { getMissedAdvertsTiming } from './adverts.ts';
-import { buildAnnouncementChecks } from './announcements.ts';
 import { buildRouteRecoveryCheck, buildWithdrawalCheck } from './routes.ts';
-import { buildFailbackCheck, buildTakeoverCheck, formatAlternatives } from './takeover.ts';
+import { buildAnnouncementChecks, buildFailbackCheck, buildTakeoverCheck, formatAlternatives } from './takeover.ts';
 
 /** Describes which director takes over. */
 export function describeSuccessors(failovers: readonly VrrpFailover[]): string {

@@ -1,16 +1,14 @@
-import { minSourceHashShares } from '../../../core/model/hash-shares.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getRealServerName } from '../../../core/model/lookup.ts';
-import { getSchedulableServers, remapsOthersWhenDrained } from '../../../core/model/scheduling.ts';
+import { getSchedulableServers, minSourceHashShares, remapsOthersWhenDrained } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { countAvailableClients, describeEachClient, groupServersBySource } from '../../analysis/client-addresses.ts';
 import type { RequestResult } from '../../analysis/requests.ts';
-import { getRespondingServers } from '../../analysis/requests.ts';
-import { formatTally } from '../../analysis/tally.ts';
+import { formatTally, getRespondingServers } from '../../analysis/requests.ts';
 import { REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
-import { binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './probability.ts';
 import type { ExclusionTraffic, SchedulerTest } from './scheduler-test.ts';
+import { binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './scheduler-test.ts';
 
 /**
  * The probability that removing one server makes mh remap a client of another server (Maglev disruption is not

@@ -1,14 +1,15 @@
 import { getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
-import type { SchedulerLoad } from '../../actions/scheduling.ts';
-import { createSchedulerAction } from '../../actions/scheduling.ts';
-import type { RequestResult } from '../../analysis/requests.ts';
-import { explainFailedRequests, getRespondingServers } from '../../analysis/requests.ts';
-import { formatTally } from '../../analysis/tally.ts';
+import { createSchedulerAction, type SchedulerLoad } from '../../actions/scheduling.ts';
+import {
+  explainFailedRequests,
+  formatTally,
+  getRespondingServers,
+  type RequestResult,
+} from '../../analysis/requests.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { Evaluation, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Evaluation, passIf, type Stage } from '../check.ts';
 
 /** The requests before and after the busiest server was excluded. */
 export interface ExclusionTraffic {
@@ -56,4 +57,41 @@ export function planSchedulerTest(id: string, service: VirtualService, test: Sch
     return { verdict: passIf(ok && responders.every((name) => names.includes(name))), actual, value };
   };
   return { actions: [action], checks: [{ id, subject: service.name, expected: test.expected, evaluate }] };
+}
+
+/**
+ * The accepted probability that a check fails in a healthy lab. Checks that depend on randomness (hashing, ECMP) open
+ * enough connections to stay below it.
+ */
+export const FALSE_FAILURE_PROBABILITY = 1e-6;
+
+/**
+ * Returns how many connections are needed so that the risk of missing any weighted target is at most `probability`.
+ * Each target is missed with probability (1 − share)^n; the sum is an upper bound for missing any.
+ */
+export function minSamplesToReachAll(weights: readonly number[], probability = FALSE_FAILURE_PROBABILITY): number {
+  const totalWeight = weights.reduce((sum, w) => sum + w, 0);
+  const missProbability = (n: number) =>
+    weights.reduce((sum, w) => sum + (w === 0 ? 0 : (1 - w / totalWeight) ** n), 0);
+  let n = 1;
+  while (missProbability(n) > probability) n++;
+  return n;
+}
+
+/** Returns P(X > max) for X ~ Binomial(n, probability). */
+export function binomialTail(n: number, probability: number, max: number): number {
+  let term = (1 - probability) ** n;
+  let cumulative = 0;
+  for (let k = 0; k <= Math.min(max, n); k++) {
+    cumulative += term;
+    term *= ((n - k) / (k + 1)) * (probability / (1 - probability));
+  }
+  return Math.max(0, 1 - cumulative);
+}
+
+/** Returns the smallest k for which P(X > k) <= `probability`, where X ~ Binomial(n, share). */
+export function binomialUpperBound(n: number, share: number, probability = FALSE_FAILURE_PROBABILITY): number {
+  let max = 0;
+  while (max < n && binomialTail(n, share, max) > probability) max++;
+  return max;
 }

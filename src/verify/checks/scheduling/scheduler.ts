@@ -10,10 +10,9 @@ import {
 } from '../../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { maxConnectionLingerMs } from '../../../nodes/drivers/timeouts.ts';
+import { maxConnectionLingerMs } from '../../../nodes/drivers/index.ts';
 import type { RequestResult } from '../../analysis/requests.ts';
-import { getRespondingServers } from '../../analysis/requests.ts';
-import { formatTally } from '../../analysis/tally.ts';
+import { formatTally, getRespondingServers } from '../../analysis/requests.ts';
 import type { Traffic } from '../../analysis/traffic.ts';
 import {
   findServerArrivals,
@@ -32,8 +31,13 @@ import {
   definePortHashTest,
   defineSourceHashTest,
 } from './hashing.ts';
-import { binomialUpperBound } from './probability.ts';
-import { countOccurrences, getSchedulableNames, planSchedulerTest, type SchedulerTest } from './scheduler-test.ts';
+import {
+  binomialUpperBound,
+  countOccurrences,
+  getSchedulableNames,
+  planSchedulerTest,
+  type SchedulerTest,
+} from './scheduler-test.ts';
 
 /** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
 const TOLERANCE = 1;

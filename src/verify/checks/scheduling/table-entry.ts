@@ -3,7 +3,7 @@ import { getDirectors, getServicesWithSameMark } from '../../../core/model/looku
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
-import type { ServiceTable } from '../../../nodes/drivers/service-table.ts';
+import type { ServiceTable } from '../../../nodes/drivers/table-entry.ts';
 import { findCandidateEntries, formatTableEntryKey, getTableEntryKey } from '../../../nodes/drivers/table-entry.ts';
 import { createBatchAction } from '../../actions/requests.ts';
 import { createEntryCountersAction } from '../../actions/scheduling.ts';
@@ -11,7 +11,7 @@ import { explainFailedRequests, tallyResponses } from '../../analysis/requests.t
 import { describeServiceEndpoints } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
 import type { Evaluation, Stage } from '../check.ts';
-import { evaluateAffinity } from './client-affinity.ts';
+import { evaluateAffinity } from './persistence.ts';
 
 const CONNECTION_COUNT = 4;
 

@@ -1,0 +1,24 @@
+import { stripShellComments } from '../util/shell.ts';
+
+/** Returns whether shell code adds an address with dpip, which it may call through a variable, rather than with ip. */
+export function addsAddressWithDpip(code: string): boolean {
+  return /(?<!\bip\s+(-\S+\s+)*)\baddr\s+add\b/.test(stripShellComments(code));
+}
+
+/** DPVS names the kernel device (KNI) of a port after the port, unless dpvs.conf sets `kni_name`. */
+const KNI_SUFFIX = '.kni';
+
+/** Returns the default kernel name of a port's KNI device. */
+export function formatKniName(port: string): string {
+  return `${port}${KNI_SUFFIX}`;
+}
+
+/** Returns the port of a KNI device with the default name, or undefined for any other name. */
+export function parseKniName(device: string): string | undefined {
+  return device.endsWith(KNI_SUFFIX) ? device.slice(0, -KNI_SUFFIX.length) : undefined;
+}
+
+/** Returns the name, in the fabric, of the port for a node's interface: `rs1.0` for eth0 of rs1. */
+export function getFabricPortName(node: string, index: number): string {
+  return `${node}.${index}`;
+}

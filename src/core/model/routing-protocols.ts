@@ -1,0 +1,116 @@
+import { isInNetwork } from '../net/cidr.ts';
+
+/** Directors to which routers send the connections for the same VIPs. */
+export interface DomainBase {
+  readonly name: string;
+  /** The family of its VIPs: OSPF version 2 announces IPv4, OSPFv3 IPv6. */
+  readonly family: 4 | 6;
+  /** The segments between directors and routers. */
+  readonly segments: readonly string[];
+  readonly bfd?: Bfd;
+  /** The directors that serve the VIPs, and the routers that have routes to them. */
+  readonly members: readonly string[];
+  readonly routers: readonly string[];
+  readonly services: readonly string[];
+  /** The standby directors, ranked from 1; the others have rank 0. Routers use the members of the lowest rank (ECMP). */
+  readonly standbyRanks?: Readonly<Record<string, number>>;
+}
+
+/** Directors that announce the same VIPs by OSPF. */
+export interface OspfDomain extends DomainBase {
+  /** The segments with more than two OSPF speakers, which elect a designated router (RFC 2328 §7.3). */
+  readonly multiAccessSegments: readonly string[];
+  readonly area: string;
+  /** The OSPF HelloInterval and RouterDeadInterval. */
+  readonly helloIntervalMs: number;
+  readonly deadIntervalMs: number;
+  /** The RxmtInterval of a user's frr.conf. */
+  readonly retransmitIntervalMs?: number;
+  /** Minimum time between updates of the same LSA (RFC 2328, MinLSInterval). */
+  readonly throttleMs: number;
+}
+
+/** BFD settings (RFC 5880): the transmit interval, and how many consecutive missed packets bring the session down. */
+export interface Bfd {
+  readonly intervalMs: number;
+  readonly multiplier: number;
+}
+
+/** Directors that announce the same VIPs by BGP (RFC 4271). */
+export interface BgpDomain extends DomainBase {
+  /** AS numbers of the directors (`as`) and the routers (`peer`). */
+  readonly as: number;
+  readonly peer: number;
+  /** The BGP keepalive interval and hold time. */
+  readonly keepaliveMs: number;
+  readonly holdTimeMs: number;
+  /** The longest ConnectRetryTime and MinRouteAdvertisementIntervalTimer in the users' frr.conf files. */
+  readonly connectRetryMs?: number;
+  readonly advertisementIntervalMs?: number;
+  /** How long a bgpd with a user's route maps waits after it has started, before it opens sessions. */
+  readonly startDelayMs?: number;
+  /** With graceful restart, how long routers keep a director's routes after its session has ended (RFC 4724 §4.2). */
+  readonly restartTimeMs?: number;
+  /** The user's program that speaks BGP on the directors, in place of FRR. */
+  readonly program?: string;
+}
+
+/** Directors that are the gateways of static routes to a VIP. Only BFD can remove one. */
+export interface StaticDomain extends DomainBase {
+  readonly isStatic: true;
+}
+
+export type RoutingDomain = OspfDomain | BgpDomain | StaticDomain;
+
+export function isBgp(domain: RoutingDomain): domain is BgpDomain {
+  return 'as' in domain;
+}
+
+export function isStatic(domain: RoutingDomain): domain is StaticDomain {
+  return 'isStatic' in domain;
+}
+
+export function isOspf(domain: RoutingDomain): domain is OspfDomain {
+  return 'area' in domain;
+}
+
+/** Returns the directors that the routers must use, if one is `without` its routes. */
+export function listNextHops({ members, standbyRanks = {} }: RoutingDomain, without?: string): readonly string[] {
+  const candidates = members.filter((name) => name !== without);
+  const getRank = (name: string) => standbyRanks[name] ?? 0;
+  return candidates.filter((name) => candidates.every((other) => getRank(name) <= getRank(other)));
+}
+
+/** Returns the directors that announce the VIPs, but must get no traffic. */
+export function listStandbys(domain: RoutingDomain): readonly string[] {
+  return domain.members.filter((name) => !listNextHops(domain).includes(name));
+}
+
+/** The daemons of FRR that speak routing protocols. */
+export const ROUTING_DAEMONS = ['ospfd', 'ospf6d', 'bgpd'] as const;
+export type RoutingDaemon = (typeof ROUTING_DAEMONS)[number];
+
+/** An FRR configuration line that announces VIPs, with its enclosing blocks, outermost first. */
+export interface VipAnnouncement {
+  readonly parentBlocks: readonly string[];
+  readonly line: string;
+  /** Commands that make the director the least preferred next hop for these VIPs. */
+  readonly drainCommands: readonly string[];
+  /** Commands that restore its normal preference. */
+  readonly restoreCommands: readonly string[];
+}
+
+/** A statement of a user's frr.conf that originates routes. */
+export interface FrrAnnouncement extends VipAnnouncement {
+  readonly daemon: RoutingDaemon;
+  /** The network that it names. It is `0.0.0.0/0` or `::/0` for `redistribute`, and for OSPF on `lo`. */
+  readonly prefix: string;
+  readonly metric: number;
+  readonly routeMap?: string | undefined;
+}
+
+/** Returns whether a statement can announce a host route to a VIP. In BGP, `network` announces only that very prefix. */
+export function announcesVip({ daemon, prefix, line }: FrrAnnouncement, vip: string): boolean {
+  const isExact = daemon === 'bgpd' && line.startsWith('network ');
+  return isInNetwork(vip, prefix) && (!isExact || prefix.endsWith(vip.includes(':') ? '/128' : '/32'));
+}

@@ -1,0 +1,35 @@
+import stringWidth from 'fast-string-width';
+import { escapeToSingleLine } from './escape.ts';
+
+/** Formats items as "a", "a and b" or "a, b and c". */
+export function formatList(items: readonly string[]): string {
+  return items.length > 1 ? `${items.slice(0, -1).join(', ')} and ${items.at(-1)}` : items.join();
+}
+
+/** Formats a count with its noun: `1 node`, `5 nodes`, `1,200 nodes`. */
+export function pluralize(count: number, noun: string): string {
+  // Skip toLocaleString for small numbers, because locale data is slow to load.
+  return `${count < 1000 ? count : count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`.replace(
+    /([^aeiou])ys$/,
+    '$1ies',
+  );
+}
+
+/** Pads text with spaces, or `fill`, to a width in terminal columns. */
+export function padToWidth(text: string, width: number, fill = ' '): string {
+  return text + fill.repeat(Math.max(0, width - stringWidth(text)));
+}
+
+/** Formats rows as aligned columns. Each cell is escaped to a single line. */
+export function formatColumns(rows: readonly (readonly string[])[]): string {
+  const escapedRows = rows.map((row) => row.map(escapeToSingleLine));
+  const widths = (escapedRows[0] ?? []).map((_, i) => Math.max(...escapedRows.map((r) => stringWidth(r[i] ?? ''))));
+  return escapedRows
+    .map((row) =>
+      row
+        .map((cell, i) => (i === row.length - 1 ? cell : padToWidth(cell, widths[i] ?? 0)))
+        .join('  ')
+        .trimEnd(),
+    )
+    .join('\n');
+}

@@ -1,0 +1,14 @@
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+/** The src/ folder when running from source, at any depth; otherwise the bundled file in dist/. */
+const CODE_URL = import.meta.url.replace(/^(.*\/src\/).*\.ts$/, '$1');
+
+/** The root folder of the package, which contains labs/, images/, src/ and dist/. */
+export const PACKAGE_ROOT = fileURLToPath(new URL('..', CODE_URL));
+
+/** Returns the folder for data that outlives a command, under $XDG_STATE_HOME or ~/.local/state. */
+export function getStateFolder(): string {
+  return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'lvslab');
+}

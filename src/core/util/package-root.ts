@@ -1,7 +1,0 @@
-import { fileURLToPath } from 'node:url';
-
-/** The src/ folder when running from source, at any depth; otherwise the bundled file in dist/. */
-const CODE_URL = import.meta.url.replace(/^(.*\/src\/).*\.ts$/, '$1');
-
-/** The root folder of the package, which contains labs/, images/, src/ and dist/. */
-export const PACKAGE_ROOT = fileURLToPath(new URL('..', CODE_URL));

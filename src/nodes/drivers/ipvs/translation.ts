@@ -1,0 +1,194 @@
+import type { Lab } from '../../../core/model/lab.ts';
+import {
+  getAddressFamily,
+  getDirectors,
+  getLinks,
+  getNodeMacs,
+  getServiceLips,
+  splitServiceByMode,
+} from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
+import type { SnatRule } from '../../../core/model/snat.ts';
+import { modes } from '../../../core/modes/index.ts';
+import { toAddressRanges } from '../../../core/net/cidr.ts';
+import {
+  buildHostAddressCommand,
+  EMPTY_NODE_CONFIG,
+  FORWARDING_SYSCTLS,
+  type KernelModule,
+  type NodeConfig,
+} from '../../base/node-config.ts';
+import { TC_NAT_MODULE } from './module.ts';
+
+/**
+ * Emulates Full-NAT, which mainline IPVS does not have. IPVS NAT translates the destination, and tc-ct(8) translates
+ * the source on egress to a real server and restores it on ingress. Traffic from the director itself, such as health
+ * checks, is not translated.
+ */
+export function configureFullNat(service: VirtualService, node: LabNode): NodeConfig {
+  const lips = getServiceLips(node, service);
+  return {
+    ...EMPTY_NODE_CONFIG,
+    modules: [TC_NAT_MODULE],
+    ip: lips.map((l) => buildHostAddressCommand(l.address, l.interface)),
+    sysctls: { ...FORWARDING_SYSCTLS, 'net.ipv4.vs.conntrack': '0' },
+    tc: [...new Set(lips.map((l) => l.interface))].flatMap((device) => buildNatFilters(service, node, device)),
+  };
+}
+
+/**
+ * Returns a message for each NAT service that shares a real server port with this one. The Full-NAT filters cannot
+ * distinguish their packets.
+ */
+export function findFullNatConflicts(service: VirtualService, services: readonly VirtualService[]): readonly string[] {
+  const natServices = services.flatMap(splitServiceByMode).filter(({ mode, protocol }) => {
+    const { target, source } = modes[mode].forwardingPath;
+    return target === 'real' && source === 'client' && protocol === service.protocol;
+  });
+  return natServices.flatMap((other) =>
+    service.realServers
+      .filter((r) => other.realServers.some((o) => o.address === r.address && o.port === r.port))
+      .map(
+        (r) =>
+          `${other.mode} service "${other.name}" also forwards to ${r.node} port ${r.port}, so the director cannot determine which packets need source translation; use a different port for one of them`,
+      ),
+  );
+}
+
+/**
+ * Returns a message for each service that reaches the same real server port from different LIPs. The filters select a
+ * LIP by real server address and port, not by VIP.
+ */
+export function findLipConflicts(service: VirtualService, services: readonly VirtualService[]): readonly string[] {
+  const formatLips = ({ lips }: VirtualService) => lips && [...lips].sort().join(', ');
+  if (service.lips === undefined) return [];
+  const others = services.filter(
+    (s) =>
+      modes[s.mode].forwardingPath.source === 'lip' &&
+      s.protocol === service.protocol &&
+      formatLips(s) !== formatLips(service),
+  );
+  return others.flatMap((other) =>
+    service.realServers
+      .filter((r) => other.realServers.some((o) => o.address === r.address && o.port === r.port))
+      .map(
+        (r) =>
+          `service "${other.name}" also forwards to ${r.node} port ${r.port}, from ${formatLips(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
+      ),
+  );
+}
+
+/** Returns the filters of one interface for the real servers behind it. */
+function buildNatFilters(service: VirtualService, node: LabNode, device: string): string[] {
+  const family = getAddressFamily(service.vip);
+  // All filters at one priority must have the same protocol.
+  const [protocol, highPriority, lowPriority] = family === 4 ? ['ip', 1, 2] : ['ipv6', 11, 12];
+  const deviceLips = getServiceLips(node, service).filter((l) => l.interface === device);
+  const lips = deviceLips.map((l) => l.address);
+  const link = getLinks(node).find((l) => l.name === device);
+  const hosts = (link?.addresses ?? []).map((a) => a.address).filter((a) => getAddressFamily(a) === family);
+  const ports = [...new Set(service.realServers.map((r) => r.port))];
+  const lines = [`qdisc replace dev ${device} clsact`];
+  for (const address of [...hosts, service.vip, ...lips]) {
+    lines.push(
+      `filter add dev ${device} egress prio ${highPriority} protocol ${protocol} flower src_ip ${address} action ok`,
+    );
+  }
+  for (const realServer of service.realServers) {
+    for (const { match, span } of partitionBySourcePort(toAddressRanges(lips))) {
+      const addr = span.first === span.last ? span.first : `${span.first}-${span.last}`;
+      lines.push(
+        `filter add dev ${device} egress prio ${lowPriority} protocol ${protocol} flower dst_ip ${realServer.address} ip_proto ${service.protocol} dst_port ${realServer.port}${match} ct_state -trk action ct commit nat src addr ${addr} pipe action ok`,
+      );
+    }
+  }
+  for (const lip of lips) {
+    for (const port of ports) {
+      lines.push(
+        `filter add dev ${device} ingress prio ${highPriority} protocol ${protocol} flower dst_ip ${lip} ip_proto ${service.protocol} src_port ${port} ct_state -trk action ct nat pipe action ok`,
+      );
+    }
+  }
+  return lines;
+}
+
+/**
+ * Conntrack accepts one address range per rule, so multiple LIP ranges are selected by client source port. The lowest
+ * bit is ignored because Linux assigns even ports first.
+ */
+function partitionBySourcePort<T>(spans: readonly T[]): { match: string; span: T }[] {
+  const bits = Math.ceil(Math.log2(spans.length));
+  const classes = 2 ** bits;
+  return Array.from({ length: classes }, (_, i) => ({
+    match: classes === 1 ? '' : ` src_port ${i * 2}/${(classes - 1) * 2}`,
+    span: spans[i % spans.length] as T,
+  }));
+}
+
+/**
+ * Lets hosts behind a director reach the outside using its address. IPVS is not involved: tc-ct(8) translates the
+ * source on egress and restores it on ingress.
+ */
+export function configureTcSnat(rule: SnatRule): NodeConfig {
+  const [protocol, prio, icmp] = getAddressFamily(rule.to) === 4 ? ['ip', 3, 'icmp'] : ['ipv6', 13, 'icmpv6'];
+  const matchRemote = (key: string) => (rule.destination === undefined ? '' : ` ${key} ${rule.destination}`);
+  const matchIngress = rule.in === undefined ? '' : `indev ${rule.in} `;
+  const filter = (direction: string, match: string, action: string) =>
+    rule.protocols.map(
+      (p) =>
+        `filter add dev ${rule.out} ${direction} prio ${prio} protocol ${protocol} flower ${match} ip_proto ${p === 'icmp' ? icmp : p} ct_state -trk action ct ${action} pipe action ok`,
+    );
+  return {
+    ...EMPTY_NODE_CONFIG,
+    modules: [TC_NAT_MODULE],
+    sysctls: FORWARDING_SYSCTLS,
+    tc: [
+      `qdisc replace dev ${rule.out} clsact`,
+      ...filter(
+        'egress',
+        `${matchIngress}src_ip ${rule.from}${matchRemote('dst_ip')}`,
+        `commit nat src addr ${rule.to}`,
+      ),
+      ...filter('ingress', `dst_ip ${rule.to}${matchRemote('src_ip')}`, 'nat'),
+    ],
+  };
+}
+
+/** The traffic control modules needed to set a mark. */
+const MARK_MODULE: KernelModule = { name: 'act_skbedit', companions: ['cls_flower', 'sch_ingress'] };
+
+/**
+ * Marks a service's packets on ingress with tc-skbedit(8), which avoids depending on netfilter. If the director is also
+ * a real server, packets from other directors stay unmarked so that they are not balanced twice. A custom setup script
+ * must do its own marking.
+ */
+export function configureFwmark(
+  lab: Lab,
+  { vip, port, protocol, realServers }: VirtualService,
+  mark: number,
+  node: LabNode,
+): NodeConfig {
+  if (node.setup) return EMPTY_NODE_CONFIG;
+  // All filters at one priority must have the same protocol. Full-NAT and SNAT use other priorities.
+  const [family, bypassPriority, markPriority] = getAddressFamily(vip) === 4 ? ['ip', 3, 4] : ['ipv6', 13, 14];
+  const otherDirectors = realServers.some((r) => r.node === node.name)
+    ? getDirectors(lab).filter((d) => d !== node)
+    : [];
+  const enslaved = new Set(node.devices.flatMap((d) => (d.kind === 'bond' || d.kind === 'bridge' ? d.over : [])));
+  const links = getLinks(node).filter((l) => !enslaved.has(l.name));
+  return {
+    ...EMPTY_NODE_CONFIG,
+    modules: [MARK_MODULE],
+    tc: links.flatMap(({ name }) => [
+      `qdisc replace dev ${name} clsact`,
+      ...otherDirectors
+        .flatMap((d) => getNodeMacs(d))
+        .map(
+          (mac) =>
+            `filter add dev ${name} ingress prio ${bypassPriority} protocol ${family} flower src_mac ${mac} dst_ip ${vip} action ok`,
+        ),
+      `filter add dev ${name} ingress prio ${markPriority} protocol ${family} flower dst_ip ${vip} ip_proto ${protocol} dst_port ${port} action skbedit mark ${mark} pipe action ok`,
+    ]),
+  };
+}

@@ -1,0 +1,476 @@
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import { DNS_TYPE_CODES } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  describeMacOwner,
+  findSubnetLink,
+  findVrrpInstanceByAddress,
+  getDirectors,
+  getEgressLinkOrFirst,
+  getHealthCheckPort,
+  getNode,
+  getNodeMacs,
+  getRealServerName,
+  requireDefined,
+} from '../../core/model/lookup.ts';
+import type {
+  HealthCheck,
+  HealthCheckPage,
+  HealthProbe,
+  RealServer,
+  VirtualService,
+} from '../../core/model/service.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import type { Packet, TcpPacket } from '../../core/net/packet.ts';
+import { formatList, pluralize } from '../../core/text/format.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { findServerProgram } from '../../nodes/faults/server-effects.ts';
+import type { Action } from '../actions/action.ts';
+import { createInjectAction } from '../actions/faults.ts';
+import { createRestartWaitAction } from '../actions/prepare-fault.ts';
+import { type DirectorCheckers, maxFirstResultMs, waitForHealthResults } from '../actions/readiness.ts';
+import { readChange } from '../actions/settle.ts';
+import { getHealthCheckingDirectors } from '../analysis/directors.ts';
+import { formatTally } from '../analysis/requests.ts';
+import { findServerWeight, findTableAt, getWeightHistory } from '../analysis/tables.ts';
+import {
+  describeFrames,
+  getDestinationEndpoint,
+  getDirectorAddresses,
+  getVirtualSourceAddresses,
+  isEchoReply,
+  isEchoRequest,
+} from '../analysis/traffic.ts';
+import {
+  addBudgets,
+  createBudget,
+  getServerRecoveryBudget,
+  maxHealthSettleMs,
+  maxRecoveryAfterPartitionMs,
+  SCHEDULING_MARGIN_MS,
+} from '../prediction/budget.ts';
+import { NEIGHBOUR_RETRY } from '../prediction/damage.ts';
+import { listFaultNodes, type Phase } from '../prediction/phases.ts';
+import type { ServerRemoval } from '../prediction/transitions.ts';
+import type { ActionResult, Recording } from '../recording/recording.ts';
+import { type Check, type Evaluation, type Prerequisite, passIf, type Stage } from './check.ts';
+import { evaluateDuration } from './verdict.ts';
+
+/** How to recognize a type of health check in a capture. */
+interface HealthCheckSignature {
+  /** Describes the action and its targets, such as `connect to 10.0.0.2:80`. */
+  readonly describe: (realServers: readonly RealServer[]) => string;
+  /** One matcher for each request that the health check makes. */
+  readonly matchers: readonly ((p: Packet, realServer: RealServer) => boolean)[];
+  /** The health check passes without a response. */
+  readonly responseOptional?: true;
+  /** Describes the request in a packet. Omitted if the content is irrelevant. */
+  readonly describePacket?: (p: Packet) => string;
+}
+
+/** Returns whether a packet is one of the health check's requests to a real server. */
+function matchesHealthCheck({ matchers }: HealthCheckSignature, p: Packet, realServer: RealServer): boolean {
+  return matchers.some((matches) => matches(p, realServer));
+}
+
+/** Returns undefined for scripts and custom checks, whose traffic is unknown. */
+export function getHealthCheckSignature(health: HealthCheck): HealthCheckSignature | undefined {
+  const { probe } = health;
+  const port = (realServer: RealServer) => getHealthCheckPort(health, realServer);
+  const describeAction = (action: string) => (realServers: readonly RealServer[]) =>
+    `${action} ${formatList(realServers.map((r) => formatEndpoint(r.address, port(r))))}`;
+  const isSyn = (p: Packet, realServer: RealServer) =>
+    p.kind === 'tcp' && p.syn && !p.ack && p.dstPort === port(realServer);
+  const isDatagram = (p: Packet, realServer: RealServer) => p.kind === 'udp' && p.dstPort === port(realServer);
+  switch (probe.kind) {
+    case 'misc':
+    case 'custom':
+      return undefined;
+    case 'tcp':
+    case 'ssl':
+      return { describe: describeAction('connect to'), matchers: [isSyn] };
+    case 'http':
+      return {
+        describe: describeAction(`request ${probe.pages.map(describePage).join(' and ')} from`),
+        matchers: probe.pages.map(
+          (page) => (p, realServer) => p.kind === 'tcp' && p.dstPort === port(realServer) && requestsPage(page, p),
+        ),
+        describePacket: (p) => (p.kind === 'tcp' ? describeHttpRequest(p) : ''),
+      };
+    case 'dns':
+      return {
+        describe: describeAction(`query ${probe.name} ${probe.type} at`),
+        matchers: [(p, realServer) => isDatagram(p, realServer) && parseDnsQuestion(p) === formatDnsQuestion(probe)],
+        describePacket: (p) => parseDnsQuestion(p) ?? 'no query',
+      };
+    case 'udp':
+      return {
+        describe: describeAction('send a datagram to'),
+        matchers: [isDatagram],
+        responseOptional: true,
+      };
+    case 'ping':
+      return {
+        describe: (realServers) => `ping ${formatList(realServers.map((r) => r.address))}`,
+        matchers: [isEchoRequest],
+      };
+  }
+}
+
+function describePage({ path, host }: HealthCheckPage): string {
+  return host === undefined ? path : `${path} (Host: ${host})`;
+}
+
+/** Returns the path and Host header if the payload starts with an HTTP request. */
+function parseHttpRequest({ payload }: TcpPacket): { path: string; host: string } | undefined {
+  const text = payload.toString('latin1');
+  const [, path] = /^[A-Z]+ (\S+) HTTP\/1\.[01]\r\n/.exec(text) ?? [];
+  const [, host = ''] = /\r\nHost: *([^\r\n]*)/i.exec(text) ?? [];
+  return path === undefined ? undefined : { path, host };
+}
+
+function describeHttpRequest(p: TcpPacket): string {
+  const request = parseHttpRequest(p);
+  return request ? `${request.path} (${request.host ? `Host: ${request.host}` : 'no Host header'})` : '';
+}
+
+/** Returns whether a packet requests the page. The Host header may include a port (RFC 9110 §7.2). */
+function requestsPage(page: HealthCheckPage, p: TcpPacket): boolean {
+  const { path, host = '' } = parseHttpRequest(p) ?? {};
+  const hostMatches = page.host === undefined || normalizeHost(host) === normalizeHost(page.host);
+  return path === page.path && hostMatches;
+}
+
+function normalizeHost(host: string): string {
+  return host.replace(/:\d+$/, '').toLowerCase();
+}
+
+function formatDnsQuestion({ name, type }: HealthProbe & { kind: 'dns' }): string {
+  return `${name.toLowerCase().replace(/(?<=.)\.$/, '')} ${type}`;
+}
+
+/** See RFC 1035 §4.1.1. */
+const DNS_HEADER_BYTES = 12;
+
+/** Returns the name and type of a DNS query (RFC 1035 §4.1.2), or undefined for any other packet. */
+export function parseDnsQuestion(p: Packet): string | undefined {
+  if (p.kind !== 'udp' || p.payload.length < DNS_HEADER_BYTES || ((p.payload[2] ?? 0) & 0x80) !== 0) return undefined;
+  const labels: string[] = [];
+  let offset = DNS_HEADER_BYTES;
+  for (let size = p.payload[offset]; size !== undefined && size > 0 && size < 64; size = p.payload[offset]) {
+    labels.push(p.payload.toString('latin1', offset + 1, offset + 1 + size));
+    offset += 1 + size;
+  }
+  if (p.payload[offset] !== 0 || offset + 3 > p.payload.length) return undefined;
+  const code = p.payload.readUInt16BE(offset + 1);
+  const type = Object.entries(DNS_TYPE_CODES).find(([, c]) => c === code)?.[0] ?? `type ${code}`;
+  return `${labels.join('.').toLowerCase() || '.'} ${type}`;
+}
+
+/**
+ * Checks that each director sends the configured health check to each real server from its own address, and gets a
+ * response. The table alone would not show this, since a silent server is removed only after all retries. If backups
+ * suspend their checks, only the master may send them. Check scripts are not evaluated.
+ */
+export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): readonly Check[] {
+  const { health } = service;
+  const signature = health && getHealthCheckSignature(health);
+  if (!health || !signature) return [];
+  // A director's health check of itself never appears in the capture.
+  const pairs = getDirectors(lab).flatMap((director) =>
+    service.realServers
+      .filter((realServer) => realServer.node !== director.name)
+      .map((realServer) => ({ director, realServer })),
+  );
+  if (pairs.length === 0) return [];
+  const vrrp = service.suspends && findVrrpInstanceByAddress(lab, service.vip);
+  const names = getDirectors(lab).map((d) => d.name);
+  const checkerNames = vrrp ? `the master of ${vrrp.name} (and no other director)` : formatList(names);
+  const evaluate = (recording: Recording) => {
+    const packets = recording.packets();
+    const checkers = getHealthCheckingDirectors(recording, service);
+    const lastIntervalStartUs = recording.nowUs - health.intervalMs * 1000;
+    const results = pairs.map(({ director, realServer }) => {
+      const link = getEgressLinkOrFirst(director, realServer.address);
+      const addresses = [
+        ...link.addresses.map((a) => a.address),
+        ...getVirtualSourceAddresses(lab).filter((address) => findSubnetLink(director, address)?.name === link.name),
+      ];
+      // Tunnelled packets leave through the underlying interface.
+      const macs = getNodeMacs(director);
+      const sent = packets.filter(
+        (p) => 'dst' in p && p.dst === realServer.address && addresses.includes(p.src) && macs.includes(p.srcMac),
+      );
+      const byMatcher = signature.matchers.map((matches) => sent.filter((p) => matches(p, realServer)));
+      const requests = byMatcher.flat();
+      const hasResponse = (p: Packet) => signature.responseOptional || packets.some((reply) => isResponseTo(reply, p));
+      const failIf = (condition: boolean, problem: string) => ({ requests, problems: condition ? [problem] : [] });
+      if (!checkers.includes(director))
+        return failIf(
+          requests.some((p) => p.timeUs > lastIntervalStartUs),
+          `${director.name} checks ${realServer.node} although it does not have the VIP`,
+        );
+      if (byMatcher.some((matching) => matching.length === 0))
+        return failIf(true, `${director.name} did not send the expected check to ${realServer.node}`);
+      return failIf(
+        !byMatcher.every((matching) => matching.some(hasResponse)),
+        `${realServer.node} did not respond to ${director.name}`,
+      );
+    });
+    const problems = checkers.length > 0 ? results.flatMap((r) => r.problems) : ['no director is master'];
+    let observed = describeDirectorRequests(lab, service, packets, signature, getOtherCheckTargets(lab, service));
+    // If nothing was found, the checks may be going to another service's port. Pings have no port.
+    if (observed.length === 0 && health.probe.kind !== 'ping')
+      observed = describeDirectorRequests(lab, service, packets, signature, new Set());
+    return {
+      // It takes a whole interval to show that the backups are silent.
+      verdict: passIf(problems.length === 0 && (!vrrp || recording.captureStartUs <= lastIntervalStartUs)),
+      actual: [formatTally(observed, 'no health checks were captured'), ...problems].join('; '),
+      evidence: describeFrames(results.flatMap((r) => r.requests)),
+    };
+  };
+  const expected = `health checks on ${checkerNames} ${signature.describe(service.realServers)} using the director's own address rather than a LIP${signature.responseOptional ? '' : ', and get responses'}`;
+  return [
+    {
+      id: 'health.check',
+      subject: service.name,
+      expected,
+      waitMs: maxHealthSettleMs(health) + SCHEDULING_MARGIN_MS,
+      evaluate,
+    },
+  ];
+}
+
+/** Returns whether `reply` is a response to `request`. A TCP reset or an ICMP error does not count. */
+function isResponseTo(reply: Packet, request: Packet): boolean {
+  if (!('dst' in reply) || !('dst' in request) || reply.timeUs < request.timeUs) return false;
+  if (reply.src !== request.dst || reply.dst !== request.src || reply.kind !== request.kind) return false;
+  if (!('srcPort' in reply) || !('srcPort' in request)) return isEchoReply(reply);
+  return reply.srcPort === request.dstPort && reply.dstPort === request.srcPort && !(reply.kind === 'tcp' && reply.rst);
+}
+
+/** Returns the endpoints that the health checks of other services target. */
+function getOtherCheckTargets({ services }: Lab, service: VirtualService): ReadonlySet<string> {
+  return new Set(
+    services
+      .filter((s) => s !== service)
+      .flatMap((s) =>
+        s.realServers.map((r) => formatEndpoint(r.address, s.health ? getHealthCheckPort(s.health, r) : r.port)),
+      ),
+  );
+}
+
+/**
+ * Describes the requests that directors sent to real servers from their own addresses or a VIP. Includes unexpected
+ * requests, except those to `ignoredTargets`.
+ */
+function describeDirectorRequests(
+  lab: Lab,
+  service: VirtualService,
+  packets: readonly Packet[],
+  signature: HealthCheckSignature,
+  ignoredTargets: ReadonlySet<string>,
+): readonly string[] {
+  const { health, realServers } = service;
+  const directorAddresses = new Set([...getDirectorAddresses(lab), ...lab.services.map((s) => s.vip)]);
+  const macs = new Set(getDirectors(lab).flatMap((d) => getNodeMacs(d, lab)));
+  return packets.flatMap((p) => {
+    if (!('dst' in p) || !directorAddresses.has(p.src) || !macs.has(p.srcMac)) return [];
+    const realServer = realServers.find((r) => r.address === p.dst);
+    if (!realServer) return [];
+    const from = `${describeMacOwner(lab, p.srcMac)} (${p.src}) to`;
+    if (p.kind === 'icmp') return matchesHealthCheck(signature, p, realServer) ? [`${from} ${p.dst}`] : [];
+    if (p.kind !== 'tcp' && p.kind !== 'udp') return [];
+    const target = getDestinationEndpoint(p);
+    if (health && p.dstPort !== getHealthCheckPort(health, realServer))
+      return ignoredTargets.has(target) || (p.kind === 'tcp' && (!p.syn || p.ack)) ? [] : [`${from} ${target}`];
+    const detail = signature.describePacket?.(p);
+    if (detail === '' || (detail === undefined && !matchesHealthCheck(signature, p, realServer))) return [];
+    return [`${from} ${target}${detail === undefined ? '' : `, ${detail}`}`];
+  });
+}
+
+const STATE_DESCRIPTIONS = {
+  down: 'fails',
+  retrying: 'is being retried',
+  pending: 'has no result',
+  suspended: 'is suspended',
+  passing: 'passes',
+};
+
+export function getHealthPrerequisites(lab: Lab, service: VirtualService): readonly Prerequisite[] {
+  return canHaveHealthChecks(lab, service) ? [{ id: 'health.result', subject: service.name }] : [];
+}
+
+function canHaveHealthChecks(lab: Lab, service: VirtualService): boolean {
+  return getDirectors(lab).some((d) => service.health || d.keepalived);
+}
+
+/** Checks that the health checks pass. Until each has run, a working service may be about to lose its real servers. */
+export function planHealthResults(lab: Lab, service: VirtualService): readonly Stage[] {
+  if (!canHaveHealthChecks(lab, service)) return [];
+  const action: Action<readonly DirectorCheckers[]> = {
+    name: `health checkers ${service.name}`,
+    run: (testbed) => waitForHealthResults(testbed, [service], { bail: true }),
+  };
+  const check = {
+    id: 'health.result',
+    subject: service.name,
+    expected: 'every health check has run, and its latest result is a success',
+    evaluate: (recording: Recording) => evaluateResults(recording, service, recording.result(action)),
+  };
+  return [{ waitingFor: 'the first result of each health check', actions: [action], checks: [check] }];
+}
+
+function evaluateResults(
+  recording: Recording,
+  service: VirtualService,
+  { value: states, startUs, endUs }: ActionResult<readonly DirectorCheckers[]>,
+): Evaluation {
+  if (states.length === 0) return { verdict: 'failed', actual: 'no director is master, so none runs health checks' };
+  const all = states.flatMap(({ director, checkers = [] }) => checkers.map((c) => ({ ...c, director })));
+  const inState = (...wanted: readonly string[]) => all.filter((c) => wanted.includes(c.state));
+  const passing = inState('passing');
+  // Report only the worst kind: the wait ends at the first failure, and backups may suspend their checks.
+  const failing = [inState('down'), inState('retrying', 'pending'), passing.length > 0 ? [] : all].find(
+    (list) => list.length > 0,
+  );
+  const directors = states.map((s) => s.director);
+  if (failing) {
+    const findNode = (address: string) => service.realServers.find((r) => r.address === address)?.node ?? address;
+    const nodes = failing.flatMap((c) => [c.director, findNode(c.realServer)]);
+    const delayMs = Math.max(...failing.map((c) => c.timeoutMs + c.intervalMs));
+    return {
+      verdict: 'failed',
+      actual: failing
+        .map(
+          (c) =>
+            `${c.director}: ${c.method} of ${findNode(c.realServer)}${c.destination && ` (${c.destination})`} ${STATE_DESCRIPTIONS[c.state]}`,
+        )
+        .join('; '),
+      timing: { startUs, endUs, nodes, delayMs },
+    };
+  }
+  const problems = states.flatMap((s) =>
+    findUncheckedServers(recording, service, s).map((text) => `${s.director}: ${text}`),
+  );
+  if (problems.length > 0) return { verdict: 'failed', actual: problems.join('; ') };
+  if (states.some((s) => s.uptimeMs !== undefined && !s.checkers))
+    return { verdict: 'passed', actual: 'every real server is in service after the first round of health checks' };
+  const value = pluralize(passing.length, 'health check');
+  if (passing.length === 0)
+    return { verdict: 'measured', value, actual: 'keepalived runs no health checks for this service' };
+  return { verdict: 'passed', value, actual: `${value} passed on ${directors.join(', ')}` };
+}
+
+/** Describes the real servers for which a director reports no checker, unless that is expected. */
+function findUncheckedServers(
+  recording: Recording,
+  service: VirtualService,
+  { director, uptimeMs, checkers }: DirectorCheckers,
+): readonly string[] {
+  const { health } = service;
+  if (uptimeMs === undefined)
+    return health && !getNode(recording.lab, director).manual ? ['keepalived is not running its health checks'] : [];
+  const servers = service.realServers.map((r) => ({
+    ...r,
+    listed: findServerWeight(recording.table(director), service, r),
+  }));
+  if (!checkers) {
+    if (!health || uptimeMs < maxFirstResultMs(health))
+      throw new ObservationError(`keepalived on ${director} did not report the state of its health checks`);
+    return servers
+      .filter((r) => r.listed === 'none' || (r.listed === 0 && r.weight > 0))
+      .map((r) => `${r.node} is out of service`);
+  }
+  if (!health || health.probe.kind === 'custom') return [];
+  // A director may check itself at a loopback address. Servers that are not in the table are left to table.servers.
+  return servers
+    .filter((r) => r.listed !== 'none' && r.node !== director && !checkers.some((c) => c.realServer === r.address))
+    .map((r) => `${r.node} has no health check`);
+}
+
+/**
+ * Checks that a disabled real server leaves the tables neither late nor before its retries, or comes back in time.
+ * @param isAsDeclared Whether nothing can have taken the server out before.
+ */
+export function buildHealthTimingCheck(
+  phase: Phase,
+  { service, server, budget: removal }: ServerRemoval,
+  isAsDeclared: boolean,
+): Check {
+  const { fault, heals, active } = phase;
+  const health = requireDefined(service.health, `health check of ${service.name}`);
+  const isRefusing = faultDefinitions[fault.kind].getServerEffect(fault) === 'refusing';
+  const recovery = isRefusing
+    ? getServerRecoveryBudget(health)
+    : addBudgets(NEIGHBOUR_RETRY, createBudget('health check', maxRecoveryAfterPartitionMs(health)));
+  const limits = heals ? { minMs: 0, maxMs: recovery.ms } : { minMs: minRemovalMs(health), maxMs: removal.ms };
+  const affected = [phase, ...active].flatMap((p) => listFaultNodes(p.fault));
+  const evaluate = (recording: Recording): Evaluation => {
+    const results = getHealthCheckingDirectors(recording, service)
+      .filter(
+        ({ name }) =>
+          !affected.includes(name) ||
+          (name === fault.node && fault.program === findServerProgram(recording.lab, service, name)),
+      )
+      .map(({ name }) => evaluateChange(recording, phase, { service, server, director: name }, limits, isAsDeclared));
+    const [slowest] = results.toSorted((a, b) => (b.metrics?.['durationMs'] ?? 0) - (a.metrics?.['durationMs'] ?? 0));
+    const worst = results.find((r) => r.verdict === 'failed') ?? results.find((r) => r.verdict !== 'passed') ?? slowest;
+    return worst
+      ? { ...worst, actual: results.map((r) => r.actual).join(', ') }
+      : { verdict: 'measured', actual: 'no other director checks it' };
+  };
+  const removed = health.inhibit ? 'has weight 0 (inhibit)' : 'is removed from the table';
+  const outcome = heals ? 'has its weight again' : removed;
+  const { description } = heals ? recovery : removal;
+  return {
+    id: heals ? 'health.restored' : 'health.removed',
+    subject: service.name,
+    expected: `${getRealServerName(server)} ${outcome} within ${formatMs(limits.maxMs)} (${description})${limits.minMs > 0 ? `, and not before ${formatMs(limits.minMs)}` : ''}`,
+    ...(heals && { requires: [{ id: 'health.removed', subject: service.name }] }),
+    waitMs: limits.maxMs + SCHEDULING_MARGIN_MS,
+    evaluate,
+  };
+}
+
+/** Returns how long the retries of a health check keep a stopped server in the table. */
+function minRemovalMs({ probe, retry, retryDelayMs, timeoutMs }: HealthCheck): number {
+  // The timers of custom checks are those of the slowest, so they give no lower bound.
+  if (probe.kind === 'custom') return 0;
+  // MISC_CHECK counts delay_before_retry from the start of the script, which may have been running before the stop.
+  return Math.max(0, retry * retryDelayMs - (probe.kind === 'misc' ? timeoutMs : 0));
+}
+
+function evaluateChange(
+  recording: Recording,
+  phase: Phase,
+  { service, server, director }: Pick<ServerRemoval, 'service' | 'server'> & { readonly director: string },
+  limits: { readonly minMs: number; readonly maxMs: number },
+  isAsDeclared: boolean,
+): Evaluation {
+  const { value: cause, startUs } = readChange(recording, phase);
+  const table = findTableAt(recording, director, recording.result(createInjectAction(phase.fault)).startUs);
+  const original = table ? findServerWeight(table, service, server) : 'none';
+  if (!Number(original))
+    return {
+      verdict: isAsDeclared ? 'failed' : 'measured',
+      final: true,
+      actual: `${director}: weight ${original} before the fault`,
+    };
+  const causeEndUs = phase.heals ? recording.result(createRestartWaitAction(phase)).endUs : cause.endUs;
+  const latest = requireDefined(getWeightHistory(recording, service, server, director, startUs).at(-1), 'weight');
+  // Without quorum, keepalived removes even the servers that it would keep with weight 0.
+  const downWeights = service.health?.inhibit ? [0, ...(service.quorum ? ['none'] : [])] : ['none'];
+  const hasChanged = phase.heals ? latest.weight === original : downWeights.includes(latest.weight);
+  const duration = evaluateDuration(recording, {
+    ...limits,
+    startUs: cause.startUs,
+    endUs: hasChanged ? latest.timeUs : recording.nowUs,
+    nodes: [director, server.node],
+    errorMs: (causeEndUs - cause.startUs + (hasChanged ? latest.timeUs - latest.earliestUs : 0)) / 1000,
+  });
+  const actual = `${director}: weight ${latest.weight} after ${duration.value}`;
+  return { ...duration, verdict: hasChanged ? duration.verdict : 'failed', final: hasChanged, actual };
+}

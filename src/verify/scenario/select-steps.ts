@@ -1,0 +1,48 @@
+import { readFileSync } from 'node:fs';
+import { type LabSource, parseLabSource } from '../../config/source.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
+
+/**
+ * Returns the lab with only the steps that match a pattern, or undefined if none do. The pattern is tested against `LAB
+ * STEP` and, for each check, `LAB STEP ID SUBJECT`. `name` is the lab's name in reports.
+ */
+export function grepLab(lab: Lab, pattern: RegExp, name = lab.name): Lab | undefined {
+  const scenario = lab.scenario.filter((step) => {
+    const title = `${name} ${getStepHandler(step).title(lab, step)}`;
+    const checks = declareStepChecks(lab, step).map(({ id, subject }) => `${title} ${id} ${subject}`);
+    return [title, ...checks].some((text) => pattern.test(text));
+  });
+  return scenario.length > 0 ? { ...lab, scenario } : undefined;
+}
+
+/** Maps step titles to line numbers in the lab file. Empty if the file cannot be read. */
+export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, number> {
+  const lines = new Map<string, number>();
+  const source = tryReadSource(file);
+  if (!source) return lines;
+  const hasScenario = Array.isArray((source.value as { scenario?: unknown } | null)?.scenario);
+  for (const [i, step] of lab.scenario.entries()) {
+    const title = getStepHandler(step).title(lab, step);
+    const path = hasScenario ? ['scenario', i] : getImplicitStepPath(step);
+    const line = source.createDiagnostic(path, '').location?.line;
+    if (line !== undefined && !lines.has(title)) lines.set(title, line);
+  }
+  return lines;
+}
+
+/** Returns the path of the service, SNAT rule or instance that a default step was generated from. */
+function getImplicitStepPath(step: Lab['scenario'][number]): readonly string[] {
+  if (step.kind === 'contract') return ['services', step.service];
+  if (step.kind === 'vrrp') return ['vrrp', step.instance];
+  return step.kind === 'snat' ? ['snat', step.rule] : [];
+}
+
+function tryReadSource(file: string): LabSource | undefined {
+  try {
+    const source = parseLabSource(file, readFileSync(file));
+    return source.ok ? source.value : undefined;
+  } catch {
+    return undefined;
+  }
+}
