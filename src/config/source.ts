@@ -24,7 +24,7 @@ import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLoca
 import { formatFileSize } from './safe-read.ts';
 
 /** A YAML syntax error, with a message that avoids YAML jargon. */
-export interface YamlSyntaxError {
+interface YamlSyntaxError {
   readonly start: number;
   readonly end: number;
   readonly message: string;

@@ -122,7 +122,7 @@ const CHECKER_PROTOCOLS: Partial<Record<CheckerConfig['kind'], ServedProtocol>> 
 };
 
 /** Returns the protocol that a real server must serve on the port of a health check. */
-export function getCheckerProtocol({ kind }: CheckerConfig): ServedProtocol {
+function getCheckerProtocol({ kind }: CheckerConfig): ServedProtocol {
   return CHECKER_PROTOCOLS[kind] ?? 'tcp';
 }
 

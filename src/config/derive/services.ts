@@ -14,7 +14,6 @@ import { modes } from '../../core/modes/index.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
-import { getServiceApp } from '../../nodes/apps/index.ts';
 import { DPVS_OPTION_KEYS } from '../../nodes/drivers/driver.ts';
 import { formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import type { Cluster } from '../import/cluster.ts';
@@ -185,14 +184,6 @@ function buildHealthSettings(service: VirtualServerConfig, context: DeriveContex
   };
 }
 
-/** Returns the program that serves a service on its real servers. */
-export function getServiceAppProgram(service: VirtualServerConfig): string | undefined {
-  return getServiceApp({
-    app: inferServiceApp(service) ?? 'http',
-    protocol: service.protocol === 'udp' ? 'udp' : 'tcp',
-  }).program;
-}
-
 /** A page that a real server must have, or why the lab cannot serve it. */
 interface ExpectedPage {
   readonly node: string | undefined;
@@ -281,7 +272,7 @@ export function deriveSnatRules(context: DeriveContext): readonly DerivedEntry[]
 }
 
 /** The port on which directors without services or a proxy respond, so that the lab can measure their failovers. */
-export function findProbePort({ services }: Cluster): number {
+function findProbePort({ services }: Cluster): number {
   let port = 80;
   while (services.some(({ config }) => config.port === port)) port++;
   return port;

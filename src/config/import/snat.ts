@@ -57,7 +57,7 @@ export function listSnatAddresses({
 }
 
 /** Returns whether a rule matches all the packets of another, and sends them out of the same port. */
-export function coversSnatRule(outer: InferredSnatRule, inner: InferredSnatRule): boolean {
+function coversSnatRule(outer: InferredSnatRule, inner: InferredSnatRule): boolean {
   const contains = (a: AddressRange | undefined, b: AddressRange | undefined) =>
     !a || (b !== undefined && a.first.value <= b.first.value && b.last.value <= a.last.value);
   return (

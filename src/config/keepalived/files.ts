@@ -108,7 +108,7 @@ export function createNodeFileSource(
 }
 
 /** Maps a path under /etc/keepalived to the local configuration folder. Other paths are unchanged. */
-export function toLocalConfigPath(path: string, folder: string): string {
+function toLocalConfigPath(path: string, folder: string): string {
   return path.startsWith(`${KEEPALIVED_CONF_DIR}/`)
     ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1))
     : path;

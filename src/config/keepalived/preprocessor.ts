@@ -54,7 +54,7 @@ function expandConfigVariables(line: string, variables: ConfigVariables): string
 }
 
 /** The rest of a line, to be repeated once for each set of variable bindings. */
-export interface Repetition {
+interface Repetition {
   readonly rest: string;
   readonly rounds: readonly (readonly (readonly [name: string, value: string])[])[];
 }

@@ -6,7 +6,7 @@ import type { ForwardingPath, ModeDefinition } from './mode.ts';
  * Direct routing: the director changes only the frame's MAC address. Real servers hold the VIP too, without answering
  * ARP for it, share a segment with the director, and reply directly to the client.
  */
-export const dr: ModeDefinition = {
+const dr: ModeDefinition = {
   forwardingPath: { source: 'client', target: 'vip', outer: 'none', replyTo: 'client', replySender: 'real-server' },
   needsLips: false,
   needsSegment: true,
@@ -17,7 +17,7 @@ export const dr: ModeDefinition = {
  * Full-NAT: the director rewrites both addresses. Client → VIP becomes LIP → real server, so the real server needs no
  * special route or address; the reply goes to the LIP, on the director.
  */
-export const fnat: ModeDefinition = {
+const fnat: ModeDefinition = {
   forwardingPath: { source: 'lip', target: 'real', outer: 'none', replyTo: 'lip', replySender: 'director' },
   needsLips: true,
   needsSegment: false,
@@ -28,7 +28,7 @@ export const fnat: ModeDefinition = {
  * NAT: the director rewrites only the destination. The real server sees the client's own address, so its reply must be
  * routed through the director, which restores the VIP as its source.
  */
-export const nat: ModeDefinition = {
+const nat: ModeDefinition = {
   forwardingPath: { source: 'client', target: 'real', outer: 'none', replyTo: 'client', replySender: 'director' },
   needsLips: false,
   needsSegment: false,
@@ -40,7 +40,7 @@ export const nat: ModeDefinition = {
  * away. The real server decapsulates it on a device that has the VIP but does not answer ARP, and replies directly to
  * the client.
  */
-export const tun: ModeDefinition = {
+const tun: ModeDefinition = {
   forwardingPath: { source: 'client', target: 'vip', outer: 'ipip', replyTo: 'client', replySender: 'real-server' },
   needsLips: false,
   needsSegment: false,

@@ -73,7 +73,7 @@ export const USUAL_FIXES = {
 export type Cause = keyof typeof USUAL_FIXES;
 
 /** A temporary change that tests whether a setting causes a failure. */
-export interface Correction {
+interface Correction {
   /** Completes "with ... on NODE". */
   readonly description: string;
   /** Shell commands. `undo` must be harmless if `apply` has not run. Routes are restored without it. */

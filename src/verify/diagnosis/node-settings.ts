@@ -163,6 +163,7 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
         `${address}/${wanted.prefix} added to ${wanted.device}`,
         add(wanted),
         remove(wanted),
+        'addr del',
         address,
       );
       if (usesKernelStack) yield ['address', `the kernel is missing ${label}`, { scope, ...details }];
