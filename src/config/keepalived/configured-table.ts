@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { LabNode } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
+import { drivers } from '../../nodes/drivers/index.ts';
 import { formatTunnelColumn, getForwardingMethod } from '../../nodes/drivers/methods.ts';
 import type { TableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import type { RealServerConfig, VirtualServerConfig } from './config-model.ts';
@@ -56,7 +57,9 @@ export function parseConfiguredTable(
   return {
     digest: computeDigest([text, services]),
     settings: { tcp: toSeconds(timeouts?.tcpMs), tcpfin: toSeconds(timeouts?.finMs), udp: toSeconds(timeouts?.udpMs) },
-    services: services.map((service) => toConfiguredService(service, node.driver !== 'dpvs')),
+    services: services.map((service) =>
+      toConfiguredService(service, !(node.driver && drivers[node.driver].keepalivedFork)),
+    ),
   };
 }
 

@@ -92,8 +92,9 @@ export interface Suspect {
   /** The address, service or VRRP instance that it affects, if not all of them. */
   readonly scope?: string | undefined;
   readonly evidence?: string | undefined;
-  /** For the cause `lint`: the rule that warns, and its fix. */
+  /** For the cause `lint`: the rule that warns. */
   readonly rule?: LintRuleId;
+  /** Replaces the usual fix. */
   readonly fix?: string;
   readonly correction?: Correction | undefined;
   /** For a route: the address that it should reach. */

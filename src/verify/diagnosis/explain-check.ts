@@ -8,6 +8,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { getDriver, getEffectiveTimeouts } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';

@@ -11,7 +11,7 @@ const DEFINING_FILES =
 const EXCEPTIONS: readonly RegExp[] = [
   /^src\/app\/cli\/(commands\/[\w.-]+|matrix\.ts): '(dpvs|qemu)'$/, // command-line options
   /^src\/config\/schema\/service\.ts: 'dr'$/, // an example service
-  /^src\/nodes\/base\/modules\.ts: 'tun'$/, // a kernel module
+  /^src\/nodes\/base\/node-config\.ts: 'tun'$/, // a kernel module
 ];
 
 /** `host` is excluded because it is also a node kind. */

@@ -35,7 +35,7 @@ describe('the manual', () => {
   it('lists every lab, and each README shows how to start it', () => {
     const index = readFileSync('docs/reference/labs.md', 'utf8');
     for (const name of listLabNames()) {
-      expect(index.includes(`(../labs/${name})`), `docs/reference/labs.md has a row for ${name}`).toBe(true);
+      expect(index.includes(`(../../labs/${name})`), `docs/reference/labs.md has a row for ${name}`).toBe(true);
       expect(readFileSync(`labs/${name}/README.md`, 'utf8')).toContain(`lab up ${name}`);
     }
   });

@@ -171,7 +171,7 @@ describe('a lost request', () => {
     ],
     [{ iptables: DROP_RULE }, 'the iptables rule "-A INPUT -p tcp -j DROP" drops packets'],
     [{ iptables: ':INPUT DROP [2:120]' }, 'the iptables policy "-P INPUT DROP" drops packets'],
-    [{ nftables: '\t\ttcp dport 80 reject' }, 'nftables has the rule "tcp dport 80 reject"'],
+    [{ nftables: '\t\ttcp dport 80 reject # handle 4' }, 'nftables has the rule "tcp dport 80 reject"'],
   ])('is explained by %j on the real server', (rs, text) =>
     expect(summarize({ nodes: { rs } })).toEqual([`On rs, ${text}.`]),
   );

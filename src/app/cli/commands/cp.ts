@@ -5,6 +5,7 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import { openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
+import { shellCommand } from '../../../core/util/shell.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import { raceWithAbort } from '../../../runtime/engine/streams.ts';
@@ -59,33 +60,33 @@ interface NodeConnection {
 function upload(node: NodeConnection, file: string, path: string): Promise<string | undefined> {
   const script = 'file=$1; if [ -d "$1" ]; then file=$1/$2; fi; cat > "$file" && chmod "$3" -- "$file"';
   const mode = (statSync(file).mode & 0o777).toString(8);
-  return runScript(node, [script, path, basename(file), mode], createReadStream(file), text);
+  return runInNode(node, shellCommand(script, path, basename(file), mode), createReadStream(file), text);
 }
 
 /** Writes a node's file to this machine. Returns an error message on failure. */
 async function download(node: NodeConnection, path: string, destination: string): Promise<string | undefined> {
   // A mistyped path must not empty the destination.
   const check = '[ -f "$1" ] || { echo not a file >&2; exit 1; }';
-  const problem = await runScript(node, [check, path], Readable.from([]), text);
+  const problem = await runInNode(node, shellCommand(check, path), Readable.from([]), text);
   if (problem !== undefined) return problem;
   const isFolder = statSync(destination, { throwIfNoEntry: false })?.isDirectory();
   const file = isFolder ? join(destination, basename(path)) : destination;
   const output = createWriteStream(file, { fd: openRestricted(file, 'w', PRIVATE_MODES.file) });
-  return runScript(node, ['cat -- "$1"', path], Readable.from([]), (stdout) =>
+  return runInNode(node, ['cat', '--', path], Readable.from([]), (stdout) =>
     pipeline(stdout, output).catch((error: Error) => {
       throw new Failure('no-access', { path: file, output: error.message });
     }),
   );
 }
 
-/** Runs a shell script with its arguments in a node. Returns an error message if it fails. */
-async function runScript(
+/** Runs a command in a node. Returns an error message if it fails. */
+async function runInNode(
   { engine, container, signal }: NodeConnection,
-  [script, ...args]: readonly [string, ...string[]],
+  command: readonly string[],
   input: Readable,
   readOutput: (stdout: Readable) => Promise<unknown>,
 ): Promise<string | undefined> {
-  const child = await engine.execStream(container, ['nodectl', 'exec', '--', 'sh', '-c', script, 'cp', ...args], {});
+  const child = await engine.execStream(container, ['nodectl', 'exec', '--', ...command], {});
   // A script that fails stops reading, and its exit code reports that.
   input.pipe(child.stdin.on('error', () => undefined));
   const inputFailure = new Promise<never>((_, reject) => input.once('error', reject));

@@ -85,10 +85,12 @@ describe('a real server fails', () => {
     expect(imported.warnings.join()).toMatch(/only the program of \w+: no built-in health check uses its port/);
   });
 
-  it('but not together with the others if a script is the health check, which leaves the sorry server untested', () =>
+  it('but not together with the others if a supplied script is the health check, which leaves the sorry server untested', () =>
     expect(
-      importFixture({ 'k.conf': withCheck('MISC_CHECK {\nmisc_path "/opt/gone.sh $1"', 'sorry_server 10.40.0.9 80') })
-        .warnings,
+      importFixture({
+        'k.conf': withCheck('MISC_CHECK {\nmisc_path "/opt/own.sh $1"', 'sorry_server 10.40.0.9 80'),
+        'own.sh': '#!/bin/sh\n',
+      }).warnings,
     ).toContain('the sorry server of tcp80: the lab cannot make every health check fail'));
 
   it.each([
