@@ -134,6 +134,7 @@ function toServiceBlock(lab: Lab, service: VirtualServerConfig): SettingsBlock {
           settings: {
             'health-check-port': { connect_port: checker.port ?? server.declaredPort },
             'health-check': {
+              connect_ip: readStringArg(checker.statement.block ?? [], 'connect_ip') ?? address.text,
               name: checker.kind === 'dns' && `${checker.target} (${checker.type})`,
               url: checker.contentRequirements.join(', '),
               path: checker.pages.map((page) => page.path).join(', '),

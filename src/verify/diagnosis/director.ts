@@ -38,8 +38,10 @@ export function explainTable(incident: Incident, directors = incident.directors)
         const log = incident.readLog(node).split('\n');
         const removal = findServerRemovalMessage(log, [server.address]);
         const endpoint = formatEndpoint(server.address, server.port);
-        if (!removal) return [...configured, missing(`real server ${endpoint} with a weight above 0`)];
-        const reason = log.findLast((line) => line.includes(`[${server.address}]`) && /fail|timed out/.test(line));
+        const reason = log.findLast(
+          (line) => line.includes(`[${server.address}]`) && /fail|error|timed out/.test(line),
+        );
+        if (!removal && !reason) return [...configured, missing(`real server ${endpoint} with a weight above 0`)];
         const evidence = `${node} logged "${reason?.replace(/^.*? \d{4}: |\.$/g, '').trim() ?? removal}"`;
         const text = `the health check of ${endpoint} fails`;
         const suspects = explainHealthCheck(incident, service, node, server);

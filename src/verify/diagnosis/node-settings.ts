@@ -284,6 +284,7 @@ const SYSCTL_CAUSES: Readonly<Record<string, Cause>> = {
   send_redirects: 'redirects',
   arp_ignore: 'arp-ignore',
   arp_announce: 'arp-announce',
+  conntrack: 'translation',
   pmtu_disc: 'path-mtu',
   sloppy_tcp: 'sloppy-tcp',
   schedule_icmp: 'icmp-scheduling',
