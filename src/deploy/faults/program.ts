@@ -150,8 +150,10 @@ export async function describeExitAfterRestart(executor: LabExecutor, fault: Fau
     : undefined;
 }
 
+const OLD_WORKER_TIMEOUT_MS = 1000;
+
 /**
- * Sends SIGHUP to a program's main process, and waits for a new child process.
+ * Sends SIGHUP to a program's main process, and waits for a new child process to take over.
  * @throws ObservationError if none appears.
  */
 export async function reloadProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
@@ -159,15 +161,15 @@ export async function reloadProgram(executor: LabExecutor, fault: Fault): Promis
   const signal = shellCommand(`status=$(svc status "$1") && kill -s HUP "\${status##* }"`, fault.program ?? '');
   const { startedAtUs } = await executor.runTimed(fault.node, signal);
   const findNewProcess = async () => (await listProcesses(executor, fault)).find((pid) => !before.includes(pid));
-  if (
-    await executor.clock.pollUntil(findNewProcess, {
-      timeoutMs: SIGNAL_TIMEOUT_MS,
-      intervalMs: 50,
-      signal: executor.signal,
-    })
-  )
-    return startedAtUs;
-  throw new ObservationError(`${describeFaultTarget(fault)} started no new process after SIGHUP`);
+  const poll = <T>(find: () => Promise<T | undefined>, timeoutMs: number) =>
+    executor.clock.pollUntil(find, { timeoutMs, intervalMs: 50, signal: executor.signal });
+  if (!(await poll(findNewProcess, SIGNAL_TIMEOUT_MS)))
+    throw new ObservationError(`${describeFaultTarget(fault)} started no new process after SIGHUP`);
+  // The old workers close their idle connections a moment later. One that still has a connection stays.
+  const isOnlyMainLeft = async () =>
+    (await listProcesses(executor, fault)).filter((pid) => before.includes(pid)).length <= 1 || undefined;
+  await poll(isOnlyMainLeft, OLD_WORKER_TIMEOUT_MS);
+  return startedAtUs;
 }
 
 /**
