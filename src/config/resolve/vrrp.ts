@@ -433,9 +433,14 @@ type TrackerTimers = Pick<TrackerConfig, 'intervalMs' | 'rise' | 'fall'> & Parti
 /** A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). */
 const BFD_STARTUP_MS = 3000;
 
-/** The wait for the next run, then `rise` or `fall` runs that may each time out (vrrp_script in keepalived.conf(5)). */
+/**
+ * The wait for the next run, then `rise` or `fall` runs that may each time out (vrrp_script in keepalived.conf(5)).
+ * keepalived skips a run that is due before or at the timeout (findings/keepalived-timeout-skips-next-run.sh).
+ */
 function maxScriptDelayMs({ intervalMs, timeoutMs = intervalMs, rise, fall }: TrackerTimers): number {
-  return intervalMs + Math.max(rise, fall) * Math.max(intervalMs, timeoutMs);
+  const periodMs = (Math.floor(timeoutMs / intervalMs) + 1) * intervalMs;
+  const runMs = Math.max(intervalMs, timeoutMs);
+  return intervalMs + Math.max(rise * runMs, (fall - 1) * periodMs + runMs);
 }
 
 /**

@@ -294,12 +294,14 @@ const SYSCTL_CAUSES: Readonly<Record<string, Cause>> = {
 function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, { output }: NodeSnapshot) {
   const devices = ['all', ...getLinks(node).map((l) => l.name.replaceAll('.', '/')), 'tunl0'];
   const perDevice = (key: string, value: string) => devices.map((device) => [`net.ipv4.conf.${device}.${key}`, value]);
-  const forwards = node.kind === 'switch' || (node.kind === 'director' && isKernelForwarding(node));
+  const isRouter = node.kind === 'switch' || (node.kind === 'director' && isKernelForwarding(node));
+  // Forwarding on any other node would only make a wrong route through it work.
+  const forwards = isRouter && [reference, node].some(({ sysctls }) => sysctls['net.ipv4.ip_forward'] === '1');
   const isEcmpMember = getRoutingDomains(lab).some(({ members }) => members.includes(node.name));
   const hasGlobalForwarding = /ip_forward = 1/.test(output.sysctls);
   return new Map(
     [
-      ...perDevice('send_redirects', '0').filter(() => forwards),
+      ...perDevice('send_redirects', '0').filter(() => isRouter),
       ...perDevice('arp_filter', '0'),
       ...perDevice('arp_ignore', '0').filter(
         () => !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
@@ -345,14 +347,8 @@ function* inspectSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapsho
       yield ['ecmp-hash', `${name} is ${value}`, { scope: `IPv${family}` }];
   }
   const isUnset = (key: string) => ![...values].some(([name, value]) => name.endsWith(key) && Number(value) > 0);
-  const acceptLocal = (value: number) => `sysctl -qw net.ipv4.conf.all.accept_local=${value}`;
-  const details = node.driver && correct('accept_local=1', acceptLocal(1), acceptLocal(0), 'accept_local');
   if (isUnset('accept_local'))
-    yield [
-      'accept-local',
-      'accept_local is 0, so replies from its own VIP are dropped as martians',
-      { scope: 'IPv4', ...details },
-    ];
+    yield ['accept-local', 'accept_local is 0, so replies from its own VIP are dropped as martians', { scope: 'IPv4' }];
 }
 
 function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
