@@ -5,9 +5,10 @@ ARG BASE=lvslab/base:trixie
 FROM ${BASE}
 RUN echo 'Acquire::Check-Valid-Until "false";' > /etc/apt/apt.conf.d/90lag \
  && apt-get update -q \
- && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends nodejs \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends nodejs node-corepack \
  && rm -rf /var/lib/apt/lists/* /usr/share/doc/* /usr/share/locale/* /usr/share/man/* /var/cache/apt/*.bin /var/cache/apt/archives/*.deb
 ARG PROJECT=project
+ARG NPM_CONFIG_REGISTRY
 COPY ${PROJECT} /opt/lvslab
 RUN sh /opt/lvslab/images/lab/build.sh && ln -s /opt/lvslab/images/lab/entrypoint.sh /usr/local/bin/lab
 # With LAB_IMAGE, `lab test --all` tests the bundled labs if /work has none.

@@ -3,18 +3,15 @@
 # Skips the build if the bundle exists, as it does for `lab images build`.
 set -eu
 cd "$(dirname "$0")/../.."
-NPM=https://registry.npmjs.org/npm/-/npm-10.9.4.tgz
-HASH=SHA256:4bfba8a0c823024d1926ec9d97a37a00eb60fd2adf44b3d34a686fc32e8f51e4
+NPM=npm@10.9.4+sha256.4bfba8a0c823024d1926ec9d97a37a00eb60fd2adf44b3d34a686fc32e8f51e4
 if [ ! -e dist/main.js ]; then
-  # Debian's npm would pull in 381 packages. Downloads are verified against the hashes here and in package-lock.json,
-  # so no CA certificates are needed.
+  # Debian's npm would pull in 381 packages, so Corepack downloads it. Downloads are verified against the hashes here
+  # and in package-lock.json, so no CA certificates are needed.
   work=$(mktemp -d)
-  chmod 755 "$work"
-  /usr/lib/apt/apt-helper -qq -o APT::Sandbox::User=root -o Acquire::https::Verify-Peer=false \
-    download-file "$NPM" "$work/npm.tgz" "$HASH"
-  tar -xzf "$work/npm.tgz" -C "$work"
+  export COREPACK_HOME="$work" NODE_TLS_REJECT_UNAUTHORIZED=0
+  if [ -n "${NPM_CONFIG_REGISTRY-}" ]; then export COREPACK_NPM_REGISTRY="${NPM_CONFIG_REGISTRY%/}"; else unset NPM_CONFIG_REGISTRY; fi
   # Install everything in package-lock.json except these large, test-only packages.
-  node "$work/package/bin/npm-cli.js" uninstall --no-save --ignore-scripts --no-audit --no-fund --no-update-notifier \
+  corepack "$NPM" uninstall --no-save --ignore-scripts --no-audit --no-fund --no-update-notifier \
     --loglevel=error --strict-ssl=false --cache "$work/cache" \
     @arethetypeswrong/cli @biomejs/biome axe-core fast-check jsdom kubernetes-models playwright-core publint \
     testcontainers typescript vitepress vitest zx
