@@ -100,8 +100,12 @@ export interface LabTestOutput {
 }
 
 /** Tests a lab once. */
-export async function runAndCollectChecks(path: string, report = `${path}-report`): Promise<LabTestOutput> {
-  const { code, stdout, stderr } = await runLab(['test', path, ...CLOCK_FLAGS, '--json', '--report', report]);
+export async function runAndCollectChecks(
+  path: string,
+  report = `${path}-report`,
+  clockFlags = CLOCK_FLAGS,
+): Promise<LabTestOutput> {
+  const { code, stdout, stderr } = await runLab(['test', path, ...clockFlags, '--json', '--report', report]);
   const { results = [], diagnoses = [] } = JSON.parse(stdout || '{}') as Partial<LabTestOutput>;
   const lines = results.map(({ verdict, id, subject, actual }) => `${verdict} ${id} ${subject}: ${actual}`);
   return { code, results, diagnoses, report, output: [stderr, ...lines, readLogTails(report)].join('\n') };

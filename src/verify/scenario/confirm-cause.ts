@@ -253,11 +253,12 @@ export async function minimize<T>(
   return [...(await minimize(first, isSufficient, [...base, ...ofSecond])), ...ofSecond];
 }
 
-/** Saves what the kernel changes as a side effect: routes go with their address, and `ip_forward` sets each interface. */
-const SAVE_STATE = `set +e; cd /proc/sys; ip -4 route save > /run/saved-routes4; ip -6 route save > /run/saved-routes6
+/** Saves what the kernel changes as a side effect: static routes go with their address, and `ip_forward` sets each interface. */
+const SAVE_STATE = `set +e; cd /proc/sys
+  for family in 4 6; do for proto in boot static; do ip -$family route save proto $proto > /run/saved-routes-$family$proto; done; done
   sysctl net/ipv?/conf/*/forwarding net/ipv4/conf/all/accept_redirects net/ipv4/conf/all/promote_secondaries > /run/saved-sysctls
   sysctl -qw net.ipv4.conf.all.promote_secondaries=1`;
-const RESTORE_ROUTES = 'ip -4 route restore < /run/saved-routes4; ip -6 route restore < /run/saved-routes6';
+const RESTORE_ROUTES = 'for file in /run/saved-routes-*; do ip route restore < $file; done';
 const RESTORE_STATE = `ip -4 route flush proto ${CORRECTION_PROTOCOL}; ip -6 route flush proto ${CORRECTION_PROTOCOL}
   ${RESTORE_ROUTES}; sysctl -qp /run/saved-sysctls; rm -f /run/saved-*`;
 

@@ -147,7 +147,7 @@ describe.concurrent('keepalived.conf', TIMEOUT, () => {
     const bfd = 'bfd_instance UPLINK {\n  neighbor_ip 10.40.0.1\n}\n';
     const service = renderVirtualServer().replaceAll(
       'TCP_CHECK {',
-      'HTTP_GET {\n      url {\n        path /state\n        regex "^healthy [0-9]+"\n      }',
+      'HTTP_GET {\n      url {\n        path /state\n        regex "healthy [0-9]+"\n      }',
     );
     const files = renderPair((p) => bfd + renderInstance(p, 'track_bfd {\n    UPLINK\n  }') + service);
     const { code, stdout } = await testFiles('bfd', files, 'no other step');

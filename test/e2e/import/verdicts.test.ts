@@ -108,7 +108,7 @@ it.concurrent.for([
   [
     'mail',
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
-    /pass health\.[\s\S]*lb2 sends mail about FRONT/,
+    /pass health\.[\s\S]*Subject: \[lb2\] VRRP Instance FRONT - Entering MASTER state/,
   ],
   [
     'database',
@@ -146,7 +146,11 @@ it.concurrent.for([
     { 'a.conf': renderVirtualServer('sorry_server 10.40.0.9 80').replaceAll('connect_timeout 1', 'connect_port 81') },
     /pass health\.removed[\s\S]*the sorry server of tcp80: the lab cannot make every health check fail/,
   ],
-  ['no-vip', renderPair((p) => renderInstance(p, 'notify /opt/move.sh', 'FRONT', '')), /\/opt\/move\.sh has run/],
+  [
+    'no-vip',
+    renderPair((p) => renderInstance(p, 'notify /opt/move.sh', 'FRONT', '')),
+    /exit code 0: .*\/opt\/move\.sh INSTANCE FRONT MASTER/,
+  ],
   [
     'fwmark',
     { 'a.conf': renderVirtualServer().replace('10.40.0.100 80', 'fwmark 3').replace('protocol TCP', '') },

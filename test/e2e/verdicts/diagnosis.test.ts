@@ -131,7 +131,9 @@ it.each([
     vrrp: { OUT: instance('front', 40, 'web'), IN: instance('back', 41, '10.41.0.1') },
     scenario: [{ contract: 'web' }, ...(node === 'lb2' ? [{ fault: 'kill:lb1' }] : [])],
   };
-  const { diagnoses, output } = await runAndCollectChecks(writeLab(folder, file, { 'setup.sh': `${command}\n` }));
+  const path = writeLab(folder, file, { 'setup.sh': `${command}\n` });
+  // In real time, a busy machine can use up the time for experiments.
+  const { diagnoses, output } = await runAndCollectChecks(path, undefined, ['--clock', 'virtual']);
   expect(diagnoses[0], output).toMatchObject({
     nodes: [node],
     summary: expect.stringMatching(setting),
