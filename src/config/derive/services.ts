@@ -210,7 +210,9 @@ export function listExpectedPages(
         )
           return [];
         const file = digest ? context.openFolder(location.file).find(path.replace(/\/$/, '/index.html')) : undefined;
-        const content = digest ? file && toUserFile(file) : findMatchingText(regex ?? '');
+        // A match must not end with the body (findings/keepalived-regex-needs-following-byte.sh).
+        const text = findMatchingText(regex ?? '')?.concat(regex ? '\n' : '');
+        const content = digest ? file && toUserFile(file) : text;
         const isRight =
           !digest || (file && createHash('md5').update(file.bytes).digest('hex') === digest.toLowerCase());
         if (content !== undefined && isRight && /^\/[^\s"'\\$]*$/.test(path))

@@ -117,7 +117,7 @@ describe('a health check that expects a certain page', () => {
 
   it.each([
     ['status_code 204', { status: 204, content: '' }],
-    ['regex "state: (up|ready)"', { status: 200, content: 'state: up' }],
+    ['regex "state: (up|ready)"', { status: 200, content: 'state: up\n' }],
   ])('gets one that passes %s', (lines, page) => {
     const { lab } = importFixture({ 'k.conf': renderChecked(lines) });
     expect([lab.services.length, getNode(lab, 'rs2').pages]).toEqual([1, [{ path: '/ok.html', ...page }]]);
