@@ -8,7 +8,6 @@ import {
 } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
 import { getDriver, getEffectiveTimeouts } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';
@@ -311,18 +310,8 @@ function explainBrokenConnections(incident: Incident): readonly Suspect[] {
     return [{ cause: 'expectation', node, text: `${text} ends its connections, but the step has "flow: survives"` }];
   if (findRoutingDomain(lab, service.name)) return incident.findSuspects(directors, 'sloppy-tcp', 'scheduling');
   const hasSync = lab.vrrp.some(({ syncDaemon }) => syncDaemon);
-  // A backup ignores the messages of another sync ID (ipvsadm(8), --syncid).
-  const [firstId, ...otherIds] = directors.map(
-    (name) => /^\s*lvs_sync_daemon\s.*\bid (\d+)/m.exec(readFileText(getNode(lab, name).keepalived))?.[1],
-  );
-  const foreignIds = otherIds.flatMap((id, i): Suspect | [] => {
-    const text = `lvs_sync_daemon has id ${id}, but id ${firstId} on ${directors[0]}`;
-    const fix = 'Use the same sync ID on every director.';
-    return id && firstId && id !== firstId ? { cause: 'connection-sync', node: directors[i + 1] ?? '', text, fix } : [];
-  });
   const early = 'the director takes the VIP back before it has learned the older connections from the sync daemon';
   return [
-    ...foreignIds,
     ...incident.findSuspects(directors, 'connection-sync', 'scheduling'),
     ...(hasSync || instances.length === 0 ? [] : directors).map(
       (node): Suspect => ({ cause: 'connection-sync', node, text: 'the lab file sets up no lvs_sync_daemon' }),

@@ -297,14 +297,16 @@ function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, { out
   const isRouter = node.kind === 'switch' || (node.kind === 'director' && isKernelForwarding(node));
   // Forwarding on any other node would only make a wrong route through it work.
   const forwards = isRouter && [reference, node].some(({ sysctls }) => sysctls['net.ipv4.ip_forward'] === '1');
+  // keepalived then restricts ARP on the parent interface itself (vrrp_if_config.c).
+  const usesVmac = getNodeVrrpInstances(lab, node).some(({ vmac }) => vmac);
   const isEcmpMember = getRoutingDomains(lab).some(({ members }) => members.includes(node.name));
   const hasGlobalForwarding = /ip_forward = 1/.test(output.sysctls);
   return new Map(
     [
       ...perDevice('send_redirects', '0').filter(() => isRouter),
-      ...perDevice('arp_filter', '0'),
+      ...perDevice('arp_filter', '0').filter(() => !usesVmac),
       ...perDevice('arp_ignore', '0').filter(
-        () => !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
+        () => !usesVmac && !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
       ),
       ...(/Filter +[1-9]/.test(output.rpFilterDrops) ? perDevice('rp_filter', '0') : []),
       ...(forwards

@@ -43,6 +43,8 @@ const MAX_DURATION_MS = 10_000;
 const MAX_TRIAL_MS = 1500;
 const REQUEST_TIMEOUT_MS = 200;
 const REQUEST_COUNT = 20;
+/** If fewer of these requests fail, all can succeed by chance. */
+const MIN_FAILURES = 3;
 const MAX_EXPERIMENTS = 3;
 
 /** A failure to reproduce, and the corrections to try. */
@@ -301,6 +303,9 @@ function listTrials(testbed: Testbed, { trials, service, faults, faultyNodes }: 
       sendBatch(testbed, service, { client, count, timeoutMs: REQUEST_TIMEOUT_MS, ...options }),
     );
     const requests = (await Promise.all(all)).flatMap((batch) => batch.requests);
+    const failures = requests.filter(({ ok }) => !ok).length;
+    if (requests.length >= REQUEST_COUNT && failures > 0 && failures < MIN_FAILURES)
+      throw new ObservationError('the failure is too rare for an experiment');
     return requests.length > 0 && requests.every(({ ok }) => ok)
       ? `${requests.length} of ${requests.length}`
       : undefined;
