@@ -1,5 +1,5 @@
 /** Types the commands of a direct routing tutorial into blank nodes. */
-import { beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
@@ -36,6 +36,7 @@ beforeAll(async () => {
   };
   await runLabOk(['up', writeLab(folder, { lab: LAB, segments: { lan: '10.45.0.0/24' }, nodes } as never)]);
 });
+afterAll(() => runLabOk(['down', LAB]));
 
 it('builds a cluster with the package manager, systemctl and service', async () => {
   const server = `apt-get update; apt-get install -y nginx
