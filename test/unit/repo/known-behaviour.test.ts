@@ -17,7 +17,8 @@ const [rows = [], observations = []] = readFileSync('docs/reference/known-behavi
 
 /** Returns whether a link leads to what its text names: a lint rule, a step's `covers` label or the title of a test. */
 function isValidLink(text: string, target: string): boolean {
-  if (target.includes('lint.md')) return target === `../generated/lint.md#${text}` && LINT_RULE_IDS.some((id) => id === text);
+  if (target.includes('lint.md'))
+    return target === `../generated/lint.md#${text}` && LINT_RULE_IDS.some((id) => id === text);
   const path = join('docs/reference', target);
   if (!existsSync(path)) return false;
   if (path.endsWith('.test.ts')) return readFileSync(path, 'utf8').includes(`'${text}'`);

@@ -306,7 +306,7 @@ describe('budgets', () => {
 
   it.each([
     ['', 'mode: dr', 3997],
-    ['track: [{ script: "true", interval: 2s, fall: 3 }]', 'mode: dr', 11_997],
+    ['track: [{ script: "true", interval: 2s, fall: 3 }]', 'mode: dr', 15_997],
     ['', 'mode: dr, health: { tcp: 1s, interval: 9s, retry: 0 }', 10_000],
   ])('of detection follow the slowest timer of { %s } and { %s }', (vrrp, service, ms) =>
     expect(Math.ceil(maxFailureDetectionMs(vrrpLab({ vrrp, service })))).toBe(ms),

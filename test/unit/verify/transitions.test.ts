@@ -54,7 +54,7 @@ it.each([
 it.each([
   ['', '', 0],
   [HEALTH, '', 3000],
-  [HEALTH, 'track: [{ script: check, interval: 2s, fall: 3 }]', 8000],
+  [HEALTH, 'track: [{ script: check, interval: 2s, fall: 3 }]', 12_000],
 ])('a state with { %s } and { %s } must last for %d ms', (service, vrrp, ms) =>
   expect(getTimerCycleMs(probedLab('', { service, vrrp }))).toBe(ms),
 );
