@@ -53,9 +53,9 @@ import type { LabSource, YamlPath } from '../source.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
 import { deriveDirectorKeys, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
 import { buildBackend, deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
-import { deriveScenario, hasFixedMaster, withDependencySteps } from './scenario.ts';
+import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import type { ScriptPlan } from './scripts.ts';
-import { findMissingTrackers, getStandInPath, planScripts } from './scripts.ts';
+import { getStandInPath, planScripts } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
 import { deriveInstances } from './vrrp.ts';
 
@@ -553,10 +553,6 @@ function completeLab(
   const findings = [
     ...context.findings.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
     ...collect('findings'),
-    ...findMissingTrackers(
-      resolved.vrrp.filter((vrrp) => !hasFixedMaster(vrrp)),
-      plans,
-    ),
     ...untestable,
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
@@ -597,10 +593,10 @@ function completeLab(
   const standIns = new Map([...plans].map(([name, plan]) => [name, plan.standIns]));
   const tested = hasScenario
     ? lab
-    : withDependencySteps(
-        { ...lab, hasDerivedScenario: true, scenario: deriveScenario({ ...context, lab, backends, standIns }) },
-        [...collect('dependencies'), ...local.dependencies],
-      );
+    : withDependencySteps(withDerivedScenario({ ...context, lab, backends, standIns }), [
+        ...collect('dependencies'),
+        ...local.dependencies,
+      ]);
   const guesses = source.lines.flatMap(
     (line, i) =>
       /# guess: (.*)/

@@ -24,10 +24,12 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
+import { createStopFault } from '../../nodes/faults/fault.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { findServerProgram, maxServerRemovalMs } from '../../nodes/faults/server-effects.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../nodes/stand-ins.ts';
+import type { ImportedDirector } from '../import/directors.ts';
 import { listTakeoverPrograms } from '../import/directors.ts';
 import type { CheckerConfig } from '../keepalived/config-model.ts';
 import { matchesLabService } from '../keepalived/custom-configs.ts';
@@ -52,7 +54,18 @@ interface ScenarioContext extends DeriveContext {
   readonly standIns: ReadonlyMap<string, readonly string[]>;
 }
 
-export function deriveScenario(context: ScenarioContext): readonly Step[] {
+/** Returns a lab with its default scenario. */
+export function withDerivedScenario(context: ScenarioContext): Lab {
+  // Without preemption any director can stay master, so each must prove its own files. A derived backup has none.
+  const hasOwnFiles = !context.cluster.directors.some(({ derived }) => derived);
+  const vrrp = context.lab.vrrp.map((instance) =>
+    hasOwnFiles && !instance.preempt ? { ...instance, contenders: getVrrpMemberNames(instance) } : instance,
+  );
+  const lab = { ...context.lab, vrrp };
+  return { ...lab, hasDerivedScenario: true, scenario: listSteps({ ...context, lab }) };
+}
+
+function listSteps(context: ScenarioContext): readonly Step[] {
   const { lab } = context;
   const hasOwnAddresses = ({ addresses }: VrrpInstance) =>
     !addresses[0] || addresses.some(({ address }) => !listServices(lab).some((s) => s.vip === address));
@@ -121,7 +134,7 @@ function getMaster({ members }: VrrpInstance): string {
 }
 
 /** Returns whether the same director is master whenever all are healthy. */
-export function hasFixedMaster(vrrp: VrrpInstance): boolean {
+function hasFixedMaster(vrrp: VrrpInstance): boolean {
   return vrrp.preempt && getPreferredMasters(vrrp).length === 1;
 }
 
@@ -142,13 +155,25 @@ function expectHandover(instances: readonly VrrpInstance[]): Pick<FaultStep, 'du
   return { during, healed: instances.filter(hasFixedMaster).map((vrrp) => expectMaster(vrrp, getMaster(vrrp))) };
 }
 
-/** Lists the directors that are the master of something, each with its instances. */
-function groupByMaster({ vrrp }: Lab): readonly (readonly [string, readonly VrrpInstance[]])[] {
+/** Lists the directors that have the highest priority in an instance, each with those instances. */
+function groupByMaster({ vrrp }: Pick<Lab, 'vrrp'>): readonly (readonly [string, readonly VrrpInstance[]])[] {
   const redundant = vrrp.filter(({ members }) => members.length > 1);
   return [...new Set(redundant.map(getMaster))].map((master) => [
     master,
     redundant.filter((v) => getMaster(v) === master),
   ]);
+}
+
+/** Lists every director that can be master while all are healthy, each with those instances and as their first member. */
+function groupByPossibleMaster({ vrrp }: Lab): ReturnType<typeof groupByMaster> {
+  return groupByMaster({
+    vrrp: vrrp.flatMap((instance) =>
+      getPreferredMasters(instance).map((master) => ({
+        ...instance,
+        members: [master, ...instance.members.filter((member) => member !== master)],
+      })),
+    ),
+  });
 }
 
 /** Asks for the VIPs that no statement assigns. Nothing replies, so the lab fails as the real cluster would. */
@@ -267,6 +292,37 @@ function buildServerSteps(context: ScenarioContext): readonly Step[] {
   });
 }
 
+/** Returns whether two directors' proxies have the same files, except that each may name its own host and addresses. */
+function haveSameProxyFiles(lab: Lab, a: ImportedDirector, b: ImportedDirector): boolean {
+  const [wordsA = [], wordsB = []] = [a, b].map(({ proxy }) =>
+    [...(proxy?.files.values() ?? [])].flatMap((file) =>
+      (typeof file === 'string' ? file : file.bytes.toString()).split(/\s+/),
+    ),
+  );
+  const [ownA = [], ownB = []] = [a, b].map(({ name }) => [name, ...getNodeAddresses(getNode(lab, name))]);
+  const isSame = (word: string, i: number) =>
+    word === wordsB[i] || ownA.some((own, n) => word.replace(own, ownB[n] ?? own) === wordsB[i]);
+  return wordsA.length === wordsB.length && wordsA.every(isSame);
+}
+
+/** Repeats steps behind each proxy whose files differ from those already tested, because only a master gets requests. */
+function repeatBehindBackups(steps: readonly FaultStep[], { lab, cluster }: ScenarioContext): readonly Step[] {
+  const vrrp = groupByMaster(lab)[0]?.[1][0];
+  const directors = (vrrp?.members ?? []).flatMap(({ node }) => cluster.directors.filter(({ name }) => name === node));
+  const distinct = directors.filter((b, i) => !directors.slice(0, i).some((a) => haveSameProxyFiles(lab, a, b)));
+  if (!vrrp || !distinct[1]) return steps;
+  return distinct.flatMap(({ name }): readonly Step[] => {
+    if (getPreferredMasters(vrrp).some(({ node }) => node === name)) return steps.map((s) => ({ ...s, master: name }));
+    // The backups stop first, so that there is only one failover.
+    const others = getVrrpMemberNames(vrrp).filter((node) => node !== name);
+    const stops = others.toReversed().map((node) => createStopFault(node, KEEPALIVED));
+    // A service with a single server has no health check to get wrong.
+    return steps.flatMap(({ faults, outage, ...step }) =>
+      stops[0] && !outage ? { ...step, faults: [stops[0], ...stops.slice(1), ...faults] } : [],
+    );
+  });
+}
+
 /** Stops the backends in turn, and then reloads, kills and suspends the proxy on each master. */
 function buildProxySteps(context: ScenarioContext): readonly Step[] {
   const { lab, backends, cluster, standIns, accepted, notes } = context;
@@ -290,7 +346,7 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
       sole[0] && { outage: Object.fromEntries(sole) },
     );
   });
-  const masters = groupByMaster(lab).map(([master]) => master);
+  const masters = groupByPossibleMaster(lab).map(([master]) => master);
   const proxySteps = cluster.directors.flatMap(({ name, proxy, config }, i) => {
     if (!proxy || !(masters[0] ? masters.includes(name) : i === 0)) return [];
     const target = `${name}/${proxy.program}`;
@@ -310,13 +366,13 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
       ...((missing ?? isAccepted) ? [] : createFaultStep(lab, `hang:${target}`, options)),
     ];
   });
-  return [...backendSteps, ...proxySteps];
+  return [...repeatBehindBackups(backendSteps, context), ...proxySteps];
 }
 
 /** Reloads keepalived under traffic. Then cuts each master's links, and kills it. */
 function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
   const { lab, notes, backends, cluster } = context;
-  const groups = groupByMaster(lab);
+  const groups = groupByPossibleMaster(lab);
   const reloaded = groups[0]?.[0] ?? getDirectors(lab).find(({ keepalived }) => keepalived)?.name;
   const requests = listRoutedRequests(lab);
   if (!groups[0] && lab.vrrp[0]) notes.warn(undefined, `failover: no other director has instance ${lab.vrrp[0].name}`);
@@ -368,6 +424,8 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
           healed: [...healed, ...requests],
         });
       });
+      // One failover shows the timers of an instance. The steps above show what each other master tracks.
+      if (!lab.vrrp.some((vrrp) => getMaster(vrrp) === master)) return cuts;
       const notifications = instances.flatMap((vrrp) => listNotifications(vrrp, context));
       return [
         ...cuts,
@@ -538,9 +596,15 @@ export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[
   if (!lab.hasDerivedScenario) return lab;
   const injected = lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
   const assumed = new Set(lab.caveats?.assumed);
-  const steps = groupByMaster(lab).flatMap(([master, instances]) =>
+  // Another director's stand-in means nothing to a master that tracks something else.
+  const appliesTo = (master: string, { standInNode = master, instances }: Dependency) =>
+    standInNode === master ||
+    ![...dependencies.filter((d) => d.standInNode === master), ...(lab.scripts ?? []).filter((s) => s.node === master)]
+      .flatMap((own) => own.instances)
+      .some((name) => instances.includes(name));
+  const steps = groupByPossibleMaster(lab).flatMap(([master, instances]) =>
     [...new Set(dependencies.map(({ fault }) => fault))].flatMap((fault) => {
-      const names = dependencies.flatMap((dependency) => (dependency.fault === fault ? dependency.instances : []));
+      const names = dependencies.flatMap((d) => (d.fault === fault && appliesTo(master, d) ? d.instances : []));
       // In an active-active pair, an instance without any tracker presumably serves the same program as its neighbour.
       const isMirror = (vrrp: VrrpInstance) =>
         vrrp.trackerDelayMs === undefined &&

@@ -3,7 +3,6 @@
 import { basename, dirname } from 'node:path';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import type { NodeExtension } from '../../nodes/stand-ins.ts';
@@ -250,7 +249,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     dependencies: [
       ...watched.dependencies,
       ...missing.flatMap(({ tracker, instances }) =>
-        tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}` } : [],
+        tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, standInNode: name } : [],
       ),
     ],
     findings: supplied.flatMap((call): FileFinding | [] => {
@@ -260,30 +259,6 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     }),
     standIns: standIns.map(([path]) => path),
   };
-}
-
-/**
- * Finds the directors that lack a tracker of their peers. The scenario makes trackers fail on only one master, but without
- * preemption any director can stay master. Supplied scripts are compared when they are observed.
- */
-export function findMissingTrackers(
-  instances: readonly VrrpInstance[],
-  plans: ReadonlyMap<string, ScriptPlan>,
-): readonly FileFinding[] {
-  return instances.flatMap(({ name, members }): FileFinding | [] => {
-    const listFaults = (node: string) =>
-      (plans.get(node)?.dependencies ?? []).flatMap(({ instances, fault }) =>
-        instances.includes(name) ? fault.replace(/=.*/, '') : [],
-      );
-    const hasScript = (node: string) => plans.get(node)?.scripts.some(({ instances }) => instances.includes(name));
-    const [model] = members.toSorted((a, b) => listFaults(b.node).length - listFaults(a.node).length);
-    const careless = members.find(
-      ({ node }) =>
-        !hasScript(node) && listFaults(model?.node ?? '').some((fault) => !listFaults(node).includes(fault)),
-    );
-    const actual = `${careless?.node} can stay master, but does not track what ${model?.node} tracks`;
-    return careless ? { id: 'script.works', subject: `instance ${name}`, verdict: 'failed', actual } : [];
-  });
 }
 
 /** Supplies the processes and files that keepalived watches itself. */

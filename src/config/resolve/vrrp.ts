@@ -222,10 +222,10 @@ export function addSyncGroupContenders(instances: readonly VrrpInstance[]): read
     const group = instances.filter((v) => v.sync !== undefined && v.sync === instance.sync);
     const groupMasters = group.flatMap((v) => getPreferredMasters(v).map((m) => m.node));
     const names = getPreferredMasters(instance).map((m) => m.node);
-    const syncGroupContenders = instance.members
+    const contenders = instance.members
       .map((m) => m.node)
       .filter((name) => groupMasters.includes(name) && !names.includes(name));
-    return syncGroupContenders.length > 0 ? { ...instance, syncGroupContenders } : instance;
+    return contenders.length > 0 ? { ...instance, contenders } : instance;
   });
 }
 

@@ -335,14 +335,14 @@ export function getVrrpAddressDevice(node: LabNode, { device }: VrrpMember, addr
  * to become master stays master. In a sync group, a director takes over only if it wins every instance
  * (vrrp_sync_can_goto_master in keepalived's vrrp_sync.c).
  */
-export function getPreferredMasters({ members, syncGroupContenders = [] }: VrrpInstance): readonly VrrpMember[] {
-  return members.filter((m) => m.priority === members[0]?.priority || syncGroupContenders.includes(m.node));
+export function getPreferredMasters({ members, contenders = [] }: VrrpInstance): readonly VrrpMember[] {
+  return members.filter((m) => m.priority === members[0]?.priority || contenders.includes(m.node));
 }
 
 /** Explains why more than one member of an instance can remain master. */
-export function describeElectionTie({ preempt, syncGroupContenders }: VrrpInstance): string {
+export function describeElectionTie({ preempt, contenders }: VrrpInstance): string {
   if (!preempt) return 'preemption is disabled';
-  return syncGroupContenders
+  return contenders
     ? 'no director has the highest priority in every instance of the sync group'
     : 'their priorities are equal';
 }

@@ -100,6 +100,8 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
   readonly faults: readonly [Fault, ...Fault[]];
   /** Another fault, which strikes this long after the first is healed. */
   readonly interruption?: { readonly fault: Fault; readonly afterMs: number };
+  /** The director that is made master first, where the election leaves a choice. Defaults to the faults' target. */
+  readonly master?: string;
   /** The clients that the options apply to. Defaults to all. */
   readonly clients?: readonly string[];
   /** Replaces the step's limits once a fault is healed. */

@@ -40,8 +40,11 @@ export interface VrrpInstance {
   readonly promoteSecondaries?: true;
   /** The sync group. Instances in the same group change state together. */
   readonly sync?: string;
-  /** Members that have the highest priority in another instance of the sync group, but not in this one. */
-  readonly syncGroupContenders?: readonly string[];
+  /**
+   * Members that count as preferred masters without the highest priority. They have it in another instance of the sync
+   * group, or preemption is off and the scenario makes each master in turn.
+   */
+  readonly contenders?: readonly string[];
   /** Whether the master synchronizes its connection table to the backups over the instance's interface. */
   readonly syncDaemon: boolean;
   readonly track: readonly VrrpTrack[];

@@ -20,16 +20,19 @@ import { waitForConnectionSync } from './settle.ts';
 
 /** Returns whether a director may have to be made master before a step, which loses requests. */
 export function mayNeedHandOver(lab: Lab, step: FaultStep): boolean {
-  const fault = findDirectorFault(lab, step);
-  return listMemberInstances(lab, fault).some((vrrp) => getRequiredMaster(vrrp, fault) !== undefined);
+  const target = findTarget(lab, step);
+  return listMemberInstances(lab, target).some((vrrp) => getRequiredMaster(vrrp, target) !== undefined);
 }
 
-/** Returns the first fault of a step that hits a VRRP member, or else its first. */
-function findDirectorFault(lab: Lab, { faults }: FaultStep): Fault {
+type Target = Pick<Fault, 'node' | 'other'>;
+
+/** Returns the master that a step names, or else the target of its first fault on a VRRP member, or of its first fault. */
+function findTarget(lab: Lab, { faults, master }: FaultStep): Target {
+  if (master !== undefined) return { node: master };
   return faults.find((fault) => listMemberInstances(lab, fault).length > 0) ?? faults[0];
 }
 
-function listMemberInstances(lab: Lab, { node }: Fault): readonly VrrpInstance[] {
+function listMemberInstances(lab: Lab, { node }: Target): readonly VrrpInstance[] {
   return lab.vrrp.filter((vrrp) => getVrrpMemberNames(vrrp).includes(node));
 }
 
@@ -37,7 +40,7 @@ function listMemberInstances(lab: Lab, { node }: Fault): readonly VrrpInstance[]
 export function createHandOverAction(step: FaultStep): Action {
   return {
     name: 'choose the master',
-    run: (testbed) => handOver(testbed, findDirectorFault(testbed.lab, step)),
+    run: (testbed) => handOver(testbed, findTarget(testbed.lab, step)),
   };
 }
 
@@ -102,10 +105,7 @@ async function waitForBackups(testbed: Testbed, vrrp: VrrpInstance): Promise<voi
  * Returns the director that must be made master before a fault, if the election does not guarantee it: the fault's
  * target or peer on a priority tie, or the highest-priority director if preemption is off.
  */
-export function getRequiredMaster(
-  vrrp: VrrpInstance,
-  { node, other }: Pick<Fault, 'node' | 'other'>,
-): string | undefined {
+export function getRequiredMaster(vrrp: VrrpInstance, { node, other }: Target): string | undefined {
   const best = getPreferredMasters(vrrp).map((m) => m.node);
   if (best.length > 1) return [node, other].find((name) => name !== undefined && best.includes(name));
   return vrrp.preempt ? undefined : best[0];
@@ -115,10 +115,10 @@ export function getRequiredMaster(
  * Makes the required directors master by stopping keepalived on their rivals until they take over.
  * @throws ObservationError if that fails, because the fault would then not cause a failover.
  */
-async function handOver(testbed: Testbed, fault: Fault) {
+async function handOver(testbed: Testbed, target: Target) {
   const findPending = () =>
-    listMemberInstances(testbed.lab, fault).flatMap((vrrp) => {
-      const to = getRequiredMaster(vrrp, fault);
+    listMemberInstances(testbed.lab, target).flatMap((vrrp) => {
+      const to = getRequiredMaster(vrrp, target);
       const masters = getCurrentMasters(testbed.recording, vrrp);
       return to === undefined || masters.join() === to ? [] : { vrrp, to, masters };
     });

@@ -2,10 +2,10 @@
 // runs them again, and then takes each dependency away on its own.
 
 import { isDeepStrictEqual } from 'node:util';
-import { hasFixedMaster, withScriptObservation } from '../../config/derive/scenario.ts';
+import { withScriptObservation } from '../../config/derive/scenario.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { findNodeByAddress, getNode, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -305,16 +305,16 @@ function judgeScripts(
       return succeededAtFirst.has(script)
         ? judge('failed', `on ${node}, it succeeds while what it looks for is missing, and fails once that exists`)
         : judge('inconclusive', explainFailure(result, lab));
-    const isNoticed = (fault: string, director: string) =>
+    const isNoticed = (fault: string) =>
       results.some(
         (other) =>
-          other.script.node === director &&
+          other.script.node === node &&
           other.script.instances.some((i) => instances.includes(i)) &&
           other.effects.some((e) => e.fault === fault && e.outcome === 'fails'),
       );
     const required = effects.filter(({ outcome }) => outcome === 'fails');
     const ignored = effects.filter(
-      (effect) => effect.outcome === 'ignored' && isDependency(results)(effect) && !isNoticed(effect.fault, node),
+      (effect) => effect.outcome === 'ignored' && isDependency(results)(effect) && !isNoticed(effect.fault),
     );
     if (ignored[0])
       return judge('failed', `on ${node}, it looks for ${listLabels(ignored)}, but still succeeds without`);
@@ -323,23 +323,9 @@ function judgeScripts(
         process.isFound &&
         script.argv[0]?.includes(process.name) &&
         run.commands.some(({ argv }) => argv.includes(process.name) && argv.some((word) => /^-\w*f/.test(word))) &&
-        !isNoticed(`disable:NODE/${process.name}`, node),
+        !isNoticed(`disable:NODE/${process.name}`),
     );
     if (itself) return judge('failed', `on ${node}, it finds ${itself.name} in its own command line`);
-    // The scenario takes a dependency away from only one master. Without preemption, any director can stay master.
-    const peers = lab.vrrp.flatMap((vrrp) =>
-      instances.includes(vrrp.name) && !hasFixedMaster(vrrp) ? getVrrpMemberNames(vrrp) : [],
-    );
-    const careless = peers.find(
-      (peer) =>
-        required.some(({ fault }) => !isNoticed(fault, peer)) &&
-        !results.some((r) => r.script.node === peer && !r.run.succeeded),
-    );
-    if (careless)
-      return judge(
-        'failed',
-        `${careless} can stay master, but has no tracked script that fails without ${listLabels(required)}`,
-      );
     if (required[0] ?? (role === 'check' && run.contacts[0]))
       return judge('passed', `it succeeds${required[0] ? `, and fails without ${listLabels(required)}` : ''}`);
     const processes = [...new Set(listProcessLookups(run).map((process) => process.name))];

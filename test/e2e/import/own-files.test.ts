@@ -111,6 +111,26 @@ describe.concurrent('a proxy', TIMEOUT, () => {
     expect(code).toBe(1);
   });
 
+  it('fails if only the backup has a weight, which cannot move the VIP without preemption', async () => {
+    const pair = renderTrackingPair('/usr/bin/pidof haproxy', '', 'nopreempt');
+    const backup = pair['b.conf']?.replace('interval 1', 'interval 1\n  weight -60') ?? '';
+    const files = { ...pair, 'b.conf': backup, 'haproxy.cfg': HAPROXY_CFG };
+    const { code, stdout } = await testFiles('backup-weight', files, 'cannot restart');
+    expect(stdout).toMatch(/haproxy on lb2 is killed[\s\S]*FAIL fault\./);
+    expect(code).toBe(1);
+  });
+
+  it.for([
+    ['checks', 'check inter 1s', 0],
+    ['does not check', '', 1],
+  ] as const)('is tested behind a backup that %s a server', async ([title, check, expected]) => {
+    const render = (options: string) => `global\n${HAPROXY_CFG}  server b 10.40.0.22:80 ${options}\n`;
+    const files = { ...renderTrackingPair('/usr/bin/pidof haproxy'), 'a.cfg': render('check'), 'b.cfg': render(check) };
+    const { code, stdout } = await testFiles(title.replaceAll(' ', '-'), files, 'keepalived on lb1 is stopped.*rs2');
+    expect(stdout).toMatch(/keepalived on lb1 is stopped.*rs2/);
+    expect(code, stdout).toBe(expected);
+  });
+
   it('runs an unchanged nginx.conf', async () => {
     const files = { ...renderTrackingPair('/usr/bin/pidof nginx'), 'nginx.conf': NGINX_CONF };
     const { code, stdout } = await testFiles('nginx', files, 'on rs1 is stopped|nginx on lb1 is');

@@ -222,10 +222,52 @@ describe('a backup without the tracker of its master', () => {
         : renderInstance(priority, lines),
     );
 
-  it('fails if it can stay master', () =>
-    expect(listVerdicts(importFixture(render('nopreempt')).lab)).toEqual(['failed script.works instance FRONT']));
+  const listProcessFaults = (lines: string) =>
+    listImportedSteps(importFixture(render(lines))).filter((step) => step.endsWith('/appd'));
 
-  it('is accepted if the master preempts', () => expect(listVerdicts(importFixture(render('')).lab)).toEqual([]));
+  it('is tested as master if it can stay master', () =>
+    expect(listProcessFaults('nopreempt')).toEqual(['disable:lb1/appd', 'disable:lb2/appd']));
+
+  it('is accepted if the master preempts', () => expect(listProcessFaults('')).toEqual(['disable:lb1/appd']));
+});
+
+it('makes only its own stand-in fail on each master, if the trackers have different names', () => {
+  const files = renderTrackingPair('/opt/missing.sh', '', 'nopreempt');
+  const fixture = importFixture({ ...files, 'b.conf': files['b.conf']?.replaceAll('alive', 'other') ?? '' });
+  expect(listImportedSteps(fixture).filter((step) => step.startsWith('write:'))).toEqual([
+    'write:lb1=/run/failing-alive',
+    'write:lb2=/run/failing-other',
+  ]);
+});
+
+describe("a backup's own haproxy.cfg", () => {
+  const renderProxy = (lines: string) =>
+    `global\n${lines}\nlisten web\n  bind :80\n  server a 10.40.0.21:80 check\n  server b 10.40.0.22:80 check\n`;
+  const listServerFaults = (instanceLines: string, backupLines: string) =>
+    importFixture({
+      ...renderPair((priority) => renderInstance(priority, instanceLines)),
+      'a.cfg': renderProxy('  node lb1'),
+      'b.cfg': renderProxy(backupLines),
+    }).lab.scenario.flatMap((step) =>
+      step.kind === 'fault' && step.faults.some(({ node }) => node === 'rs1')
+        ? [step.master ?? [], step.faults.map(({ text }) => text)].flat().join(' ')
+        : [],
+    );
+
+  it('is not tested again if it differs only in its own name', () =>
+    expect(listServerFaults('', '  node lb2')).toEqual(['stop:rs1/nginx']));
+
+  it('is tested while the preferred master is stopped', () =>
+    expect(listServerFaults('', '  node lb2\n  maxconn 50')).toEqual([
+      'lb1 stop:rs1/nginx',
+      'stop:lb1/keepalived stop:rs1/nginx',
+    ]));
+
+  it('is tested after a handover if preemption is off', () =>
+    expect(listServerFaults('nopreempt', '  node lb2\n  maxconn 50')).toEqual([
+      'lb1 stop:rs1/nginx',
+      'lb2 stop:rs1/nginx',
+    ]));
 });
 
 it('tests the sorry server of a service whose health check uses another port', () => {

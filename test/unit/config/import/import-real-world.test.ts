@@ -58,7 +58,7 @@ virtual_server 10.0.0.37 53 {
     const importPair = (secondPriority: number) =>
       importFixture({ 'a.conf': conf(50), 'b.conf': conf(secondPriority) });
     expect(importPair(60).lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb2' }] });
-    expect(importPair(50).lab.scenario.at(-1)).toMatchObject({ faults: [{ text: 'kill:lb1' }] });
+    expect(listImportedSteps(importPair(50)).slice(-3)).toEqual(['cut:lb1@lan', 'kill:lb1', 'cut:lb2@lan']);
     expect(JSON.stringify(importPair(50).lab.scenario)).not.toContain('"master"');
   });
 

@@ -117,7 +117,7 @@ describe('a tracker', () => {
   });
 
   it('must move the VIP, but not back, without preemption', () =>
-    expect(importFixture(renderTrackingPair('/opt/gone.sh', '', 'nopreempt')).lab.scenario.at(-1)).toMatchObject({
+    expect(importFixture(renderTrackingPair('/opt/gone.sh', '', 'nopreempt')).lab.scenario.at(-2)).toMatchObject({
       ...HANDOVER,
       healed: [],
     }));
