@@ -1,10 +1,11 @@
-import { macToLinkLocal, parseAddress, parseDestination, parseSubnet, subnetContains } from '../net/cidr.ts';
+import { isInNetwork, macToLinkLocal, parseAddress, parseDestination, subnetContains } from '../net/cidr.ts';
 import type { Mode } from './keywords.ts';
 import type { Lab } from './lab.ts';
 import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
 import type { RoutingDomain } from './routing-protocols.ts';
 import { type HealthCheck, isVirtualService, type RealServer, type Service, type VirtualService } from './service.ts';
 import type { VrrpInstance, VrrpMember } from './vrrp.ts';
+import { getSyncGroup } from './vrrp.ts';
 
 /** A network interface or virtual device of a node. */
 export type Link = Interface | Device;
@@ -83,11 +84,7 @@ export function findSubnetLink(node: LabNode, address: string): Link | undefined
 }
 
 function isOnSubnet({ addresses }: Link, address: string): boolean {
-  const target = parseAddress(address);
-  return addresses.some((assigned) => {
-    const subnet = parseSubnet(`${assigned.address}/${assigned.prefix}`);
-    return target !== undefined && subnet !== undefined && subnetContains(subnet, target);
-  });
+  return addresses.some((assigned) => isInNetwork(address, `${assigned.address}/${assigned.prefix}`));
 }
 
 /** Finds a node's route to an address by longest prefix match. */
@@ -210,12 +207,14 @@ export function getServiceLips(node: LabNode, service: VirtualService): readonly
   return egressLips.length > 0 ? egressLips : sameFamily;
 }
 
+function getByName<T extends { readonly name: string }>(items: readonly T[], kind: string, name: string): T {
+  const item = items.find((other) => other.name === name);
+  return requireDefined(item, `${kind} ${name}`);
+}
+
 /** Returns a node by name. The resolver has already verified that it exists. */
 export function getNode(lab: Pick<Lab, 'nodes'>, name: string): LabNode {
-  return requireDefined(
-    lab.nodes.find((n) => n.name === name),
-    `node ${name}`,
-  );
+  return getByName(lab.nodes, 'node', name);
 }
 
 /**
@@ -257,18 +256,12 @@ export function listServices({
 
 /** Returns a service of any kind by name. The resolver has already verified that it exists. */
 export function getAnyService(lab: Lab, name: string): Service {
-  return requireDefined(
-    listServices(lab).find((s) => s.name === name),
-    `service ${name}`,
-  );
+  return getByName(listServices(lab), 'service', name);
 }
 
 /** Returns a virtual service by name. The resolver has already verified that it exists. */
 export function getService(lab: Lab, name: string): VirtualService {
-  return requireDefined(
-    lab.services.find((s) => s.name === name),
-    `service ${name}`,
-  );
+  return getByName(lab.services, 'service', name);
 }
 
 /** Returns the VRRP instances of which a director is a member. */
@@ -294,10 +287,11 @@ export function findRoutingDomain(lab: RoutingSections, service: string): Routin
  */
 export function getServiceVrrpInstances(lab: Lab, { vip }: Pick<Service, 'vip'>): readonly VrrpInstance[] {
   const vipInstance = findVrrpInstanceByAddress(lab, vip);
-  const isInSyncGroup = (v: VrrpInstance) => v.sync !== undefined && v.sync === vipInstance?.sync;
+  if (!vipInstance) return [];
+  const group = getSyncGroup(lab.vrrp, vipInstance);
   const isGateway = (v: VrrpInstance) =>
     v.services.length === 0 && !lab.blackBoxServices?.some((s) => v.addresses.some((a) => a.address === s.vip));
-  return vipInstance ? lab.vrrp.filter((v) => v === vipInstance || isGateway(v) || isInSyncGroup(v)) : [];
+  return lab.vrrp.filter((v) => group.includes(v) || isGateway(v));
 }
 
 /**

@@ -1,4 +1,5 @@
 import { formatMs } from '../net/duration.ts';
+import type { Budget } from './budget.ts';
 import type { VmacMode } from './keywords.ts';
 import type { HostAddress } from './node.ts';
 
@@ -108,14 +109,23 @@ function skewUnitMs(vrrp: VrrpTiming): number {
   return vrrp.version === 3 ? vrrp.advertIntervalMs : 1000;
 }
 
-/** Shows how the skew time is calculated. */
-export function describeSkewTime(vrrp: VrrpTiming, priority: number): string {
-  return `(256 − ${priority})/256 × ${formatMs(skewUnitMs(vrrp))}`;
+/** Returns the skew time, and how it is calculated. */
+export function getSkewBudget(vrrp: VrrpTiming, priority: number): Budget {
+  return { ms: skewTimeMs(vrrp, priority), description: `(256 − ${priority})/256 × ${formatMs(skewUnitMs(vrrp))}` };
 }
 
 /** Shows how the master down interval is calculated. */
 export function describeMasterDownInterval(vrrp: VrrpTiming, priority: number): string {
-  return `3 × ${formatMs(vrrp.advertIntervalMs)} + ${describeSkewTime(vrrp, priority)}`;
+  return `3 × ${formatMs(vrrp.advertIntervalMs)} + ${getSkewBudget(vrrp, priority).description}`;
+}
+
+export function getMasterDownBudget(vrrp: VrrpTiming, priority: number): Budget {
+  return { ms: masterDownIntervalMs(vrrp, priority), description: describeMasterDownInterval(vrrp, priority) };
+}
+
+/** Returns the instances that change state together with one, including itself. */
+export function getSyncGroup(instances: readonly VrrpInstance[], vrrp: VrrpInstance): readonly VrrpInstance[] {
+  return instances.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
 }
 
 /** Allowed jitter between the adverts of two simultaneous masters. */

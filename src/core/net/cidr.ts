@@ -87,7 +87,11 @@ export function macToLinkLocal(mac: string): string {
 /** Parses a route destination: a subnet, a single address or `default`. */
 export function parseDestination(to: string, family: 4 | 6): Subnet | undefined {
   if (to === 'default') return parseSubnet(family === 6 ? '::/0' : '0.0.0.0/0');
-  return parseSubnet(to) ?? parseSubnet(`${to}/${to.includes(':') ? 128 : 32}`);
+  return parseSubnetOrAddress(to);
+}
+
+function parseSubnetOrAddress(text: string): Subnet | undefined {
+  return parseSubnet(text) ?? parseSubnet(`${text}/${text.includes(':') ? 128 : 32}`);
 }
 
 /** Returns whether the subnet contains the address. */
@@ -151,18 +155,19 @@ export function formatEndpoint(address: string, port: number | '*'): string {
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
 }
 
-/** Joins consecutive addresses into ranges, first to last, in ascending order. */
+/** Joins addresses and subnets into ranges, first to last, in ascending order. Skips invalid entries. */
 export function toAddressRanges(
-  addresses: readonly string[],
+  entries: readonly string[],
 ): readonly { readonly first: string; readonly last: string }[] {
-  const sorted = addresses.flatMap((a) => parseAddress(a) ?? []).sort((a, b) => Number(a.value - b.value));
-  const merged: { first: string; last: string; end: bigint }[] = [];
-  for (const a of sorted) {
-    const current = merged.at(-1);
-    if (current && a.value === current.end + 1n) Object.assign(current, { last: a.text, end: a.value });
-    else merged.push({ first: a.text, last: a.text, end: a.value });
+  const networks = entries.flatMap((entry) => parseSubnetOrAddress(entry) ?? []).map(toNetwork);
+  const ranges: { first: Address; last: bigint }[] = [];
+  for (const network of networks.sort((a, b) => Number(a.address.value - b.address.value))) {
+    const last = network.address.value + (1n << hostBits(network)) - 1n;
+    const previous = ranges.at(-1);
+    if (!previous || network.address.value > previous.last + 1n) ranges.push({ first: network.address, last });
+    else if (last > previous.last) previous.last = last;
   }
-  return merged.map(({ first, last }) => ({ first, last }));
+  return ranges.map(({ first, last }) => ({ first: first.text, last: formatAddress(last, first.family) }));
 }
 
 /** Returns whether an address is in a network such as `10.0.0.0/24`. Returns false if either is invalid. */
@@ -174,24 +179,6 @@ export function isInNetwork(address: string, network: string): boolean {
 
 /** Formats addresses and subnets as sorted ranges, so that two lists with the same addresses are equal. */
 export function formatAddressSet(entries: readonly string[]): string {
-  const ranges: { family: 4 | 6; first: bigint; last: bigint }[] = [];
-  const unparsed: string[] = [];
-  for (const entry of entries) {
-    const subnet = parseSubnet(entry);
-    const address = subnet ? toNetwork(subnet).address : parseAddress(entry);
-    const hostBits = subnet ? (subnet.address.family === 4 ? 32 : 128) - subnet.prefix : 0;
-    if (!address) unparsed.push(entry);
-    else
-      ranges.push({ family: address.family, first: address.value, last: address.value + 2n ** BigInt(hostBits) - 1n });
-  }
-  const merged: typeof ranges = [];
-  for (const range of ranges.sort((a, b) => Number(a.first - b.first))) {
-    const previous = merged.at(-1);
-    if (!previous || range.first > previous.last + 1n) merged.push(range);
-    else if (range.last > previous.last) previous.last = range.last;
-  }
-  const texts = merged.map(({ family, first, last }) =>
-    [...new Set([first, last])].map((value) => formatAddress(value, family)).join('-'),
-  );
-  return [...texts, ...unparsed].join(', ');
+  const ranges = toAddressRanges(entries).map(({ first, last }) => (first === last ? first : `${first}-${last}`));
+  return [...ranges, ...entries.filter((entry) => !parseSubnetOrAddress(entry))].join(', ');
 }

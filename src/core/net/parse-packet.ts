@@ -456,11 +456,10 @@ function parseBinaryHeader(payload: Buffer): ProxyHeader | undefined {
   const family = ([undefined, 4, 6] as const)[(payload[13] ?? 0) >> 4];
   const addressBytes = family === 4 ? 4 : 16;
   if (family === undefined || payload.length < V2_FIXED_BYTES + 2 * addressBytes + 4) return undefined;
-  const readEndpoint = (index: number) => {
-    const offset = V2_FIXED_BYTES + index * addressBytes;
-    const address = formatAddress(BigInt(`0x${payload.toString('hex', offset, offset + addressBytes)}`), family);
-    return { address, port: payload.readUInt16BE(V2_FIXED_BYTES + 2 * addressBytes + 2 * index) };
-  };
+  const readEndpoint = (index: number) => ({
+    address: (family === 4 ? readIpv4 : readIpv6)(payload, V2_FIXED_BYTES + index * addressBytes),
+    port: payload.readUInt16BE(V2_FIXED_BYTES + 2 * addressBytes + 2 * index),
+  });
   const lengthBytes = V2_FIXED_BYTES + payload.readUInt16BE(14);
   return { version: 'v2', source: readEndpoint(0), destination: readEndpoint(1), lengthBytes };
 }

@@ -1,7 +1,7 @@
 import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
-import { EMPTY_NODE_CONFIG, type NodeConfig } from '../base/node-config.ts';
+import type { NodeConfig } from '../base/node-config.ts';
 import type { Image } from '../images/images.ts';
 
 /** What a port serves: a protocol from the node's `serve` list (`443/tls`), or the app of a service. */
@@ -34,7 +34,7 @@ export interface ServerDefinition {
   /** Adds the server to a node's image. Absent if the image already includes it. */
   image?(parent: Image): Image;
   /** Builds the node configuration for serving one or more ports. */
-  buildConfig(node: LabNode, ports: readonly ServerPort[]): NodeConfig;
+  buildConfig(node: LabNode, ports: readonly ServerPort[]): Partial<NodeConfig>;
   readonly portLimits: readonly PortLimit[];
   /** Set for servers that are slow to start listening. */
   readonly startTimeoutMs?: number;
@@ -91,24 +91,9 @@ export interface AppDefinition extends ServerDefinition {
   buildPersistentCommand?(service: Service, kind: 'held' | 'idle', n: number): readonly string[];
 }
 
-/** Builds the node configuration that runs one of lvslab's built-in servers. */
-export function buildBuiltInServerConfig(
-  server: ServerDefinition & { readonly program: string },
-  command: readonly string[],
-  ports: readonly ServerPort[],
-): NodeConfig {
-  return {
-    ...EMPTY_NODE_CONFIG,
-    capabilities: ['NET_BIND_SERVICE'],
-    programs: {
-      [server.program]: { command, ready: ports.map(({ port }) => getListenCondition(server, port)), after: [] },
-    },
-  };
-}
-
 /** Returns the `nodectl await` condition for a listening port. */
-export function getListenCondition({ transports: [first] }: ServerDefinition, port: number): string {
-  return `${first}:${port}`;
+export function getListenCondition({ transports }: Pick<ServerDefinition, 'transports'>, port: number): string {
+  return `${transports[0]}:${port}`;
 }
 
 export function getPortKind(protocol: ServedProtocol, expectsProxyHeader = false): PortKind {

@@ -2,8 +2,7 @@ import type { LabNode, Page } from '../../core/model/node.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { NodeConfig } from '../base/node-config.ts';
-import { EMPTY_NODE_CONFIG } from '../base/node-config.ts';
-import { type AppDefinition, getListenCondition, type PortKind, type ServerPort } from './app.ts';
+import type { AppDefinition, PortKind, ServerPort } from './app.ts';
 
 const PROGRAM = 'nginx';
 /** A lab file can replace the generated configuration by providing a file at this path. */
@@ -22,7 +21,6 @@ export const httpApp: AppDefinition = {
   program: PROGRAM,
   buildConfig(node, ports) {
     return {
-      ...EMPTY_NODE_CONFIG,
       // nginx drops root, and its folders belong to the user that it switches to.
       // Faults need KILL to signal processes that have dropped root.
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
@@ -36,7 +34,7 @@ export const httpApp: AppDefinition = {
           // Tracked scripts look for the full path, which systemd would put in the command line.
           command: ['/usr/sbin/nginx', '-g', 'daemon off;'],
           // The ports of a configuration supplied by the user are unknown.
-          ready: node.files[NGINX_CONF] ? [] : ports.map(({ port }) => getListenCondition(httpApp, port)),
+          ready: node.files[NGINX_CONF] ? [] : ports.map(({ port }) => `tcp:${port}`),
           after: [],
           configPaths: [NGINX_CONF],
         },

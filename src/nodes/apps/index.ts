@@ -4,13 +4,13 @@ import { getHealthCheckPort } from '../../core/model/lookup.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { AppDefinition, ServerDefinition } from './app.ts';
-import { toaApp, uoaApp } from './client-address.ts';
-import { dnsApp, dnsOverUdpApp } from './dns.ts';
 import { httpApp, httpsApp, withProxyProtocol } from './http.ts';
 import {
   adaptForCustomServer,
   bannerApp,
   connectApp,
+  dnsApp,
+  dnsOverUdpApp,
   downloadApp,
   echoApp,
   mysqlApp,
@@ -19,6 +19,8 @@ import {
   sctpApp,
   smtpApp,
   syslogApp,
+  toaApp,
+  uoaApp,
   websocketApp,
 } from './servers.ts';
 

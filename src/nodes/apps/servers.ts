@@ -1,21 +1,35 @@
 import { LABEL } from '../../core/model/docker-labels.ts';
+import type { Protocol } from '../../core/model/keywords.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import { EMPTY_NODE_CONFIG } from '../base/node-config.ts';
 import { addPackages } from '../images/images.ts';
-import {
-  type AppClientOptions,
-  type AppDefinition,
-  buildBuiltInServerConfig,
-  getListenCondition,
-  type PortKind,
-} from './app.ts';
+import type { AppClientOptions, AppDefinition, PortKind, ServerDefinition, ServerPort } from './app.ts';
+import { getListenCondition } from './app.ts';
 import { httpApp } from './http.ts';
+
+/** Defines a server that is one program, and is ready once it listens on every port with its first transport. */
+function defineServer(
+  program: string,
+  transports: ServerDefinition['transports'],
+  buildCommand: (node: string, ports: readonly ServerPort[]) => readonly string[],
+  capabilities = ['NET_BIND_SERVICE'],
+): Pick<ServerDefinition, 'transports' | 'buildConfig'> & { readonly program: string } {
+  const buildConfig: ServerDefinition['buildConfig'] = ({ name }, ports) => {
+    const ready = ports.map(({ port }) => getListenCondition({ transports }, port));
+    return { capabilities, programs: { [program]: { command: buildCommand(name, ports), ready, after: [] } } };
+  };
+  return { program, transports, buildConfig };
+}
+
+/** Defines one of lvslab's own servers, whose last arguments are the node's name and its ports. */
+function defineBuiltInServer(program: string, transport: Protocol, ...command: readonly string[]) {
+  return defineServer(program, [transport], (node, ports) => [...command, node, ...ports.map(({ port }) => `${port}`)]);
+}
 
 /** Any user-supplied server that sends a banner on connect. Clients only read the banner. */
 export const bannerApp: AppDefinition = {
   transports: ['tcp'],
   portKind: 'banner',
-  buildConfig: () => EMPTY_NODE_CONFIG,
+  buildConfig: () => ({}),
   portLimits: [],
   client: { requestArgs: ['-l'], probeMode: 'raw' },
   identifiesServer: false,
@@ -42,27 +56,22 @@ export const connectApp: AppDefinition = { ...bannerApp, client: { requestArgs: 
 /** The server scans all its ports for every request (images/node/src/toa/toa.c). */
 const MAX_PORTS = 64;
 
-type BuiltInHttpApp = AppDefinition & { readonly program: string };
-
 /**
  * Defines an app served by the built-in HTTP server (images/node/src/toa/toa.c). `label` names its ports in messages,
  * and `probeMode` selects the kind of long-lived connection. New connections use plain HTTP.
  */
-export function defineBuiltInHttpApp(
+function defineBuiltInHttpApp(
   portKind: PortKind,
   label: string,
   probeMode: AppClientOptions['probeMode'],
-): BuiltInHttpApp {
-  const app: BuiltInHttpApp = {
+): AppDefinition {
+  return {
     ...httpApp,
+    ...defineBuiltInServer(portKind, 'tcp', 'toa'),
     portKind,
-    program: portKind,
-    buildConfig: (node, ports) =>
-      buildBuiltInServerConfig(app, ['toa', node.name, ...ports.map(({ port }) => String(port))], ports),
     portLimits: [{ max: MAX_PORTS, portKinds: [portKind], label }],
     client: { requestArgs: [], probeMode },
   };
-  return app;
 }
 
 /**
@@ -92,15 +101,10 @@ export function adaptForCustomServer(builtIn: AppDefinition): AppDefinition {
 /** HTTP where long-lived connections are endless downloads at 100 kB/s. */
 export const downloadApp = defineBuiltInHttpApp('download', 'download', 'download');
 
-const ECHO_PROGRAM = 'answer';
-
 /** A built-in UDP server that responds with the same information as the HTTP app. */
-export const echoApp: AppDefinition & { readonly program: string } = {
-  transports: ['udp'],
+export const echoApp: AppDefinition = {
+  ...defineBuiltInServer('answer', 'udp', 'answer'),
   portKind: 'udp',
-  program: ECHO_PROGRAM,
-  buildConfig: (node, ports) =>
-    buildBuiltInServerConfig(echoApp, ['answer', node.name, ...ports.map(({ port }) => String(port))], ports),
   portLimits: [{ max: MAX_PORTS, portKinds: ['udp'], label: 'UDP' }],
   client: { requestArgs: ['-u'], probeMode: 'udp' },
   identifiesServer: true,
@@ -112,23 +116,15 @@ export const echoApp: AppDefinition & { readonly program: string } = {
  * HTTP over SCTP (RFC 9260), using the built-in server. An SCTP server advertises every address it listens on, which
  * would let clients bypass the director, so it binds only to the address that receives the service's traffic.
  */
-export const sctpApp: AppDefinition & { readonly program: string } = {
+export const sctpApp: AppDefinition = {
   ...defineBuiltInHttpApp('sctp', 'SCTP', 'sctp'),
-  transports: ['sctp'],
+  ...defineServer('sctp', ['sctp'], (node, ports) => [
+    'toa',
+    '-s',
+    node,
+    ...ports.flatMap(({ port, addresses }) => (addresses[0] ? addresses.map((a) => `${port}@${a}`) : `${port}`)),
+  ]),
   scheme: 'sctp',
-  buildConfig: (node, ports) =>
-    buildBuiltInServerConfig(
-      sctpApp,
-      [
-        'toa',
-        '-s',
-        node.name,
-        ...ports.flatMap(({ port, addresses }) =>
-          addresses.length === 0 ? [`${port}`] : addresses.map((a) => `${port}@${a}`),
-        ),
-      ],
-      ports,
-    ),
   client: { requestArgs: ['-p'], probeMode: 'sctp' },
   buildDemoCommand: ({ vip, port }) => ['request', '-p', '-g', '/', vip, String(port)],
 };
@@ -137,27 +133,26 @@ export const sctpApp: AppDefinition & { readonly program: string } = {
 export const MSMTPD_PACKAGE = 'msmtp-mta';
 
 /** Debian's msmtpd as a mail sink. Clients only read its greeting. */
-export const smtpApp: AppDefinition & { readonly program: string } = {
+export const smtpApp: AppDefinition = {
   ...bannerApp,
+  // msmtpd appends the recipients to the command.
+  ...defineServer('msmtpd', ['tcp'], (_, [first]) => [
+    'msmtpd',
+    '--interface=::',
+    `--port=${first?.port}`,
+    '--command=cat > /dev/null; :',
+  ]),
   portKind: 'smtp',
-  program: 'msmtpd',
   image: (parent) => addPackages(parent, [MSMTPD_PACKAGE]),
-  buildConfig(_, ports) {
-    // msmtpd appends the recipients to the command.
-    const command = ['msmtpd', '--interface=::', `--port=${ports[0]?.port}`, '--command=cat > /dev/null; :'];
-    return buildBuiltInServerConfig(smtpApp, command, ports);
-  },
   portLimits: [{ singlePortKind: 'smtp', label: 'one mail server, on one port' }],
 };
 
 /** Syslog over UDP (RFC 5424, RFC 5426). The server never responds. */
-export const syslogApp: AppDefinition & { readonly program: string } = {
+export const syslogApp: AppDefinition = {
   ...echoApp,
+  ...defineBuiltInServer('syslog', 'udp', 'answer', '-w'),
   portKind: 'syslog',
-  program: 'syslog',
-  buildConfig: (node, ports) =>
-    buildBuiltInServerConfig(syslogApp, ['answer', '-w', node.name, ...ports.map(({ port }) => String(port))], ports),
-  portLimits: echoApp.portLimits.map((limit) => ({ ...limit, portKinds: ['syslog'], label: 'syslog' })),
+  portLimits: [{ max: MAX_PORTS, portKinds: ['syslog'], label: 'syslog' }],
   client: { requestArgs: ['-u', '-w'], probeMode: 'syslog' },
   oneWay: true,
 };
@@ -165,39 +160,101 @@ export const syslogApp: AppDefinition & { readonly program: string } = {
 /** HTTP where long-lived connections are WebSockets (RFC 6455). The server responds to every message. */
 export const websocketApp = defineBuiltInHttpApp('websocket', 'WebSocket', 'websocket');
 
-const MYSQL_PROGRAM = 'mariadbd';
-
 /** A MariaDB server that identifies itself as @@report_host; its account is `lab`, without a password. */
 export const mysqlApp: AppDefinition = {
-  transports: ['tcp'],
+  // On a new connection, only the banner is read.
+  ...bannerApp,
+  ...defineServer(
+    'mariadbd',
+    ['tcp'],
+    (node, [first]) => [
+      'mariadbd',
+      '--defaults-file=/etc/mysql/lab.cnf',
+      `--port=${first?.port}`,
+      `--report-host=${node}`,
+    ],
+    // MariaDB drops root, and its folders belong to the user that it switches to.
+    // Faults need KILL to signal processes that have dropped root.
+    ['CHOWN', 'KILL', 'SETGID', 'SETUID'],
+  ),
   portKind: 'mysql',
-  program: MYSQL_PROGRAM,
   image: (parent) => ({ name: 'mariadb', parent, labels: { [LABEL.software]: '/lab/versions' } }),
-  buildConfig(node, [first]) {
-    const port = first?.port ?? 0;
-    return {
-      ...EMPTY_NODE_CONFIG,
-      // MariaDB drops root, and its folders belong to the user that it switches to.
-      // Faults need KILL to signal processes that have dropped root.
-      capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID'],
-      programs: {
-        [MYSQL_PROGRAM]: {
-          command: ['mariadbd', '--defaults-file=/etc/mysql/lab.cnf', `--port=${port}`, `--report-host=${node.name}`],
-          ready: [getListenCondition(mysqlApp, port)],
-          after: [],
-        },
-      },
-    };
-  },
   portLimits: [{ singlePortKind: 'mysql', label: 'one database, on one port' }],
   startTimeoutMs: 30_000,
-  // On a new connection, only the banner is read.
-  client: { requestArgs: ['-l'], probeMode: 'raw' },
-  identifiesServer: false,
-  clientClosesEarly: true,
   // A single MariaDB client session.
   countPersistentFlows: () => 1,
   buildPersistentCommand: ({ vip, port }, kind, n) => scriptCommand('hold-mysql', vip, String(port), kind, String(n)),
   buildLargeCommand: ({ vip, port }, ...options) =>
     scriptCommand('query-mysql', vip, ...[port, ...options].map(String)),
+};
+
+/**
+ * An HTTP server that reads the original client address from the TOA option, without a kernel module, and reports it
+ * next to the peer address. Without TOA it reports `none`. Responses otherwise match `httpApp`.
+ */
+export const toaApp = defineBuiltInHttpApp('toa', 'TOA', 'http');
+
+/** The UDP counterpart of `toaApp`: the echo server with UOA support. Its ports count towards the TOA limit. */
+export const uoaApp: AppDefinition = {
+  ...echoApp,
+  ...defineBuiltInServer('uoa', 'udp', 'answer', '-u'),
+  portKind: 'toa',
+  portLimits: [],
+};
+
+/**
+ * The text of large.lab. With its length bytes and the 50 bytes around it, the response fills an IPv6 packet at MTU 1500.
+ */
+const LARGE_TEXT = 'x'.repeat(1396);
+
+/**
+ * The DNS server resolves every name to one A and one AAAA record, so that production health checks pass. Names
+ * under .invalid do not exist (RFC 2606). The TXT record of server.lab identifies the node
+ * (images/node/src/common/dns.h).
+ */
+function buildDnsCommand(node: string, [first]: readonly ServerPort[]): readonly string[] {
+  return [
+    'dnsmasq',
+    '--keep-in-foreground',
+    '--user=root',
+    `--port=${first?.port}`,
+    '--no-resolv',
+    '--no-hosts',
+    '--address=/#/192.0.2.1',
+    '--address=/#/2001:db8::1',
+    '--local=/#/',
+    '--address=/invalid/',
+    '--edns-packet-max=4096',
+    `--txt-record=large.lab,${LARGE_TEXT}`,
+    `--txt-record=server.lab,${JSON.stringify({ server: node })}`,
+  ];
+}
+
+const dnsServer: Omit<AppDefinition, 'client'> = {
+  // dnsmasq changes its group even when it runs as root.
+  ...defineServer('dnsmasq', ['udp', 'tcp'], buildDnsCommand, ['NET_BIND_SERVICE', 'SETGID']),
+  portKind: 'dns',
+  scheme: 'dns',
+  portLimits: [{ singlePortKind: 'dns', label: 'one name server' }],
+  identifiesServer: true,
+  clientClosesEarly: false,
+  countPersistentFlows: () => 0,
+};
+
+/**
+ * DNS over TCP. dnsmasq forks for each connection, so at the default probe rate a slow machine would never clear a
+ * backlog.
+ */
+export const dnsApp: AppDefinition = {
+  ...dnsServer,
+  client: { requestArgs: ['-d'], probeMode: 'dns-tcp' },
+  probeIntervalMs: 100,
+};
+
+/** The same server, queried over UDP. */
+export const dnsOverUdpApp: AppDefinition = {
+  ...dnsServer,
+  sharedServer: dnsApp,
+  client: { requestArgs: ['-u', '-d'], probeMode: 'dns-udp' },
+  countPersistentFlows: () => 1,
 };

@@ -3,7 +3,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Link } from '../../core/model/lookup.ts';
 import type { Device, LabNode } from '../../core/model/node.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { BONDING, EMPTY_NODE_CONFIG, GRE, IPIP, type KernelModule, type NodeConfig, VLAN } from './node-config.ts';
+import { BONDING, GRE, IPIP, type KernelModule, type NodeConfig, VLAN } from './node-config.ts';
 
 /** The kernel modules of each kind of device. Every kernel has bridges. */
 const MODULES: Readonly<Record<Device['kind'], readonly KernelModule[]>> = {
@@ -27,9 +27,8 @@ const BOND_MODES = {
 } as const;
 
 /** Configures a node's bonds, VLANs, bridges and tunnels. These commands run before any link is up. */
-export function buildDevicesConfig(node: LabNode): NodeConfig {
+export function buildDevicesConfig(node: LabNode): Pick<NodeConfig, 'modules' | 'ip'> {
   return {
-    ...EMPTY_NODE_CONFIG,
     modules: node.devices.flatMap((d) => MODULES[d.kind]),
     ip: node.devices.flatMap((d) => [...buildCreateCommands(d), ...buildMtuCommands(d)]),
   };

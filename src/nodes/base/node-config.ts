@@ -13,34 +13,32 @@ export interface KernelModule {
   readonly autoloadCommands?: readonly string[];
 }
 
+/** The kernel loads a tunnel's module when a device of that type is created. */
+function defineTunnelModule(name: string, type: string, remote: string): KernelModule {
+  return { name, autoloadCommands: [`ip link add probe0 type ${type} remote ${remote}`, 'ip link del probe0'] };
+}
+
 export const BONDING: KernelModule = { name: 'bonding', options: 'max_bonds=0' };
 export const VLAN: KernelModule = { name: '8021q' };
-export const GRE: KernelModule = {
-  name: 'ip_gre',
-  autoloadCommands: ['ip link add probe0 type gre remote 127.0.0.2', 'ip link del probe0'],
-};
+export const GRE = defineTunnelModule('ip_gre', 'gre', '127.0.0.2');
 /** DPDK uses it to create the KNI device. */
 export const VHOST_NET: KernelModule = { name: 'vhost_net', companions: ['tun'] };
 export const MACVLAN: KernelModule = { name: 'macvlan' };
 export const IPVLAN: KernelModule = { name: 'ipvlan' };
-export const IP6_GRE: KernelModule = {
-  name: 'ip6_gre',
-  autoloadCommands: ['ip link add probe0 type ip6gre remote ::2', 'ip link del probe0'],
-};
+export const IP6_GRE = defineTunnelModule('ip6_gre', 'ip6gre', '::2');
 /** Foo-over-UDP: receives UDP-encapsulated packets. */
 export const FOU: KernelModule = { name: 'fou' };
 export const FOU6: KernelModule = { name: 'fou6' };
-export const IPIP: KernelModule = {
-  name: 'ipip',
-  autoloadCommands: ['ip link add probe0 type ipip remote 127.0.0.2', 'ip link del probe0'],
-};
-export const IP6_TUNNEL: KernelModule = {
-  name: 'ip6_tunnel',
-  autoloadCommands: ['ip link add probe0 type ip6tnl remote ::2', 'ip link del probe0'],
-};
+export const IPIP = defineTunnelModule('ipip', 'ipip', '127.0.0.2');
+export const IP6_TUNNEL = defineTunnelModule('ip6_tunnel', 'ip6tnl', '::2');
 
 /** A file in a node: generated text or a user-supplied file. */
 export type NodeFile = string | UserFile;
+
+/** Returns the content of a file with these lines. */
+export function renderLines(lines: readonly string[]): string {
+  return lines.map((line) => `${line}\n`).join('');
+}
 
 /** Returns an empty string for a missing or external file. */
 export function readFileText(file: NodeFile = ''): string {
@@ -100,43 +98,22 @@ export const LATE_SETUP_FILES = {
   script: '/lab/late-setup.sh',
 } as const;
 
-export const EMPTY_NODE_CONFIG: NodeConfig = {
-  capabilities: [],
-  modules: [],
-  sysctls: {},
-  ip: [],
-  tc: [],
-  files: {},
-  programs: {},
-  checks: [],
-};
-
-/** Merges configurations, removing duplicates. Later values override earlier ones. */
-export function mergeNodeConfigs(configs: readonly NodeConfig[]): NodeConfig {
+/** Merges parts of a configuration, removing duplicates. Later values override earlier ones. */
+export function mergeNodeConfigs(parts: readonly Partial<NodeConfig>[]): NodeConfig {
   return {
-    capabilities: [...new Set(configs.flatMap((p) => p.capabilities))],
-    modules: [...new Set(configs.flatMap((p) => p.modules))],
-    sysctls: Object.assign({}, ...configs.map((p) => p.sysctls)),
-    ip: [...new Set(configs.flatMap((p) => p.ip))],
-    tc: [...new Set(configs.flatMap((p) => p.tc))],
-    files: Object.assign({}, ...configs.map((p) => p.files)),
-    programs: Object.assign({}, ...configs.map((p) => p.programs)),
-    checks: configs.flatMap((p) => p.checks),
+    capabilities: [...new Set(parts.flatMap((p) => p.capabilities ?? []))],
+    modules: [...new Set(parts.flatMap((p) => p.modules ?? []))],
+    sysctls: Object.assign({}, ...parts.map((p) => p.sysctls)),
+    ip: [...new Set(parts.flatMap((p) => p.ip ?? []))],
+    tc: [...new Set(parts.flatMap((p) => p.tc ?? []))],
+    files: Object.assign({}, ...parts.map((p) => p.files)),
+    programs: Object.assign({}, ...parts.map((p) => p.programs)),
+    checks: parts.flatMap((p) => p.checks ?? []),
   };
 }
 
 /** Two names of the sysctl that turns IPv4 forwarding on for all interfaces. */
 export const IPV4_FORWARDING_SYSCTLS = ['net.ipv4.ip_forward', 'net.ipv4.conf.all.forwarding'];
-
-/** Sysctls of a node that forwards packets, between any two of its links and back out of the same one. */
-export const FORWARDING_SYSCTLS: Readonly<Record<string, string>> = {
-  'net.ipv4.ip_forward': '1',
-  'net.ipv6.conf.all.forwarding': '1',
-  'net.ipv4.conf.all.send_redirects': '0',
-  'net.ipv4.conf.default.send_redirects': '0',
-  'net.ipv4.conf.all.rp_filter': '0',
-  'net.ipv4.conf.default.rp_filter': '0',
-};
 
 /** Disables redirects and reverse path filtering, for nodes whose requests and replies take different paths. */
 export const ASYMMETRIC_ROUTING_SYSCTLS: Readonly<Record<string, string>> = {
@@ -144,6 +121,13 @@ export const ASYMMETRIC_ROUTING_SYSCTLS: Readonly<Record<string, string>> = {
   'net.ipv4.conf.default.send_redirects': '0',
   'net.ipv4.conf.all.rp_filter': '0',
   'net.ipv4.conf.default.rp_filter': '0',
+};
+
+/** Sysctls of a node that forwards packets, between any two of its links and back out of the same one. */
+export const FORWARDING_SYSCTLS: Readonly<Record<string, string>> = {
+  'net.ipv4.ip_forward': '1',
+  'net.ipv6.conf.all.forwarding': '1',
+  ...ASYMMETRIC_ROUTING_SYSCTLS,
 };
 
 /**

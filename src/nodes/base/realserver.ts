@@ -14,7 +14,6 @@ import { GUE_PORT, type TunnelKind } from '../../core/net/packet.ts';
 import {
   ASYMMETRIC_ROUTING_SYSCTLS,
   buildHostAddressCommand,
-  EMPTY_NODE_CONFIG,
   FOU,
   FOU6,
   GRE,
@@ -127,15 +126,13 @@ function buildGreChecksumCommands({ tunnel, realServers, vip }: VirtualService, 
 }
 
 /** Configures a real server to hold a VIP with ARP suppressed and, for tunnels, to decapsulate its packets. */
-function buildVipConfig(service: VirtualService, node: LabNode): NodeConfig {
+function buildVipConfig(service: VirtualService, node: LabNode): Partial<NodeConfig> {
   const device = getVipDevice(service);
-  if (device === undefined) return EMPTY_NODE_CONFIG;
+  if (device === undefined) return {};
   const address = buildHostAddressCommand(service.vip, device);
-  if (modes[service.mode].forwardingPath.outer === 'none')
-    return { ...EMPTY_NODE_CONFIG, sysctls: ARP_SUPPRESSION_SYSCTLS, ip: [address] };
+  if (modes[service.mode].forwardingPath.outer === 'none') return { sysctls: ARP_SUPPRESSION_SYSCTLS, ip: [address] };
   const { modules, ip = [] } = getDecapsulator(service);
   return {
-    ...EMPTY_NODE_CONFIG,
     modules,
     // Packets from the tunnel do not arrive on the interface that leads back to their source.
     sysctls: {

@@ -1,5 +1,9 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Protocol } from '../../core/model/keywords.ts';
+import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import type { BalancerAdmin } from './driver.ts';
 import type {
   ServiceTable,
   TableConnection,
@@ -30,21 +34,19 @@ export function splitEndpoint(text: string): { address: string; port: number } {
   return { address: match[1], port: parseInteger(match[2]) };
 }
 
-interface Row {
-  readonly service: { readonly protocol: string; readonly tokens: readonly string[] } | undefined;
-  readonly realServer: readonly string[] | undefined;
-}
-
-/** Reads the rows of any ipvsadm list: a service's line starts with its protocol, a real server's with an arrow. */
-function parseRows(output: string): Row[] {
-  return output.split('\n').flatMap((line): Row[] => {
-    const tokens = line.trim().split(/\s+/);
-    const [first = '', ...rest] = tokens;
+/**
+ * Splits any ipvsadm listing into services, each with the words of its line and of its real servers' lines. A service's
+ * line starts with its protocol, a real server's with an arrow.
+ */
+function parseRows(output: string) {
+  const services: { protocol: string; tokens: string[]; realServers: string[][] }[] = [];
+  for (const line of output.split('\n')) {
+    const [first = '', ...tokens] = line.trim().split(/\s+/);
     if (['TCP', 'UDP', 'SCTP', 'FWM', 'MATCH'].includes(first))
-      return [{ service: { protocol: first.toLowerCase(), tokens: rest }, realServer: undefined }];
-    if (first === '->' && /:\d+$/.test(rest[0] ?? '')) return [{ service: undefined, realServer: rest }];
-    return [];
-  });
+      services.push({ protocol: first.toLowerCase(), tokens, realServers: [] });
+    if (first === '->' && /:\d+$/.test(tokens[0] ?? '')) services.at(-1)?.realServers.push(tokens);
+  }
+  return services;
 }
 
 /**
@@ -52,30 +54,24 @@ function parseRows(output: string): Row[] {
  * @throws ObservationError if an endpoint or number is malformed.
  */
 export function parseIpvsadmTable(output: string): ServiceTable {
-  const services: (TableService & { realServers: TableRealServer[] })[] = [];
-  for (const { service, realServer } of parseRows(output)) {
-    if (service) {
-      const [endpointText = '', scheduler = '', ...tokens] = service.tokens.filter((w) => w !== 'IPv6');
-      services.push({
-        protocol: service.protocol,
-        // DPVS match services (SNAT) have an expression instead of an address and port.
-        ...(service.protocol === 'match' ? { address: endpointText, port: 0 } : splitEndpoint(endpointText)),
-        ...(service.protocol === 'fwm' ? { family: service.tokens.includes('IPv6') ? 6 : 4 } : {}),
-        scheduler,
-        ...parseFlags(tokens),
-        realServers: [],
-      });
-    } else if (realServer) {
-      const [endpointText = '', forward = '', weight, active, inactive] = realServer;
-      services.at(-1)?.realServers.push({
-        ...splitEndpoint(endpointText),
+  const services = parseRows(output).map(({ protocol, tokens, realServers }): TableService => {
+    const [key = '', scheduler = '', ...flags] = tokens.filter((w) => w !== 'IPv6');
+    return {
+      protocol,
+      // DPVS match services (SNAT) have an expression instead of an address and port.
+      ...(protocol === 'match' ? { address: key, port: 0 } : splitEndpoint(key)),
+      ...(protocol === 'fwm' && { family: tokens.includes('IPv6') ? 6 : 4 }),
+      scheduler,
+      ...parseFlags(flags),
+      realServers: realServers.map(([endpoint = '', forward = '', weight, active, inactive]) => ({
+        ...splitEndpoint(endpoint),
         forward,
         weight: parseInteger(weight),
         activeConnections: parseInteger(active),
         inactiveConnections: parseInteger(inactive),
-      });
-    }
-  }
+      })),
+    };
+  });
   return { services };
 }
 
@@ -108,22 +104,12 @@ export function parseTimeouts(output: string): TableTimeouts | undefined {
  * Parses each real server row of a listing such as `--thresholds` or `--tun-info`, grouped by service in table order.
  */
 export function parseRealServerRows<T>(output: string, parseRow: (tokens: readonly string[]) => T): readonly T[][] {
-  const services: T[][] = [];
-  for (const { service, realServer } of parseRows(output)) {
-    if (service) services.push([]);
-    if (realServer) services.at(-1)?.push(parseRow(realServer.slice(1)));
-  }
-  return services;
+  return parseRows(output).map(({ realServers }) => realServers.map((tokens) => parseRow(tokens.slice(1))));
 }
 
 /** Reads a real server's limits from a row of `ipvsadm -Ln --thresholds`. */
 export function parseThresholdColumns([upper, lower]: readonly string[]): Pick<TableRealServer, 'upper' | 'lower'> {
   return { upper: parseInteger(upper), lower: parseInteger(lower) };
-}
-
-/** Reads a real server's tunnel from a row of `ipvsadm -Ln --tun-info`. */
-export function parseTunnelColumn([, tunnel = '']: readonly string[]): Pick<TableRealServer, 'tunnel'> {
-  return { tunnel };
 }
 
 /** Reads a real server's counters from a row of `ipvsadm -Ln --stats --exact`, or `--rate`. */
@@ -162,15 +148,60 @@ export function mergeTableDetails(
   };
 }
 
-/**
- * Reads `ipvsadm -Lnc`: protocol, remaining time, state, client, VIP and real server of each connection and template.
- */
-export function parseIpvsConnections(output: string): readonly TableConnection[] {
-  return output.split('\n').flatMap((line): TableConnection[] => {
-    const [, expiresIn = '', , source = '', virtual = ''] = line.trim().split(/\s+/);
-    if (!/^\d+:\d+$/.test(expiresIn)) return []; // Header line
+/** Separates the sections of a script's output. */
+export const MARKER = '--lvslab--';
+
+/** Parses the listings of a whole table: plain, `--stats`, `--rate` and `--thresholds`, then any `--tun-info` and `--timeout`. */
+export function parseTableListings(output: string): ServiceTable {
+  const [table = '', stats = '', rate = '', limits = '', tunnels = '', rest = ''] = output.split(MARKER);
+  const timeouts = parseTimeouts(rest);
+  return mergeTableDetails({ ...parseIpvsadmTable(table), ...(timeouts && { timeouts }) }, [
+    parseRealServerRows(stats, (tokens) => ({ stats: parseCounterColumns(tokens) })),
+    parseRealServerRows(rate, (tokens) => ({ rate: parseCounterColumns(tokens) })),
+    parseRealServerRows(limits, parseThresholdColumns),
+    parseRealServerRows(tunnels, ([, tunnel = '']) => ({ tunnel })),
+  ]);
+}
+
+/** The rows of `ipvsadm -Lnc` begin with the protocol and the remaining time, or in DPVS with `[core]protocol`. */
+const CONNECTION_ROW = /^\s*(\S+\s+\d+:\d+(\s|$)|\[\d+\])/;
+
+/** Reads the client and the VIP of each connection and template in `ipvsadm -Lnc`, from either ipvsadm(8) or DPVS. */
+export function parseConnections(output: string): readonly TableConnection[] {
+  return output.split('\n').flatMap((line) => {
+    if (!CONNECTION_ROW.test(line)) return [];
+    const [, , , source = '', virtual = ''] = line.trim().split(/\s+/);
     const client = splitEndpoint(source);
-    const { address, port } = splitEndpoint(virtual);
-    return [{ client: client.address, clientPort: client.port, address, port }];
+    return { client: client.address, clientPort: client.port, ...splitEndpoint(virtual) };
   });
+}
+
+/** The ipvsadm(8) option that names a service of each protocol. */
+export const PROTOCOL_OPTIONS: Readonly<Record<Protocol, string>> = { tcp: '-t', udp: '-u', sctp: '--sctp-service' };
+
+/** Builds the ipvsadm command that adds (`-a`), edits (`-e`) or deletes (`-d`) a real server. Adding and editing need a weight. */
+export type ServerCommandBuilder = (
+  action: '-a' | '-e' | '-d',
+  service: VirtualService,
+  realServer: RealServer,
+  weight?: number,
+) => readonly string[];
+
+/**
+ * Returns the methods of an admin interface that change a real server.
+ * @param missingError What this ipvsadm prints if the real server is not in the table.
+ */
+export function createServerEditor(
+  build: ServerCommandBuilder,
+  missingError: string,
+): Pick<BalancerAdmin, 'setWeight' | 'removeServer' | 'restoreServer' | 'restoreWeight'> {
+  const addOrEdit = 'program=$1; shift 2; "$program" -a "$@" > /dev/null 2>&1 || exec "$program" -e "$@"';
+  const editIfPresent =
+    'missing=$1; shift; why=$("$@" 2>&1) || case $why in *"$missing"*) ;; *) echo "$why" >&2; exit 1 ;; esac';
+  return {
+    setWeight: (...args) => build('-e', ...args),
+    removeServer: (service, realServer) => build('-d', service, realServer),
+    restoreServer: (...args) => shellCommand(addOrEdit, ...build('-a', ...args)),
+    restoreWeight: (...args) => shellCommand(editIfPresent, missingError, ...build('-e', ...args)),
+  };
 }

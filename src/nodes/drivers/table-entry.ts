@@ -1,4 +1,3 @@
-import type { Mode } from '../../core/model/keywords.ts';
 import { getAddressFamily, getServicesWithSameMark, splitServiceByMode } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
@@ -117,11 +116,6 @@ export function getListedPort({ port, tablePort }: RealServer): number {
   return tablePort ?? port;
 }
 
-/** Returns the mode in the table, which may differ from the lab, so that a server can be restored exactly. */
-function getActualMode({ forward }: TableRealServer): Mode | undefined {
-  return findModeByMethodName(forward.split(' ')[0] ?? '');
-}
-
 /** A table entry that handles a service's connections. */
 export interface TableEntryMatch {
   readonly entry: TableService;
@@ -144,9 +138,10 @@ export function findCandidateEntries(table: ServiceTable, service: VirtualServic
   const exact = table.services.filter(
     (s) => s.address === key.address && formatTableEntryKey(s) === formatTableEntryKey(key),
   );
+  const isWildcard = (s: TableService) => s.address === service.vip && s.port === 0 && s.protocol === service.protocol;
   const fallbacks =
     exact.length === 0 && service.entry === undefined
-      ? [...findWildcardPortEntries(table, service), ...findFwmarkEntries(table, service)]
+      ? [...table.services.filter(isWildcard), ...findFwmarkEntries(table, service)]
       : [];
   return (exact.length > 0 ? exact : fallbacks).map((candidate) => {
     const entry = resolveLoopbackServer(candidate, service, table.director);
@@ -172,10 +167,6 @@ function resolveLoopbackServer(
       isLoopbackRow(row) ? { ...row, address: localServer.address, loopback: row.address } : row,
     ),
   };
-}
-
-function findWildcardPortEntries(table: ServiceTable, { vip, protocol }: VirtualService): readonly TableService[] {
-  return table.services.filter((s) => s.address === vip && s.port === 0 && s.protocol === protocol);
 }
 
 /**
@@ -206,7 +197,8 @@ function alignWithEntry(service: VirtualService, entry: TableService): VirtualSe
   const realServers = service.realServers.map((realServer) => {
     const row = findRealServerRow(entry, realServer);
     if (row === undefined) return realServer;
-    const mode = getActualMode(row);
+    // The mode in the table may differ from the lab, and a server must be restored exactly.
+    const mode = findModeByMethodName(row.forward.split(' ')[0] ?? '');
     const address = row.loopback ?? realServer.address;
     return { ...realServer, address, tablePort: row.port, ...(mode === undefined ? {} : { mode }) };
   });

@@ -1,4 +1,5 @@
-import type { Budget } from '../../core/model/check-summary.ts';
+import type { Budget } from '../../core/model/budget.ts';
+import { findLongestBudget, withReason } from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -10,13 +11,7 @@ import {
 import { isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
-import {
-  describeMasterDownInterval,
-  describeSkewTime,
-  masterDownIntervalMs,
-  skewTimeMs,
-  type VrrpInstance,
-} from '../../core/model/vrrp.ts';
+import { getMasterDownBudget, getSkewBudget, getSyncGroup, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
 import { getRoutingDaemon } from '../frr/domain.ts';
@@ -30,14 +25,6 @@ import { type AdvertEffect, getDeletedVip, type RoutingEffect, targetsEntireNode
 export function getTargetedDataPlane(lab: Lab, fault: Fault): DataPlane | undefined {
   const dataPlane = getNodeDataPlane(lab, fault);
   return fault.program !== undefined && dataPlane?.program === fault.program ? dataPlane : undefined;
-}
-
-/**
- * Returns how long the targeted director takes to detect a restored link, if its data plane ports are monitored.
- * Returns undefined if it sees the carrier immediately.
- */
-export function getLinkUpDetection(lab: Lab, fault: Fault): DataPlane['detection'] {
-  return getNodeDataPlane(lab, fault)?.detection;
 }
 
 export function getNodeDataPlane(lab: Pick<Lab, 'nodes'>, fault: Fault): DataPlane | undefined {
@@ -54,8 +41,7 @@ export function getBlockedLinkAdvertEffect(
   vrrp: VrrpInstance,
   { vrrp: instances }: Pick<Lab, 'vrrp'>,
 ): AdvertEffect {
-  const group = instances.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
-  return group.every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'continue';
+  return getSyncGroup(instances, vrrp).every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'continue';
 }
 
 /** Returns the effect of a failed link on a director in a routing domain. */
@@ -75,8 +61,7 @@ export function getCarrierLossAdvertEffect(
   const isAffected = (v: VrrpInstance) =>
     fault.segments.includes(v.segment) ||
     v.track.some((t) => 'segment' in t && t.weight === 0 && fault.segments.includes(t.segment));
-  const group = instances.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
-  return group.some(isAffected) ? 'stop' : 'continue';
+  return getSyncGroup(instances, vrrp).some(isAffected) ? 'stop' : 'continue';
 }
 
 /**
@@ -125,7 +110,7 @@ export function getProgramRoutingEffect(
 export function findReelectingInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
   const vrrp = findVrrpInstanceByAddress(lab, getDeletedVip(fault));
   if (!vrrp || !getDriver(getNode(lab, fault.node)).restoresDeletedVips) return [];
-  return lab.vrrp.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
+  return getSyncGroup(lab.vrrp, vrrp);
 }
 
 /**
@@ -135,14 +120,7 @@ export function findReelectingInstances(lab: Lab, fault: Fault): readonly VrrpIn
 export function getReelectionBudget(fault: Fault, service: Service, lab: Lab): Budget | undefined {
   const instances = findReelectingInstances(lab, fault);
   if (!getServiceVrrpInstances(lab, service).some((vrrp) => instances.includes(vrrp))) return undefined;
-  return instances
-    .flatMap((vrrp) =>
-      vrrp.members.map(({ priority }) => ({
-        ms: skewTimeMs(vrrp, priority),
-        description: `new election: ${describeSkewTime(vrrp, priority)}`,
-      })),
-    )
-    .sort((a, b) => b.ms - a.ms)[0];
+  return getNewElectionBudget(instances, getSkewBudget);
 }
 
 /**
@@ -151,15 +129,13 @@ export function getReelectionBudget(fault: Fault, service: Service, lab: Lab): B
  */
 export function getNetworkRestartBudget({ node }: Fault, service: Service, lab: Lab): Budget | undefined {
   const instances = getServiceVrrpInstances(lab, service).filter((vrrp) => getVrrpMemberNames(vrrp).includes(node));
-  const elections = instances
-    .filter((vrrp) => getPreferredMasters(vrrp).some((m) => m.node === node))
-    .flatMap((vrrp) =>
-      vrrp.members.map(({ priority }) => ({
-        ms: masterDownIntervalMs(vrrp, priority),
-        description: `new election: ${describeMasterDownInterval(vrrp, priority)}`,
-      })),
-    );
-  return (
-    elections.sort((a, b) => b.ms - a.ms)[0] ?? (instances[0] && { ms: 0, description: 'a backup carries no traffic' })
-  );
+  const led = instances.filter((vrrp) => getPreferredMasters(vrrp).some((m) => m.node === node));
+  const lossless = instances[0] && { ms: 0, description: 'a backup carries no traffic' };
+  return getNewElectionBudget(led, getMasterDownBudget) ?? lossless;
+}
+
+/** Returns the longest time that any member of these instances waits before it takes over. */
+function getNewElectionBudget(instances: readonly VrrpInstance[], getWait: typeof getSkewBudget): Budget | undefined {
+  const longest = findLongestBudget(instances.flatMap((v) => v.members.map((m) => getWait(v, m.priority))));
+  return longest && withReason('new election', longest);
 }

@@ -12,10 +12,11 @@ import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/mo
 import type { VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
+import { getSyncGroup, skewTimeMs } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
 import { faultDefinitions } from './definitions.ts';
-import { getLinkUpDetection, getTargetedDataPlane } from './effects.ts';
+import { getNodeDataPlane, getTargetedDataPlane } from './effects.ts';
 import { targetsEntireNode } from './fault.ts';
 
 /** The expected failover of a VRRP instance during a fault. */
@@ -62,13 +63,9 @@ const TIMER_JITTER_MS = 100;
  * Returns whether another backup may take over instead of the preferred one: either their priorities are equal, or
  * preemption is off and their skew times (RFC 5798 §6.1) are close enough to race.
  */
-function mayWinElection(
-  { preempt, version, advertIntervalMs }: VrrpInstance,
-  best: VrrpMember,
-  other: VrrpMember,
-): boolean {
-  const skewDifferenceMs = ((best.priority - other.priority) / 256) * (version === 3 ? advertIntervalMs : 1000);
-  return skewDifferenceMs === 0 || (!preempt && skewDifferenceMs < TIMER_JITTER_MS);
+function mayWinElection(vrrp: VrrpInstance, best: VrrpMember, other: VrrpMember): boolean {
+  const skewDifferenceMs = skewTimeMs(vrrp, other.priority) - skewTimeMs(vrrp, best.priority);
+  return skewDifferenceMs === 0 || (!vrrp.preempt && skewDifferenceMs < TIMER_JITTER_MS);
 }
 
 /**
@@ -95,7 +92,7 @@ export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[
     const adverts = faultDefinitions[fault.kind].getAdvertEffect(fault, vrrp, lab);
     if (adverts !== 'stop' && adverts !== 'resign') return [];
     const dataPlane = getTargetedDataPlane(lab, fault);
-    const linkUpDetection = faultDefinitions[fault.kind].dropsPeerCarrier ? getLinkUpDetection(lab, fault) : undefined;
+    const linkUpDetection = faultDefinitions[fault.kind].dropsPeerCarrier && getNodeDataPlane(lab, fault)?.detection;
     // A restarted director begins as a backup and only preempts a lower priority. Between two masters, the higher
     // priority wins, then the higher address (RFC 5798 §6.4.3).
     const remainsMaster = isStillMaster(lab, fault, vrrp);
@@ -107,10 +104,7 @@ export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[
         ...(dataPlane ? { dataPlane } : {}),
         ...(linkUpDetection ? { linkUpDetection } : {}),
         vrrp,
-        syncGroup: lab.vrrp.filter(
-          (v) =>
-            v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync && v.members.some((m) => m.node === best.node)),
-        ),
+        syncGroup: getSyncGroup(lab.vrrp, vrrp).filter((v) => v.members.some((m) => m.node === best.node)),
         from: getNode(lab, best.node),
         to: getNode(lab, successor.node),
         alternatives: candidates
@@ -138,10 +132,7 @@ export function findMasterlessInstances(lab: Lab, fault: Fault): readonly VrrpIn
 }
 
 /** Returns the directors that may take over an instance. */
-export function getPossibleSuccessors({
-  to,
-  alternatives = [],
-}: Pick<VrrpFailover, 'to'> & Partial<Pick<VrrpFailover, 'alternatives'>>): readonly LabNode[] {
+export function getPossibleSuccessors({ to, alternatives }: VrrpFailover): readonly LabNode[] {
   return [to, ...alternatives];
 }
 

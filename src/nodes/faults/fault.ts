@@ -1,4 +1,4 @@
-import type { Budget } from '../../core/model/check-summary.ts';
+import type { Budget } from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { BgpDomain, OspfDomain, RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service } from '../../core/model/service.ts';

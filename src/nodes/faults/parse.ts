@@ -49,27 +49,13 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   const definition = faultDefinitions[faultKind];
   const usageHint = `use ${formatFaultSyntax(faultKind)}`;
   const node = nodes.find((n) => n.name === name);
-  const missing = [name, ...(other === undefined ? [] : [other])].find((n) => !nodes.some((o) => o.name === n));
-  if (!node || missing !== undefined)
-    return fail(
-      `unknown node "${missing ?? name}"${didYouMean(
-        missing ?? name,
-        nodes.map((n) => n.name),
-      )}`,
-    );
-  const has = { program: program !== undefined, segment: segment !== undefined, other: other !== undefined };
-  const matchesTarget: Readonly<Record<FaultTargetKind, boolean>> = {
-    node: !has.program && !has.segment && !has.other,
-    program: has.program && !has.segment && !has.other,
-    'node or program': !has.segment && !has.other,
-    links: !has.program && !has.other,
-    pair: has.other && !has.program && !has.segment && other !== name,
-    server: !has.program && !has.segment && !has.other,
-    director: !has.program && !has.segment && !has.other,
-    'routing director': !has.program && !has.segment && !has.other,
-    'server or routing director': !has.program && !has.segment && !has.other,
-  };
-  if (!matchesTarget[definition.targetKind]) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
+  const names = nodes.map((n) => n.name);
+  const missing = [name, other ?? name].find((n) => !names.includes(n));
+  if (!node || missing) return fail(`unknown node "${missing}"${didYouMean(missing ?? name, names)}`);
+  // Every alternative of the syntax is a node, followed by at most one separator and name.
+  const separators = [other && '+', program && '/', segment && '@'].filter(Boolean).join('');
+  const forms = TARGET_SYNTAX[definition.targetKind].split(' or ').map((form) => form.replace(/[A-Z]/g, ''));
+  if (!forms.includes(separators) || other === name) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
   const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
   const targetSegments = segment?.split('+') ?? nodeSegments;
   const unattached = targetSegments.find((s) => !nodeSegments.includes(s));

@@ -1,4 +1,4 @@
-import type { Budget } from '../../core/model/check-summary.ts';
+import type { Budget } from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getEgressLinkOrFirst, getLinkSegment, getNode } from '../../core/model/lookup.ts';
 import type { HealthTimers, RealServer, VirtualService } from '../../core/model/service.ts';

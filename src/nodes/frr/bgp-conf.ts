@@ -2,6 +2,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { BgpDomain, RoutingDomain, VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import { renderLines } from '../base/node-config.ts';
 import { type AnnouncementSource, getDomainVips, getRouterId, getStandbyMetric } from './domain.ts';
 
 /** The value of `timers connect`. FRR defaults to 10 s. */
@@ -24,7 +25,6 @@ interface Session<D> {
 function getSessions<D extends RoutingDomain>(lab: Lab, node: LabNode, domain: D): readonly Session<D>[] {
   const isMember = domain.members.includes(node.name);
   const peers = (isMember ? domain.routers : domain.members).map((name) => getNode(lab, name));
-  const links = domain.segments.filter((s) => node.interfaces.some((i) => i.segment === s));
   const getEndpoints = (owner: LabNode, segment: string) =>
     owner.interfaces
       .filter((i) => i.segment === segment)
@@ -34,16 +34,10 @@ function getSessions<D extends RoutingDomain>(lab: Lab, node: LabNode, domain: D
           .slice(0, 1)
           .map(({ address }) => ({ iface: i.name, address })),
       );
-  return links.flatMap((segment) =>
+  return domain.segments.flatMap((segment) =>
     getEndpoints(node, segment).flatMap(({ iface, address: localAddress }) =>
-      peers.flatMap((other) =>
-        getEndpoints(other, segment).map((end) => ({
-          domain,
-          iface,
-          localAddress,
-          neighbour: end.address,
-          peer: other,
-        })),
+      peers.flatMap((peer) =>
+        getEndpoints(peer, segment).map(({ address: neighbour }) => ({ domain, iface, localAddress, neighbour, peer })),
       ),
     ),
   );
@@ -86,7 +80,7 @@ export function renderBgpConf(
   const announced = domains.filter(({ members }) => members.includes(node.name));
   const restartTimeMs = announced.find((domain) => domain.restartTimeMs)?.restartTimeMs;
   const standby = announced.filter((domain) => getStandbyMetric(domain, node) > 0);
-  return `${[
+  return renderLines([
     // bgpd opens no session until this timer has expired, which takes 5 s by default.
     ...(standby[0] ? ['bgp route-map delay-timer 1'] : []),
     ...standby.flatMap((domain) => [
@@ -132,7 +126,7 @@ export function renderBgpConf(
       `  maximum-paths ibgp ${MAX_ECMP_PATHS}`,
       ' exit-address-family',
     ]),
-  ].join('\n')}\n`;
+  ]);
 }
 
 function formatRouterBlock(as: number): string {

@@ -15,11 +15,6 @@ export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
   return domain.retransmitIntervalMs ?? Math.min(5000, domain.helloIntervalMs);
 }
 
-/** Returns the OSPF network type of a segment. A link with only two routers needs no designated router. */
-export function getOspfNetworkType(domain: OspfDomain, segment: string): string {
-  return domain.multiAccessSegments.includes(segment) ? 'broadcast' : 'point-to-point';
-}
-
 /** Returns the domains for which a node runs FRR. */
 export function getNodeDomains(lab: Lab, { name }: LabNode): readonly RoutingDomain[] {
   return getRoutingDomains(lab).filter((domain) => {

@@ -8,17 +8,15 @@ import {
   isBgp,
   isOspf,
   isStatic,
-  ROUTING_DAEMONS,
-  type RoutingDaemon,
   type RoutingDomain,
   type VipAnnouncement,
 } from '../../core/model/routing-protocols.ts';
 import { parseDestination } from '../../core/net/cidr.ts';
-import { EMPTY_NODE_CONFIG, type NodeConfig, type NodeProgram } from '../base/node-config.ts';
+import { mergeNodeConfigs, type NodeConfig, type NodeProgram, renderLines } from '../base/node-config.ts';
 import { getBgpAnnouncements, renderBfdPeers, renderBgpConf } from './bgp-conf.ts';
 import { getCustomFrrChecks, hasMgmtd } from './custom-frr.ts';
 import { type AnnouncementSource, getDomainVips, getNodeDomains, getRoutingDaemon, runsFrr } from './domain.ts';
-import { getOspf6Announcements, getOspfAnnouncements, renderOspf6Conf, renderOspfConf } from './ospf-conf.ts';
+import { getOspfAnnouncements, renderOspfConf } from './ospf-conf.ts';
 import { FRR_CONF, getLoadedMarker, START_SCRIPT, START_SCRIPT_PATH } from './user-conf.ts';
 
 function renderBfdProfile(name: string, { multiplier, intervalMs }: Bfd): readonly string[] {
@@ -65,58 +63,39 @@ function getDomainAnnouncements(
     return node.frr.announcements.filter(
       (a) => a.daemon === getRoutingDaemon(domain) && getDomainVips(lab, domain).some((vip) => announcesVip(a, vip)),
     );
-  if (isBgp(domain)) return getBgpAnnouncements(lab, domain, source);
-  return domain.family === 6
-    ? getOspf6Announcements(lab, domain, node, source)
-    : getOspfAnnouncements(lab, domain, node, source);
-}
-
-/** Renders a routing daemon's configuration, or returns undefined if the node does not use the daemon. */
-function renderDaemonConf(
-  lab: Lab,
-  node: LabNode,
-  daemon: RoutingDaemon,
-  lines: readonly VipAnnouncement[],
-): string | undefined {
-  const domains = getNodeDomains(lab, node).filter(
-    (domain) => !isStatic(domain) && getRoutingDaemon(domain) === daemon,
-  );
-  const bgp = domains.filter(isBgp);
-  const ospf = domains.filter(isOspf);
-  if (bgp.length > 0) return renderBgpConf(lab, node, bgp, lines);
-  if (ospf.length === 0) return undefined;
-  return daemon === 'ospf6d' ? renderOspf6Conf(lab, node, ospf, lines) : renderOspfConf(lab, node, ospf, lines);
+  return isBgp(domain) ? getBgpAnnouncements(lab, domain, source) : getOspfAnnouncements(lab, domain, node, source);
 }
 
 /** Renders the configuration of each FRR daemon on a node, keyed by daemon name. */
 function renderDaemonConfs(lab: Lab, node: LabNode, source: AnnouncementSource): Readonly<Record<string, string>> {
   const domains = getNodeDomains(lab, node);
   const lines = getVipAnnouncements(lab, node, source);
-  return {
-    zebra: `hostname ${node.name}\n`,
-    ...(domains.some((domain) => domain.bfd) ? { bfdd: renderBfdConf(lab, node) } : {}),
-    ...Object.fromEntries(
-      ROUTING_DAEMONS.flatMap((daemon) => {
-        const conf = renderDaemonConf(lab, node, daemon, lines);
-        return conf === undefined ? [] : [[daemon, conf]];
-      }),
-    ),
+  const renderOspf = (family: 4 | 6) => {
+    const own = domains.filter(isOspf).filter((domain) => domain.family === family);
+    return own[0] && renderOspfConf(lab, node, family, own, lines);
   };
+  const confs = Object.entries({
+    zebra: `hostname ${node.name}\n`,
+    bfdd: domains.some((domain) => domain.bfd) && renderBfdConf(lab, node),
+    ospfd: renderOspf(4),
+    ospf6d: renderOspf(6),
+    bgpd: renderBgpConf(lab, node, domains.filter(isBgp), lines),
+  });
+  return Object.fromEntries(confs.flatMap(([daemon, conf]) => (conf ? [[daemon, conf]] : [])));
 }
 
 /** Configures a node's routing: FRR if it runs there, and the ECMP hash of a router. */
 export function buildRoutingConfig(lab: Lab, node: LabNode, source: AnnouncementSource): NodeConfig {
   const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(node.name));
-  const config = runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : EMPTY_NODE_CONFIG;
-  const sysctls = isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {};
-  return { ...config, files: { ...config.files, ...sysctls } };
+  const files = isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {};
+  return mergeNodeConfigs([runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : {}, { files }]);
 }
 
 /**
  * Configures zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra constantly logs errors. Each
  * reads its own generated file. A user's file, and static routes, which only mgmtd accepts, are loaded from frr.conf.
  */
-function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): NodeConfig {
+function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Partial<NodeConfig> {
   const confs = node.frr ? {} : renderDaemonConfs(lab, node, source);
   const routes = renderMonitoredRoutes(node);
   const integrated = node.frr?.file ?? (routes[0] && [...routes, ...Object.values(confs)].join('\n'));
@@ -127,17 +106,9 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): No
     ? { [FRR_CONF]: integrated }
     : Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf]));
   const buildProgram = (name: string): NodeProgram => {
-    const command = [
-      'env',
-      'LD_PRELOAD=/usr/local/lib/frrcaps.so',
-      `/usr/lib/frr/${name}`,
-      '-u',
-      'root',
-      '-g',
-      'frr',
-      '--log',
-      'stdout',
-    ];
+    const command = `env LD_PRELOAD=/usr/local/lib/frrcaps.so /usr/lib/frr/${name} -u root -g frr --log stdout`.split(
+      ' ',
+    );
     // The vtysh socket.
     const ready = [`/run/frr/${name}.vty`];
     if (name === 'mgmtd') return { command, ready, after: [] };
@@ -157,7 +128,6 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): No
     };
   };
   return {
-    ...EMPTY_NODE_CONFIG,
     checks: [
       ...getCustomFrrChecks(['mgmtd', ...daemons], lab.builds),
       ...Object.keys(files).map((file) => ({
@@ -189,5 +159,5 @@ function renderBfdConf(lab: Lab, node: LabNode): string {
   const domains = getNodeDomains(lab, node);
   const profiles = domains.flatMap(({ name, bfd }) => (bfd ? renderBfdProfile(name, bfd) : []));
   const peers = domains.flatMap((domain) => (isOspf(domain) ? [] : renderBfdPeers(lab, node, domain)));
-  return `${['bfd', ...profiles, ...peers].join('\n')}\n`;
+  return renderLines(['bfd', ...profiles, ...peers]);
 }

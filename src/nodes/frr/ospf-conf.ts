@@ -2,11 +2,11 @@ import type { Lab } from '../../core/model/lab.ts';
 import { findSubnetLink, getAddressFamily } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { OspfDomain, VipAnnouncement } from '../../core/model/routing-protocols.ts';
-import { parseSubnet, toNetwork } from '../../core/net/cidr.ts';
+import { toNetworkCidr } from '../../core/net/cidr.ts';
+import { renderLines } from '../base/node-config.ts';
 import {
   type AnnouncementSource,
   getDomainVips,
-  getOspfNetworkType,
   getRouterId,
   getStandbyMetric,
   ospfRetransmitIntervalMs,
@@ -15,52 +15,60 @@ import {
 /** Reference bandwidth of link costs in Mbit/s, as in the DPVS tutorial. */
 const REFERENCE_BANDWIDTH_MBPS = 1000;
 
-const ROUTER_BLOCK = 'router ospf';
+/** How FRR's commands name OSPFv2 and OSPFv3 (RFC 5340): in the router's block, and in that of an interface. */
+const SYNTAX = {
+  4: { protocol: 'ospf', router: 'router ospf', prefix: 'ip ospf' },
+  6: { protocol: 'ospf6', router: 'router ospf6', prefix: 'ipv6 ospf6' },
+} as const;
 
-/** Renders ospfd.conf (OSPFv2) with per-interface timers and network statements for the links and VIPs. */
+/**
+ * Renders ospfd.conf or ospf6d.conf, for domains of that family. OSPFv2 has network statements for the links and VIPs.
+ * In OSPFv3, each interface joins its area, and those that hold VIPs are passive.
+ */
 export function renderOspfConf(
   lab: Lab,
   node: LabNode,
+  family: 4 | 6,
   domains: readonly OspfDomain[],
   announcements: readonly VipAnnouncement[],
 ): string {
-  const links = domains.flatMap((o) =>
-    node.interfaces.filter((i) => o.segments.includes(i.segment)).map((iface) => ({ domain: o, iface })),
+  const { protocol, router, prefix } = SYNTAX[family];
+  const links = domains.flatMap((domain) =>
+    node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((iface) => ({ domain, iface })),
   );
   const networks = links.flatMap(({ domain, iface }) =>
     iface.addresses
-      .filter((a) => getAddressFamily(a.address) === 4)
-      .flatMap((a) => {
-        const subnet = parseSubnet(`${a.address}/${a.prefix}`);
-        const network = subnet && toNetwork(subnet);
-        return network ? [` network ${network.address.text}/${network.prefix} area ${domain.area}`] : [];
-      }),
+      .filter((a) => family === 4 && getAddressFamily(a.address) === 4)
+      .map((a) => ` network ${toNetworkCidr(a.address, a.prefix)} area ${domain.area}`),
   );
-  return `${[
+  const renderAnnouncements = (block: string) =>
+    announcements.filter((a) => a.parentBlocks[0] === block).map((a) => ` ${a.line}`);
+  const vipBlocks = new Set(announcements.flatMap((a) => (a.line.startsWith(`${prefix} `) ? a.parentBlocks : [])));
+  return renderLines([
     ...links.flatMap(({ domain, iface }) => [
       `interface ${iface.name}`,
-      ` ip ospf hello-interval ${domain.helloIntervalMs / 1000}`,
-      ` ip ospf dead-interval ${domain.deadIntervalMs / 1000}`,
-      ` ip ospf retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
-      ` ip ospf network ${getOspfNetworkType(domain, iface.segment)}`,
-      ...(domain.bfd ? [' ip ospf bfd', ` ip ospf bfd profile ${domain.name}`] : []),
+      ...(family === 6 ? [` ${prefix} area ${domain.area}`] : []),
+      ` ${prefix} hello-interval ${domain.helloIntervalMs / 1000}`,
+      ` ${prefix} dead-interval ${domain.deadIntervalMs / 1000}`,
+      ` ${prefix} retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
+      // A link with only two routers needs no designated router.
+      ` ${prefix} network ${domain.multiAccessSegments.includes(iface.segment) ? 'broadcast' : 'point-to-point'}`,
+      ...(domain.bfd && family === 4 ? [` ${prefix} bfd`] : []),
+      ...(domain.bfd ? [` ${prefix} bfd profile ${domain.name}`] : []),
     ]),
-    ...renderStandbyCosts(announcements, 'ip ospf'),
-    ROUTER_BLOCK,
-    ` ospf router-id ${getRouterId(lab, node)}`,
+    ...[...vipBlocks].flatMap((block) => [block, ...renderAnnouncements(block), ` ${prefix} passive`]),
+    // The costs of a standby's VIP interfaces are the ones to restore after draining it.
+    ...announcements.flatMap(({ restoreCommands: [block = '', line = ''] }) =>
+      line.startsWith(`${prefix} cost`) ? [block, ` ${line}`] : [],
+    ),
+    router,
+    ` ${protocol} router-id ${getRouterId(lab, node)}`,
     ' log-adjacency-changes',
     ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
-    ...renderThrottleTimers(Math.min(...domains.map((o) => o.throttleMs))),
+    ...renderThrottleTimers(family, Math.min(...domains.map((o) => o.throttleMs))),
     ...networks,
-    ...announcements.filter((a) => a.parentBlocks[0] === ROUTER_BLOCK).map((a) => ` ${a.line}`),
-  ].join('\n')}\n`;
-}
-
-/** Renders the costs of a standby's VIP interfaces, which are the ones to restore after draining it. */
-function renderStandbyCosts(announcements: readonly VipAnnouncement[], keyword: string): readonly string[] {
-  return announcements.flatMap(({ restoreCommands: [block = '', line = ''] }) =>
-    line.startsWith(`${keyword} cost`) ? [block, ` ${line}`] : [],
-  );
+    ...renderAnnouncements(router),
+  ]);
 }
 
 export function keepsDefaultOspfTimers(throttleMs: number): boolean {
@@ -71,36 +79,40 @@ export function keepsDefaultOspfTimers(throttleMs: number): boolean {
  * Renders the LSA and SPF throttle timers, unless FRR's default of five seconds applies. MinLSArrival is 0 because FRR
  * was observed to send two updates 9 ms apart. The receiver would drop the second and wait for its retransmission.
  */
-function renderThrottleTimers(throttleMs: number): string[] {
-  if (keepsDefaultOspfTimers(throttleMs)) return [];
-  return [
-    ` timers throttle lsa all ${throttleMs}`,
-    ' timers lsa min-arrival 0',
-    ` timers throttle spf 0 ${throttleMs} ${throttleMs}`,
-  ];
+function renderThrottleTimers(family: 4 | 6, throttleMs: number): string[] {
+  const arrival = ' timers lsa min-arrival 0';
+  if (keepsDefaultOspfTimers(throttleMs)) return family === 6 ? [arrival] : [];
+  const lsa = family === 4 ? [` timers throttle lsa all ${throttleMs}`] : [];
+  return [...lsa, arrival, ` timers throttle spf 0 ${throttleMs} ${throttleMs}`];
 }
 
 /** The highest metric of a redistributed route (ospfd and ospf6d of FRR). */
 const MAX_METRIC = 'metric 16777214';
-/** The interface that holds the VIPs, and the maximum link cost. */
-const VIP_INTERFACE_BLOCK = 'interface lo';
-const MAX_COST = 'ip ospf cost 65535';
+/** The highest cost of a link. */
+const MAX_COST = 'cost 65535';
 
-/** Returns the announcements for a domain's IPv4 VIPs. */
+/** Returns the announcements for a domain's VIPs. OSPFv3 is enabled per interface and announces its addresses. */
 export function getOspfAnnouncements(
   lab: Lab,
   domain: OspfDomain,
   node: LabNode,
   source: AnnouncementSource,
 ): readonly VipAnnouncement[] {
+  const { router, prefix } = SYNTAX[domain.family];
   const cost = getStandbyMetric(domain, node);
-  if (source === 'routes') return [redistributeKernelRoutes(ROUTER_BLOCK, cost)];
-  return getDomainVips(lab, domain).map((vip) => ({
-    parentBlocks: [ROUTER_BLOCK],
-    line: `network ${vip}/32 area ${domain.area}`,
-    drainCommands: [VIP_INTERFACE_BLOCK, MAX_COST],
-    restoreCommands: [VIP_INTERFACE_BLOCK, cost > 0 ? `ip ospf cost ${cost}` : `no ${MAX_COST}`],
-  }));
+  if (source === 'routes') return [redistributeKernelRoutes(router, cost)];
+  const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);
+  return getDomainVips(lab, domain).flatMap((vip) => {
+    const device = (domain.family === 6 && findSubnetLink(node, vip)?.name) || 'lo';
+    const block = `interface ${device}`;
+    const commands = {
+      drainCommands: [block, `${prefix} ${MAX_COST}`],
+      restoreCommands: [block, cost > 0 ? `${prefix} cost ${cost}` : `no ${prefix} ${MAX_COST}`],
+    };
+    if (domain.family === 4)
+      return { ...commands, parentBlocks: [router], line: `network ${vip}/32 area ${domain.area}` };
+    return links.includes(device) ? [] : { ...commands, parentBlocks: [block], line: `${prefix} area ${domain.area}` };
+  });
 }
 
 /** Returns an announcement that redistributes kernel routes. */
@@ -114,74 +126,4 @@ function redistributeKernelRoutes(router: string, standbyMetric: number): VipAnn
     drainCommands: [router, `${statement} ${MAX_METRIC}`],
     restoreCommands: [router, line],
   };
-}
-
-const OSPF6_ROUTER_BLOCK = 'router ospf6';
-
-/**
- * Renders ospf6d.conf (OSPFv3, RFC 5340) with per-interface timers. Interfaces that hold VIPs join the area as passive.
- */
-export function renderOspf6Conf(
-  lab: Lab,
-  node: LabNode,
-  domains: readonly OspfDomain[],
-  announcements: readonly VipAnnouncement[],
-): string {
-  const throttleMs = Math.min(...domains.map((o) => o.throttleMs));
-  const vipInterfaceBlocks = [
-    ...new Set(announcements.filter((a) => a.line.startsWith('ipv6 ospf6 ')).map((a) => a.parentBlocks[0])),
-  ];
-  return `${[
-    ...domains.flatMap((domain) =>
-      node.interfaces
-        .filter((i) => domain.segments.includes(i.segment))
-        .flatMap((iface) => [
-          `interface ${iface.name}`,
-          ` ipv6 ospf6 area ${domain.area}`,
-          ` ipv6 ospf6 hello-interval ${domain.helloIntervalMs / 1000}`,
-          ` ipv6 ospf6 dead-interval ${domain.deadIntervalMs / 1000}`,
-          ` ipv6 ospf6 retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
-          ` ipv6 ospf6 network ${getOspfNetworkType(domain, iface.segment)}`,
-          ...(domain.bfd ? [` ipv6 ospf6 bfd profile ${domain.name}`] : []),
-        ]),
-    ),
-    ...vipInterfaceBlocks.flatMap((block) => [
-      block ?? '',
-      ...announcements.filter((a) => a.parentBlocks[0] === block).map((a) => ` ${a.line}`),
-      ' ipv6 ospf6 passive',
-    ]),
-    ...renderStandbyCosts(announcements, 'ipv6 ospf6'),
-    OSPF6_ROUTER_BLOCK,
-    ` ospf6 router-id ${getRouterId(lab, node)}`,
-    ' log-adjacency-changes',
-    ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
-    ' timers lsa min-arrival 0',
-    ...(throttleMs >= 5000 ? [] : [` timers throttle spf 0 ${throttleMs} ${throttleMs}`]),
-    ...announcements.filter((a) => a.parentBlocks[0] === OSPF6_ROUTER_BLOCK).map((a) => ` ${a.line}`),
-  ].join('\n')}\n`;
-}
-
-/** The highest cost of a link (ospf6d of FRR). */
-const OSPF6_MAX_COST = 'ipv6 ospf6 cost 65535';
-
-/** Returns the announcements for a domain's IPv6 VIPs. OSPFv3 is enabled per interface and announces its addresses. */
-export function getOspf6Announcements(
-  lab: Lab,
-  domain: OspfDomain,
-  node: LabNode,
-  source: AnnouncementSource,
-): readonly VipAnnouncement[] {
-  const cost = getStandbyMetric(domain, node);
-  if (source === 'routes') return [redistributeKernelRoutes(OSPF6_ROUTER_BLOCK, cost)];
-  const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);
-  return getDomainVips(lab, domain)
-    .map((vip) => findSubnetLink(node, vip)?.name ?? 'lo')
-    .filter((name) => !links.includes(name))
-    .map((name) => `interface ${name}`)
-    .map((block) => ({
-      parentBlocks: [block],
-      line: `ipv6 ospf6 area ${domain.area}`,
-      drainCommands: [block, OSPF6_MAX_COST],
-      restoreCommands: [block, cost > 0 ? `ipv6 ospf6 cost ${cost}` : `no ${OSPF6_MAX_COST}`],
-    }));
 }

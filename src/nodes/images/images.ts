@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { type Dirent, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
@@ -79,32 +79,26 @@ function listProjectFiles({ projectFiles = [] }: Image): readonly { readonly nam
     .flatMap((projectPath) => {
       const stats = statSync(join(PACKAGE_ROOT, projectPath), { throwIfNoEntry: false });
       if (!stats) return [];
-      return stats.isDirectory() ? listFilesRecursively(projectPath) : [projectPath];
+      return stats.isDirectory() ? listFiles(PACKAGE_ROOT, projectPath, (entry) => entry.isFile()) : [projectPath];
     })
     .filter((file) => !file.endsWith('.map') && file !== join('images', 'pushed.json'))
     .map((file) => ({ name: `project/${file}`, path: join(PACKAGE_ROOT, file) }));
-}
-
-/** Lists the files under a project folder, relative to the project root. */
-function listFilesRecursively(folder: string): string[] {
-  return readdirSync(join(PACKAGE_ROOT, folder), { withFileTypes: true })
-    .flatMap((entry) => {
-      const path = join(folder, entry.name);
-      if (entry.isDirectory()) return listFilesRecursively(path);
-      return entry.isFile() ? [path] : [];
-    })
-    .sort();
 }
 
 function getImageFolder(image: Image): string {
   return join(PACKAGE_ROOT, 'images', image.name);
 }
 
-function listSourceFiles(folder: string, subfolder = ''): string[] {
-  return readdirSync(join(folder, subfolder), { withFileTypes: true })
-    .flatMap((e) => (e.isDirectory() ? listSourceFiles(folder, join(subfolder, e.name)) : [join(subfolder, e.name)]))
-    .filter((f) => !f.endsWith('.md'))
+/** Lists the files under a subfolder recursively, in order, and relative to `root`. */
+function listFiles(root: string, subfolder: string, isIncluded: (entry: Dirent) => boolean): string[] {
+  return readdirSync(join(root, subfolder), { withFileTypes: true })
+    .filter((e) => e.isDirectory() || isIncluded(e))
+    .flatMap((e) => (e.isDirectory() ? listFiles(root, join(subfolder, e.name), isIncluded) : join(subfolder, e.name)))
     .sort();
+}
+
+function listSourceFiles(folder: string): string[] {
+  return listFiles(folder, '', ({ name }) => !name.endsWith('.md'));
 }
 
 /** One command computes the same tags many times. In a checkout, the folders can change under a long-running one. */

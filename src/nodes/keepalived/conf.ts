@@ -11,11 +11,12 @@ import {
   requireDefined,
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
-import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
+import type { VrrpInstance, VrrpMember, VrrpTrack } from '../../core/model/vrrp.ts';
 import { type NodeConfig, readFileText } from '../base/node-config.ts';
 import { deduplicateByTableEntry } from '../drivers/table-entry.ts';
+import type { ConfigItem } from './dialect.ts';
 import { type ConfigBlock, type KeepalivedDialect, renderConfigBlocks } from './dialect.ts';
-import type { KeepalivedScope } from './scope.ts';
+import type { KeepalivedScope } from './scripts.ts';
 import { buildTrackScript, type KeepalivedScript, listKeepalivedScripts } from './scripts.ts';
 import { buildSnatBlock, buildVirtualServerBlocks, formatKeepalivedSeconds, quoteScriptPath } from './server.ts';
 
@@ -23,7 +24,7 @@ import { buildSnatBlock, buildVirtualServerBlocks, formatKeepalivedSeconds, quot
  * Builds the unicast peer list. IPv6 needs an explicit source, because keepalived defaults to the link-local address
  * and ignores adverts from unlisted peers. Both directors would then become master.
  */
-function buildUnicastLines(lab: Lab, node: LabNode, instance: VrrpInstance): readonly (string | ConfigBlock)[] {
+function buildUnicastLines(lab: Lab, node: LabNode, instance: VrrpInstance): readonly ConfigItem[] {
   if (!instance.unicast) return [];
   const family = getAdvertFamily(instance);
   const getMemberAddress = (m: VrrpMember) => {
@@ -35,7 +36,7 @@ function buildUnicastLines(lab: Lab, node: LabNode, instance: VrrpInstance): rea
   };
   const peers = instance.members.filter((m) => m.node !== node.name).map(getMemberAddress);
   const sourceAddress = getMemberAddress(getVrrpMember(instance, node.name));
-  return [...(family === 6 ? [`unicast_src_ip ${sourceAddress}`] : []), ['unicast_peer', peers]];
+  return [family === 6 && `unicast_src_ip ${sourceAddress}`, ['unicast_peer', peers]];
 }
 
 /** Returns the name of a script that an instance tracks. */
@@ -79,23 +80,21 @@ function buildVrrpBlock(lab: Lab, node: LabNode, instance: VrrpInstance, dialect
       `state ${startsAsMaster ? 'MASTER' : 'BACKUP'}`,
       ...dialect.interface(node, member.device),
       `virtual_router_id ${instance.id}`,
-      ...(instance.version === 3 ? ['version 3'] : []),
+      instance.version === 3 && 'version 3',
       ...buildVirtualDeviceLines(instance, member),
-      ...(instance.promoteSecondaries ? ['promote_secondaries'] : []),
+      instance.promoteSecondaries && 'promote_secondaries',
       `priority ${member.configuredPriority}`,
       `advert_int ${formatKeepalivedSeconds(instance.advertIntervalMs)}`,
-      ...(instance.preempt ? [] : ['nopreempt']),
-      ...(instance.preemptDelayMs > 0 ? [`preempt_delay ${formatKeepalivedSeconds(instance.preemptDelayMs)}`] : []),
-      ...(instance.garpRefreshMs > 0 ? [`garp_master_refresh ${formatKeepalivedSeconds(instance.garpRefreshMs)}`] : []),
-      ...(password === undefined
-        ? []
-        : [['authentication', ['auth_type PASS', `auth_pass ${password}`]] as ConfigBlock]),
+      !instance.preempt && 'nopreempt',
+      instance.preemptDelayMs > 0 && `preempt_delay ${formatKeepalivedSeconds(instance.preemptDelayMs)}`,
+      instance.garpRefreshMs > 0 && `garp_master_refresh ${formatKeepalivedSeconds(instance.garpRefreshMs)}`,
+      password !== undefined && ['authentication', ['auth_type PASS', `auth_pass ${password}`]],
       ...buildUnicastLines(lab, node, instance),
-      ...(scripts.length > 0 ? [['track_script', scripts] as ConfigBlock] : []),
-      ...(notify ? [`notify ${quoteScriptPath(notify)}`] : []),
-      ...(interfaces.length > 0 ? [['track_interface', interfaces] as ConfigBlock] : []),
+      scripts.length > 0 && ['track_script', scripts],
+      notify && `notify ${quoteScriptPath(notify)}`,
+      interfaces.length > 0 && ['track_interface', interfaces],
       advertised.length > 0 ? ['virtual_ipaddress', formatAddresses(advertised)] : 'no_virtual_ipaddress',
-      ...(excluded.length > 0 ? [['virtual_ipaddress_excluded', formatAddresses(excluded)] as ConfigBlock] : []),
+      excluded.length > 0 && ['virtual_ipaddress_excluded', formatAddresses(excluded)],
     ],
   ];
 }
@@ -112,23 +111,16 @@ export function formatKeepalivedAddress({ address, prefix }: HostAddress): strin
   return prefix === (getAddressFamily(address) === 4 ? 32 : 128) ? address : `${address}/${prefix}`;
 }
 
-function buildScriptBlocks(instance: VrrpInstance): ConfigBlock[] {
-  return instance.track.flatMap((t, i): ConfigBlock[] =>
-    'script' in t
-      ? [
-          [
-            `vrrp_script ${getTrackScriptName(instance, i)}`,
-            [
-              `script ${quoteScriptPath(buildTrackScript(instance, i, t.script))}`,
-              `interval ${formatKeepalivedSeconds(t.intervalMs)}`,
-              ...(t.rise === 1 ? [] : [`rise ${t.rise}`]),
-              ...(t.fall === 1 ? [] : [`fall ${t.fall}`]),
-              ...(t.weight === 0 ? [] : [`weight ${t.weight}`]),
-            ],
-          ],
-        ]
-      : [],
-  );
+function buildScriptBlock(instance: VrrpInstance, track: VrrpTrack, index: number): ConfigItem {
+  if (!('script' in track)) return undefined;
+  const lines = [
+    `script ${quoteScriptPath(buildTrackScript(instance, index, track.script))}`,
+    `interval ${formatKeepalivedSeconds(track.intervalMs)}`,
+    track.rise !== 1 && `rise ${track.rise}`,
+    track.fall !== 1 && `fall ${track.fall}`,
+    track.weight !== 0 && `weight ${track.weight}`,
+  ];
+  return [`vrrp_script ${getTrackScriptName(instance, index)}`, lines];
 }
 
 /** Builds the sync groups, whose instances change state together. */
@@ -177,14 +169,14 @@ export function renderKeepalivedConf(
       'global_defs',
       [
         `router_id ${node.name}`,
-        ...(group === undefined ? [] : [`vrrp_mcast_group4 ${group}`]),
-        ...(startupDelayMs === 0 ? [] : [`vrrp_startup_delay ${formatKeepalivedSeconds(startupDelayMs)}`]),
+        group && `vrrp_mcast_group4 ${group}`,
+        startupDelayMs > 0 && `vrrp_startup_delay ${formatKeepalivedSeconds(startupDelayMs)}`,
         ...(runsScripts(lab, node, dialect, scope) ? ['script_user root', 'enable_script_security'] : []),
         ...dialect.globals(lab, node),
       ],
     ],
     ...dialect.blocks(lab, node),
-    ...instances.flatMap(buildScriptBlocks),
+    ...instances.flatMap((v) => v.track.map((track, i) => buildScriptBlock(v, track, i))),
     ...buildSyncGroupBlocks(instances),
     ...instances.map((v) => buildVrrpBlock(lab, node, v, dialect)),
     ...deduplicateByTableEntry(scope.services).flatMap((s) => buildVirtualServerBlocks(lab, node, s, dialect)),

@@ -5,23 +5,22 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { KeepalivedScript } from './scripts.ts';
 
 /** A configuration block: the text before the opening brace and the contents of the braces. */
-export type ConfigBlock = readonly [head: string, body: readonly (string | ConfigBlock)[]];
+export type ConfigBlock = readonly [head: string, body: readonly ConfigItem[]];
+
+/** A line or a block. One that does not apply is `false` or undefined, and is left out. */
+export type ConfigItem = string | ConfigBlock | false | undefined;
 
 /** Renders lines and blocks in the syntax shared by keepalived.conf and dpvs.conf. */
-export function renderConfigBlocks(lines: readonly (string | ConfigBlock)[], indent = ''): string {
-  return lines
-    .map((line) =>
-      typeof line === 'string'
-        ? `${indent}${line}\n`
-        : `${indent}${line[0]} {\n${renderConfigBlocks(line[1], `${indent}    `)}${indent}}\n`,
-    )
-    .join('');
+export function renderConfigBlocks(items: readonly ConfigItem[], indent = ''): string {
+  const render = (item: string | ConfigBlock) =>
+    typeof item === 'string' ? item : `${item[0]} {\n${renderConfigBlocks(item[1], `${indent}    `)}${indent}}`;
+  return items.map((item) => (item ? `${indent}${render(item)}\n` : '')).join('');
 }
 
 /** The parts of keepalived.conf whose syntax depends on the driver. */
 export interface KeepalivedDialect {
   /** Returns the driver-specific lines of `global_defs`. */
-  globals(lab: Lab, node: LabNode): readonly string[];
+  globals(lab: Lab, node: LabNode): readonly ConfigItem[];
   /** Returns the blocks that precede the VRRP instances. */
   blocks(lab: Lab, node: LabNode): readonly ConfigBlock[];
   /** Returns the names of scripts in those blocks that every VRRP instance tracks. */

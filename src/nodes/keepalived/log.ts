@@ -16,6 +16,18 @@ export const CONFIG_LOAD_TIMEOUT_MS = 2000;
 
 /** A timestamped keepalived line in a node's log. */
 const LOG_LINE = /^keepalived: \w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}: (.*)$/;
+
+/** Returns the message in a line of a node's log, or an empty string if keepalived did not write it. */
+function readMessage(line: string): string {
+  return LOG_LINE.exec(line.trimEnd())?.[1] ?? '';
+}
+
+/** Returns keepalived's messages since it last started. */
+function readCurrentMessages(log: string): readonly string[] {
+  const messages = log.split('\n').map(readMessage);
+  return messages.slice(messages.findLastIndex((message) => STARTUP_BEGIN.test(message)) + 1);
+}
+
 /** The first message of a startup, and of a reload (reload_config in core/main.c). */
 const STARTUP_BEGIN = /^Starting Keepalived v/;
 const RELOAD_BEGIN = /^Reloading \.\.\./;
@@ -84,7 +96,7 @@ const NO_PERSISTENCE = /^.* number '0' outside range .*\n.* persistence_timeout 
 
 /** Parses keepalived's startups and reloads from the lines of a node's log, oldest first. */
 export function parseConfigLoads(lines: readonly string[]): readonly ConfigLoad[] {
-  const messages = lines.map((line) => LOG_LINE.exec(line.trimEnd())?.[1] ?? '');
+  const messages = lines.map(readMessage);
   const begins = messages.flatMap((message, i) => (STARTUP_BEGIN.test(message) || RELOAD_BEGIN.test(message) ? i : []));
   return begins.map((lineIndex, i) => parseConfigLoad(messages.slice(lineIndex, begins[i + 1]), lineIndex));
 }
@@ -140,7 +152,7 @@ const EXITED = /^keepalived: ended /;
  * undefined if it is still starting, and -1 if it never started.
  */
 export function findStartupEndIndex(lines: readonly string[]): number | undefined {
-  const messages = lines.map((line) => LOG_LINE.exec(line)?.[1]?.trimEnd() ?? '');
+  const messages = lines.map(readMessage);
   const beginIndex = messages.findLastIndex((message) => STARTUP_BEGIN.test(message));
   if (beginIndex < 0) return -1;
   const endIndex = lines.findIndex(
@@ -154,7 +166,7 @@ const TABLE_CHANGE = /\b(Add|Enabl|Remov|Disabl)ing (sorry )?(service|server)\b/
 
 /** Returns whether a log line reports a table change made by keepalived. */
 export function isTableChangeLine(line: string): boolean {
-  return LOG_LINE.test(line.trimEnd()) && TABLE_CHANGE.test(line);
+  return TABLE_CHANGE.test(readMessage(line));
 }
 
 /** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */
@@ -163,10 +175,8 @@ const SCRIPT_EXIT_CODE = /^Script `(.+)` now returning (\d+)$/;
 /** Returns the latest log message for each track script that is currently failing. */
 export function findFailingTrackScripts(log: string): readonly string[] {
   const latestMessages = new Map<string, string>();
-  for (const line of log.split(/\r?\n/)) {
-    const message = LOG_LINE.exec(line)?.[1]?.trimEnd() ?? '';
+  for (const message of readCurrentMessages(log)) {
     const [, script, code] = SCRIPT_EXIT_CODE.exec(message) ?? [];
-    if (STARTUP_BEGIN.test(message)) latestMessages.clear();
     if (script !== undefined && code === '0') latestMessages.delete(script);
     else if (script !== undefined) latestMessages.set(script, message);
   }
@@ -181,11 +191,9 @@ const LEAVING_FAULT = /^\((.+?)\) Entering (BACKUP|MASTER) STATE/;
 /** Returns the latest log message for each instance that is currently in FAULT state. */
 export function findFaultStateMessages(log: string): readonly string[] {
   const latestMessages = new Map<string, string>();
-  for (const line of log.split(/\r?\n/)) {
-    const message = LOG_LINE.exec(line)?.[1]?.trimEnd() ?? '';
+  for (const message of readCurrentMessages(log)) {
     const [, failedInstance] = ENTERING_FAULT.exec(message) ?? [];
     const [, recoveredInstance] = LEAVING_FAULT.exec(message) ?? [];
-    if (STARTUP_BEGIN.test(message)) latestMessages.clear();
     if (failedInstance !== undefined) latestMessages.set(failedInstance, message);
     if (recoveredInstance !== undefined) latestMessages.delete(recoveredInstance);
   }
@@ -202,10 +210,7 @@ const ADVERT_REJECTED =
 
 /** Returns the latest message about a rejected advert since keepalived started. */
 export function findAdvertRejection(log: string): string | undefined {
-  const messages = log.split(/\r?\n/).flatMap((line) => LOG_LINE.exec(line.trimEnd())?.[1] ?? []);
-  return messages
-    .slice(messages.findLastIndex((w) => STARTUP_BEGIN.test(w)) + 1)
-    .findLast((w) => ADVERT_REJECTED.test(w));
+  return readCurrentMessages(log).findLast((message) => ADVERT_REJECTED.test(message));
 }
 
 /**
@@ -213,7 +218,7 @@ export function findAdvertRejection(log: string): string | undefined {
  * (perform_svr_state in check/ipwrapper.c, keepalived 2.3).
  */
 export function findServerRemovalMessage(lines: readonly string[], realServers: readonly string[]): string | undefined {
-  const messages = lines.flatMap((line) => LOG_LINE.exec(line.trimEnd())?.[1] ?? []);
+  const messages = lines.map(readMessage);
   return messages.findLast((w) =>
     realServers.some((r) => /^(Removing|Disabling) $/.test(w.split(`service [${r}]`)[0] ?? '')),
   );

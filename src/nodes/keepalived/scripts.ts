@@ -1,9 +1,24 @@
+import type { SnatProtocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNodeVrrpInstances } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import type { HealthMonitoring, RealServer, VirtualService } from '../../core/model/service.ts';
+import type { SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import type { KeepalivedScope, SnatServer } from './scope.ts';
+
+/** The `virtual_server` for one protocol of an SNAT rule. */
+export interface SnatServer {
+  readonly rule: SnatRule;
+  readonly protocol: SnatProtocol;
+  /** The lines that select the packets and define the translation. */
+  readonly lines: readonly string[];
+}
+
+/** The services and SNAT rules that keepalived manages on a director. */
+export interface KeepalivedScope {
+  readonly services: readonly VirtualService[];
+  readonly snat: readonly SnatServer[];
+}
 
 /**
  * A command that keepalived runs. Each is stored in a separate file so that its quotes, braces and comments are not
@@ -61,24 +76,20 @@ export function listKeepalivedScripts(
   const trackScripts = getNodeVrrpInstances(lab, node).flatMap((v) =>
     v.track.flatMap((t, i) => ('script' in t ? [buildTrackScript(v, i, t.script)] : [])),
   );
+  const listQuorumCommands = ({ quorum }: HealthMonitoring) =>
+    (['up', 'down'] as const).flatMap((key) => (quorum?.[key] === undefined ? [] : { key, command: quorum[key] }));
   const serviceScripts = services.flatMap((s) => {
     const { probe } = s.health ?? {};
     return [
-      ...(['up', 'down'] as const).flatMap((transition) => {
-        const command = s.quorum?.[transition];
-        return command === undefined ? [] : [buildQuorumScript(s, transition, command)];
-      }),
-      ...(probe?.kind === 'misc'
-        ? s.realServers.map((realServer) => buildHealthCheckScript(s, realServer, probe.script))
-        : []),
+      ...listQuorumCommands(s).map(({ key, command }) => buildQuorumScript(s, key, command)),
+      ...(probe?.kind === 'misc' ? s.realServers.map((r) => buildHealthCheckScript(s, r, probe.script)) : []),
     ];
   });
   const snatScripts = snat.flatMap((server) => {
-    const { health, quorum } = server.rule;
+    const { probe } = server.rule.health ?? {};
     return [
-      ...(health?.probe.kind === 'misc' ? [buildSnatScript(server, 'check', health.probe.script)] : []),
-      ...(quorum?.up === undefined ? [] : [buildSnatScript(server, 'up', quorum.up)]),
-      ...(quorum?.down === undefined ? [] : [buildSnatScript(server, 'down', quorum.down)]),
+      ...(probe?.kind === 'misc' ? [buildSnatScript(server, 'check', probe.script)] : []),
+      ...listQuorumCommands(server.rule).map(({ key, command }) => buildSnatScript(server, key, command)),
     ];
   });
   return [...trackScripts, ...serviceScripts, ...snatScripts];

@@ -1,8 +1,10 @@
 import { DEFAULT_MTU, getInitialMac } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
 import { buildMtuCommands } from '../base/devices.ts';
 import type { KernelModule } from '../base/node-config.ts';
-import type { InterfaceSetup } from './kernel.ts';
+import { renderLines } from '../base/node-config.ts';
+import type { InterfaceSetup, Kernel } from './kernel.ts';
 
 /**
  * Code shared by guest kernels. A guest kernel runs as a process in the node's container and has one NIC per link
@@ -10,7 +12,7 @@ import type { InterfaceSetup } from './kernel.ts';
  */
 
 /** Device names used internally by a guest and its container. */
-export const GUEST_DEVICES = /^(plug\d+|vec\d+|tap\d+|wire\d+|mgmt0)$/;
+const GUEST_DEVICES = /^(plug\d+|vec\d+|tap\d+|wire\d+|mgmt0)$/;
 
 /**
  * Returns whether a node stacks devices on its interfaces or monitors their carrier. The guest NIC driver reports
@@ -26,7 +28,7 @@ function getVethPeerName(index: number): string {
 }
 
 /** Returns the device that controls an interface's carrier, if there is one. */
-export function getCarrierDevice(node: LabNode, iface: Interface): string | undefined {
+function getCarrierDevice(node: LabNode, iface: Interface): string | undefined {
   return needsVethInterfaces(node)
     ? getVethPeerName(node.interfaces.findIndex((i) => i.name === iface.name) + 1)
     : undefined;
@@ -52,7 +54,7 @@ function buildVethInterface(iface: Interface, index: number): InterfaceSetup {
 }
 
 /** Returns the commands that create a guest's interfaces. */
-export function buildGuestInterfaces(node: LabNode): InterfaceSetup {
+function buildGuestInterfaces(node: LabNode): InterfaceSetup {
   const setups = node.interfaces.map((iface, i) =>
     needsVethInterfaces(node)
       ? buildVethInterface(iface, i + 1)
@@ -70,32 +72,53 @@ export function buildGuestInterfaces(node: LabNode): InterfaceSetup {
   };
 }
 
-/**
- * Builds the files that boot.sh reads to start a guest: the launch script, the memory size, and each NIC's transport
- * and MTU. A passthrough NIC also gets its MAC address and one queue per worker.
- */
-export function buildGuestFiles(
-  node: LabNode,
-  {
-    script,
-    memory,
-    transport,
-    passthrough = false,
-  }: { script: string; memory: string; transport: 'raw' | 'tap'; passthrough?: boolean },
-): Readonly<Record<string, string>> {
+/** How a guest kernel is started. Its name is also that of its launch script. */
+interface GuestOptions extends Pick<Kernel, 'name' | 'supportsPassthrough'> {
+  /** Formats the memory argument of the launch script. */
+  readonly formatMemory: (hugePagesMb: number | undefined) => string;
+  readonly chooseTransport: (node: LabNode) => 'raw' | 'tap';
+  readonly probeTimeoutSeconds: number;
+}
+
+/** The guest's file operations run with the container's privileges. */
+const FILE_CAPABILITIES = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'];
+
+/** Returns the parts of a `Kernel` that all guests share. */
+export function defineGuest({
+  name,
+  supportsPassthrough,
+  formatMemory,
+  chooseTransport,
+  probeTimeoutSeconds,
+}: GuestOptions) {
   return {
-    '/lab/kernel': `${script} ${memory}\n`,
-    '/lab/guest': node.interfaces
-      .map(
-        (i) =>
-          `${[transport, i.name, i.mtu ?? DEFAULT_MTU, ...(passthrough ? [getInitialMac(node, i), node.workers ?? 1] : [])].join(' ')}\n`,
-      )
-      .join(''),
-  };
+    name,
+    supportsPassthrough,
+    isGuest: true,
+    devices: GUEST_DEVICES,
+    version: (_hostVersion, probeVersion) => probeVersion(),
+    capabilities: (programs) => programs.filter((c) => FILE_CAPABILITIES.includes(c)),
+    buildModuleCommands: (modules) => modules.map(buildModprobeCommand),
+    // boot.sh reads the launch script, the memory size, and each NIC's transport and MTU. A passthrough NIC also gets
+    // its MAC address and one queue per worker.
+    files(node, hugePagesMb) {
+      const nics = node.interfaces.map((i) => {
+        const passthrough = supportsPassthrough && hugePagesMb ? [getInitialMac(node, i), node.workers ?? 1] : [];
+        return [chooseTransport(node), i.name, i.mtu ?? DEFAULT_MTU, ...passthrough].join(' ');
+      });
+      return { '/lab/kernel': `${name} ${formatMemory(hugePagesMb)}\n`, '/lab/guest': renderLines(nics) };
+    },
+    buildInterfaces: buildGuestInterfaces,
+    getCarrierDevice,
+    buildProbeCommand({ modules, scripts, hugePagesMb }) {
+      const args = [name, formatMemory(hugePagesMb), String(probeTimeoutSeconds), scripts.join(' ')];
+      return scriptCommand('try-guest', ...args, ...modules.map(buildModprobeCommand));
+    },
+  } satisfies Partial<Kernel>;
 }
 
 /** Returns the line that loads a module with its dependencies and options. */
-export function buildModprobeCommand({ name, companions, options }: KernelModule): string {
+function buildModprobeCommand({ name, companions, options }: KernelModule): string {
   return companions
     ? `modprobe -a ${[name, ...companions].join(' ')}`
     : `modprobe ${name}${options === undefined ? '' : ` ${options}`}`;

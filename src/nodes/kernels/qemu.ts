@@ -2,16 +2,9 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { KERNEL_VERSION_PATTERN, STOCK_KERNELS } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
-import { scriptCommand } from '../../core/util/shell.ts';
 import { type ProgramOverride, resolveProgramOverride } from '../images/custom-build.ts';
 import type { Image } from '../images/images.ts';
-import {
-  buildGuestFiles,
-  buildGuestInterfaces,
-  buildModprobeCommand,
-  GUEST_DEVICES,
-  getCarrierDevice,
-} from './guest.ts';
+import { defineGuest } from './guest.ts';
 import type { Kernel } from './kernel.ts';
 
 const GUEST_MEMORY_MB = 256;
@@ -21,8 +14,6 @@ const PASSTHROUGH_MEMORY_MB = 384;
 function formatMemoryArg(hugePagesMb: number | undefined): string {
   return hugePagesMb === undefined ? String(GUEST_MEMORY_MB) : `${PASSTHROUGH_MEMORY_MB + hugePagesMb},${hugePagesMb}`;
 }
-/** Booting takes 3 to 5 s under TCG on an idle machine, and many times longer on a busy one. */
-const PROBE_TIMEOUT_SECONDS = 120;
 /** A node running DPVS with NIC passthrough takes half a minute to boot under TCG. */
 const BOOT_TIMEOUT_MS = 300_000;
 
@@ -56,10 +47,15 @@ function validateCustomKernel(builds?: CustomBuilds): string | undefined {
 
 /** A stock distribution kernel, run by QEMU inside the node's container. */
 export const qemuKernel: Kernel = {
-  name: 'qemu',
-  isGuest: true,
+  ...defineGuest({
+    name: 'qemu',
+    supportsPassthrough: true,
+    formatMemory: formatMemoryArg,
+    chooseTransport: () => 'tap',
+    // Booting takes 3 to 5 s under TCG on an idle machine, and many times longer on a busy one.
+    probeTimeoutSeconds: 120,
+  }),
   isEmulated: true,
-  supportsPassthrough: true,
   image: (parent, builds) => ({ name: 'qemu', parent, ...getCustomKernelOptions(builds) }),
   validateCustomBuild: validateCustomKernel,
   needs: {
@@ -74,26 +70,4 @@ export const qemuKernel: Kernel = {
   minBootTimeoutMs: BOOT_TIMEOUT_MS,
   processName: 'qemu-system',
   programs: ['/usr/local/bin/qemu-system', '/usr/libexec/virtiofsd', '/boot/vmlinux', '/usr/local/bin/guest-init'],
-  devices: GUEST_DEVICES,
-  version: async (_hostVersion, probeVersion) => probeVersion(),
-  capabilities: (programs) => programs.filter((c) => ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'].includes(c)),
-  buildModuleCommands: (modules) => modules.map(buildModprobeCommand),
-  files: (node, hugePagesMb) =>
-    buildGuestFiles(node, {
-      script: 'qemu',
-      memory: formatMemoryArg(hugePagesMb),
-      transport: 'tap',
-      passthrough: hugePagesMb !== undefined,
-    }),
-  buildInterfaces: buildGuestInterfaces,
-  getCarrierDevice,
-  buildProbeCommand: ({ modules, scripts, hugePagesMb }) =>
-    scriptCommand(
-      'try-guest',
-      'qemu',
-      formatMemoryArg(hugePagesMb),
-      String(PROBE_TIMEOUT_SECONDS),
-      scripts.join(' '),
-      ...modules.map(buildModprobeCommand),
-    ),
 };

@@ -1,19 +1,11 @@
 import type { LabNode } from '../../core/model/node.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import {
-  buildGuestFiles,
-  buildGuestInterfaces,
-  buildModprobeCommand,
-  GUEST_DEVICES,
-  getCarrierDevice,
-  needsVethInterfaces,
-} from './guest.ts';
+import { defineGuest, needsVethInterfaces } from './guest.ts';
 import type { Kernel, NetemHop } from './kernel.ts';
 
 const GUEST_MEMORY_MB = 192;
 /** A netem hop is a guest that is inserted into a link to delay or shape its traffic. It only forwards frames. */
 const HOP_MEMORY_MB = 64;
-const PROBE_TIMEOUT_SECONDS = 10;
 
 const CONTAINER_REQUIREMENTS: Kernel['needs'] = {
   capabilities: ['NET_ADMIN', 'NET_RAW'],
@@ -30,9 +22,6 @@ const hop: NetemHop = {
     scriptCommand('uml', String(HOP_MEMORY_MB), init, ...taps.map((tap) => `tap,${tap},${mtu}`)),
 };
 
-/** With hostfs, the guest's file operations run with the container's privileges. */
-const FILE_CAPABILITIES: readonly string[] = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'];
-
 /**
  * Chooses how guest NICs attach to their links. A packet socket is fastest, but it receives its own frames, which would
  * loop through a bridge, and the host kernel strips VLAN tags before it sees them. Nodes that stack devices therefore
@@ -44,29 +33,16 @@ function chooseTransport(node: LabNode): 'raw' | 'tap' {
 
 /** User-Mode Linux: a guest kernel that runs as a process in the node's container. x86-64 only. */
 export const umlKernel: Kernel = {
-  name: 'uml',
-  isGuest: true,
-  supportsPassthrough: false,
+  ...defineGuest({
+    name: 'uml',
+    supportsPassthrough: false,
+    formatMemory: () => String(GUEST_MEMORY_MB),
+    chooseTransport,
+    probeTimeoutSeconds: 10,
+  }),
   needs: CONTAINER_REQUIREMENTS,
   estimatedMemoryMb: 100,
   processName: 'linux.uml',
   programs: ['/usr/bin/linux.uml', '/usr/local/bin/guest-init'],
-  devices: GUEST_DEVICES,
-  version: async (_hostVersion, probeVersion) => probeVersion(),
-  capabilities: (programs) => programs.filter((c) => FILE_CAPABILITIES.includes(c)),
-  buildModuleCommands: (modules) => modules.map(buildModprobeCommand),
-  files: (node) =>
-    buildGuestFiles(node, { script: 'uml', memory: String(GUEST_MEMORY_MB), transport: chooseTransport(node) }),
-  buildInterfaces: buildGuestInterfaces,
-  getCarrierDevice,
   hop,
-  buildProbeCommand: ({ modules, scripts }) =>
-    scriptCommand(
-      'try-guest',
-      'uml',
-      String(GUEST_MEMORY_MB),
-      String(PROBE_TIMEOUT_SECONDS),
-      scripts.join(' '),
-      ...modules.map(buildModprobeCommand),
-    ),
 };

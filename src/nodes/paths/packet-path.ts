@@ -70,13 +70,7 @@ export function traceBlackBoxPath(
   const vip = formatEndpoint(service.vip, service.port);
   const selectChecks = (...ids: readonly string[]) => expectations.filter(({ id }) => ids.includes(id));
   const legs: PathLeg[] = [
-    {
-      ...pickPathFields(tracePacket(lab, routing, client, service.vip, { src, dst: vip })),
-      name: 'request',
-      direction: 'request',
-      action: `${client.name} sends a request to ${vip}${describeVipOwner(lab, service, director)}`,
-      checks: selectChecks('vip.arp', 'service.responds'),
-    },
+    { ...traceRequestLeg(lab, service, routing), checks: selectChecks('vip.arp', 'service.responds') },
     {
       ...pickPathFields(tracePacket(lab, routing, director, src, { src: vip, dst: src })),
       name: 'answer',
@@ -130,7 +124,7 @@ function buildWalkthrough(
     expectations.filter((p) => ids.map((id) => (id.startsWith('.') ? `${service.mode}${id}` : id)).includes(p.id));
   const isLocal = server.name === director.name;
 
-  const requestPath = tracePacket(lab, routing, client, service.vip, { src: clientAddress, dst: vip });
+  const routingChecks = ['ospf', 'bgp', 'static'].flatMap((name) => [`${name}.nexthops`, `${name}.spread`]);
   const forwardPath = isLocal
     ? { hops: [] }
     : tracePacket(lab, { ...routing, vip: undefined }, director, realServer.address, {
@@ -156,20 +150,8 @@ function buildWalkthrough(
     replyPath.hops.at(-1)?.to.node !== director.name;
   const legs: PathLeg[] = [
     {
-      ...pickPathFields(requestPath),
-      name: 'request',
-      direction: 'request',
-      action: `${client.name} sends a request to ${vip}${describeVipOwner(lab, service, director)}`,
-      checks: selectChecks(
-        'vip.arp',
-        'ospf.nexthops',
-        'bgp.nexthops',
-        'static.nexthops',
-        'ospf.spread',
-        'bgp.spread',
-        'static.spread',
-        'service.responds',
-      ),
+      ...traceRequestLeg(lab, service, routing),
+      checks: selectChecks('vip.arp', ...routingChecks, 'service.responds'),
     },
     {
       ...pickPathFields(forwardPath),
@@ -206,6 +188,18 @@ function buildWalkthrough(
       checks: selectChecks('.reply'),
     });
   return { title: formatTitle(service, realServer), legs, realServer };
+}
+
+/** Traces a request from the first client to the active director. */
+function traceRequestLeg(lab: Lab, service: Service, routing: RoutingState): Omit<PathLeg, 'checks'> {
+  const client = getPrimaryClient(lab, service);
+  const packet = { src: getClientSourceAddress(client, service) ?? '', dst: formatEndpoint(service.vip, service.port) };
+  return {
+    ...pickPathFields(tracePacket(lab, routing, client, service.vip, packet)),
+    name: 'request',
+    direction: 'request',
+    action: `${client.name} sends a request to ${packet.dst}${describeVipOwner(lab, service, routing.active ?? client)}`,
+  };
 }
 
 function formatTitle(service: VirtualService, realServer: RealServer): string {

@@ -8,7 +8,6 @@ import { modes } from '../../core/modes/index.ts';
 import { getPortKind, type ServerDefinition, type ServerPort } from '../apps/app.ts';
 import { getAppServer, getServiceApp, serverDefinitions, serversByProtocol } from '../apps/index.ts';
 import {
-  EMPTY_NODE_CONFIG,
   FORWARDING_SYSCTLS,
   mergeNodeConfigs,
   type NodeConfig,
@@ -99,7 +98,7 @@ function mergePorts(ports: readonly ServerPort[]): readonly ServerPort[] {
 }
 
 /** Configures a node's `programs`. Each command is stored as a script, because it may have several lines. */
-function buildUserProgramsConfig(node: LabNode): NodeConfig {
+function buildUserProgramsConfig(node: LabNode): Partial<NodeConfig> {
   const { programs = [] } = node;
   const getPath = (name: string) => `/lab/programs/${name}.sh`;
   const entries = programs.map(({ name, ready, configPaths }): [string, NodeProgram] => [
@@ -112,7 +111,6 @@ function buildUserProgramsConfig(node: LabNode): NodeConfig {
     },
   ]);
   return {
-    ...EMPTY_NODE_CONFIG,
     files: Object.fromEntries(programs.map(({ name, command }) => [getPath(name), `${toForeground(command)}\n`])),
     programs: Object.fromEntries(entries),
     checks: programs.flatMap(({ name, check, configPaths: [file = ''] = [] }) =>
@@ -173,12 +171,11 @@ function startKeepalivedAfter(config: NodeConfig, programs: readonly string[]): 
  * Lets root write any file, as users expect in a shell. Nodes that run user scripts, programs or commands also get full control
  * of files, processes and ports.
  */
-function buildRootCapabilities(lab: Lab, node: LabNode): NodeConfig {
+function buildRootCapabilities(lab: Lab, node: LabNode): Partial<NodeConfig> {
   const fullCapabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
   // HAProxy's `chroot` needs this one.
   if (node.packages?.includes('haproxy')) fullCapabilities.push('SYS_CHROOT');
   return {
-    ...EMPTY_NODE_CONFIG,
     capabilities:
       node.manual || node.setup || node.programs || node.preparation || runsCustomCommand(node, lab.scenario)
         ? fullCapabilities
@@ -186,25 +183,23 @@ function buildRootCapabilities(lab: Lab, node: LabNode): NodeConfig {
   };
 }
 
-function buildRoleConfig(lab: Lab, node: LabNode): NodeConfig {
+function buildRoleConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {
   switch (node.kind) {
     case 'director':
       return mergeNodeConfigs([
         getDriver(node).configureDirector(lab, node),
-        node.manual ? EMPTY_NODE_CONFIG : buildHiddenVipConfig(lab, node),
+        node.manual ? {} : buildHiddenVipConfig(lab, node),
       ]);
     case 'realserver': {
       const config = buildRealServerConfig(lab, node);
       // If the user's own script sets up the node, the kernel must still have the modules.
-      return node.manual ? { ...EMPTY_NODE_CONFIG, modules: config.modules } : config;
+      return node.manual ? { modules: config.modules } : config;
     }
     case 'switch':
-      return { ...EMPTY_NODE_CONFIG, sysctls: FORWARDING_SYSCTLS };
+      return { sysctls: FORWARDING_SYSCTLS };
     case 'client':
-      return node.container === undefined
-        ? { ...EMPTY_NODE_CONFIG, sysctls: NO_FORWARDING_SYSCTLS }
-        : EMPTY_NODE_CONFIG;
+      return node.container === undefined ? { sysctls: NO_FORWARDING_SYSCTLS } : {};
     case 'host':
-      return EMPTY_NODE_CONFIG;
+      return {};
   }
 }

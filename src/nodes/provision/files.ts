@@ -5,7 +5,8 @@ import type { LabNode, Route, UserFile } from '../../core/model/node.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { buildDevicesConfig, buildMtuCommands } from '../base/devices.ts';
-import { buildAddressCommand, EMPTY_NODE_CONFIG, LATE_SETUP_FILES, type NodeFile } from '../base/node-config.ts';
+import type { NodeConfig } from '../base/node-config.ts';
+import { buildAddressCommand, LATE_SETUP_FILES, type NodeFile, renderLines } from '../base/node-config.ts';
 import { getFullKernelScope, type KernelNetworkScope } from '../drivers/driver.ts';
 import { getDriver, requiredHugePagesMb } from '../drivers/index.ts';
 import type { Kernel } from '../kernels/kernel.ts';
@@ -55,17 +56,14 @@ export function getNodeSysctls(lab: Lab, node: LabNode): Readonly<Record<string,
 export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonly<Record<string, NodeFile>> {
   const config = buildNodeConfig(lab, node);
   const stack = getNetworkStack(lab, node);
-  const deviceConfig = stack.devices ? buildDevicesConfig(node) : EMPTY_NODE_CONFIG;
+  const deviceConfig = stack.devices ? buildDevicesConfig(node) : { modules: [], ip: [] };
   const interfaces = stack.interfaces ? kernel.buildInterfaces(node) : { ip: [], tc: [], offload: [] };
   const tc = [...interfaces.tc, ...config.tc];
   const sysctls = applyDefaultsToLinks(getNodeSysctls(lab, node), stack.links);
   const names = getLinks(node).map((l) => l.name.replaceAll('.', '\\.'));
   const perLinkSysctl = new RegExp(`^net[./]ipv[46][./](conf|neigh)[./](${names.join('|')})[./]`);
   const renderSysctls = (predicate: (name: string) => boolean) =>
-    Object.entries(sysctls)
-      .filter(([name]) => predicate(name))
-      .map(([name, value]) => `${name} = ${value}\n`)
-      .join('');
+    renderLines(Object.entries(sysctls).flatMap(([name, value]) => (predicate(name) ? `${name} = ${value}` : [])));
   const mtus = stack.interfaces ? node.interfaces.flatMap(buildMtuCommands) : [];
   const links = ['link set lo up', ...interfaces.ip, ...mtus, ...deviceConfig.ip];
   const ip = [
@@ -82,29 +80,26 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
     ...(isBlank(node) ? BLANK_NODE_PREPARATION : []),
     ...(node.preparation ?? []),
   ];
+  const services = Object.entries(config.programs).map(([name, { after, ready, command }]) =>
+    [name, after.join(' '), ready.join(' '), ...command].join('\t'),
+  );
   return {
     ...config.files,
     ...kernel.files(node, requiredHugePagesMb(node)),
-    '/lab/links.batch': `${links.join('\n')}\n`,
+    '/lab/links.batch': renderLines(links),
     ...buildLinkSetupFiles(
-      { ip: `${ip.join('\n')}\n`, sysctls: renderSysctls((name) => perLinkSysctl.test(name)) },
+      `${ip.join('\n')}\n`,
+      renderSysctls((name) => perLinkSysctl.test(name)),
       stack,
     ),
-    '/lab/tc.batch': tc.map((line) => `${line}\n`).join(''),
+    '/lab/tc.batch': renderLines(tc),
     '/lab/sysctl.conf': renderSysctls((name) => !perLinkSysctl.test(name)),
-    '/lab/services': Object.entries(config.programs)
-      .map(
-        ([name, { after, ready, command }]) => `${[name, after.join(' '), ready.join(' '), ...command].join('\t')}\n`,
-      )
-      .join(''),
-    '/lab/modules': kernel
-      .buildModuleCommands([...new Set([...deviceConfig.modules, ...config.modules])])
-      .map((command) => `${command}\n`)
-      .join(''),
-    '/lab/offload': interfaces.offload.map((device) => `${device}\n`).join(''),
-    '/lab/checks': config.checks.map((c) => `${c.program}\t${c.file}\t${c.command.join(' ')}\n`).join(''),
-    ...(preparation[0] && { '/lab/prepare.sh': `${preparation.join('\n')}\n` }),
-    ...(node.environment ? { '/lab/environment': node.environment.map((pair) => `${pair}\n`).join('') } : {}),
+    '/lab/services': renderLines(services),
+    '/lab/modules': renderLines(kernel.buildModuleCommands([...new Set([...deviceConfig.modules, ...config.modules])])),
+    '/lab/offload': renderLines(interfaces.offload),
+    '/lab/checks': renderLines(config.checks.map((c) => `${c.program}\t${c.file}\t${c.command.join(' ')}`)),
+    ...(preparation[0] && { '/lab/prepare.sh': renderLines(preparation) }),
+    ...(node.environment && { '/lab/environment': renderLines(node.environment) }),
     ...(node.setup
       ? { [stack.setup ? SETUP_SCRIPT_PATH : LATE_SETUP_FILES.script]: node.setup, [SETUP_NAME_PATH]: node.setup.path }
       : {}),
@@ -138,19 +133,11 @@ export function buildInstalledFiles(lab: Lab, node: LabNode, kernel: Kernel): Re
 }
 
 /** Returns the link setup files, applied either at boot or after a program has created the links. */
-function buildLinkSetupFiles(
-  files: Readonly<Record<'ip' | 'sysctls', string>>,
-  { interfaces }: KernelNetworkScope,
-): Readonly<Record<string, string>> {
-  const bootFiles = { '/lab/ip.batch': files.ip, '/lab/sysctl-links.conf': files.sysctls };
+function buildLinkSetupFiles(ip: string, sysctls: string, { interfaces }: KernelNetworkScope): NodeConfig['files'] {
+  const late = { [LATE_SETUP_FILES.ip]: ip, [LATE_SETUP_FILES.sysctls]: sysctls };
   return interfaces
-    ? bootFiles
-    : {
-        '/lab/ip.batch': '',
-        '/lab/sysctl-links.conf': '',
-        [LATE_SETUP_FILES.ip]: files.ip,
-        [LATE_SETUP_FILES.sysctls]: files.sysctls,
-      };
+    ? { '/lab/ip.batch': ip, '/lab/sysctl-links.conf': sysctls }
+    : { '/lab/ip.batch': '', '/lab/sysctl-links.conf': '', ...late };
 }
 
 /** Returns the files that the scenario's faults need on a node. */

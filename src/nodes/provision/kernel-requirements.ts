@@ -1,6 +1,7 @@
 import { OPTIONAL_KERNEL_FEATURES, type OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { readFileText } from '../base/node-config.ts';
 import { findCustomStatement } from '../keepalived/conf.ts';
 import { needsModules } from './files.ts';
 
@@ -95,7 +96,7 @@ function inferFromSetupScript(node: LabNode): readonly KernelRequirement[] {
 
 /** Returns the lines of a node's setup script, with continuation lines joined. */
 function getSetupCommands({ setup }: LabNode): readonly string[] {
-  return setup ? Buffer.from(setup.base64, 'base64').toString('utf8').replaceAll('\\\n', ' ').split('\n') : [];
+  return readFileText(setup).replaceAll('\\\n', ' ').split('\n');
 }
 
 /** The parts of an iptables source NAT rule, in order. */

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { parseConnections } from '../../../src/nodes/drivers/ipvsadm.ts';
 import { ObservationError } from '../../../src/core/errors/observation-error.ts';
 import {
   parseDpvsAddresses,
-  parseDpvsConnections,
   parseDpvsRoutes,
   parseLips,
   sumPortAllocationFailures,
@@ -190,7 +190,7 @@ MATCH udp,from=192.168.100.0-192.168.100.254:0-0,oif=dpdk1        2        2    
 describe('DPVS ipvsadm -lnc', () => {
   it('parses the client and VIP of connections for every core and protocol', () =>
     expect(
-      parseDpvsConnections(`[1]tcp 7s     TIME_WAIT   10.0.0.48:38094    10.0.0.100:80      192.168.100.200:1026 192.168.100.3:80
+      parseConnections(`[1]tcp 7s     TIME_WAIT   10.0.0.48:38094    10.0.0.100:80      192.168.100.200:1026 192.168.100.3:80
 [12]udp 300s   NORMAL      [2001::48]:40001   [2001::201]:53     [2407::201]:1025   [2407::1]:53
 [1]icmp 300s   ICMP_NORMAL 203.0.113.80:8     123.1.2.3:777      203.0.113.80:8     10.1.1.2:777
 `),
@@ -200,11 +200,11 @@ describe('DPVS ipvsadm -lnc', () => {
       { client: '203.0.113.80', clientPort: 8, address: '123.1.2.3', port: 777 },
     ]));
   it('ignores headers and empty lines', () =>
-    expect(parseDpvsConnections('\nIPVS connection entries\npro expire state source virtual destination\n')).toEqual(
+    expect(parseConnections('\nIPVS connection entries\npro expire state source virtual destination\n')).toEqual(
       [],
     ));
   it('throws on an invalid endpoint', () =>
-    expect(() => parseDpvsConnections('[1]tcp 7s TIME_WAIT here there')).toThrow(ObservationError));
+    expect(() => parseConnections('[1]tcp 7s TIME_WAIT here there')).toThrow(ObservationError));
 });
 
 describe('ipvsadm -G', () => {

@@ -16,9 +16,8 @@ import {
   hasAnnouncementRace,
   splitBrainDurationMs,
 } from '../../../src/verify/analysis/vrrp-sender.ts';
-import { extendForAnnouncementRace } from '../../../src/verify/prediction/budget.ts';
+import { extendForAnnouncementRace, getUdpFlowBudget } from '../../../src/verify/prediction/budget.ts';
 import { getOutageBudget, predictDamage } from '../../../src/verify/prediction/damage.ts';
-import { getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { buildHistogram, computeDistribution } from '../../../src/verify/results/statistics.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';

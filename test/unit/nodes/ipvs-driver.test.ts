@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { parseConnections } from '../../../src/nodes/drivers/ipvsadm.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
@@ -7,7 +8,6 @@ import {
   mergeTableDetails,
   parseCounterColumns,
   parseIpvsadmTable,
-  parseIpvsConnections,
   parseRealServerRows,
   parseThresholdColumns,
   parseTimeouts,
@@ -97,13 +97,13 @@ IP  00:48  ERR!        10.0.0.0:0         192.168.100.254:80 192.168.100.2:80
 UDP 04:59  UDP         [2001::48]:40001   [2001::201]:80     [2407::1]:80
 `;
     const vip = { address: '192.168.100.254', port: 80 };
-    expect(parseIpvsConnections(list)).toEqual([
+    expect(parseConnections(list)).toEqual([
       { client: '10.0.0.48', clientPort: 40_000, ...vip },
       { client: '10.0.0.0', clientPort: 0, ...vip },
       { client: '2001::48', clientPort: 40_001, address: '2001::201', port: 80 },
     ]);
-    expect(parseIpvsConnections('')).toEqual([]);
-    expect(() => parseIpvsConnections('TCP 14:57 ESTABLISHED here there')).toThrow(/ADDRESS:PORT/);
+    expect(parseConnections('')).toEqual([]);
+    expect(() => parseConnections('TCP 14:57 ESTABLISHED here there')).toThrow(/ADDRESS:PORT/);
   });
   it('parses connection timeouts', () => {
     expect(parseTimeouts('Timeout (tcp tcpfin udp): 900 1 300\n')).toEqual({ tcp: 900, fin: 1, udp: 300 });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { parseConnections } from '../../../src/nodes/drivers/ipvsadm.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
@@ -11,7 +12,7 @@ import {
 } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
-import { parseIpvsadmTable, parseIpvsConnections } from '../../../src/nodes/drivers/ipvsadm.ts';
+import { parseIpvsadmTable } from '../../../src/nodes/drivers/ipvsadm.ts';
 import {
   belongsToService,
   deduplicateByTableEntry,
@@ -140,7 +141,7 @@ describe('services that share a firewall mark', () => {
   it('are rejected for DPVS', () =>
     expect(errorsWith(markedService('a', 80), ', driver: dpvs')).toMatch(/without a firewall mark/));
   it('have persistence templates with the mark instead of an address', () => {
-    const connections = parseIpvsConnections(`IPVS connection entries
+    const connections = parseConnections(`IPVS connection entries
 pro expire state       source             virtual            destination
 IP  00:59  NONE        10.0.0.9:0         0.0.0.7:0          10.0.0.2:0
 IP  00:59  NONE        [fd00::9]:0        [0:7::]:0          [fd00::2]:0

@@ -1,21 +1,13 @@
 import { UOA_MODES, type UoaMode } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { splitServiceByMode } from '../../../core/model/lookup.ts';
+import { type Bond, splitServiceByMode } from '../../../core/model/lookup.ts';
 import type { Interface, LabNode, UserFile } from '../../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../../core/model/routing.ts';
 import { modes } from '../../../core/modes/index.ts';
+import { readFileText } from '../../base/node-config.ts';
 import { type ConfigBlock, renderConfigBlocks } from '../../keepalived/dialect.ts';
 import type { ConfigWarnings } from '../driver.ts';
-import {
-  type Bond,
-  getActiveDpvsPorts,
-  getBonds,
-  getDpvsPort,
-  getDpvsPortByLinkName,
-  getKniDevice,
-  isVirtio,
-  kernelHasAddresses,
-} from './scope.ts';
+import { getActiveDpvsPorts, getBonds, getDpvsPort, getKniDevice, isVirtio, kernelHasAddresses } from './scope.ts';
 
 /** The settings that depend on a machine's memory, CPUs and NICs, by path. A block includes its contents. */
 const HARDWARE_SETTINGS: Readonly<Record<string, string>> = {
@@ -59,11 +51,10 @@ function tokenize(line: string): readonly string[] {
   );
 }
 
-function parseConf({ base64 }: UserFile): readonly ConfLine[] {
+function parseConf(conf: UserFile): readonly ConfLine[] {
   const blocks: string[] = [];
   let keyword = '';
-  return Buffer.from(base64, 'base64')
-    .toString()
+  return readFileText(conf)
     .trimEnd()
     .split('\n')
     .map((text) => {
@@ -94,6 +85,7 @@ function findHardwareSetting(path: string): string | undefined {
 
 function selectHardwareSettings(items: ConfigBlock[1], parents: readonly string[] = []): ConfigBlock[1] {
   return items.flatMap((item): ConfigBlock[1] => {
+    if (!item) return [];
     const path = [...parents, tokenize(typeof item === 'string' ? item : item[0])[0] ?? ''];
     if (findHardwareSetting(path.join(' ')) || path.join(' ') === REDIRECT) return [item];
     const body = typeof item === 'string' ? [] : selectHardwareSettings(item[1], path);
@@ -142,29 +134,24 @@ export function findConfigWarnings(conf: UserFile, log: readonly string[]): Conf
 /** The path of DPVS's configuration. */
 export const DPVS_CONF = '/etc/dpvs.conf';
 
-/** Returns the zero-based worker indexes, which are also the queue IDs. */
-function listWorkerIndexes(workers: number): readonly number[] {
-  return Array.from({ length: workers }, (_, i) => i);
-}
-
 /** Defines a port with one RX and one TX queue per worker. */
 function buildDeviceBlock(node: LabNode, iface: Interface, kni: boolean): ConfigBlock {
   const queue = [`queue_number ${getWorkerCount(node)}`, 'descriptor_number 256'];
   return [
-    `<init> device ${getDpvsPort(node, iface)}`,
+    `<init> device ${getDpvsPort(node, iface.name)}`,
     [
       ['rx', [...queue, 'rss all']],
       ['tx', queue],
       'promisc_mode',
-      ...(iface.mtu === undefined ? [] : [`mtu ${iface.mtu}`]),
-      ...(kni ? [`kni_name ${getKniDevice(node, iface.name)}`] : []),
+      iface.mtu !== undefined && `mtu ${iface.mtu}`,
+      kni && `kni_name ${getKniDevice(node, iface.name)}`,
     ],
   ];
 }
 
 /** Dedicated queues are disabled because they require multi-queue NICs. */
 function buildBondBlock(node: LabNode, { name, mode, over }: Bond): ConfigBlock {
-  const slaves = over.map((slave) => getDpvsPortByLinkName(node, slave));
+  const slaves = over.map((slave) => getDpvsPort(node, slave));
   return [
     `<init> bonding ${name}`,
     [
@@ -191,27 +178,14 @@ function buildWorkerBlock(cpuId: number, type: 'master' | 'slave', ports: readon
 }
 
 /** Maps the lab's timeouts to DPVS connection states. DPVS's defaults apply if the lab sets none. */
-function buildTimeoutBlocks({ timeouts: configured }: Lab): {
-  tcp: readonly ConfigBlock[];
-  udp: readonly ConfigBlock[];
-} {
-  if (!configured) return { tcp: [], udp: [] };
-  const toSeconds = (ms: number) => Math.ceil(ms / 1000);
-  const closingStates = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map(
-    (state) => `${state} ${toSeconds(configured.finMs)}`,
-  );
+function buildTimeoutBlocks({ timeouts }: Lab): Partial<Record<'tcp' | 'udp', ConfigBlock>> {
+  if (!timeouts) return {};
+  const [tcp, fin, udp] = [timeouts.tcpMs, timeouts.finMs, timeouts.udpMs].map((ms) => Math.ceil(ms / 1000));
+  const closingStates = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map((state) => `${state} ${fin}`);
   return {
-    tcp: [['timeout', [`established ${toSeconds(configured.tcpMs)}`, ...closingStates]]],
-    udp: [['timeout', [`oneway ${toSeconds(configured.udpMs)}`, `normal ${toSeconds(configured.udpMs)}`]]],
+    tcp: ['timeout', [`established ${tcp}`, ...closingStates]],
+    udp: ['timeout', [`oneway ${udp}`, `normal ${udp}`]],
   };
-}
-
-/**
- * The NIC distributes replies across queues regardless of LIP, so a worker must redirect packets to the worker that
- * owns the connection. Without this, about half of all connections fail with two workers.
- */
-function buildRedirectLines(workers: number): readonly string[] {
-  return workers > 1 ? ['<init> redirect on'] : [];
 }
 
 /**
@@ -289,7 +263,7 @@ function buildConfBlocks(lab: Lab, node: LabNode): readonly ConfigBlock[] {
       'worker_defs',
       [
         buildWorkerBlock(0, 'master', []),
-        ...listWorkerIndexes(workers).map((i) => buildWorkerBlock(i + 1, 'slave', ports)),
+        ...Array.from({ length: workers }, (_, i) => buildWorkerBlock(i + 1, 'slave', ports)),
       ],
     ],
     // Every loop iteration services the timers, so that the clock keeps up although threads sleep (see idle.c).
@@ -302,10 +276,12 @@ function buildConfBlocks(lab: Lab, node: LabNode): readonly ConfigBlock[] {
     [
       'ipvs_defs',
       [
-        ['conn', ['<init> conn_pool_size 65536', '<init> conn_pool_cache 256', ...buildRedirectLines(workers)]],
-        ['udp', [`uoa_mode ${getUoaMode(node)}`, ...udp]],
+        // The NIC distributes replies across queues regardless of LIP, so a worker must redirect packets to the worker
+        // that owns the connection. Without this, about half of all connections fail with two workers.
+        ['conn', ['<init> conn_pool_size 65536', '<init> conn_pool_cache 256', workers > 1 && '<init> redirect on']],
+        ['udp', [`uoa_mode ${getUoaMode(node)}`, udp]],
         // As in DPVS's samples. With an open window, synproxy drops all but the first three segments of a request.
-        ['tcp', [...tcp, ['synproxy', ['close_client_window']]]],
+        ['tcp', [tcp, ['synproxy', ['close_client_window']]]],
       ],
     ],
     ['sa_pool', [`<init> pool_hash_size ${PORT_POOLS}`, 'flow_enable off']],

@@ -10,7 +10,7 @@ import type { ConfigBlock, KeepalivedDialect } from '../../keepalived/dialect.ts
 import type { KeepalivedScript } from '../../keepalived/scripts.ts';
 import { getForwardingMethod, getHashFlags } from '../methods.ts';
 import { ACCESS_LISTS, getAccessListName, listAccessEntries, listServiceOptions } from './options.ts';
-import { getDpvsPortByLinkName, getKeepalivedServices, isVirtio } from './scope.ts';
+import { getDpvsPort, getKeepalivedServices, isVirtio } from './scope.ts';
 
 /** The track script that lets VRRP instances detect a dead or hung DPVS. */
 const LIVENESS_SCRIPT = 'dpvs_is_alive';
@@ -31,7 +31,7 @@ const LIVENESS_BLOCK: ConfigBlock = [
 
 /** keepalived adds an address without a port pool, which SNAT needs (dpvs_fill_addrconf in vrrp_ipaddress.c). */
 function buildSnatPoolScript(lab: Lab, node: LabNode, instance: VrrpInstance): KeepalivedScript | undefined {
-  const port = getDpvsPortByLinkName(node, getVrrpMember(instance, node.name).device);
+  const port = getDpvsPort(node, getVrrpMember(instance, node.name).device);
   const commands = instance.addresses
     .filter(({ address }) => lab.snat.some((rule) => rule.to === address))
     .map(({ address, prefix }) => `${address}/${prefix} dev ${port}`)
@@ -100,14 +100,14 @@ export const DPVS_DIALECT: KeepalivedDialect = {
     ...buildLipGroups(lab, node).map(
       ({ name, lips }): ConfigBlock => [
         `local_address_group ${name}`,
-        lips.map((lip) => `${lip.address} ${getDpvsPortByLinkName(node, lip.interface)}`),
+        lips.map((lip) => `${lip.address} ${getDpvsPort(node, lip.interface)}`),
       ],
     ),
     ...getKeepalivedServices(lab).flatMap((service) => listAccessGroups(lab, service).map(({ block }) => block)),
     ...(getNodeVrrpInstances(lab, node).length > 0 ? getLivenessScripts(node).map(() => LIVENESS_BLOCK) : []),
   ],
   trackedScripts: getLivenessScripts,
-  interface: (node, device) => [`interface ${device}`, `dpdk_interface ${getDpvsPortByLinkName(node, device)}`],
+  interface: (node, device) => [`interface ${device}`, `dpdk_interface ${getDpvsPort(node, device)}`],
   address: (address) => formatKeepalivedAddress(address),
   notify: buildSnatPoolScript,
   server: (_, service) => ({

@@ -1,3 +1,4 @@
+import { MARKER } from '../ipvsadm.ts';
 import { formatKniName } from '../../../core/model/dpvs.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
@@ -5,19 +6,20 @@ import {
   getInitialMac,
   getNodeVrrpInstances,
   getRoutingDomains,
-  getService,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
 import { parseIpAddrOutput } from '../../base/devices.ts';
 import {
-  EMPTY_NODE_CONFIG,
   IPV4_FORWARDING_SYSCTLS,
+  mergeNodeConfigs,
   type NodeConfig,
+  renderLines,
   VHOST_NET,
   withEnvironment,
 } from '../../base/node-config.ts';
+import { getDomainVips } from '../../frr/domain.ts';
 import type { Image } from '../../images/images.ts';
 import {
   buildKeepalivedSetup,
@@ -26,17 +28,18 @@ import {
   KEEPALIVED_FOLDERS,
   KEEPALIVED_PID_FILE,
 } from '../../keepalived/conf.ts';
-import type { KeepalivedScope } from '../../keepalived/scope.ts';
+import type { KeepalivedScope } from '../../keepalived/scripts.ts';
 import type { BalancerAdmin, DataPlane, DirectorRequirement, Driver, RunInNode } from '../driver.ts';
 import {
+  createServerEditor,
   mergeTableDetails,
-  parseCounterColumns,
+  parseConnections,
   parseIpvsadmTable,
   parseRealServerRows,
+  parseTableListings,
   parseThresholdColumns,
 } from '../ipvsadm.ts';
 import { getForwardingMethod } from '../methods.ts';
-import type { ServiceTable } from '../table-entry.ts';
 import {
   checkDpvsBuild,
   DPVS_RUNTIME_IMAGE,
@@ -71,7 +74,7 @@ import {
   kernelHasAddresses,
 } from './scope.ts';
 import { getExpectedSnatEntries, getKeepalivedSnatServers } from './snat.ts';
-import { parseDpvsAddresses, parseDpvsConnections, sumPortAllocationFailures } from './tables.ts';
+import { parseDpvsAddresses, sumPortAllocationFailures } from './tables.ts';
 import { validateDpvsDirector, validateDpvsService } from './unsupported.ts';
 
 /** Program names for DPVS and for the script that configures it. */
@@ -86,19 +89,6 @@ const ANNOUNCED_VIPS_FILE = '/lab/dpvs.announced';
 
 /** Poll interval and timeout for dpvs-setup.sh in a guest, whose CPU is emulated. */
 const GUEST_POLLING_SECONDS = ['2', '10'];
-
-/** Separates the sections of a script's output. */
-const MARKER = '--lvslab--';
-
-async function readTable(run: RunInNode): Promise<ServiceTable> {
-  const output = await run(scriptCommand('dpvs-table', MARKER));
-  const [table = '', stats = '', rate = '', limits = ''] = output.split(MARKER);
-  return mergeTableDetails(parseIpvsadmTable(table), [
-    parseRealServerRows(stats, (tokens) => ({ stats: parseCounterColumns(tokens) })),
-    parseRealServerRows(rate, (tokens) => ({ rate: parseCounterColumns(tokens) })),
-    parseRealServerRows(limits, parseThresholdColumns),
-  ]);
-}
 
 /**
  * ipvsadm first asks DPVS for the number of real servers and then for that many. It fails if a health check changed the
@@ -122,39 +112,27 @@ const tableMonitor: Driver['tableMonitor'] = {
 };
 
 function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
-  const list = async (...flags: readonly string[]) => parseDpvsConnections(await run(['ipvsadm', '-lnc', ...flags]));
+  const list = async (...flags: readonly string[]) => parseConnections(await run(['ipvsadm', '-lnc', ...flags]));
+  const readSections = async (script: 'dpvs-addresses' | 'dpvs-network' | 'dpvs-access') =>
+    (await run(scriptCommand(script, MARKER))).split(`${MARKER}\n`);
   return {
-    readTable: () => readTable(run),
+    readTable: async () => parseTableListings(await run(scriptCommand('dpvs-table', MARKER))),
     readServers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
-    setWeight: (service, realServer, weight) => buildDpvsServerCommand('-e', service, realServer, weight),
-    removeServer: (service, realServer) => buildDpvsServerCommand('-d', service, realServer),
-    restoreServer: (service, realServer, weight) =>
-      shellCommand(
-        'program=$1; shift 2; "$program" -a "$@" > /dev/null 2>&1 || exec "$program" -e "$@"',
-        ...buildDpvsServerCommand('-a', service, realServer, weight),
-      ),
-    restoreWeight: (service, realServer, weight) =>
-      shellCommand(
-        'why=$("$@" 2>&1) || case $why in *"not exist"*) ;; *) echo "$why" >&2; exit 1 ;; esac',
-        ...buildDpvsServerCommand('-e', service, realServer, weight),
-      ),
+    ...createServerEditor(buildDpvsServerCommand, 'not exist'),
     changeTable: (action) => scriptCommand('dpvs-flush', action),
     changeVip: (action, vip) => scriptCommand('dpvs-vip', action, vip),
     listConnections: () => list(),
     listTemplates: () => list('--persistent-conn'),
     listAddresses: async () => {
-      const output = await run(scriptCommand('dpvs-addresses', MARKER));
-      const [kernel = '', dpvs = ''] = output.split(`${MARKER}\n`);
+      const [kernel = '', dpvs = ''] = await readSections('dpvs-addresses');
       const dpvsAddresses = parseDpvsAddresses(dpvs).map((a) => ({
         interface: getLinkNameForPort(node, a.port),
         address: a.address,
       }));
       return [...parseIpAddrOutput(kernel), ...dpvsAddresses];
     },
-    findDifferences: async (lab) =>
-      findNetworkDifferences(lab, node, (await run(scriptCommand('dpvs-network', MARKER))).split(`${MARKER}\n`)),
-    readAccessLists: async (service) =>
-      parseAccessLists(service, (await run(scriptCommand('dpvs-access', MARKER))).split(`${MARKER}\n`)),
+    findDifferences: async (lab) => findNetworkDifferences(lab, node, await readSections('dpvs-network')),
+    readAccessLists: async (service) => parseAccessLists(service, await readSections('dpvs-access')),
     describe: async () => {
       const [version = '', ...details] = (await run(scriptCommand('dpvs-info'))).trim().split('\n');
       return [`DPVS ${version}`, ...details].join(', ');
@@ -220,7 +198,7 @@ function configureKeepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
 /** Returns the VIPs that a director announces by OSPF. */
 function getAnnouncedVips(lab: Lab, node: LabNode): readonly string[] {
   const domains = getRoutingDomains(lab).filter((o) => o.members.includes(node.name));
-  return [...new Set(domains.flatMap((o) => o.services.map((s) => getService(lab, s).vip)))];
+  return [...new Set(domains.flatMap((o) => getDomainVips(lab, o)))];
 }
 
 /**
@@ -309,22 +287,14 @@ export const dpvs: Driver = {
     const ports = getActiveDpvsPorts(node);
     const interfaces = isVirtio(node) ? [] : node.interfaces.map((iface) => iface.name);
     const idleMode = process.env['LAB_DPVS_POLLS'] ? 'poll' : 'sleep';
-    const keepalivedSetup = configureKeepalived(lab, node);
-    return {
-      ...EMPTY_NODE_CONFIG,
-      capabilities: keepalivedSetup.capabilities ?? [],
+    const dataPlane: Partial<NodeConfig> = {
       sysctls: { ...KERNEL_SYSCTLS, ...(isVirtio(node) ? {} : buildSharedInterfaceSysctls(lab, node)) },
       modules: isVirtio(node) && hasKni(lab, node) ? [VHOST_NET] : [],
       ip: isVirtio(node) ? [] : buildSharedInterfaceCommands(lab, node),
       files: {
         [DPVS_CONF]: renderDpvsConf(lab, node),
-        [COMMANDS_FILE]: buildDpvsSetupCommands(lab, node)
-          .map((argv) => `${argv.join(' ')}\n`)
-          .join(''),
-        [ANNOUNCED_VIPS_FILE]: getAnnouncedVips(lab, node)
-          .map((vip) => `${vip}\n`)
-          .join(''),
-        ...keepalivedSetup.files,
+        [COMMANDS_FILE]: renderLines(buildDpvsSetupCommands(lab, node).map((argv) => argv.join(' '))),
+        [ANNOUNCED_VIPS_FILE]: renderLines(getAnnouncedVips(lab, node)),
       },
       programs: {
         [DPVS]: {
@@ -337,9 +307,9 @@ export const dpvs: Driver = {
           ready: [],
           after: [],
         },
-        ...keepalivedSetup.programs,
       },
     };
+    return mergeNodeConfigs([dataPlane, configureKeepalived(lab, node)]);
   },
 
   explainStartFailure: explainDpvsStartFailure,

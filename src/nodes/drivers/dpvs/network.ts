@@ -16,14 +16,7 @@ import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint, isInNetwork, toNetworkCidr } from '../../../core/net/cidr.ts';
 import { LATE_SETUP_FILES } from '../../base/node-config.ts';
-import {
-  dpvsHasAddresses,
-  getDpvsPort,
-  getDpvsPortByLinkName,
-  getKniDevice,
-  isVirtio,
-  kernelHasAddresses,
-} from './scope.ts';
+import { dpvsHasAddresses, getDpvsPort, getKniDevice, isVirtio, kernelHasAddresses } from './scope.ts';
 import { parseDpvsAddresses, parseDpvsRoutes, parseLips, type ServiceLips } from './tables.ts';
 
 type Command = readonly string[];
@@ -39,8 +32,8 @@ interface DpvsAddress {
 /** A DPVS route. `source` is the source address of outer tunnel headers. */
 interface DpvsRoute {
   readonly to: string;
-  readonly via?: string;
-  readonly source?: string;
+  readonly via?: string | undefined;
+  readonly source?: string | undefined;
   readonly port: string;
   /** Whether DPVS passes matching packets to the kernel through the port's KNI device. */
   readonly toKernel?: true;
@@ -55,7 +48,7 @@ export function planDpvsNetwork(
   node: LabNode,
 ): { readonly addresses: readonly DpvsAddress[]; readonly routes: readonly DpvsRoute[] } {
   const links = getLinks(node).flatMap((link) =>
-    link.addresses.map(({ address, prefix }) => ({ address, prefix, port: getDpvsPort(node, link) })),
+    link.addresses.map(({ address, prefix }) => ({ address, prefix, port: getDpvsPort(node, link.name) })),
   );
   const kernelLinks = dpvsHasAddresses(lab, node) ? [] : links;
   const pools = lab.snat.filter((rule) => rule.director === node.name).map((rule) => rule.to);
@@ -82,7 +75,7 @@ export function planDpvsNetwork(
       ...node.routes.map((route) => toDpvsRoute(lab, node, route)),
       ...(isVirtio(node) ? kernelLinks.map(buildKniRoute) : []),
       ...(node.kni ?? []).map(({ address, interface: name }) =>
-        buildKniRoute({ address, port: getDpvsPortByLinkName(node, name) }),
+        buildKniRoute({ address, port: getDpvsPort(node, name) }),
       ),
     ],
   };
@@ -97,7 +90,7 @@ function buildKniRoute({ address, port }: { readonly address: string; readonly p
 function findVipPort(lab: Lab, node: LabNode, service: VirtualService): string {
   const announced = findRoutingDomain(lab, service.name)?.segments ?? [];
   const link = findSubnetLink(node, service.vip) ?? node.interfaces.find((iface) => announced.includes(iface.segment));
-  return getDpvsPort(node, link ?? requireDefined(node.interfaces[0], `interface of ${node.name}`));
+  return getDpvsPort(node, (link ?? requireDefined(node.interfaces[0], `interface of ${node.name}`)).name);
 }
 
 /** In tunnel mode, the outer header takes its source address from the route (DPVS tutorial, Tunnel). */
@@ -112,16 +105,8 @@ function toDpvsRoute(lab: Lab, node: LabNode, { to, via, dev }: Route): DpvsRout
     usesTunnels && family === 4
       ? egressLink.addresses.find((a) => getAddressFamily(a.address) === 4)?.address
       : undefined;
-  return {
-    to: isDefault(to) ? 'default' : to,
-    ...(via === undefined ? {} : { via }),
-    ...(source === undefined ? {} : { source }),
-    port: getDpvsPort(node, egressLink),
-  };
-}
-
-function isDefault(to: string): boolean {
-  return to === 'default' || to === '0.0.0.0/0' || to === '::/0';
+  const isDefault = ['0.0.0.0/0', '::/0'].includes(to);
+  return { to: isDefault ? 'default' : to, via, source, port: getDpvsPort(node, egressLink.name) };
 }
 
 /**
@@ -131,7 +116,7 @@ function buildDeviceCommands(node: LabNode, device: Device): readonly Command[] 
   const { name } = device;
   switch (device.kind) {
     case 'vlan': {
-      const parentPort = getDpvsPortByLinkName(node, device.over[0] ?? '');
+      const parentPort = getDpvsPort(node, device.over[0] ?? '');
       return [['dpip', 'vlan', 'add', name, 'link', parentPort, 'proto', '802.1q', 'id', String(device.id)]];
     }
     case 'gre':
@@ -240,7 +225,7 @@ export function findNetworkDifferences(lab: Lab, node: LabNode, listings: readon
       .map((h) => `${h.port} has ${h.address}, which belongs to another node`),
     ...describeLipDifferences(lab, node, serviceLips),
     ...node.lips.flatMap((lip) => {
-      const port = getDpvsPortByLinkName(node, lip.interface);
+      const port = getDpvsPort(node, lip.interface);
       const ports = actualAddresses.filter((h) => h.address.startsWith(`${lip.address}/`)).map((h) => h.port);
       if (ports.includes(port) || !serviceLips.some((s) => s.lips.includes(lip.address))) return [];
       return ports[0]

@@ -2,6 +2,7 @@
 
 import { formatKniName, parseKniName } from '../../../core/model/dpvs.ts';
 import {
+  type Bond,
   findRoutingDomain,
   findVrrpInstanceByAddress,
   getAddressFamily,
@@ -9,9 +10,8 @@ import {
   getNodeAddresses,
   getNodeVrrpInstances,
   type Link,
-  requireDefined,
 } from '../../../core/model/lookup.ts';
-import type { Device, LabNode } from '../../../core/model/node.ts';
+import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { DriverLabView } from '../driver.ts';
@@ -23,7 +23,7 @@ export function formatDpdkPortName(index: number): string {
 }
 
 /** Returns the DPVS name of a link. Bonds, VLANs and tunnels keep their lab-file names. */
-export function getDpvsPort(node: LabNode, { name }: Pick<Link, 'name'>): string {
+export function getDpvsPort(node: LabNode, name: string): string {
   const index = node.interfaces.findIndex((iface) => iface.name === name);
   return index < 0 ? name : (node.interfaces[index]?.port ?? parseKniName(name) ?? formatDpdkPortName(index));
 }
@@ -39,11 +39,8 @@ export function isVirtio({ ports }: Pick<LabNode, 'ports'>): boolean {
  */
 export function getKniDevice(node: LabNode, link: string): string {
   const isInterface = node.interfaces.some((iface) => iface.name === link);
-  return isVirtio(node) && isInterface ? link : formatKniName(getDpvsPortByLinkName(node, link));
+  return isVirtio(node) && isInterface ? link : formatKniName(getDpvsPort(node, link));
 }
-
-/** A bond of a node. */
-export type Bond = Extract<Device, { kind: 'bond' }>;
 
 /** Returns the bonds of a node. */
 export function getBonds(node: LabNode): readonly Bond[] {
@@ -55,24 +52,13 @@ export function getActiveDpvsPorts(node: LabNode): readonly string[] {
   const slaves = getBonds(node).flatMap((bond) => bond.over);
   const interfaces = node.interfaces
     .filter((iface) => !slaves.includes(iface.name))
-    .map((iface) => getDpvsPort(node, iface));
+    .map((iface) => getDpvsPort(node, iface.name));
   return [...interfaces, ...getBonds(node).map((bond) => bond.name)];
 }
 
 /** Maps a DPVS port back to a link name. Returns the port name if no link matches. */
 export function getLinkNameForPort(node: LabNode, port: string): string {
-  return getLinks(node).find((link) => getDpvsPort(node, link) === port)?.name ?? port;
-}
-
-/** Returns the DPVS port for the named link, which must exist. */
-export function getDpvsPortByLinkName(node: LabNode, name: string): string {
-  return getDpvsPort(
-    node,
-    requireDefined(
-      getLinks(node).find((l) => l.name === name),
-      `link ${name} of ${node.name}`,
-    ),
-  );
+  return getLinks(node).find((link) => getDpvsPort(node, link.name) === port)?.name ?? port;
 }
 
 /** Returns whether the kernel has the node's addresses. VRRP, health checks and routing daemons need them there. */

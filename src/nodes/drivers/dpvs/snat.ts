@@ -3,9 +3,9 @@ import { getAddressFamily } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { getDirectorSnatRules, SNAT_WEIGHT, type SnatRule } from '../../../core/model/snat.ts';
 import { formatEndpoint, getHostRange } from '../../../core/net/cidr.ts';
-import type { SnatServer } from '../../keepalived/scope.ts';
+import type { SnatServer } from '../../keepalived/scripts.ts';
 import type { ExpectedSnatEntry, UnsupportedLabSetting } from '../driver.ts';
-import { getDpvsPortByLinkName } from './scope.ts';
+import { getDpvsPort } from './scope.ts';
 
 /** The choice does not matter, because each SNAT service has a single address. */
 const SCHEDULER = 'rr';
@@ -17,8 +17,8 @@ interface Match {
   /** The protocol as spelled in a match expression. */
   readonly protocolName: string;
   readonly source: Range;
-  readonly destination?: Range;
-  readonly iif?: string;
+  readonly destination: Range | undefined;
+  readonly iif: string | undefined;
   readonly oif: string;
 }
 
@@ -35,9 +35,9 @@ function buildMatches(node: LabNode, rule: SnatRule): readonly Match[] {
     protocol,
     protocolName: protocol === 'icmp' && family === 6 ? 'icmpv6' : protocol,
     source: getHostRange(rule.from),
-    ...(rule.destination === undefined ? {} : { destination: getHostRange(rule.destination) }),
-    ...(rule.in === undefined ? {} : { iif: getDpvsPortByLinkName(node, rule.in) }),
-    oif: getDpvsPortByLinkName(node, rule.out),
+    destination: rule.destination === undefined ? undefined : getHostRange(rule.destination),
+    iif: rule.in && getDpvsPort(node, rule.in),
+    oif: getDpvsPort(node, rule.out),
   }));
 }
 

@@ -1,7 +1,6 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Route } from '../../../core/model/node.ts';
 import { splitEndpoint } from '../ipvsadm.ts';
-import type { TableConnection } from '../table-entry.ts';
 
 /** An address assigned to a DPVS port. */
 export interface PortAddress {
@@ -62,17 +61,6 @@ export function parseLips(output: string): readonly ServiceLips[] {
     else if (first !== '') services.at(-1)?.lips.push(first);
   }
   return services;
-}
-
-/** Reads `ipvsadm -lnc` of DPVS: `[core]protocol`, remaining time, state, client, VIP, LIP and real server. */
-export function parseDpvsConnections(output: string): readonly TableConnection[] {
-  return output.split('\n').flatMap((line): TableConnection[] => {
-    const [head = '', , , source = '', virtual = ''] = line.trim().split(/\s+/);
-    if (!/^\[\d+\]/.test(head)) return [];
-    const client = splitEndpoint(source);
-    const { address, port } = splitEndpoint(virtual);
-    return [{ client: client.address, clientPort: client.port, address, port }];
-  });
 }
 
 /**

@@ -1,16 +1,16 @@
 import {
   getAddressFamily,
   getLinks,
-  getLocalServices,
   getNodeVrrpInstances,
   getRealServerName,
+  getVrrpMember,
   hasAddress,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../../core/model/snat.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
-import { modes } from '../../../core/modes/index.ts';
+import { modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
 import { kernels, PASSTHROUGH_KERNEL } from '../../kernels/index.ts';
 import type { DriverLabView, UnsupportedLabSetting, UnsupportedServiceFeature } from '../driver.ts';
 import { getWorkerCount } from './conf.ts';
@@ -66,82 +66,100 @@ export function validateDpvsService(service: VirtualService): readonly Unsupport
   ];
 }
 
-/** Reports settings that conflict with running DPVS on the host kernel's packet sockets. */
-function checkAfPacketDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
+/** A setting, by its key path in the lab file, that DPVS does not support if the first element is truthy. */
+type Conflict = readonly [applies: unknown, path: readonly string[], reason: string];
+
+/** Lists the settings that conflict with running DPVS on the host kernel's packet sockets. */
+function listAfPacketConflicts(lab: DriverLabView, node: LabNode): readonly Conflict[] {
   const { name, kernel, needs } = node;
-  const unsupported = (key: string, reason: string) => ({ path: ['nodes', name, key], reason });
-  const servedAddresses = [
-    ...lab.services.map((s) => ({ address: s.vip, path: ['services', s.name, 'vip'] })),
-    ...getDirectorSnatRules(lab.snat, name).map((rule) => ({ address: rule.to, path: ['snat', rule.name, 'to'] })),
-  ];
-  const sharingConflicts = [
-    ...servedAddresses
-      .filter(({ address }) => hasAddress(node, address))
-      .map(({ address, path }) => ({
-        path,
-        reason: `with packet sockets beside keepalived or OSPF, the kernel of "${name}" has ${address} too and would reset DPVS's connections; use a VRRP address, or ports: virtio`,
-      })),
-    ...node.devices
-      .filter(({ kind }) => kind === 'bond' || kind === 'vlan')
-      .map((device) => ({
-        path: ['nodes', name, 'devices', device.name],
-        reason: `keepalived and OSPF can use a ${device.kind} of DPVS only through KNI; set ports: virtio`,
-      })),
+  const sharesAddresses = kernelHasAddresses(lab, node);
+  const checkServedAddress = (address: string, path: readonly string[]): Conflict => [
+    sharesAddresses && hasAddress(node, address),
+    path,
+    `with packet sockets beside keepalived or OSPF, the kernel of "${name}" has ${address} too and would reset DPVS's connections; use a VRRP address, or ports: virtio`,
   ];
   return [
-    ...(kernelHasAddresses(lab, node) ? sharingConflicts : []),
-    ...(kernel !== 'auto' && kernels[kernel].isGuest
-      ? [
-          unsupported(
-            'kernel',
-            'DPVS uses packet sockets on the host kernel; remove the kernel setting or use ports: virtio',
-          ),
-        ]
-      : []),
-    ...(needs.length > 0
-      ? [
-          unsupported(
-            'needs',
-            'DPVS runs on the host kernel, but this requirement would select a different one; remove it',
-          ),
-        ]
-      : []),
+    ...lab.services.map((s) => checkServedAddress(s.vip, ['services', s.name, 'vip'])),
+    ...getDirectorSnatRules(lab.snat, name).map((rule) => checkServedAddress(rule.to, ['snat', rule.name, 'to'])),
+    ...node.devices.map(
+      (device): Conflict => [
+        sharesAddresses && ['bond', 'vlan'].includes(device.kind),
+        ['nodes', name, 'devices', device.name],
+        `keepalived and OSPF can use a ${device.kind} of DPVS only through KNI; set ports: virtio`,
+      ],
+    ),
+    [
+      kernel !== 'auto' && kernels[kernel].isGuest,
+      ['nodes', name, 'kernel'],
+      'DPVS uses packet sockets on the host kernel; remove the kernel setting or use ports: virtio',
+    ],
+    [
+      needs[0],
+      ['nodes', name, 'needs'],
+      'DPVS runs on the host kernel, but this requirement would select a different one; remove it',
+    ],
   ];
-}
-
-/** Reports settings that conflict with DPVS owning the NICs of a virtual machine. */
-function checkVirtioDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
-  const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], reason });
-  const instances = lab.vrrp.filter((v) => v.members.some((m) => m.node === node.name));
-  return [
-    ...(node.kernel !== 'auto' && !kernels[node.kernel].supportsPassthrough
-      ? [
-          unsupported(
-            'kernel',
-            `kernel ${node.kernel} cannot pass NICs to DPVS; remove this key, because ports: virtio uses ${PASSTHROUGH_KERNEL}`,
-          ),
-        ]
-      : []),
-    ...instances.flatMap((v) => [
-      ...(v.sync === undefined ? [] : [{ path: ['vrrp', v.name, 'sync'], reason: NO_LINK_DETECTION }]),
-      ...(v.track.some((t) => 'segment' in t) ? [{ path: ['vrrp', v.name, 'track'], reason: NO_LINK_DETECTION }] : []),
-    ]),
-  ];
-}
-
-/** Reports VRRP addresses that only a program on the director can be meant to serve, since DPVS forwards nothing. */
-function findProxyVips(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
-  const proxy = node.programs?.find(({ ready }) => ready.some((condition) => /^(tcp|udp):/.test(condition)));
-  if (!proxy || node.keepalived || lab.services.length + lab.snat.length > 0) return [];
-  return getNodeVrrpInstances(lab, node).map(({ name }) => ({
-    path: ['vrrp', name, 'addresses'],
-    reason: `DPVS holds these addresses, so ${proxy.name} on "${node.name}" would receive no requests; use driver ipvs`,
-  }));
 }
 
 /** The reason VRRP cannot track an interface that DPVS owns. */
 const NO_LINK_DETECTION =
   "with ports: virtio, the director's kernel cannot detect a link failure; use ports: af_packet";
+
+/** Lists the settings that conflict with DPVS owning the NICs of a virtual machine. */
+function listVirtioConflicts(lab: DriverLabView, node: LabNode): readonly Conflict[] {
+  return [
+    [
+      node.kernel !== 'auto' && !kernels[node.kernel].supportsPassthrough,
+      ['nodes', node.name, 'kernel'],
+      `kernel ${node.kernel} cannot pass NICs to DPVS; remove this key, because ports: virtio uses ${PASSTHROUGH_KERNEL}`,
+    ],
+    ...getNodeVrrpInstances(lab, node).flatMap((v): Conflict[] => [
+      [v.sync, ['vrrp', v.name, 'sync'], NO_LINK_DETECTION],
+      [v.track.some((t) => 'segment' in t), ['vrrp', v.name, 'track'], NO_LINK_DETECTION],
+    ]),
+  ];
+}
+
+function listServiceConflicts(lab: DriverLabView, node: LabNode, service: VirtualService): readonly Conflict[] {
+  const { name, mode, passiveHealth, realServers } = service;
+  return [
+    [
+      passiveHealth && (node.keepalived || isManagedByKeepalived(lab, service)),
+      ['services', name, 'passive_health'],
+      "keepalived configures this service, and DPVS's keepalived has no keyword for passive health checks",
+    ],
+    [
+      getWorkerCount(node) > 1 && requiresDirectorAsGateway(modes[mode].forwardingPath),
+      ['services', name, 'mode'],
+      `DPVS supports only one worker in ${mode} mode, because replies may reach a different worker (DPVS tutorial)`,
+    ],
+    [
+      realServers.some((r) => r.node === node.name),
+      ['services', name, 'reals', node.name],
+      'DPVS does not deliver packets to programs on its own director; use another node as the real server',
+    ],
+  ];
+}
+
+function listVrrpConflicts(lab: DriverLabView, node: LabNode, vrrp: VrrpInstance): readonly Conflict[] {
+  const at = (key: string) => ['vrrp', vrrp.name, key];
+  // If DPVS forwards nothing, only a program on the director can be meant to serve the addresses.
+  const proxy = node.programs?.find(({ ready }) => ready.some((condition) => /^(tcp|udp):/.test(condition)));
+  return [
+    [
+      proxy && !node.keepalived && lab.services.length + lab.snat.length === 0,
+      at('addresses'),
+      `DPVS holds these addresses, so ${proxy?.name} on "${node.name}" would receive no requests; use driver ipvs`,
+    ],
+    [vrrp.vmac, at('vmac'), 'DPVS holds the VIPs and sends from the MAC addresses of its ports; remove vmac'],
+    [
+      getVrrpMember(vrrp, node.name).ipvlan,
+      at('ipvlan'),
+      'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan',
+    ],
+    [vrrp.syncDaemon, at('syncdaemon'), 'DPVS has no sync daemon: it does not synchronise connections'],
+  ];
+}
 
 /**
  * DPVS has memory for the port pools of about 60 LIPs, or 43 with virtio. Beyond that, ipvsadm reports no error but the
@@ -153,94 +171,49 @@ const MAX_MTU = 1900;
 
 /** Returns the lab settings that DPVS does not support on this director. */
 export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
-  const unsupported = (key: string, reason: string) => ({ path: ['nodes', node.name, key], reason });
+  const at = (...keys: readonly string[]) => ['nodes', node.name, ...keys];
   const kernelOwnsAddresses = kernelHasAddresses(lab, node);
-  const isMember = (v: VrrpInstance) => v.members.some((m) => m.node === node.name);
-  const ports = getLinks(node).map((link) => getDpvsPort(node, link));
+  const ports = getLinks(node).map((link) => getDpvsPort(node, link.name));
   const duplicatePort = ports.find((port, i) => ports.indexOf(port) < i);
+  const lipCount = node.lips.length;
+  const conflicts: readonly Conflict[] = [
+    [duplicatePort, at('port_names'), `two links would be the DPVS port ${duplicatePort}; name each port`],
+    ...Object.keys(node.sysctls).map(
+      (name): Conflict => [
+        /^net.ipv4.vs./.test(name),
+        at('sysctls', name),
+        'DPVS has none of the sysctls of kernel LVS',
+      ],
+    ),
+    ...(isVirtio(node) ? listVirtioConflicts(lab, node) : listAfPacketConflicts(lab, node)),
+    [
+      lipCount > MAX_LIPS,
+      at('lips'),
+      `a DPVS director has memory for at most ${MAX_LIPS} LIPs, but ${lipCount} are configured`,
+    ],
+    [
+      node.interfaces.some(({ mtu = 0 }) => mtu > MAX_MTU),
+      at('driver'),
+      `DPVS's 2 KB packet buffers cannot hold a jumbo frame from a virtual NIC; use an MTU of at most ${MAX_MTU}`,
+    ],
+    [
+      node.kni && kernelOwnsAddresses,
+      at('kni'),
+      'with keepalived or OSPF, the kernel already has the interface addresses, so KNI addresses cannot be added',
+    ],
+    ...node.devices.flatMap(({ name, kind }): Conflict[] => [
+      [kind === 'bridge', at('devices', name), 'DPVS does not support bridges'],
+      [
+        ['gre', 'ipip'].includes(kind) && kernelOwnsAddresses,
+        at('devices', name),
+        'a tunnel of DPVS has no KNI device, which keepalived and OSPF need',
+      ],
+    ]),
+    ...lab.services.flatMap((service) => listServiceConflicts(lab, node, service)),
+    ...getNodeVrrpInstances(lab, node).flatMap((vrrp) => listVrrpConflicts(lab, node, vrrp)),
+  ];
   return [
-    ...(duplicatePort
-      ? [unsupported('port_names', `two links would be the DPVS port ${duplicatePort}; name each port`)]
-      : []),
-    ...Object.keys(node.sysctls)
-      .filter((name) => /^net.ipv4.vs./.test(name))
-      .map((name) => ({
-        path: ['nodes', node.name, 'sysctls', name],
-        reason: 'DPVS has none of the sysctls of kernel LVS',
-      })),
-    ...(isVirtio(node) ? checkVirtioDirector(lab, node) : checkAfPacketDirector(lab, node)),
-    ...(node.lips.length > MAX_LIPS
-      ? [
-          unsupported(
-            'lips',
-            `a DPVS director has memory for at most ${MAX_LIPS} LIPs, but ${node.lips.length} are configured`,
-          ),
-        ]
-      : []),
-    ...(node.interfaces.some(({ mtu = 0 }) => mtu > MAX_MTU)
-      ? [
-          unsupported(
-            'driver',
-            `DPVS's 2 KB packet buffers cannot hold a jumbo frame from a virtual NIC; use an MTU of at most ${MAX_MTU}`,
-          ),
-        ]
-      : []),
-    ...(node.kni && kernelOwnsAddresses
-      ? [
-          unsupported(
-            'kni',
-            'with keepalived or OSPF, the kernel already has the interface addresses, so KNI addresses cannot be added',
-          ),
-        ]
-      : []),
-    ...node.devices.flatMap(({ name, kind }) => {
-      const path = ['nodes', node.name, 'devices', name];
-      if (kind === 'bridge') return { path, reason: 'DPVS does not support bridges' };
-      const isTunnel = kind === 'gre' || kind === 'ipip';
-      return isTunnel && kernelOwnsAddresses
-        ? { path, reason: 'a tunnel of DPVS has no KNI device, which keepalived and OSPF need' }
-        : [];
-    }),
-    ...lab.services
-      .filter((s) => s.passiveHealth && (node.keepalived || isManagedByKeepalived(lab, s)))
-      .map(({ name }) => ({
-        path: ['services', name, 'passive_health'],
-        reason: "keepalived configures this service, and DPVS's keepalived has no keyword for passive health checks",
-      })),
-    ...lab.services
-      .filter(
-        (s) =>
-          getWorkerCount(node) > 1 &&
-          modes[s.mode].forwardingPath.replySender === 'director' &&
-          modes[s.mode].forwardingPath.source === 'client',
-      )
-      .map(({ name, mode }) => ({
-        path: ['services', name, 'mode'],
-        reason: `DPVS supports only one worker in ${mode} mode, because replies may reach a different worker (DPVS tutorial)`,
-      })),
-    ...getLocalServices(lab, node).map(({ name }) => ({
-      path: ['services', name, 'reals', node.name],
-      reason: 'DPVS does not deliver packets to programs on its own director; use another node as the real server',
-    })),
-    ...findProxyVips(lab, node),
-    ...lab.vrrp
-      .filter((v) => v.vmac !== undefined && isMember(v))
-      .map((v) => ({
-        path: ['vrrp', v.name, 'vmac'],
-        reason: 'DPVS holds the VIPs and sends from the MAC addresses of its ports; remove vmac',
-      })),
-    ...lab.vrrp
-      .filter((v) => v.members.some((m) => m.node === node.name && m.ipvlan !== undefined))
-      .map((v) => ({
-        path: ['vrrp', v.name, 'ipvlan'],
-        reason: 'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan',
-      })),
+    ...conflicts.flatMap(([applies, path, reason]) => (applies ? { path, reason } : [])),
     ...findConflictingSnatRules(lab.snat, node),
-    ...lab.vrrp
-      .filter((v) => isMember(v) && v.syncDaemon)
-      .map(({ name }) => ({
-        path: ['vrrp', name, 'syncdaemon'],
-        reason: 'DPVS has no sync daemon: it does not synchronise connections',
-      })),
   ];
 }

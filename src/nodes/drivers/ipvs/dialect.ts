@@ -1,11 +1,17 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getAddressFamily, getNodeVrrpInstances, getVirtualMacs, getVrrpMember } from '../../../core/model/lookup.ts';
+import {
+  getAddressFamily,
+  getDirectors,
+  getNodeVrrpInstances,
+  getVirtualMacs,
+  getVrrpMember,
+} from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { TunnelOptions, VirtualService } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { GUE_PORT } from '../../../core/net/packet.ts';
-import { EMPTY_NODE_CONFIG, IPVLAN, MACVLAN, type NodeConfig } from '../../base/node-config.ts';
+import { IPVLAN, MACVLAN, type NodeConfig, readFileText } from '../../base/node-config.ts';
 import { DECAPSULATION_DEVICES, findDoubleBalancedInstances } from '../../base/realserver.ts';
 import { formatKeepalivedAddress } from '../../keepalived/conf.ts';
 import type { KeepalivedDialect } from '../../keepalived/dialect.ts';
@@ -19,31 +25,18 @@ type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & {
   readonly options: readonly string[];
 };
 
-/** Adds the options for a tunnel type other than IP-in-IP. */
-function withEncapsulation(
-  { keepalived, column, option }: ForwardingMethod,
-  { kind, checksum }: TunnelOptions,
-): IpvsMethod {
-  const port = kind === 'gue' ? [String(GUE_PORT)] : [];
-  return {
-    keepalived: [keepalived, 'type', kind, ...port.map((p) => `port ${p}`), ...(checksum ? ['csum'] : [])].join(' '),
-    column: formatTunnelColumn(column, { kind, checksum }),
-    options: [
-      option,
-      '--tun-type',
-      kind,
-      ...port.flatMap((p) => ['--tun-port', p]),
-      ...(checksum ? ['--tun-csum'] : []),
-    ],
-  };
-}
-
 /** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
 export function getIpvsMethod({ mode, tunnel }: Pick<VirtualService, 'mode' | 'tunnel'>): IpvsMethod {
   const { forwardingPath } = modes[mode];
-  const method = getForwardingMethod({ ...forwardingPath, source: 'client' });
-  if (forwardingPath.outer !== 'none' && tunnel) return withEncapsulation(method, tunnel);
-  return { keepalived: method.keepalived, column: method.column, options: [method.option] };
+  const { keepalived, column, option } = getForwardingMethod({ ...forwardingPath, source: 'client' });
+  if (forwardingPath.outer === 'none' || !tunnel) return { keepalived, column, options: [option] };
+  const { kind, checksum } = tunnel;
+  const port = kind === 'gue' ? ['--tun-port', String(GUE_PORT)] : [];
+  return {
+    keepalived: `${keepalived} type ${kind}${kind === 'gue' ? ` port ${GUE_PORT}` : ''}${checksum ? ' csum' : ''}`,
+    column: formatTunnelColumn(column, tunnel),
+    options: [option, '--tun-type', kind, ...port, ...(checksum ? ['--tun-csum'] : [])],
+  };
 }
 
 /** Disables balancing while the director runs a backup sync daemon (ipvs-sysctl.rst). */
@@ -69,12 +62,10 @@ export function buildBackupOnlyScript(lab: Lab, node: LabNode): KeepalivedScript
   return { path: '/lab/scripts/balance.sh', command: command.join('\n') };
 }
 
-function buildTimeoutLine({ timeouts }: Lab): string[] {
-  if (!timeouts) return [];
-  const { tcpMs, finMs, udpMs } = timeouts;
-  return [
-    `lvs_timeouts tcp ${Math.ceil(tcpMs / 1000)} tcpfin ${Math.ceil(finMs / 1000)} udp ${Math.ceil(udpMs / 1000)}`,
-  ];
+function buildTimeoutLine({ timeouts }: Lab): string | undefined {
+  if (!timeouts) return undefined;
+  const [tcp, fin, udp] = [timeouts.tcpMs, timeouts.finMs, timeouts.udpMs].map((ms) => Math.ceil(ms / 1000));
+  return `lvs_timeouts tcp ${tcp} tcpfin ${fin} udp ${udp}`;
 }
 
 /**
@@ -84,19 +75,19 @@ function buildTimeoutLine({ timeouts }: Lab): string[] {
  * stops a daemon that has not run yet, because kthread_stop returns EINTR and netlink then sends no reply.
  * All directors must use the same sync ID to accept each other's messages.
  */
-function buildSyncDaemonLine(lab: Lab, node: LabNode): string[] {
+function buildSyncDaemonLine(lab: Lab, node: LabNode): string | undefined {
   // IPVS only honours backup_only while a backup sync daemon is running.
-  const shared = lab.nodes.filter((n) => n.kind === 'director').flatMap((n) => findDoubleBalancedInstances(lab, n));
+  const shared = getDirectors(lab).flatMap((n) => findDoubleBalancedInstances(lab, n));
   const needsSync = (v: VrrpInstance) => v.syncDaemon || shared.includes(v);
   const firstInstance = lab.vrrp.find(needsSync);
   const localInstance = getNodeVrrpInstances(lab, node).find(needsSync);
-  if (!firstInstance || !localInstance) return [];
-  return [`lvs_sync_daemon ${getVrrpMember(localInstance, node.name).device} id ${firstInstance.id}`];
+  if (!firstInstance || !localInstance) return undefined;
+  return `lvs_sync_daemon ${getVrrpMember(localInstance, node.name).device} id ${firstInstance.id}`;
 }
 
 /** The syntax of keepalived.conf in Debian's keepalived for kernel IPVS (keepalived.conf(5)). */
 export const IPVS_DIALECT: KeepalivedDialect = {
-  globals: (lab, node) => [...buildSyncDaemonLine(lab, node), ...buildTimeoutLine(lab)],
+  globals: (lab, node) => [buildSyncDaemonLine(lab, node), buildTimeoutLine(lab)],
   blocks: () => [],
   trackedScripts: () => [],
   interface: (_, device) => [`interface ${device}`],
@@ -126,11 +117,6 @@ const USES_VMAC = /(^|[{}])[ \t]*use_vmac\b/m;
 
 const USES_IPVLAN = /(^|[{}])[ \t]*use_ipvlan\b/m;
 
-/** Tests a director's custom keepalived.conf, if it has one. */
-function customConfigMatches({ keepalived }: LabNode, pattern: RegExp): boolean {
-  return keepalived !== undefined && pattern.test(Buffer.from(keepalived.base64, 'base64').toString());
-}
-
 /** Destinations of IGMP and MLD membership reports (RFC 3376 §4.2.14, RFC 3810 §5.2.14). */
 const MEMBERSHIP_REPORTS = [
   { protocol: 'ip', prio: 21, to: '224.0.0.22' },
@@ -158,15 +144,12 @@ function buildReportDropFilters(vrrp: VrrpInstance, device: string): readonly st
  * keepalived normally does this itself (vrrp_if_config.c, vrrp_nftables.c), but the lab kernel has no nftables and
  * rejects the request ("Unable to set parameters for vrrp.1" with keepalived 2.3.3).
  */
-export function configureVmac(lab: Lab, node: LabNode): NodeConfig {
-  const allInstances = getNodeVrrpInstances(lab, node);
-  const instances = customConfigMatches(node, USES_VMAC)
-    ? allInstances
-    : allInstances.filter((v) => v.vmac !== undefined);
-  if (instances.length === 0) return EMPTY_NODE_CONFIG;
+export function configureVmac(lab: Lab, node: LabNode): Partial<NodeConfig> {
+  const isCustom = USES_VMAC.test(readFileText(node.keepalived));
+  const instances = getNodeVrrpInstances(lab, node).filter((v) => isCustom || v.vmac !== undefined);
+  if (instances.length === 0) return {};
   const parentDevices = [...new Set(instances.map((v) => getVrrpMember(v, node.name).device))];
   return {
-    ...EMPTY_NODE_CONFIG,
     modules: [MACVLAN],
     sysctls: {
       // Set the defaults, because keepalived creates the devices later.
@@ -185,14 +168,12 @@ export function configureVmac(lab: Lab, node: LabNode): NodeConfig {
 }
 
 /** Prepares a director for IPvlan devices. The parent interface must not also answer ARP for their addresses. */
-export function configureIpvlan(lab: Lab, node: LabNode): NodeConfig {
+export function configureIpvlan(lab: Lab, node: LabNode): Partial<NodeConfig> {
   const allMembers = getNodeVrrpInstances(lab, node).map((v) => getVrrpMember(v, node.name));
-  const members = customConfigMatches(node, USES_IPVLAN)
-    ? allMembers
-    : allMembers.filter((m) => m.ipvlan !== undefined);
-  if (members.length === 0) return EMPTY_NODE_CONFIG;
+  const isCustom = USES_IPVLAN.test(readFileText(node.keepalived));
+  const members = allMembers.filter((m) => isCustom || m.ipvlan !== undefined);
+  if (members.length === 0) return {};
   return {
-    ...EMPTY_NODE_CONFIG,
     modules: [IPVLAN],
     sysctls: Object.fromEntries(members.map(({ device }) => [`net/ipv4/conf/${device}/arp_ignore`, '1'])),
   };

@@ -1,5 +1,5 @@
+import { MARKER, PROTOCOL_OPTIONS } from '../ipvsadm.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
-import type { Protocol } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findRoutingDomain,
@@ -15,16 +15,15 @@ import {
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { RealServer, VirtualService } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../../core/model/snat.ts';
 import { describeMatchingModes, modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
-import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
+import { scriptCommand } from '../../../core/util/shell.ts';
 import { parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../base/devices.ts';
 import {
   ASYMMETRIC_ROUTING_SYSCTLS,
   buildHostAddressCommand,
-  EMPTY_NODE_CONFIG,
   FORWARDING_SYSCTLS,
   mergeNodeConfigs,
   type NodeConfig,
@@ -49,15 +48,17 @@ import type {
   UnsupportedServiceFeature,
 } from '../driver.ts';
 import { DPVS_OPTION_KEYS, getFullKernelScope } from '../driver.ts';
+import type { ServerCommandBuilder } from '../ipvsadm.ts';
 import {
+  createServerEditor,
   mergeTableDetails,
+  parseConnections,
   parseCounterColumns,
   parseIpvsadmTable,
-  parseIpvsConnections,
   parseRealServerRows,
+  parseTableListings,
   parseThresholdColumns,
   parseTimeouts,
-  parseTunnelColumn,
 } from '../ipvsadm.ts';
 import { getHashFlags } from '../methods.ts';
 import type { ServiceTable, TableRealServer } from '../table-entry.ts';
@@ -79,34 +80,16 @@ import {
   findLipConflicts,
 } from './translation.ts';
 
-/** Separates the sections of a script's output. */
-const MARKER = '--lvslab--';
-/** Builds the ipvsadm command that adds, edits or deletes a real server. Adding and editing need a weight. */
-function buildServerCommand(
-  action: string,
-  service: VirtualService,
-  realServer: RealServer,
-  weight?: number,
-): string[] {
-  const baseCommand = [
-    'ipvsadm',
-    action,
-    ...toServiceArgs(service),
-    '-r',
-    formatEndpoint(realServer.address, getListedPort(realServer)),
-  ];
-  if (weight === undefined) return baseCommand;
-  return [
-    ...baseCommand,
-    ...getIpvsMethod({ ...service, mode: getForwardingMode(service, realServer) }).options,
-    '-w',
-    String(weight),
-    ...(realServer.limit ? ['-x', String(realServer.limit.upper), '-y', String(realServer.limit.lower ?? 0)] : []),
-  ];
-}
-
-/** The ipvsadm(8) service option for each protocol. */
-const PROTOCOL_OPTIONS: Readonly<Record<Protocol, string>> = { tcp: '-t', udp: '-u', sctp: '--sctp-service' };
+/** The port is the one in the table, which may be 0. */
+const buildServerCommand: ServerCommandBuilder = (action, service, realServer, weight) => {
+  const endpoint = formatEndpoint(realServer.address, getListedPort(realServer));
+  const command = ['ipvsadm', action, ...toServiceArgs(service), '-r', endpoint];
+  if (weight === undefined) return command;
+  const { options } = getIpvsMethod({ ...service, mode: getForwardingMode(service, realServer) });
+  const { limit } = realServer;
+  const limits = limit ? ['-x', String(limit.upper), '-y', String(limit.lower ?? 0)] : [];
+  return [...command, ...options, '-w', String(weight), ...limits];
+};
 
 /** How long a closed SCTP association stays in the table (net/netfilter/ipvs/ip_vs_proto_sctp.c). */
 const SCTP_CLOSED_SECONDS = 61;
@@ -125,7 +108,6 @@ function configureForwarding(lab: Lab, service: VirtualService, node: LabNode): 
       const { source, replySender } = modes[part.mode].forwardingPath;
       if (source === 'lip') return configureFullNat(part, node);
       return {
-        ...EMPTY_NODE_CONFIG,
         sysctls: replySender === 'director' ? FORWARDING_SYSCTLS : ASYMMETRIC_ROUTING_SYSCTLS,
       };
     }),
@@ -167,15 +149,7 @@ function withTunnel(realServer: TableRealServer): TableRealServer {
 }
 
 async function readTable(run: RunInNode): Promise<ServiceTable> {
-  const output = await run(scriptCommand('ipvs-table', MARKER));
-  const [table = '', stats = '', rate = '', limits = '', tunnels = '', timeoutOutput = ''] = output.split(MARKER);
-  const timeouts = parseTimeouts(timeoutOutput);
-  const joined = mergeTableDetails({ ...parseIpvsadmTable(table), ...(timeouts ? { timeouts } : {}) }, [
-    parseRealServerRows(stats, (tokens) => ({ stats: parseCounterColumns(tokens) })),
-    parseRealServerRows(rate, (tokens) => ({ rate: parseCounterColumns(tokens) })),
-    parseRealServerRows(limits, parseThresholdColumns),
-    parseRealServerRows(tunnels, parseTunnelColumn),
-  ]);
+  const joined = parseTableListings(await run(scriptCommand('ipvs-table', MARKER)));
   return { ...joined, services: joined.services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
 }
 
@@ -229,22 +203,11 @@ async function findMissingSyncDaemons(run: RunInNode, lab: Lab, node: LabNode): 
 
 function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   const director = node.name;
-  const listConnections = async () => parseIpvsConnections(await run(['ipvsadm', '-Lnc']));
+  const listConnections = async () => parseConnections(await run(['ipvsadm', '-Lnc']));
   return {
     readTable: async () => ({ ...(await readTable(run)), director }),
     readServers: async () => ({ ...parseIpvsadmTable(await run(['ipvsadm', '-Ln'])), director }),
-    setWeight: (service, realServer, weight) => buildServerCommand('-e', service, realServer, weight),
-    removeServer: (service, realServer) => buildServerCommand('-d', service, realServer),
-    restoreServer: (service, realServer, weight) =>
-      shellCommand(
-        'program=$1; shift 2; "$program" -a "$@" 2> /dev/null || exec "$program" -e "$@"',
-        ...buildServerCommand('-a', service, realServer, weight),
-      ),
-    restoreWeight: (service, realServer, weight) =>
-      shellCommand(
-        'why=$("$@" 2>&1) || case $why in *"No such destination"*) ;; *) echo "$why" >&2; exit 1 ;; esac',
-        ...buildServerCommand('-e', service, realServer, weight),
-      ),
+    ...createServerEditor(buildServerCommand, 'No such destination'),
     changeTable: (action) => scriptCommand('ipvs-flush', action),
     changeVip: (action, vip) => scriptCommand('vip', action, vip),
     listConnections,
@@ -262,16 +225,10 @@ const TIME_WAIT_SECONDS = 120;
 
 /** Returns the lab settings that kernel LVS does not support on this director. */
 function validateDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
+  const noKni =
+    'kernel LVS uses kernel interfaces directly and has no KNI devices; add another address to the interface instead';
   return [
-    ...(node.kni
-      ? [
-          {
-            path: ['nodes', node.name, 'kni'],
-            reason:
-              'kernel LVS uses kernel interfaces directly and has no KNI devices; add another address to the interface instead',
-          },
-        ]
-      : []),
+    ...(node.kni ? [{ path: ['nodes', node.name, 'kni'], reason: noKni }] : []),
     ...getLocalServices(lab, node)
       .filter((s) =>
         s.realServers.some(
@@ -310,10 +267,7 @@ export const ipvs: Driver = {
     ...checkWildcardPort(service),
     ...findLipConflicts(service, services).map((reason) => ({ key: 'lips' as const, reason })),
     ...(modes[service.mode].forwardingPath.source === 'lip' ? findFullNatConflicts(service, services) : []).map(
-      (reason) => ({
-        key: 'mode' as const,
-        reason,
-      }),
+      (reason) => ({ key: 'mode' as const, reason }),
     ),
   ],
 
@@ -329,7 +283,7 @@ export const ipvs: Driver = {
   getExtraRequirement: () => undefined,
 
   configureDirector(lab: Lab, node: LabNode): NodeConfig {
-    if (node.manual) return { ...EMPTY_NODE_CONFIG, modules: [IP_VS, TC_NAT_MODULE] };
+    if (node.manual) return mergeNodeConfigs([{ modules: [IP_VS, TC_NAT_MODULE] }]);
     // Among several directors, a routing protocol announces the VIP, or else one of the user's programs moves it.
     const staticVipCommands = lab.services
       .filter((s) => getDirectors(lab).length === 1 || findRoutingDomain(lab, s.name))
@@ -338,8 +292,7 @@ export const ipvs: Driver = {
     const options = node.configId === undefined ? [] : [`--config-id=${node.configId}`];
     const flags = ['--dont-fork', '--log-console', '--log-detail', '--no-syslog'];
     const testCommand = scriptCommand('check-keepalived', node.allowsConfigErrors ? 'lenient' : 'strict', ...options);
-    const table: NodeConfig = {
-      ...EMPTY_NODE_CONFIG,
+    const table: Partial<NodeConfig> = {
       modules: usesIpvs(lab, node) ? [IP_VS] : [],
       ip: staticVipCommands,
       // A configuration supplied by the user may also run the lab's commands.

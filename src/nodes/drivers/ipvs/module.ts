@@ -2,6 +2,7 @@ import type { Lab } from '../../../core/model/lab.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { listStepFaults } from '../../../core/model/step.ts';
 import type { KernelModule } from '../../base/node-config.ts';
+import { readFileText } from '../../base/node-config.ts';
 
 /** The kernel module of IPVS. */
 export const IP_VS: KernelModule = { name: 'ip_vs', autoloadCommands: ['ipvsadm -Ln'] };
@@ -16,7 +17,7 @@ export const TC_NAT_MODULE: KernelModule = { name: 'act_ct', companions: ['cls_f
 export function usesIpvs(lab: Lab, node: LabNode): boolean {
   if (lab.services.length > 0 || lab.vrrp.some(({ syncDaemon }) => syncDaemon)) return true;
   const reloaded = lab.scenario.flatMap(listStepFaults).flatMap(({ configFile }) => configFile ?? []);
-  return [node.keepalived, node.setup, ...Object.values(node.files), ...reloaded].some(
-    (file) => file && /\b(?:virtual_server|lvs_|ipvsadm)/.test(Buffer.from(file.base64, 'base64').toString('latin1')),
+  return [node.keepalived, node.setup, ...Object.values(node.files), ...reloaded].some((file) =>
+    /\b(?:virtual_server|lvs_|ipvsadm)/.test(readFileText(file)),
   );
 }

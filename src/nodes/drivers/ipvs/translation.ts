@@ -8,13 +8,12 @@ import {
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import type { SnatRule } from '../../../core/model/snat.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { toAddressRanges } from '../../../core/net/cidr.ts';
 import {
   buildHostAddressCommand,
-  EMPTY_NODE_CONFIG,
   FORWARDING_SYSCTLS,
   type KernelModule,
   type NodeConfig,
@@ -26,10 +25,9 @@ import { TC_NAT_MODULE } from './module.ts';
  * the source on egress to a real server and restores it on ingress. Traffic from the director itself, such as health
  * checks, is not translated.
  */
-export function configureFullNat(service: VirtualService, node: LabNode): NodeConfig {
+export function configureFullNat(service: VirtualService, node: LabNode): Pick<NodeConfig, 'modules' | 'ip' | 'sysctls' | 'tc'> {
   const lips = getServiceLips(node, service);
   return {
-    ...EMPTY_NODE_CONFIG,
     modules: [TC_NAT_MODULE],
     ip: lips.map((l) => buildHostAddressCommand(l.address, l.interface)),
     sysctls: { ...FORWARDING_SYSCTLS, 'net.ipv4.vs.conntrack': '0' },
@@ -47,12 +45,10 @@ export function findFullNatConflicts(service: VirtualService, services: readonly
     return target === 'real' && source === 'client' && protocol === service.protocol;
   });
   return natServices.flatMap((other) =>
-    service.realServers
-      .filter((r) => other.realServers.some((o) => o.address === r.address && o.port === r.port))
-      .map(
-        (r) =>
-          `${other.mode} service "${other.name}" also forwards to ${r.node} port ${r.port}, so the director cannot determine which packets need source translation; use a different port for one of them`,
-      ),
+    findSharedServers(service, other).map(
+      (r) =>
+        `${other.mode} service "${other.name}" also forwards to ${r.node} port ${r.port}, so the director cannot determine which packets need source translation; use a different port for one of them`,
+    ),
   );
 }
 
@@ -70,13 +66,15 @@ export function findLipConflicts(service: VirtualService, services: readonly Vir
       formatLips(s) !== formatLips(service),
   );
   return others.flatMap((other) =>
-    service.realServers
-      .filter((r) => other.realServers.some((o) => o.address === r.address && o.port === r.port))
-      .map(
-        (r) =>
-          `service "${other.name}" also forwards to ${r.node} port ${r.port}, from ${formatLips(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
-      ),
+    findSharedServers(service, other).map(
+      (r) =>
+        `service "${other.name}" also forwards to ${r.node} port ${r.port}, from ${formatLips(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
+    ),
   );
+}
+
+function findSharedServers(service: VirtualService, other: VirtualService): readonly RealServer[] {
+  return service.realServers.filter((r) => other.realServers.some((o) => o.address === r.address && o.port === r.port));
 }
 
 /** Returns the filters of one interface for the real servers behind it. */
@@ -89,28 +87,23 @@ function buildNatFilters(service: VirtualService, node: LabNode, device: string)
   const link = getLinks(node).find((l) => l.name === device);
   const hosts = (link?.addresses ?? []).map((a) => a.address).filter((a) => getAddressFamily(a) === family);
   const ports = [...new Set(service.realServers.map((r) => r.port))];
-  const lines = [`qdisc replace dev ${device} clsact`];
-  for (const address of [...hosts, service.vip, ...lips]) {
-    lines.push(
-      `filter add dev ${device} egress prio ${highPriority} protocol ${protocol} flower src_ip ${address} action ok`,
-    );
-  }
-  for (const realServer of service.realServers) {
-    for (const { match, span } of partitionBySourcePort(toAddressRanges(lips))) {
-      const addr = span.first === span.last ? span.first : `${span.first}-${span.last}`;
-      lines.push(
-        `filter add dev ${device} egress prio ${lowPriority} protocol ${protocol} flower dst_ip ${realServer.address} ip_proto ${service.protocol} dst_port ${realServer.port}${match} ct_state -trk action ct commit nat src addr ${addr} pipe action ok`,
-      );
-    }
-  }
-  for (const lip of lips) {
-    for (const port of ports) {
-      lines.push(
-        `filter add dev ${device} ingress prio ${highPriority} protocol ${protocol} flower dst_ip ${lip} ip_proto ${service.protocol} src_port ${port} ct_state -trk action ct nat pipe action ok`,
-      );
-    }
-  }
-  return lines;
+  const filter = (direction: string, priority: number, rule: string) =>
+    `filter add dev ${device} ${direction} prio ${priority} protocol ${protocol} flower ${rule} action ok`;
+  const translations = service.realServers.flatMap((r) =>
+    partitionBySourcePort(toAddressRanges(lips)).map(({ match, span: { first, last } }) => {
+      const range = first === last ? first : `${first}-${last}`;
+      return `dst_ip ${r.address} ip_proto ${service.protocol} dst_port ${r.port}${match} ct_state -trk action ct commit nat src addr ${range} pipe`;
+    }),
+  );
+  const replies = lips.flatMap((lip) =>
+    ports.map((port) => `dst_ip ${lip} ip_proto ${service.protocol} src_port ${port} ct_state -trk action ct nat pipe`),
+  );
+  return [
+    `qdisc replace dev ${device} clsact`,
+    ...[...hosts, service.vip, ...lips].map((address) => filter('egress', highPriority, `src_ip ${address}`)),
+    ...translations.map((rule) => filter('egress', lowPriority, rule)),
+    ...replies.map((rule) => filter('ingress', highPriority, rule)),
+  ];
 }
 
 /**
@@ -130,7 +123,7 @@ function partitionBySourcePort<T>(spans: readonly T[]): { match: string; span: T
  * Lets hosts behind a director reach the outside using its address. IPVS is not involved: tc-ct(8) translates the
  * source on egress and restores it on ingress.
  */
-export function configureTcSnat(rule: SnatRule): NodeConfig {
+export function configureTcSnat(rule: SnatRule): Partial<NodeConfig> {
   const [protocol, prio, icmp] = getAddressFamily(rule.to) === 4 ? ['ip', 3, 'icmp'] : ['ipv6', 13, 'icmpv6'];
   const matchRemote = (key: string) => (rule.destination === undefined ? '' : ` ${key} ${rule.destination}`);
   const matchIngress = rule.in === undefined ? '' : `indev ${rule.in} `;
@@ -140,7 +133,6 @@ export function configureTcSnat(rule: SnatRule): NodeConfig {
         `filter add dev ${rule.out} ${direction} prio ${prio} protocol ${protocol} flower ${match} ip_proto ${p === 'icmp' ? icmp : p} ct_state -trk action ct ${action} pipe action ok`,
     );
   return {
-    ...EMPTY_NODE_CONFIG,
     modules: [TC_NAT_MODULE],
     sysctls: FORWARDING_SYSCTLS,
     tc: [
@@ -168,8 +160,8 @@ export function configureFwmark(
   { vip, port, protocol, realServers }: VirtualService,
   mark: number,
   node: LabNode,
-): NodeConfig {
-  if (node.setup) return EMPTY_NODE_CONFIG;
+): Partial<NodeConfig> {
+  if (node.setup) return {};
   // All filters at one priority must have the same protocol. Full-NAT and SNAT use other priorities.
   const [family, bypassPriority, markPriority] = getAddressFamily(vip) === 4 ? ['ip', 3, 4] : ['ipv6', 13, 14];
   const otherDirectors = realServers.some((r) => r.node === node.name)
@@ -178,7 +170,6 @@ export function configureFwmark(
   const enslaved = new Set(node.devices.flatMap((d) => (d.kind === 'bond' || d.kind === 'bridge' ? d.over : [])));
   const links = getLinks(node).filter((l) => !enslaved.has(l.name));
   return {
-    ...EMPTY_NODE_CONFIG,
     modules: [MARK_MODULE],
     tc: links.flatMap(({ name }) => [
       `qdisc replace dev ${name} clsact`,
