@@ -139,7 +139,7 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
       if (takeover) return takeover.timeUs + 1000 * soleMasterConfirmationMs(vrrp);
       const delayMs = vrrp.trackerDelayMs ?? 0;
       const eventUs = findTrackerEventUs(recording, vrrp, startUs);
-      const electionUs = 1000 * (getTrackerBudget(vrrp, true).ms - delayMs + SCHEDULING_MARGIN_MS);
+      const electionUs = 1000 * (getTrackerBudget(vrrp).ms - delayMs + SCHEDULING_MARGIN_MS);
       return Math.max(endUs + 1000 * (delayMs + JITTER_MS), eventUs === undefined ? 0 : eventUs + electionUs);
     };
     const isSettled = (recording: Recording) =>
@@ -151,7 +151,7 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
         ) && findUnrestored(recording, phase).length === 0;
     const timeoutsMs = [
       getObservationMs(phase),
-      ...lab.vrrp.map((vrrp) => getTrackerBudget(vrrp, true).ms + vrrp.startupDelayMs),
+      ...lab.vrrp.map((vrrp) => getTrackerBudget(vrrp).ms + vrrp.startupDelayMs),
       ...lab.services.flatMap(({ health }) => (health ? maxHealthSettleMs(health) + NEIGHBOUR_RETRY.ms : [])),
       ...getRoutingDomains(lab).map((domain) => getAdjacencyBudget(domain).ms + getPropagationBudget(domain).ms),
     ];

@@ -149,10 +149,8 @@ export function measureHeldConnections(samples: readonly ProbeSample[], changeUs
   if (open.length === 0) return undefined;
   const breaks = open.filter((s) => !s.ok).sort((a, b) => a.end - b.end);
   const describe = (kind: 'held' | 'idle') => {
-    const [count, broken] = [open, breaks].map((list) => list.filter((s) => s.kind === kind).length) as [
-      number,
-      number,
-    ];
+    const count = open.filter((s) => s.kind === kind).length;
+    const broken = breaks.filter((s) => s.kind === kind).length;
     return count > 0 ? `${count - broken} of ${count} ${kind} connections survived` : [];
   };
   const firstBreak = breaks[0]

@@ -125,14 +125,8 @@ export function findByKey<T extends TableEntryKey>(
   return services.find((service) => formatTableEntryKey(service) === key);
 }
 
-function getServiceSettings({
-  scheduler,
-  persistence = 0,
-  mask,
-  flags,
-  address,
-  family,
-}: TableService): ConfiguredSettings {
+function getServiceSettings(entry: TableService): ConfiguredSettings {
+  const { scheduler, persistence = 0, mask, flags, address, family } = entry;
   return {
     lb_algo: scheduler,
     persistence_timeout: persistence,

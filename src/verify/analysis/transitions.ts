@@ -122,17 +122,10 @@ function diffWeights(
 function readWeightTransitions(recording: Recording, director: string, startUs: number): readonly Transition[] {
   const all = recording.entries('table').filter(({ node }) => node === director);
   const pauses = recording.entries('pause').filter((p) => p.timeUs > startUs && p.directors.includes(director));
-  const tables = all
-    .slice(
-      Math.max(
-        0,
-        all.findLastIndex(({ timeUs }) => timeUs <= startUs),
-      ),
-    )
-    .filter(
-      ({ timeUs }, i, list) =>
-        !pauses.some((p) => p.startUs <= timeUs && timeUs > startUs && (list[i + 1]?.timeUs ?? Infinity) <= p.timeUs),
-    );
+  const initial = all.findLastIndex(({ timeUs }) => timeUs <= startUs);
+  const isTransient = (timeUs: number, nextUs = Infinity) =>
+    timeUs > startUs && pauses.some((p) => p.startUs <= timeUs && nextUs <= p.timeUs);
+  const tables = all.filter(({ timeUs }, i) => i >= initial && !isTransient(timeUs, all[i + 1]?.timeUs));
   return tables.flatMap(({ table, timeUs }, i) => {
     const previous = tables[i - 1];
     return previous ? diffWeights(recording.lab, director, previous.table, table, timeUs) : [];

@@ -60,12 +60,12 @@ export interface AdvertSender {
 
 /** Returns the members that sent adverts for an instance, most recent first. Ignores priority 0 (resignation). */
 export function findAdvertSenders(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly AdvertSender[] {
-  const newest = findLatestAdverts(vrrp, packets);
+  const latest = findLatestAdverts(vrrp, packets).toSorted((a, b) => b.timeUs - a.timeUs);
   return vrrp.members
-    .flatMap((m): AdvertSender[] => {
+    .flatMap((m) => {
       const node = getNode(lab, m.node);
-      const [advert] = newest.filter((p) => isAdvertSentBy(node, p)).sort((a, b) => b.timeUs - a.timeUs);
-      return advert ? [{ node, newest: advert }] : [];
+      const newest = latest.find((p) => isAdvertSentBy(node, p));
+      return newest ? { node, newest } : [];
     })
     .sort((a, b) => b.newest.timeUs - a.newest.timeUs);
 }

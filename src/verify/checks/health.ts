@@ -1,4 +1,5 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import { addBudgets, createBudget } from '../../core/model/budget.ts';
 import { DNS_TYPE_CODES } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -43,8 +44,6 @@ import {
   isEchoRequest,
 } from '../analysis/traffic.ts';
 import {
-  addBudgets,
-  createBudget,
   getServerRecoveryBudget,
   maxHealthSettleMs,
   maxRecoveryAfterPartitionMs,
@@ -205,20 +204,19 @@ export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): rea
       const byMatcher = signature.matchers.map((matches) => sent.filter((p) => matches(p, realServer)));
       const requests = byMatcher.flat();
       const hasResponse = (p: Packet) => signature.responseOptional || packets.some((reply) => isResponseTo(reply, p));
-      const failIf = (condition: boolean, problem: string) => ({ requests, problems: condition ? [problem] : [] });
-      if (!checkers.includes(director))
-        return failIf(
-          requests.some((p) => p.timeUs > lastIntervalStartUs),
-          `${director.name} checks ${realServer.node} although it does not have the VIP`,
-        );
+      if (!checkers.includes(director)) {
+        const isChecking = requests.some((p) => p.timeUs > lastIntervalStartUs);
+        return {
+          requests,
+          problem: isChecking && `${director.name} checks ${realServer.node} although it does not have the VIP`,
+        };
+      }
       if (byMatcher.some((matching) => matching.length === 0))
-        return failIf(true, `${director.name} did not send the expected check to ${realServer.node}`);
-      return failIf(
-        !byMatcher.every((matching) => matching.some(hasResponse)),
-        `${realServer.node} did not respond to ${director.name}`,
-      );
+        return { requests, problem: `${director.name} did not send the expected check to ${realServer.node}` };
+      const isSilent = !byMatcher.every((matching) => matching.some(hasResponse));
+      return { requests, problem: isSilent && `${realServer.node} did not respond to ${director.name}` };
     });
-    const problems = checkers.length > 0 ? results.flatMap((r) => r.problems) : ['no director is master'];
+    const problems = checkers.length > 0 ? results.flatMap((r) => r.problem || []) : ['no director is master'];
     let observed = describeDirectorRequests(lab, service, packets, signature, getOtherCheckTargets(lab, service));
     // If nothing was found, the checks may be going to another service's port. Pings have no port.
     if (observed.length === 0 && health.probe.kind !== 'ping')
@@ -231,15 +229,8 @@ export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): rea
     };
   };
   const expected = `health checks on ${checkerNames} ${signature.describe(service.realServers)} using the director's own address rather than a LIP${signature.responseOptional ? '' : ', and get responses'}`;
-  return [
-    {
-      id: 'health.check',
-      subject: service.name,
-      expected,
-      waitMs: maxHealthSettleMs(health) + SCHEDULING_MARGIN_MS,
-      evaluate,
-    },
-  ];
+  const waitMs = maxHealthSettleMs(health) + SCHEDULING_MARGIN_MS;
+  return [{ id: 'health.check', subject: service.name, expected, waitMs, evaluate }];
 }
 
 /** Returns whether `reply` is a response to `request`. A TCP reset or an ICMP error does not count. */
@@ -341,16 +332,11 @@ function evaluateResults(
     const findNode = (address: string) => service.realServers.find((r) => r.address === address)?.node ?? address;
     const nodes = failing.flatMap((c) => [c.director, findNode(c.realServer)]);
     const delayMs = Math.max(...failing.map((c) => c.timeoutMs + c.intervalMs));
-    return {
-      verdict: 'failed',
-      actual: failing
-        .map(
-          (c) =>
-            `${c.director}: ${c.method} of ${findNode(c.realServer)}${c.destination && ` (${c.destination})`} ${STATE_DESCRIPTIONS[c.state]}`,
-        )
-        .join('; '),
-      timing: { startUs, endUs, nodes, delayMs },
-    };
+    const descriptions = failing.map(
+      (c) =>
+        `${c.director}: ${c.method} of ${findNode(c.realServer)}${c.destination && ` (${c.destination})`} ${STATE_DESCRIPTIONS[c.state]}`,
+    );
+    return { verdict: 'failed', actual: descriptions.join('; '), timing: { startUs, endUs, nodes, delayMs } };
   }
   const problems = states.flatMap((s) =>
     findUncheckedServers(recording, service, s).map((text) => `${s.director}: ${text}`),

@@ -128,7 +128,7 @@ export interface ProtocolTimer {
   /** The name under which the elapsed time is reported. */
   readonly metric: string;
   /** The configured delay that must pass first, and the earliest time at which it can have begun. */
-  readonly minDelay: { readonly ms: number; readonly sinceUs: number };
+  readonly minDelay?: { readonly ms: number; readonly sinceUs: number };
   /** The nodes that must run for the event to be on time. */
   readonly nodes: readonly string[];
 }
@@ -151,14 +151,9 @@ export function evaluateTimer(
     return { verdict: 'failed', actual, metrics: limits, timing: result.timing, final };
   }
   const timed = { ...result, actual, final: true, metrics: { ...limits, [metric]: Math.max(0, durationMs) } };
-  if (minDelay.ms === 0) return timed;
-  const { verdict, timing } = evaluateDuration(recording, {
-    startUs: minDelay.sinceUs,
-    endUs,
-    nodes,
-    minMs: minDelay.ms,
-    maxMs: Number.POSITIVE_INFINITY,
-  });
+  if (!minDelay?.ms) return timed;
+  const bounds = { startUs: minDelay.sinceUs, endUs, nodes, minMs: minDelay.ms, maxMs: Infinity };
+  const { verdict, timing } = evaluateDuration(recording, bounds);
   return timing
     ? { ...timed, verdict, timing, actual: `${actual}: it should have waited ${formatMs(minDelay.ms)}` }
     : timed;

@@ -1,29 +1,42 @@
-// Budgets for the timers of one protocol: VRRP, OSPF, BGP and BFD. service-budget.ts combines them for a service.
+// Budgets for the timers of health checks, VRRP, OSPF, BGP and BFD, and their combinations for a service.
 
-import type { Budget } from '../../core/model/check-summary.ts';
+import { getLongerBudget } from '../../core/model/budget.ts';
+import type { Budget } from '../../core/model/budget.ts';
+import { addBudgets, createBudget, findLongestBudget, multiplyBudget, withReason } from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
   findVrrpInstanceByAddress,
+  getDirectors,
+  getNode,
+  getPreferredMasters,
   getRoutingDomains,
   getServiceVrrpInstances,
   getVrrpMember,
 } from '../../core/model/lookup.ts';
 import { isBgp, isOspf, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import { dropsClientsWhenDrained } from '../../core/model/scheduling.ts';
 import { type HealthCheck, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
-import {
-  describeMasterDownInterval,
-  describeSkewTime,
-  masterDownIntervalMs,
-  skewTimeMs,
-  type VrrpInstance,
-} from '../../core/model/vrrp.ts';
+import { getMasterDownBudget, getSkewBudget, masterDownIntervalMs, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { getServiceApp } from '../../nodes/apps/index.ts';
+import { findSeparateHealthProgram, getServiceApp } from '../../nodes/apps/index.ts';
+import { getDriver } from '../../nodes/drivers/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { getPossibleSuccessors, type VrrpFailover, type Withdrawal } from '../../nodes/faults/failovers.ts';
-import { getSilentServerBudget, maxServerRemovalMs } from '../../nodes/faults/server-effects.ts';
+import {
+  findMasterlessInstances,
+  getPossibleSuccessors,
+  restartsKeepalived,
+  type VrrpFailover,
+  type Withdrawal,
+} from '../../nodes/faults/failovers.ts';
+import {
+  getRefusingServerBudget,
+  getSilentServerBudget,
+  leavesServerUnaffected,
+  maxServerRemovalMs,
+  pinsClientsToDeadServers,
+} from '../../nodes/faults/server-effects.ts';
 import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/bgp-conf.ts';
 import { ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
 
@@ -34,7 +47,7 @@ export function countCheckedPages({ probe }: HealthCheck): number {
 }
 
 /** Returns whether an attempt can take up to its timeout on a reachable host. UDP_CHECK succeeds by timing out. */
-export function mayRunUntilTimeout({ probe }: HealthCheck): boolean {
+function mayRunUntilTimeout({ probe }: HealthCheck): boolean {
   return ['udp', 'misc', 'custom'].includes(probe.kind);
 }
 
@@ -48,11 +61,11 @@ export function getServerRecoveryBudget(health: HealthCheck): Budget {
   const pages = countCheckedPages(health);
   const retryDelayMs = pages > 0 && health.retryDelayMs > intervalMs ? health.retryDelayMs : 0;
   const intervals = retryDelayMs > 0 ? pages : pages + 1;
-  const attemptMs = mayRunUntilTimeout(health) ? health.timeoutMs : 0;
-  return {
-    ms: retryDelayMs + intervals * intervalMs + attemptMs,
-    description: `${retryDelayMs > 0 ? `retry delay ${formatMs(retryDelayMs)} + ` : ''}${intervals > 1 ? `${intervals} × ` : ''}interval ${formatMs(intervalMs)}${attemptMs > 0 ? ` + timeout ${formatMs(attemptMs)}` : ''}`,
-  };
+  return addBudgets(
+    retryDelayMs > 0 && createBudget('retry delay', retryDelayMs),
+    multiplyBudget(intervals, createBudget('interval', intervalMs)),
+    mayRunUntilTimeout(health) && createBudget('timeout', health.timeoutMs),
+  );
 }
 
 /**
@@ -102,9 +115,7 @@ export function getBackupWaitBudget(failover: VrrpFailover): Budget {
     vrrp.members
       .filter((member) => getPossibleSuccessors(failover).some((n) => n.name === member.node))
       .map(({ priority }) =>
-        failover.resigned
-          ? { ms: skewTimeMs(vrrp, priority), description: `resigned: ${describeSkewTime(vrrp, priority)}` }
-          : getElectionBudget(vrrp, priority, false),
+        failover.resigned ? withReason('resigned', getSkewBudget(vrrp, priority)) : getMasterDownBudget(vrrp, priority),
       ),
   );
   return budgets.reduce(getLongerBudget);
@@ -113,19 +124,6 @@ export function getBackupWaitBudget(failover: VrrpFailover): Budget {
 /** Returns how long after a fault a backup may become master. */
 export function getTakeoverBudget(failover: VrrpFailover): Budget {
   return addBudgets(failover.dataPlane?.detection, getBackupWaitBudget(failover));
-}
-
-export function createBudget(label: string, ms: number): Budget {
-  return { ms, description: `${label} ${formatMs(ms)}` };
-}
-
-export function getLongerBudget(a: Budget, b: Budget): Budget {
-  return b.ms > a.ms ? b : a;
-}
-
-/** Adds two consecutive budgets, the first of which is optional. */
-export function addBudgets(first: Budget | undefined, second: Budget): Budget {
-  return first ? { ms: first.ms + second.ms, description: `${first.description} + ${second.description}` } : second;
 }
 
 /** Milliseconds until BGP tries to connect for the first time (FRR's bgpd, BGP_INIT_START_TIMER). */
@@ -148,13 +146,13 @@ export function getAdjacencyBudget(domain: RoutingDomain): Budget {
       description: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
     });
   }
-  const helloMs = domain.helloIntervalMs;
-  const retransmitMs = ospfRetransmitIntervalMs(domain);
-  const electsDesignatedRouter = domain.multiAccessSegments.length > 0;
-  return {
-    ms: 2 * helloMs + 2 * retransmitMs + (electsDesignatedRouter ? domain.deadIntervalMs : 0),
-    description: `2 × hello ${formatMs(helloMs)} + 2 × retransmission ${formatMs(retransmitMs)}${electsDesignatedRouter ? ` + dead interval ${formatMs(domain.deadIntervalMs)} for the designated router election` : ''}`,
-  };
+  const { helloIntervalMs, deadIntervalMs, multiAccessSegments } = domain;
+  const election = `dead interval ${formatMs(deadIntervalMs)} for the designated router election`;
+  return addBudgets(
+    multiplyBudget(2, createBudget('hello', helloIntervalMs)),
+    multiplyBudget(2, createBudget('retransmission', ospfRetransmitIntervalMs(domain))),
+    multiAccessSegments.length > 0 && { ms: deadIntervalMs, description: election },
+  );
 }
 
 /**
@@ -166,11 +164,8 @@ export function getPropagationBudget(domain: RoutingDomain): Budget {
   if (isOspf(domain))
     return { ms: 2 * domain.throttleMs, description: `LSA and SPF throttle 2 × ${formatMs(domain.throttleMs)}` };
   if (isStatic(domain)) return createBudget('route update', 10);
-  const { advertisementIntervalMs: intervalMs } = domain;
-  return addBudgets(
-    intervalMs ? createBudget('advertisement interval', intervalMs) : undefined,
-    createBudget('BGP update', 110),
-  );
+  const { advertisementIntervalMs: ms = 0 } = domain;
+  return addBudgets(ms > 0 && createBudget('advertisement interval', ms), createBudget('BGP update', 110));
 }
 
 /** Returns how long a neighbour that falls silent counts as alive, apart from BFD. Undefined for static routes. */
@@ -179,6 +174,12 @@ function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget | undefined {
   return isBgp(domain)
     ? createBudget('hold time', domain.holdTimeMs)
     : createBudget('dead interval', domain.deadIntervalMs);
+}
+
+function getBfdBudget({ bfd }: RoutingDomain): Budget | undefined {
+  return (
+    bfd && { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` }
+  );
 }
 
 /** Returns how long routers may keep sending to a failed director. */
@@ -194,16 +195,15 @@ function getSlowestBudget(
   services: readonly VirtualService[] = [],
   getBudget: (health: HealthCheck) => Budget,
 ): Budget | undefined {
-  return services.flatMap(({ health }) => (health ? [getBudget(health)] : [])).sort((a, b) => b.ms - a.ms)[0];
+  return findLongestBudget(services.flatMap(({ health }) => (health ? getBudget(health) : [])));
 }
 
 /** keepalived does not log when the command ends. Running `ip addr del` took about 300 ms in a busy UML guest. */
-const QUORUM_COMMAND: Budget = { ms: 500, description: 'quorum_down command 500 ms' };
+const QUORUM_COMMAND = createBudget('quorum_down command', 500);
 
 /** Returns how long a director may take to detect that all its real servers are unreachable. */
 function getQuorumLossBudget(health: HealthCheck): Budget {
-  const removal = getSilentServerBudget(health);
-  return addBudgets({ ms: removal.ms, description: `quorum lost: ${removal.description}` }, QUORUM_COMMAND);
+  return addBudgets(withReason('quorum lost', getSilentServerBudget(health)), QUORUM_COMMAND);
 }
 
 /** Returns how long a director may take to detect that its real servers are reachable again. */
@@ -218,12 +218,7 @@ export function minFailureDetectionMs(lab: Lab, service: Service): number {
   const domain = findRoutingDomain(lab, service.name);
   return Math.min(
     ...getServiceVrrpInstances(lab, service).flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority))),
-    ...(domain
-      ? [
-          getNeighbourTimeoutBudget(domain)?.ms ?? Infinity,
-          ...(domain.bfd ? [domain.bfd.multiplier * domain.bfd.intervalMs] : []),
-        ]
-      : []),
+    ...(domain ? [getNeighbourTimeoutBudget(domain), getBfdBudget(domain)] : []).flatMap((b) => b?.ms ?? []),
   );
 }
 
@@ -234,10 +229,7 @@ export function maxFailureDetectionMs(lab: Lab): number {
   return Math.max(
     getSlowestBudget(services, getSilentServerBudget)?.ms ?? 0,
     ...electionsMs,
-    ...getRoutingDomains(lab).map(
-      (domain) =>
-        getNeighbourTimeoutBudget(domain)?.ms ?? (domain.bfd ? domain.bfd.multiplier * domain.bfd.intervalMs : 0),
-    ),
+    ...getRoutingDomains(lab).map((domain) => (getNeighbourTimeoutBudget(domain) ?? getBfdBudget(domain))?.ms ?? 0),
   );
 }
 
@@ -245,35 +237,27 @@ export function maxFailureDetectionMs(lab: Lab): number {
 const EXTERNAL_ROUTE_CALCULATION = createBudget('external route calculation', 1000);
 
 function getRouteRemovalBudget({ domain, notified, detectedByBfd, redistributes, restartTimeMs }: Withdrawal): Budget {
-  const { bfd } = domain;
-  const retention = restartTimeMs ? createBudget('restart time', restartTimeMs) : undefined;
-  const propagation = addBudgets(retention, getPropagationBudget(domain));
-  if (notified) return propagation;
-  const detection =
-    bfd && detectedByBfd
-      ? { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` }
-      : getNeighbourTimeoutBudget(domain);
-  const removal = addBudgets(detection, propagation);
-  const isExternal = redistributes && isOspf(domain) && domain.family === 4;
-  return isExternal ? addBudgets(removal, EXTERNAL_ROUTE_CALCULATION) : removal;
+  return addBudgets(
+    !notified && ((detectedByBfd && getBfdBudget(domain)) || getNeighbourTimeoutBudget(domain)),
+    restartTimeMs ? createBudget('restart time', restartTimeMs) : undefined,
+    getPropagationBudget(domain),
+    !notified && redistributes && isOspf(domain) && domain.family === 4 && EXTERNAL_ROUTE_CALCULATION,
+  );
 }
 
 /** Returns how long routers may take to use a recovered director again. */
 export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
   return addBudgets(
     dataPlane?.recovery ?? getSlowestBudget(quorum, getQuorumRecoveryBudget),
-    addBudgets(getAdjacencyBudget(domain), getPropagationBudget(domain)),
+    getAdjacencyBudget(domain),
+    getPropagationBudget(domain),
   );
 }
 
 /** Returns how long a director waits before becoming master, including the startup delay if keepalived restarts. */
-export function getElectionBudget(vrrp: VrrpInstance, priority: number, restarts: boolean): Budget {
-  const masterDown = {
-    ms: masterDownIntervalMs(vrrp, priority),
-    description: describeMasterDownInterval(vrrp, priority),
-  };
+function getElectionBudget(vrrp: VrrpInstance, priority: number, restarts: boolean): Budget {
   const startup = createBudget('vrrp_startup_delay', vrrp.startupDelayMs);
-  return restarts && startup.ms > 0 ? addBudgets(masterDown, startup) : masterDown;
+  return addBudgets(getMasterDownBudget(vrrp, priority), restarts && startup.ms > 0 && startup);
 }
 
 /**
@@ -283,9 +267,11 @@ export function getElectionBudget(vrrp: VrrpInstance, priority: number, restarts
 export function getRejoinBudget(instances: readonly VrrpInstance[], node: string, restarts: boolean): Budget {
   const budgets = instances.map((vrrp) => {
     const election = getElectionBudget(vrrp, getVrrpMember(vrrp, node).priority, restarts);
-    const { preemptDelayMs, advertIntervalMs } = vrrp;
-    const description = `first advert ${formatMs(advertIntervalMs)} + preempt_delay ${formatMs(preemptDelayMs)}`;
-    return preemptDelayMs > 0 ? addBudgets(election, { ms: advertIntervalMs + preemptDelayMs, description }) : election;
+    const delay = [
+      createBudget('first advert', vrrp.advertIntervalMs),
+      createBudget('preempt_delay', vrrp.preemptDelayMs),
+    ];
+    return addBudgets(election, ...(vrrp.preemptDelayMs > 0 ? delay : []));
   });
   return budgets.reduce(getLongerBudget);
 }
@@ -347,11 +333,9 @@ export function maxStartupElectionMs(vrrp: VrrpInstance): number {
   return 2 * maxElectionMs(vrrp) + vrrp.startupDelayMs + vrrp.preemptDelayMs;
 }
 
-/** Returns how long a tracker can take to move an instance: its own timers, then the backup's master down interval. */
-export function getTrackerBudget(vrrp: VrrpInstance, preempts: boolean): Budget {
-  const elections = vrrp.members.map(({ node, priority }) =>
-    preempts ? getRejoinBudget([vrrp], node, false) : getElectionBudget(vrrp, priority, false),
-  );
+/** Returns how long a tracker can take to move an instance: its own timers, then the preemption by a backup. */
+export function getTrackerBudget(vrrp: VrrpInstance): Budget {
+  const elections = vrrp.members.map(({ node }) => getRejoinBudget([vrrp], node, false));
   return addBudgets(createBudget('tracker', vrrp.trackerDelayMs ?? 0), elections.reduce(getLongerBudget));
 }
 
@@ -372,4 +356,90 @@ export function maxStartupMs(lab: Lab, service: Service): number {
     (service.hasCustomServers ? CUSTOM_RESPONSE_TIMEOUT_MS : RESPONSE_TIMEOUT_MS);
   const responseMs = startMs + (getFirstHealthCheckBudget(service)?.ms ?? 0);
   return electionMs + announcementMs + responseMs;
+}
+
+/** Returns how long an instance that the fault left without a master may take to elect one. */
+function getMasterlessBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const elections = findMasterlessInstances(lab, fault)
+    .filter((v) => getServiceVrrpInstances(lab, service).includes(v))
+    .flatMap((v) =>
+      getPreferredMasters(v).map(({ priority }) => getElectionBudget(v, priority, restartsKeepalived(lab, fault, v))),
+    );
+  return elections[0] && withReason('master election', elections.reduce(getLongerBudget));
+}
+
+/**
+ * Returns how long a service may take to recover from a fault that may have taken it down: master election, health
+ * checks and routing adjacencies.
+ */
+export function getServiceRecoveryBudget(lab: Lab, service: Service, fault: Fault): Budget | undefined {
+  const domain = findRoutingDomain(lab, service.name);
+  const needsAdjacency = domain && getNode(lab, fault.node).kind !== 'realserver';
+  const routes = needsAdjacency ? [getAdjacencyBudget(domain), getPropagationBudget(domain)] : [];
+  const parts = [getMasterlessBudget(lab, service, fault), getHealthRecoveryBudget(service), ...routes];
+  return parts.some(Boolean) ? addBudgets(...parts) : undefined;
+}
+
+/** Returns the allowed outage for clients of the affected real server, or undefined if there is no limit. */
+export function getServerOutageBudget(lab: Lab, service: VirtualService, fault: Fault): Budget | undefined {
+  const removal = getFailureDetectionBudget(lab, service, fault);
+  return removal && removal.ms > 0 && pinsClientsToDeadServers(lab, service) ? undefined : removal;
+}
+
+/** Returns how long the health check may take to remove a real server that a fault affects. Undefined if it never does. */
+export function getFailureDetectionBudget(lab: Lab, service: VirtualService, fault: Fault): Budget | undefined {
+  const serving = faultDefinitions[fault.kind].getServerEffect(fault);
+  // Whether the test client is among those affected is random.
+  // DPVS rebuilds its table without a server of weight 0 (dp_vs_mh_permutate in src/ipvs/ip_vs_mh.c).
+  const usesKernel = getDirectors(lab).some((node) => !getDriver(node).dataPlane);
+  if (serving === 'draining' && usesKernel && dropsClientsWhenDrained(service)) return undefined;
+  if (serving === 'draining') return { ms: 0, description: 'a drained server keeps its connections' };
+  const { health } = service;
+  if (!health || leavesServerUnaffected(lab, service, fault)) return undefined;
+  // The health check targets a different program, which keeps running.
+  if (fault.program !== undefined && findSeparateHealthProgram(lab, service, fault.node) !== undefined)
+    return undefined;
+  // The kernel replies to pings as long as the node and its link are up.
+  if (health.probe.kind === 'ping' && serving !== 'silent') return undefined;
+  // UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c).
+  if (health.probe.kind === 'udp' && serving !== 'refusing') return undefined;
+  if (serving === 'refusing')
+    return (mayRunUntilTimeout(health) ? getSilentServerBudget : getRefusingServerBudget)(health);
+  // TCP_CHECK passes as long as the kernel accepts connections, and a custom check may do the same.
+  const undetected = serving === 'unresponsive' && ['tcp', 'custom'].includes(health.probe.kind);
+  if (serving === 'unbounded' || undetected) return undefined;
+  return getSilentServerBudget(health);
+}
+
+/**
+ * Returns the allowed outage for a single UDP flow. There is one, which exceeds `budget`, if the director drops the flow's packets until
+ * its connection entry expires. With inhibit, flows stay on the failed server indefinitely.
+ */
+export function getUdpFlowBudget(lab: Lab, service: Service, fault: Fault, budget: Budget): Budget | undefined {
+  if (!isVirtualService(service)) return undefined;
+  const { health, protocol } = service;
+  const serverIsRemoved =
+    health !== undefined && service.realServers.some((r) => r.node === fault.node) && budget.ms > 0;
+  if (protocol !== 'udp' || !serverIsRemoved) return undefined;
+  const balancers = getDirectors(lab);
+  if (balancers.every((d) => getDriver(d).reschedulesFlows(d)) && !health.inhibit) return undefined;
+  if (health.inhibit)
+    return {
+      ms: Number.POSITIVE_INFINITY,
+      description: 'with inhibit, the server stays in the table and keeps its flows',
+    };
+  const expiryMs = Math.max(
+    ...balancers.map((d) => {
+      const timeoutMs = lab.timeouts?.udpMs ?? getDriver(d).defaultTimeouts.udp * 1000;
+      return timeoutMs + getDriver(d).maxExpiryDelayMs(timeoutMs);
+    }),
+  );
+  const description = `connection entry expiry ${formatMs(expiryMs)} (expire_nodest_conn is 0)`;
+  return addBudgets(budget, { ms: expiryMs, description });
+}
+
+/** Returns how long a director that could not reach its real servers may take to use them again. */
+export function getHealthRecoveryBudget(service: Service): Budget | undefined {
+  const { health } = isVirtualService(service) ? service : {};
+  return health && createBudget('real server recovery', maxRecoveryAfterPartitionMs(health));
 }

@@ -1,6 +1,7 @@
 // The damage that a phase permits for each client and service. Everything else that the probes record is a failure.
 
-import type { Budget } from '../../core/model/check-summary.ts';
+import type { Budget } from '../../core/model/budget.ts';
+import { addBudgets, createBudget, getLongerBudget } from '../../core/model/budget.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -34,25 +35,20 @@ import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import {
-  addBudgets,
-  createBudget,
   getFirstHealthCheckBudget,
   getHandoverBudget,
-  getLongerBudget,
+  getHealthRecoveryBudget,
   getPropagationBudget,
+  getServerOutageBudget,
+  getServiceRecoveryBudget,
   getTakeoverBudget,
   getTrackerBudget,
+  getUdpFlowBudget,
   getWithdrawalBudget,
 } from './budget.ts';
 import type { Phase } from './phases.ts';
 import { isBackup, listFaultNodes, listTrackedInstances, reconnectsDirector } from './phases.ts';
 import { listProbeSeries } from './probe-series.ts';
-import {
-  getHealthRecoveryBudget,
-  getServerOutageBudget,
-  getServiceRecoveryBudget,
-  getUdpFlowBudget,
-} from './service-budget.ts';
 import { listExpectedTransitions, predictServerRemovals } from './transitions.ts';
 
 /**
@@ -153,7 +149,7 @@ function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Servic
 /** `phase` is one that injects a fault. `until-healed` applies once all faults of the step are active. */
 function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage | undefined {
   const { lab, step, fault } = phase;
-  const service = findReducedService(phase, series);
+  const service = getAnyService(lab, series.service.name);
   const outage = getOutageLimit(step, series);
   const isDeepest = phase.active.length === step.faults.length && fault !== step.interruption?.fault;
   const expectsDown = step.during.some((e) => e.kind === 'unreachable' && e.service === service.name);
@@ -177,10 +173,6 @@ function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage 
   return fault.kind === 'loss' && !hasLimit ? 'most' : 'erratic';
 }
 
-function findReducedService({ lab }: Phase, { service }: ProbeSeries): Service {
-  return getAnyService(lab, service.name);
-}
-
 /** Returns whether a client's requests may depend on what a fault acts on. */
 function isOnPath(lab: Lab, fault: Fault, { service, client }: ProbeSeries): boolean {
   return listFaultNodes(fault).some((name) => {
@@ -195,7 +187,7 @@ function isOnPath(lab: Lab, fault: Fault, { service, client }: ProbeSeries): boo
 
 function predictBudget(phase: Phase, series: ProbeSeries, continues: boolean): Budget | undefined {
   const { lab, fault, heals, interrupted } = phase;
-  const service = findReducedService(phase, series);
+  const service = getAnyService(lab, series.service.name);
   const isRelated = continues || isOnPath(lab, fault, { ...series, service });
   let budget: Budget | undefined = createZeroBudget('the fault is not on its path');
   if (isRelated) budget = heals ? getRecoveryBudget(phase, service, continues) : getOutageBudget(phase, service);
@@ -223,10 +215,10 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
   );
   const takeovers = [
     ...failovers.filter(({ vrrp }) => instances.includes(vrrp)).map(getTakeoverBudget),
-    ...(isErratic || netem ? [] : tracked.map((vrrp) => getTrackerBudget(vrrp, true))),
+    ...(isErratic || netem ? [] : tracked.map(getTrackerBudget)),
   ];
   const budgets = [
-    ...takeovers.map((takeover) => (firstCheck ? addBudgets(takeover, firstCheck) : takeover)),
+    ...takeovers.map((takeover) => addBudgets(takeover, firstCheck)),
     ...withdrawals.filter(({ domain }) => domain.services.includes(service.name)).map(getRoutingOutageBudget),
     ...(isBondMember(lab, fault) ? [BOND_FAILOVER] : []),
   ];
@@ -276,23 +268,17 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
   const handover = getHandoverBudget(lab, fault, changing);
   // A restarted director uses the real servers that other faults have disabled until its first health check.
   const staleServers = getNode(lab, fault.node).kind === 'director' ? active.flatMap(predictServerRemovals) : [];
+  const trackers = listTrackedInstances(phase).filter((vrrp) => instances.includes(vrrp));
   const parts = [
     isBounded
-      ? (changing[0] && reconnectsDirector(phase) && getHealthRecoveryBudget(service)) || []
-      : (getServiceRecoveryBudget(lab, service, fault) ?? []),
-    continues
-      ? [
-          NEIGHBOUR_RETRY,
-          ...listTrackedInstances(phase)
-            .filter((v) => instances.includes(v))
-            .map((v) => getTrackerBudget(v, true)),
-        ]
-      : [],
-    isBondMember(lab, fault) ? BOND_RECOVERY : [],
-    changing.length > 0 ? [handover, getFirstHealthCheckBudget(service) ?? []] : [],
-    staleServers.filter((r) => r.service.name === service.name).map((r) => r.budget),
-  ].flat(2);
-  return parts.length > 0 ? parts.reduce((sum, part) => addBudgets(sum, part)) : handover;
+      ? changing[0] && reconnectsDirector(phase) && getHealthRecoveryBudget(service)
+      : getServiceRecoveryBudget(lab, service, fault),
+    ...(continues ? [NEIGHBOUR_RETRY, ...trackers.map(getTrackerBudget)] : []),
+    isBondMember(lab, fault) && BOND_RECOVERY,
+    ...(changing[0] ? [handover, getFirstHealthCheckBudget(service)] : []),
+    ...staleServers.filter((r) => r.service.name === service.name).map((r) => r.budget),
+  ];
+  return parts.some(Boolean) ? addBudgets(...parts) : handover;
 }
 
 /** Returns whether programs with unknown timers decide where a service's requests go: a proxy, or whatever moves its VIP. */

@@ -1,4 +1,4 @@
-import type { Budget } from '../../core/model/check-summary.ts';
+import type { Budget } from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   getDirectors,
@@ -23,10 +23,15 @@ import {
 } from '../../nodes/faults/failovers.ts';
 import { getSilentServerBudget, listDisabledServers, losesQuorum } from '../../nodes/faults/server-effects.ts';
 import type { TransitionPattern } from '../analysis/transitions.ts';
-import { countCheckedPages, getTakeoverBudget, getWithdrawalBudget, maxStartupElectionMs } from './budget.ts';
+import {
+  countCheckedPages,
+  getFailureDetectionBudget,
+  getTakeoverBudget,
+  getWithdrawalBudget,
+  maxStartupElectionMs,
+} from './budget.ts';
 import type { Phase } from './phases.ts';
 import { listFaultNodes, listTrackedInstances, reconnectsDirector } from './phases.ts';
-import { getFailureDetectionBudget } from './service-budget.ts';
 
 /** How long to observe a lab if no timer says when a fault takes effect. */
 export const WATCH_MS = 3000;

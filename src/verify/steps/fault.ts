@@ -47,8 +47,12 @@ import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { planReloadChecks, planUpgrade } from '../checks/configuration/configuration.ts';
 import { buildTableChecks } from '../checks/configuration/table.ts';
 import { buildHealthTimingCheck, getHealthPrerequisites } from '../checks/health.ts';
-import { minPreemptionMs } from '../checks/redundancy/takeover.ts';
-import { buildTrackerChecks, buildTransitionChecks, describeSuccessors } from '../checks/redundancy/transitions.ts';
+import {
+  buildTrackerChecks,
+  buildTransitionChecks,
+  describeSuccessors,
+  minPreemptionMs,
+} from '../checks/redundancy/transitions.ts';
 import { planAffinityCheck } from '../checks/scheduling/persistence.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { HASH_ENTRIES, minSourceHashShares } from '../../../src/core/model/scheduling.ts';
-import { hashSampleSize, MH_CLIENTS, MH_REMAP_PROBABILITY } from '../../../src/verify/checks/scheduling/hashing.ts';
+import { hashSampleSize, MH_CLIENTS, MH_REMAP_PROBABILITY } from '../../../src/verify/checks/scheduling/scheduler.ts';
 import {
   binomialTail,
   binomialUpperBound,

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import type { Budget } from '../../../src/core/model/check-summary.ts';
+import type { Budget } from '../../../src/core/model/budget.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getRoutingDomains, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
@@ -24,11 +24,12 @@ import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import {
   getHandoverBudget,
   getRouteRecoveryBudget,
+  getServiceRecoveryBudget,
+  getUdpFlowBudget,
   getWithdrawalBudget,
   maxFailureDetectionMs,
 } from '../../../src/verify/prediction/budget.ts';
 import { getOutageBudget, predictDamage } from '../../../src/verify/prediction/damage.ts';
-import { getServiceRecoveryBudget, getUdpFlowBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import {
   describePlannedCheck,

@@ -13,7 +13,7 @@ import {
   buildVrrpIdCheck,
   buildVrrpMasterCheck,
 } from '../../../src/verify/checks/redundancy/adverts.ts';
-import { buildAnnouncementChecks } from '../../../src/verify/checks/redundancy/takeover.ts';
+import { buildAnnouncementChecks } from '../../../src/verify/checks/redundancy/transitions.ts';
 import { evaluateCheck } from '../../../src/verify/checks/verdict.ts';
 import { createHealthyState, type State } from '../../../src/verify/prediction/state.ts';
 import type { TimeRange } from '../../../src/verify/recording/recording.ts';

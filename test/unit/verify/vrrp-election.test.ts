@@ -14,9 +14,8 @@ import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
 import { getRequiredMaster } from '../../../src/verify/actions/prepare-fault.ts';
 import { buildVrrpMasterCheck } from '../../../src/verify/checks/redundancy/adverts.ts';
-import { getPreemptionBudget } from '../../../src/verify/prediction/budget.ts';
+import { getPreemptionBudget, getServiceRecoveryBudget } from '../../../src/verify/prediction/budget.ts';
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
-import { getServiceRecoveryBudget } from '../../../src/verify/prediction/service-budget.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 import { getPhases } from '../../support/phases.ts';
 

@@ -1,5 +1,4 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
-import { unreachable } from '../../../core/errors/result.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findDirectLink,
@@ -38,12 +37,14 @@ import { describeFrames } from '../../analysis/traffic.ts';
 import { readAdverts } from '../../analysis/vrrp-sender.ts';
 import { SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { Stage } from '../check.ts';
-import { type ConditionHistory, evaluateTimeWindow } from './invariants.ts';
+import type { Evaluation, Stage } from '../check.ts';
+import { describeMasters, getMissedAdvertsTiming } from '../redundancy/adverts.ts';
 
 type ExpectationOf<K extends Expectation['kind']> = Extract<Expectation, { kind: K }>;
 
 interface Observer {
+  /** Describes the expectation, without its timeout and duration. */
+  readonly title: string;
   readonly subject: string;
   readonly actions?: readonly Action[];
   readonly observe: (recording: Recording) => ConditionHistory;
@@ -51,36 +52,15 @@ interface Observer {
 
 /** Describes an expectation, without its timeout and duration. */
 export function describeExpectation(lab: Lab, expectation: Expectation): string {
-  switch (expectation.kind) {
-    case 'master':
-      return `${formatList(expectation.nodes)} ${expectation.nodes.length > 1 ? 'are masters' : 'is master'} of ${getInstances(
-        lab,
-        expectation,
-      )
-        .map((v) => v.name)
-        .join(' and ')}`;
-    case 'responds':
-      return `${expectation.service} responds${describeRequestSources(lab, expectation)}${expectation.by.length > 0 ? `, served only by ${formatList(expectation.by)}` : ''}`;
-    case 'unreachable':
-      return `${expectation.service} does not respond`;
-    case 'weight':
-      return expectation.weight === 'none'
-        ? `${expectation.node} is not in the table of ${expectation.service}`
-        : `${expectation.node} has weight ${expectation.weight} in ${expectation.service}`;
-    case 'run':
-      return expectation.run.title;
-    case 'output':
-      return `the output of \`${expectation.documentedOutput.command}\` on ${expectation.documentedOutput.node} matches ${expectation.documentedOutput.file}`;
-    default:
-      return unreachable(expectation);
-  }
+  return createObserver(lab, expectation, '').title;
 }
 
-/** Describes the request sources, or returns an empty string for the default client. */
-function describeRequestSources(lab: Lab, expectation: ExpectationOf<'responds'>): string {
-  if (expectation.from === undefined) return '';
-  if (expectation.from !== 'one-port') return ` to ${expectation.from} client addresses`;
-  return ` to datagrams from one port${lab.services.find((s) => s.name === expectation.service)?.ops ? '' : ' using a single real server'}`;
+/** Completes a sentence that starts with the service. */
+function describeResponding(lab: Lab, { service, from, by }: ExpectationOf<'responds'>): string {
+  const servers = by.length > 0 ? `, served only by ${formatList(by)}` : '';
+  if (from !== 'one-port') return `responds${from === undefined ? '' : ` to ${from} client addresses`}${servers}`;
+  const isPerPacket = lab.services.some((s) => s.name === service && s.ops);
+  return `responds to datagrams from one port${isPerPacket ? '' : ' using a single real server'}${servers}`;
 }
 
 function getInstances(lab: Lab, { instance }: ExpectationOf<'master'>) {
@@ -90,8 +70,7 @@ function getInstances(lab: Lab, { instance }: ExpectationOf<'master'>) {
 /** Checks an expectation, timed from the start of the stage. `key` must be unique within the step. */
 export function planExpectation(lab: Lab, expectation: Expectation, key: string): Stage {
   const { kind, timeoutMs, durationMs } = expectation;
-  const { subject, actions = [], observe } = createObserver(lab, expectation, key);
-  const title = describeExpectation(lab, expectation);
+  const { title, subject, actions = [], observe } = createObserver(lab, expectation, key);
   const check = {
     id: kind === 'run' ? kind : `expect.${kind}`,
     subject,
@@ -118,33 +97,36 @@ function describeRun({ run: { command, node, exitCode, outputPattern } }: Expect
 
 function createObserver(lab: Lab, expectation: Expectation, key: string): Observer {
   switch (expectation.kind) {
-    case 'master':
-      return {
-        subject: getInstances(lab, expectation)
-          .map((v) => v.name)
-          .join(', '),
-        observe: (r) => observeMasters(r, expectation),
-      };
-    case 'weight':
-      return { subject: expectation.service, observe: (r) => observeWeight(r, expectation) };
+    case 'master': {
+      const { nodes } = expectation;
+      const instances = getInstances(lab, expectation).map((v) => v.name);
+      const title = `${formatList(nodes)} ${nodes.length > 1 ? 'are masters' : 'is master'} of ${instances.join(' and ')}`;
+      return { title, subject: instances.join(', '), observe: (r) => observeMasters(r, expectation) };
+    }
+    case 'weight': {
+      const { node, weight, service } = expectation;
+      const title = `${node} ${weight === 'none' ? 'is not in the table of' : `has weight ${weight} in`} ${service}`;
+      return { title, subject: service, observe: (r) => observeWeight(r, expectation) };
+    }
     case 'responds':
     case 'unreachable': {
-      const service = getAnyService(lab, expectation.service);
+      const subject = expectation.service;
       const action = createPollAction(key, expectation, (testbed) =>
         expectation.kind === 'responds'
-          ? sampleService(testbed, service, expectation.from)
-          : sampleUnreachableService(testbed, service),
+          ? sampleService(testbed, getAnyService(lab, subject), expectation.from)
+          : sampleUnreachableService(testbed, getAnyService(lab, subject)),
       );
-      return {
-        subject: expectation.service,
-        actions: [action],
-        observe: (r) => observeService(r, expectation, action),
-      };
+      const title = `${subject} ${expectation.kind === 'responds' ? describeResponding(lab, expectation) : 'does not respond'}`;
+      return { title, subject, actions: [action], observe: (r) => observeService(r, expectation, action) };
     }
     default: {
       const command = expectation.kind === 'run' ? expectation.run : expectation.documentedOutput;
       const action = createPollAction(key, expectation, (testbed) => sampleCommand(testbed, command, key));
-      return { subject: command.node, actions: [action], observe: (r) => observeCommand(r, command, action) };
+      const title =
+        'title' in command
+          ? command.title
+          : `the output of \`${command.command}\` on ${command.node} matches ${command.file}`;
+      return { title, subject: command.node, actions: [action], observe: (r) => observeCommand(r, command, action) };
     }
   }
 }
@@ -172,17 +154,10 @@ function observeMasters(recording: Recording, expectation: ExpectationOf<'master
     return {
       timeUs,
       isMet: !wrong,
-      actual: states
-        .map(
-          ({ vrrp, masters }) =>
-            `${vrrp.name}: ${formatList(masters) || 'no adverts'} in the last ${formatMs(advertLifetimeMs(vrrp))}`,
-        )
-        .join('; '),
+      actual: states.map(({ vrrp, masters }) => describeMasters(vrrp, masters)).join('; '),
       timing: wrong && {
-        startUs: timeUs - 1000 * advertLifetimeMs(wrong),
-        endUs: timeUs,
+        ...getMissedAdvertsTiming({ nowUs: timeUs }, wrong, timeUs - 1000 * advertLifetimeMs(wrong)),
         nodes,
-        delayMs: advertLifetimeMs(wrong) - wrong.advertIntervalMs,
       },
       evidence,
     };
@@ -303,4 +278,71 @@ function observeCommand(
         : { actual: error, final: true }),
     }));
   return { observations, endUs: recording.result(action).endUs, nodes: [node], isPolled: true };
+}
+
+/** Whether a condition was met at one point in time. */
+interface TimedObservation extends Omit<Evaluation, 'verdict'> {
+  readonly timeUs: number;
+  readonly isMet: boolean;
+}
+
+/** The observations of a condition in time order, and the period that they cover. */
+interface ConditionHistory {
+  readonly observations: readonly TimedObservation[];
+  readonly endUs: number;
+  /** Set if the condition is unknown between observations. Otherwise each one marks a change. */
+  readonly isPolled?: boolean;
+  /** The nodes on which the condition depends. */
+  readonly nodes: readonly string[];
+}
+
+/**
+ * Checks that a condition is met within `timeoutMs` of `startUs`, and then holds for `durationMs`. Both are exact.
+ * Without a timeout, the first observation must meet it.
+ */
+function evaluateTimeWindow(
+  { observations, endUs, nodes, isPolled }: ConditionHistory,
+  startUs: number,
+  { timeoutMs, durationMs }: Pick<Expectation, 'timeoutMs' | 'durationMs'>,
+): Evaluation {
+  const first = timeoutMs > 0 ? (observations.find((o) => o.isMet) ?? observations.at(-1)) : observations[0];
+  if (!first) return { verdict: 'inconclusive', actual: 'nothing was observed' };
+  const { timeUs, isMet, ...details } = first;
+  const elapsedMs = ((isMet ? timeUs : endUs) - startUs) / 1000;
+  const timing =
+    timeoutMs > 0 ? { startUs, endUs: isMet ? timeUs : endUs, nodes, delayMs: elapsedMs - timeoutMs } : undefined;
+  if (!isMet) return { final: timeoutMs === 0, ...details, verdict: 'failed', timing };
+  const measured = timing && {
+    value: `after ${formatMs(elapsedMs)}`,
+    metrics: { durationMs: elapsedMs, budgetMs: timeoutMs, toleranceMs: 0 },
+  };
+  if (timing && timing.delayMs > 0)
+    return {
+      ...details,
+      ...measured,
+      verdict: 'failed',
+      final: true,
+      timing,
+      actual: `${details.actual}, but only after ${formatMs(elapsedMs)}`,
+    };
+  const holdUntilUs = timeUs + 1000 * durationMs;
+  // A poll that straddles the end of the period must also succeed, or its last part would be unobserved.
+  const lapse = observations.find(
+    (o, i) => !o.isMet && o.timeUs > timeUs && ((isPolled && observations[i - 1]) || o).timeUs < holdUntilUs,
+  );
+  if (lapse) {
+    const { timeUs: lapseUs, isMet: _, actual, ...rest } = lapse;
+    return {
+      ...rest,
+      verdict: 'failed',
+      final: true,
+      actual: `${actual} (the expectation was met at first, for ${formatMs((lapseUs - timeUs) / 1000)})`,
+    };
+  }
+  if (endUs < holdUntilUs)
+    return {
+      verdict: 'inconclusive',
+      actual: `${details.actual}, but it was observed for only ${formatMs((endUs - timeUs) / 1000)}`,
+    };
+  return { ...details, ...measured, verdict: 'passed' };
 }

@@ -1,12 +1,15 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
-import type { Budget } from '../../../core/model/check-summary.ts';
+import type { Budget } from '../../../core/model/budget.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
 import type { Service } from '../../../core/model/service.ts';
 import { isVirtualService } from '../../../core/model/service.ts';
 import type { StepOf } from '../../../core/model/step.ts';
+import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { JITTER_MS } from '../../../core/model/vrrp.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
+import type { Packet } from '../../../core/net/packet.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
@@ -118,13 +121,9 @@ export function findProbePause(
 ): Evaluation | undefined {
   const late = requests.find((s) => s.lag > 1000 * maxPauseMs);
   if (!late) return undefined;
-  const timing = {
-    startUs: late.at - late.lag,
-    endUs: late.at,
-    nodes: [client],
-    delayMs: late.lag / 1000 - maxPauseMs,
-  };
-  return { verdict: 'inconclusive', actual: `the probe on ${client} hung for ${formatMs(late.lag / 1000)}`, timing };
+  const lagMs = late.lag / 1000;
+  const timing = { startUs: late.at - late.lag, endUs: late.at, nodes: [client], delayMs: lagMs - maxPauseMs };
+  return { verdict: 'inconclusive', actual: `the probe on ${client} hung for ${formatMs(lagMs)}`, timing };
 }
 
 /** Measures the latency that a fault adds, and for how long a failover left two masters. */
@@ -137,24 +136,18 @@ function measureSideEffects(recording: Recording, phase: Phase, { requests, star
     splitBrainDurationMs(findMasterIntervals(recording.lab, vrrp, packets)),
   );
   const splitBrainMs = Math.max(...overlapsMs);
-  return [
-    ...(latency
-      ? [
-          {
-            description: `median latency ${formatLatencyMs(latency.latencyMs)} (${formatLatencyMs(latency.latencyBeforeMs)} before), p95 ${formatLatencyMs(latency.latencyP95Ms)}`,
-            metrics: latency,
-          },
-        ]
-      : []),
-    ...(overlapsMs.length > 0
-      ? [
-          {
-            description: splitBrainMs > 0 ? `two masters for ${formatMs(splitBrainMs)}` : undefined,
-            metrics: { splitBrainMs },
-          },
-        ]
-      : []),
-  ];
+  const effects: { description: string | undefined; metrics: object }[] = [];
+  if (latency) {
+    const [after, before, p95] = [latency.latencyMs, latency.latencyBeforeMs, latency.latencyP95Ms].map(
+      formatLatencyMs,
+    );
+    effects.push({ description: `median latency ${after} (${before} before), p95 ${p95}`, metrics: latency });
+  }
+  if (overlapsMs.length > 0) {
+    const description = splitBrainMs > 0 ? `two masters for ${formatMs(splitBrainMs)}` : undefined;
+    effects.push({ description, metrics: { splitBrainMs } });
+  }
+  return effects;
 }
 
 function evaluateFlows(
@@ -163,7 +156,7 @@ function evaluateFlows(
   { held, startUs }: OutageObservation,
   result: Evaluation,
 ): Evaluation {
-  const { flow, service, client, budget } = damage;
+  const { flow, service, budget } = damage;
   const isStated = flow !== undefined && (flow === 'breaks' || budget?.ms !== 0);
   if (!held)
     return isStated && damage.isSelected && service.protocol !== 'udp'
@@ -174,13 +167,7 @@ function evaluateFlows(
     return result.verdict === 'inconclusive' ? result : { ...result, verdict: 'passed' };
   // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
   const delayMs = minFailureDetectionMs(recording.lab, service);
-  const timing = {
-    startUs,
-    endUs: recording.nowUs,
-    nodes: getProbedNodes(recording, service, client),
-    delayMs,
-    needsSingleStall: true,
-  };
+  const timing = { ...getProbedPeriod(recording, damage, startUs), delayMs, needsSingleStall: true };
   return { ...result, verdict: 'failed', timing: flow === 'survives' ? timing : undefined };
 }
 
@@ -211,30 +198,24 @@ function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen
   const isEnough =
     (lasting === 'most' && !obstacle && 2 * successCount > recent.length) ||
     (lasting === 'some' && successCount > 0) ||
-    (lasting === 'pinned' &&
-      isVirtualService(service) &&
-      listServersInService(
-        recording,
-        service,
-        getActiveDirectors(recording, service).map((d) => d.name),
-        Infinity,
-      ).length > 0);
+    (lasting === 'pinned' && hasServerInService(recording, service));
   if (isEnough) return { verdict: 'measured', actual: 'the service is degraded', value };
   if (!obstacle && outage.lost.length === 0)
     return { verdict: 'inconclusive', actual: 'the service was not observed for long enough' };
   const reason = obstacle ?? tallyFailures(recent.filter((s) => !s.ok));
-  const timing = {
-    startUs,
-    endUs: recording.nowUs,
-    nodes: getProbedNodes(recording, service, client),
-    delayMs: OVERTIME_MS,
-  };
-  return {
-    verdict: 'failed',
-    actual: `the service did not ${successCount > 0 ? 'fully ' : ''}recover (${reason})`,
-    value,
-    timing,
-  };
+  const actual = `the service did not ${successCount > 0 ? 'fully ' : ''}recover (${reason})`;
+  const timing = { ...getProbedPeriod(recording, damage, startUs), delayMs: OVERTIME_MS };
+  return { verdict: 'failed', actual, value, timing };
+}
+
+/** Returns the time since `startUs`, and the nodes whose stalls in it could have harmed a series. */
+function getProbedPeriod(recording: Recording, { service, client }: ProbeSeries, startUs: number) {
+  return { startUs, endUs: recording.nowUs, nodes: getProbedNodes(recording, service, client) };
+}
+
+function hasServerInService(recording: Recording, service: Service): boolean {
+  const directors = getActiveDirectors(recording, service).map((d) => d.name);
+  return isVirtualService(service) && listServersInService(recording, service, directors, Infinity).length > 0;
 }
 
 function tallyFailures(lost: readonly ProbeSample[]): string {
@@ -288,18 +269,15 @@ function describeSilencedServer(
 export function isLostWhileMoving(recording: Recording, service: Service, { at, end }: ProbeSample): boolean {
   const { lab } = recording;
   const packets = recording.packets({ endUs: end }, 'control');
+  const findClaims = (vrrp: VrrpInstance, node: LabNode): readonly Packet[] => {
+    // Frames to a virtual MAC address follow the latest advert.
+    if (vrrp.vmac) return findAdverts(recording, vrrp, [node]);
+    const addresses = vrrp.addresses.map((a) => a.address);
+    return findAddressClaims(packets, addresses).filter((p) => getNodeMacs(node).includes(p.srcMac));
+  };
   const claimsByInstance = getServiceVrrpInstances(lab, service).map((vrrp) =>
     vrrp.members
-      .flatMap(({ node }) => {
-        // Frames to a virtual MAC address follow the latest advert.
-        const frames = vrrp.vmac
-          ? findAdverts(recording, vrrp, [getNode(lab, node)])
-          : findAddressClaims(
-              packets,
-              vrrp.addresses.map((a) => a.address),
-            ).filter((p) => getNodeMacs(getNode(lab, node)).includes(p.srcMac));
-        return frames.map(({ timeUs }) => ({ node, timeUs }));
-      })
+      .flatMap(({ node }) => findClaims(vrrp, getNode(lab, node)).map(({ timeUs }) => ({ node, timeUs })))
       .sort((a, b) => a.timeUs - b.timeUs),
   );
   const owners = claimsByInstance.flatMap((claims) => claims.findLast(({ timeUs }) => timeUs <= at)?.node ?? []);

@@ -81,24 +81,30 @@ export function buildResponseCheck(service: Service, send: ActionRef<Batches>, {
         actual: `${service.name} accepts requests, but replies in none of the protocols that lvslab tried; if it works, declare the service with request.data, or with app: connect`,
         final: true,
       };
-    const baseline = findBaseline(recording, service);
-    const untested = [
-      ...(baseline && !baseline.digests && !service.response?.contains
-        ? [`the content of ${service.name}, which varies; set response.contains`]
-        : []),
-      ...((baseline?.digests?.length ?? 0) > 1 && !service.response?.contains
-        ? [`which content of ${service.name} is right: its servers differ; set response.contains`]
-        : []),
-      ...(baseline && service.app === 'dns' && !service.request?.host
-        ? [`the records of ${service.name}; set request.host to a name that it must resolve`]
-        : []),
-      ...(service.app === 'connect' ? [`the responses of ${service.name}: clients only connect`] : []),
-    ];
+    const untested = listUntestedContent(recording, service);
     return { ...result, ...(untested[0] && { untested }) };
   };
   const requests = service.protocol === 'udp' ? 'datagrams' : 'connections';
   const expected = `${limitRequestCount(service, REQUESTS_PER_BATCH)} ${requests} to ${describeServiceEndpoints(service)} ${describeExpectedResponse(service)}${description}`;
   return { id: 'service.responds', subject: service.name, expected, evaluate };
+}
+
+/** Lists what a service's responses may get wrong without failing a check. */
+function listUntestedContent(recording: Recording, service: Service): readonly string[] {
+  const { name, app, request, response } = service;
+  const baseline = findBaseline(recording, service);
+  const isCompared = baseline && !response?.contains;
+  return [
+    isCompared && !baseline.digests && `the content of ${name}, which varies; set response.contains`,
+    isCompared &&
+      (baseline.digests?.length ?? 0) > 1 &&
+      `which content of ${name} is right: its servers differ; set response.contains`,
+    baseline &&
+      app === 'dns' &&
+      !request?.host &&
+      `the records of ${name}; set request.host to a name that it must resolve`,
+    app === 'connect' && `the responses of ${name}: clients only connect`,
+  ].flatMap((text) => text || []);
 }
 
 /** Returns whether a server of an unknown protocol took every request in silence, which a working one may do. */
@@ -196,18 +202,8 @@ export function planProxiedServersCheck(service: BlackBoxService, { lab, faults,
     };
   };
   const expected = `connections reach ${service.servers ? formatList(service.servers) : 'every server that responded at the start'}`;
-  return {
-    actions: [send],
-    checks: [
-      {
-        id: 'service.servers',
-        subject: service.name,
-        expected,
-        waitMs: PROXY_RECOVERY_MS + (lab.proxyTimers?.recoveryMs ?? 0),
-        evaluate,
-      },
-    ],
-  };
+  const waitMs = PROXY_RECOVERY_MS + (lab.proxyTimers?.recoveryMs ?? 0);
+  return { actions: [send], checks: [{ id: 'service.servers', subject: service.name, expected, waitMs, evaluate }] };
 }
 
 /** Checks that a service responds to its other clients as it does to the first. */
@@ -233,21 +229,18 @@ const PINNED_CLIENT_COUNT = 20;
 export function planOtherClientsCheck(service: Service, { description }: State): Stage {
   const send: Action<Batches> = {
     name: `find a client that ${service.name} serves`,
-    run: (testbed) =>
-      withExtraClientAddresses(
-        testbed,
-        service,
-        countAvailableClients(testbed.lab, service, PINNED_CLIENT_COUNT),
-        async (sources) => {
-          const batches: RequestBatch[] = [];
-          for (const source of sources)
-            if (!batches.some(isBatchSuccessful))
-              batches.push(
-                await sendBatch(testbed, service, { count: 1, sources: [source], timeoutMs: PROBE_TIMEOUT_MS }),
-              );
-          return batches;
-        },
-      ),
+    run(testbed) {
+      const count = countAvailableClients(testbed.lab, service, PINNED_CLIENT_COUNT);
+      return withExtraClientAddresses(testbed, service, count, async (sources) => {
+        const batches: RequestBatch[] = [];
+        for (const source of sources)
+          if (!batches.some(isBatchSuccessful))
+            batches.push(
+              await sendBatch(testbed, service, { count: 1, sources: [source], timeoutMs: PROBE_TIMEOUT_MS }),
+            );
+        return batches;
+      });
+    },
   };
   const evaluate = (recording: Recording): Evaluation => {
     const batches = recording.result(send).value;

@@ -113,19 +113,17 @@ function getTableProperties(lab: Lab, service: VirtualService): readonly TablePr
 const ABSENT = 'no such service';
 
 /** Describes the extra and missing items in a director's list. */
-function describeListDifference(director: LabNode, expected: string, actual: string): readonly string[] {
+function describeListDifference({ name }: LabNode, expected: string, actual: string): readonly string[] {
   if (actual.startsWith(ABSENT)) return [];
-  const [expectedItems, actualItems] = [expected, actual].map(
-    (list) => new Set(list.split(', ').filter((entry) => entry !== '')),
-  );
-  const subtract = (items = new Set<string>(), others = new Set<string>()) =>
-    [...items].filter((entry) => !others.has(entry)).join(', ');
-  const extra = subtract(actualItems, expectedItems);
-  const missing = subtract(expectedItems, actualItems);
+  const subtract = (list: string, other: string) => {
+    const others = new Set(['', ...other.split(', ')]);
+    return [...new Set(list.split(', '))].filter((item) => !others.has(item)).join(', ');
+  };
+  const [extra, missing] = [subtract(actual, expected), subtract(expected, actual)];
   return [
-    ...(extra === '' ? [] : [`${director.name} has ${extra}, which is not in the lab file`]),
-    ...(missing === '' ? [] : [`${director.name} is missing ${missing}`]),
-  ];
+    extra && `${name} has ${extra}, which is not in the lab file`,
+    missing && `${name} is missing ${missing}`,
+  ].filter(Boolean);
 }
 
 function formatSorted(values: readonly string[]): string {

@@ -17,9 +17,16 @@ import { describeSpecialAddress, parseAddress } from '../../../core/net/cidr.ts'
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet, VrrpPacket } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/format.ts';
-import { findRecentSenders, getCurrentMasters, getEligibleMasters, isSoleMaster } from '../../analysis/directors.ts';
+import {
+  advertLifetimeMs,
+  describeSilentMasters,
+  findLoggedState,
+  findRecentSenders,
+  getCurrentMasters,
+  getEligibleMasters,
+  isSoleMaster,
+} from '../../analysis/directors.ts';
 import { findElectionJoinUs } from '../../analysis/keepalived-startup.ts';
-import { describeSilentMasters, findLoggedState } from '../../analysis/silent-masters.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';
 import { citeFrames } from '../../analysis/traffic.ts';
 import type { AdvertSender } from '../../analysis/vrrp-sender.ts';
@@ -43,11 +50,15 @@ export function findForeignAdverts(lab: Lab, vrrp: VrrpInstance, packets: readon
 
 /** An advert is due after one interval and times out after three, so it takes a delay of two to change the master. */
 export function getMissedAdvertsTiming(
-  { nowUs }: Recording,
+  { nowUs }: Pick<Recording, 'nowUs'>,
   vrrp: VrrpInstance,
   startUs = nowUs - 1000 * maxElectionMs(vrrp),
 ): TimingFailure {
   return { startUs, endUs: nowUs, nodes: getVrrpMemberNames(vrrp), delayMs: 2 * vrrp.advertIntervalMs };
+}
+
+export function describeMasters(vrrp: VrrpInstance, masters: readonly string[]): string {
+  return `${vrrp.name}: ${formatList(masters) || 'no adverts'} in the last ${formatMs(advertLifetimeMs(vrrp))}`;
 }
 
 /** A director is silent until it takes over, so a pass needs a full election period after the last one has joined. */
@@ -102,11 +113,7 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
       }));
       const foreign = findForeignAdverts(lab, vrrp, packets);
       const isConfigured = foreign.length === 0 && senders.every((s) => s.expected === undefined);
-      const silent = describeSilentMasters(
-        recording,
-        vrrp,
-        senders.map((s) => s.node.name),
-      );
+      const silent = describeSilentMasters(recording, vrrp, senders);
       const isElected =
         senders.length === 1 &&
         silent.length === 0 &&
@@ -206,36 +213,21 @@ export function buildStandbyCheck(vrrp: VrrpInstance, { faults, isAsDeclared, de
     const masters = getCurrentMasters(recording, vrrp);
     const states = members
       .filter((node) => !masters.includes(node))
-      .map((node) => ({ node, state: findLoggedState(recording, vrrp, node, recording.nowUs) }));
+      .map((node) => ({ node, state: findLoggedState(recording, vrrp, node) }));
     const descriptions = states.map(({ node, state }) =>
       state ? `${node} is in the ${state} state` : `keepalived on ${node} does not run ${vrrp.name}`,
     );
+    const isElected = masters.length === 1 && eligible.includes(masters.join());
+    const summary = `${formatList(masters) || 'no director'} ${masters.length > 1 ? 'are masters' : 'is master'}`;
     return {
-      verdict: passIf(
-        masters.length === 1 && eligible.includes(masters.join()) && states.every(({ state }) => state === 'BACKUP'),
-      ),
-      actual: [
-        `${formatList(masters) || 'no director'} ${masters.length > 1 ? 'are masters' : 'is master'}`,
-        ...descriptions,
-      ].join('; '),
+      verdict: passIf(isElected && states.every(({ state }) => state === 'BACKUP')),
+      actual: [summary, ...descriptions].join('; '),
       timing: masters.length === 1 ? undefined : getMissedAdvertsTiming(recording, vrrp),
-      ...(masters.length === 1 && eligible.includes(masters.join())
-        ? {}
-        : {
-            explainedBy: [
-              { id: 'vrrp.master', subject: vrrp.name },
-              { id: 'failover.master', subject: vrrp.name },
-            ],
-          }),
+      ...(!isElected && { explainedBy: ['vrrp.master', 'failover.master'].map((id) => ({ id, subject: vrrp.name })) }),
     };
   };
   const master = eligible.length === 1 ? eligible.join() : 'one director';
   const expected = `${master} is master of ${vrrp.name}, and every other member that no fault affects can take over${description}`;
-  return {
-    id: 'vrrp.standby',
-    subject: vrrp.name,
-    expected,
-    waitMs: (vrrp.trackerDelayMs ?? 0) + soleMasterConfirmationMs(vrrp),
-    evaluate,
-  };
+  const waitMs = (vrrp.trackerDelayMs ?? 0) + soleMasterConfirmationMs(vrrp);
+  return { id: 'vrrp.standby', subject: vrrp.name, expected, waitMs, evaluate };
 }

@@ -1,4 +1,4 @@
-import type { Budget } from '../../../core/model/check-summary.ts';
+import type { Budget } from '../../../core/model/budget.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { describeMacOwner, getNode } from '../../../core/model/lookup.ts';
@@ -50,26 +50,15 @@ function describeRoutes(recording: Recording, domain: RoutingDomain): string {
     .join('; ');
 }
 
-/** Adds the condition that every router has a BFD session with every director, if the domain uses BFD. */
-function requireBfd(recording: Recording, domain: RoutingDomain, routes: Evaluation): Evaluation {
-  if (!domain.bfd) return routes;
-  const peers = recording
-    .result(createBfdAction(domain))
-    .value.map((sessions) => sessions.map((s) => s.director).sort());
-  return {
-    ...routes,
-    verdict: peers.every((up) => domain.members.every((name) => up.includes(name))) ? routes.verdict : 'failed',
-    actual: [routes.actual, ...peers.map((up) => `BFD with ${up.join(', ') || 'no director'}`)].join(', '),
-  };
-}
-
 /** Adds the conditions that the next hops do not show: BFD sessions are up, and standbys announce the VIPs. */
 function requireSessions(recording: Recording, domain: RoutingDomain, routes: Evaluation): Evaluation {
-  const result = requireBfd(recording, domain, routes);
+  const sessions = domain.bfd ? recording.result(createBfdAction(domain)).value : [];
+  const peers = sessions.map((ofRouter) => ofRouter.map((s) => s.director).sort());
   const silent = listStandbys(domain)[0] ? recording.result(createStandbyAction(domain)).value : [];
-  return silent[0]
-    ? { ...result, verdict: 'failed', actual: `${result.actual}; no route from the standby ${formatList(silent)}` }
-    : result;
+  const isUp = !silent[0] && peers.every((up) => domain.members.every((name) => up.includes(name)));
+  const bfd = peers.map((up) => `, BFD with ${up.join(', ') || 'no director'}`).join('');
+  const standby = silent[0] ? `; no route from the standby ${formatList(silent)}` : '';
+  return { ...routes, verdict: isUp ? routes.verdict : 'failed', actual: `${routes.actual}${bfd}${standby}` };
 }
 
 function buildNextHopsCheck(lab: Lab, domain: RoutingDomain, id: Check['id']): Check {
