@@ -1,6 +1,6 @@
 import type { SnatProtocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNodeVrrpInstances } from '../../core/model/lookup.ts';
+import { getNodeVrrpInstances, getRealServerName } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { HealthMonitoring, RealServer, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
@@ -54,7 +54,7 @@ export function buildHealthCheckScript(
   command: string,
 ): KeepalivedScript {
   const expanded = command.replaceAll('{address}', realServer.address).replaceAll('{port}', String(realServer.port));
-  return createScript(`check.${service.name}.${realServer.node}`, expanded);
+  return createScript(`check.${service.name}.${getRealServerName(realServer).replace(':', '.')}`, expanded);
 }
 
 /** Builds an SNAT rule's health check or quorum script, substituting `{address}` and `{protocol}`. */

@@ -3,14 +3,16 @@ import { scriptCommand } from '../../core/util/shell.ts';
 import type { Image } from '../images/images.ts';
 import type { KernelProbeTarget } from './kernel.ts';
 
-/** How messages name each kernel feature. The script `try-FEATURE` probes for it. */
-const FEATURE_DESCRIPTIONS: Readonly<Record<OptionalKernelFeature, string>> = {
-  netfilter: 'iptables and nftables',
-  sctp: 'SCTP',
-  processes: 'process events',
-  dummy: 'dummy devices',
-  twos: 'the twos scheduler',
-  namespaces: 'network namespaces',
+/** The description and probe script of each kernel feature. */
+const FEATURE_PROBES: Readonly<
+  Record<OptionalKernelFeature, { readonly description: string; readonly script: string }>
+> = {
+  netfilter: { description: 'iptables and nftables', script: scriptCommand('try-netfilter')[0] },
+  sctp: { description: 'SCTP', script: scriptCommand('try-sctp')[0] },
+  processes: { description: 'process events', script: scriptCommand('try-processes')[0] },
+  dummy: { description: 'dummy devices', script: scriptCommand('try-dummy')[0] },
+  twos: { description: 'the twos scheduler', script: scriptCommand('try-twos')[0] },
+  namespaces: { description: 'network namespaces', script: scriptCommand('try-namespaces')[0] },
 };
 
 /** Combines an optional driver and a node's required features into one probe target. */
@@ -21,15 +23,19 @@ export function buildKernelProbeTarget(
 ): KernelProbeTarget {
   const features = [...new Set(needs)].sort();
   if (driver && features.length === 0) return driver;
-  const description = features.map((need) => FEATURE_DESCRIPTIONS[need]).join(', ');
-  const base = driver?.capabilityProbe;
+  const description = features.map((need) => FEATURE_PROBES[need].description).join(', ');
   return {
     name: [...(driver ? [driver.name] : []), ...features].join('+'),
     capabilityProbe: {
-      modules: base?.modules ?? [],
-      scripts: [...(base?.scripts ?? []), ...features.map((need) => scriptCommand(`try-${need}`)[0])],
-      successMessage: `${base ? `${base.successMessage}; ` : ''}supports ${description}`,
-      requirementHint: `${base ? `${base.requirementHint}; ` : ''}a kernel with ${description} is required`,
+      modules: driver?.capabilityProbe.modules ?? [],
+      scripts: [...(driver?.capabilityProbe.scripts ?? []), ...features.map((need) => FEATURE_PROBES[need].script)],
+      successMessage: [...(driver ? [driver.capabilityProbe.successMessage] : []), `supports ${description}`].join(
+        '; ',
+      ),
+      requirementHint: [
+        ...(driver ? [driver.capabilityProbe.requirementHint] : []),
+        `a kernel with ${description} is required`,
+      ].join('; '),
     },
     needs: driver?.needs ?? { memoryMb: 0, devices: [] },
     image: driver ? (builds) => driver.image(builds) : image,

@@ -483,4 +483,12 @@ describe('BGP', () => {
     ],
     ['o: { on: [wan], as: 64512, dead: 3s, addresses: [web] }', /unknown key "dead"/],
   ])('%s', (domains, expected) => expect(bgpErrors(domains)).toMatch(expected));
+  it('writes a check script for each real server on a node', () => {
+    const service = 'mode: nat, reals: { rs:8001: 1, rs:8002: 1 }, health: { misc: "check {port}", interval: 1s } }';
+    const lab = resolveYaml(editValidLab(SERVICE, service).text);
+    expect(buildKeepalivedSetup(lab, getNode(lab, 'lb'), IPVS_DIALECT).files).toMatchObject({
+      '/lab/scripts/check.old.rs.8001.sh': '#!/usr/bin/dash\ncheck 8001\n',
+      '/lab/scripts/check.old.rs.8002.sh': '#!/usr/bin/dash\ncheck 8002\n',
+    });
+  });
 });
