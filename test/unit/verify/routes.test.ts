@@ -7,6 +7,7 @@ import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { buildRoutingConfig } from '../../../src/nodes/frr/frr-conf.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
 import { createBfdAction } from '../../../src/verify/actions/routing.ts';
+import { buildInvariantChecks } from '../../../src/verify/checks/availability/invariants.ts';
 import {
   buildRouteRecoveryCheck,
   buildWithdrawalCheck,
@@ -147,4 +148,17 @@ ${section}
     ).map((d) => d.services);
   expect(announcedServices('ospf: { o: { on: [up], addresses: [udp] } }')).toEqual([['udp', 'tcp']]);
   expect(announcedServices('bgp: { b: { on: [up], as: 65001, addresses: [tcp] } }')).toEqual([['tcp', 'udp']]);
+});
+
+it.each([
+  ['started', 'passed'],
+  ['exited', 'inconclusive'],
+] as const)('cluster.stable with a route collector that has %s is %s', (state, verdict) => {
+  const rules = { series: [], getExcuse: () => () => false, findUnexpected: () => [], description: '', untested: [] };
+  const check = requireDefined(buildInvariantChecks(lab, rules)[0], 'check');
+  const entries: RecordingEntry[] = [
+    collectorEntry('route', 'switch', state),
+    { kind: 'window', startUs: 0, timeUs: 1e6, silent: [] },
+  ];
+  expect(evaluateCheck(check, buildRecording(lab, { entries })).verdict).toBe(verdict);
 });

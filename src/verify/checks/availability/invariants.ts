@@ -3,7 +3,7 @@
 
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { findRoutingDomain, getDirectors, listServices } from '../../../core/model/lookup.ts';
+import { findRoutingDomain, getDirectors, getRoutingDomains, listServices } from '../../../core/model/lookup.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
@@ -108,8 +108,10 @@ function buildStabilityCheck(
   const evaluate = (recording: Recording): Evaluation => {
     const { startUs } = readWindow(recording);
     const stopped = recording.faultsAt().flatMap(listFaultNodes);
-    for (const { name } of lab.services[0] && !permitsAnyChange ? getDirectors(lab) : [])
-      if (!stopped.includes(name)) recording.requireCollector('table', name);
+    const routers = getRoutingDomains(lab).flatMap((domain) => domain.routers);
+    const watched = { table: lab.services[0] ? getDirectors(lab).map((d) => d.name) : [], route: routers };
+    for (const [collector, nodes] of permitsAnyChange ? [] : Object.entries(watched))
+      for (const node of nodes) if (!stopped.includes(node)) recording.requireCollector(collector, node);
     const transitions = readTransitions(recording, startUs);
     const unexpected = findUnexpected(recording, transitions);
     const describe = (t: Transition | string) =>
