@@ -1,8 +1,14 @@
 // Budgets for the timers of health checks, VRRP, OSPF, BGP and BFD, and their combinations for a service.
 
-import { getLongerBudget } from '../../core/model/budget.ts';
 import type { Budget } from '../../core/model/budget.ts';
-import { addBudgets, createBudget, findLongestBudget, multiplyBudget, withReason } from '../../core/model/budget.ts';
+import {
+  addBudgets,
+  createBudget,
+  findLongestBudget,
+  getLongerBudget,
+  multiplyBudget,
+  withReason,
+} from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { parseConnections } from '../../../src/nodes/drivers/ipvsadm.ts';
 import { ObservationError } from '../../../src/core/errors/observation-error.ts';
 import {
   parseDpvsAddresses,
@@ -9,6 +8,7 @@ import {
 } from '../../../src/nodes/drivers/dpvs/tables.ts';
 import {
   mergeTableDetails,
+  parseConnections,
   parseCounterColumns,
   parseIpvsadmTable,
   parseRealServerRows,
@@ -200,9 +200,7 @@ describe('DPVS ipvsadm -lnc', () => {
       { client: '203.0.113.80', clientPort: 8, address: '123.1.2.3', port: 777 },
     ]));
   it('ignores headers and empty lines', () =>
-    expect(parseConnections('\nIPVS connection entries\npro expire state source virtual destination\n')).toEqual(
-      [],
-    ));
+    expect(parseConnections('\nIPVS connection entries\npro expire state source virtual destination\n')).toEqual([]));
   it('throws on an invalid endpoint', () =>
     expect(() => parseConnections('[1]tcp 7s TIME_WAIT here there')).toThrow(ObservationError));
 });

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { parseConnections } from '../../../src/nodes/drivers/ipvsadm.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { configureFullNat } from '../../../src/nodes/drivers/ipvs/translation.ts';
 import {
   mergeTableDetails,
+  parseConnections,
   parseCounterColumns,
   parseIpvsadmTable,
   parseRealServerRows,

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { parseConnections } from '../../../src/nodes/drivers/ipvsadm.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
@@ -12,7 +11,7 @@ import {
 } from '../../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
-import { parseIpvsadmTable } from '../../../src/nodes/drivers/ipvsadm.ts';
+import { parseConnections, parseIpvsadmTable } from '../../../src/nodes/drivers/ipvsadm.ts';
 import {
   belongsToService,
   deduplicateByTableEntry,

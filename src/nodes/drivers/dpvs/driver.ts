@@ -1,4 +1,3 @@
-import { MARKER } from '../ipvsadm.ts';
 import { formatKniName } from '../../../core/model/dpvs.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
@@ -32,6 +31,7 @@ import type { KeepalivedScope } from '../../keepalived/scripts.ts';
 import type { BalancerAdmin, DataPlane, DirectorRequirement, Driver, RunInNode } from '../driver.ts';
 import {
   createServerEditor,
+  MARKER,
   mergeTableDetails,
   parseConnections,
   parseIpvsadmTable,
@@ -113,8 +113,7 @@ const tableMonitor: Driver['tableMonitor'] = {
 
 function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   const list = async (...flags: readonly string[]) => parseConnections(await run(['ipvsadm', '-lnc', ...flags]));
-  const readSections = async (script: 'dpvs-addresses' | 'dpvs-network' | 'dpvs-access') =>
-    (await run(scriptCommand(script, MARKER))).split(`${MARKER}\n`);
+  const readSections = async (command: readonly string[]) => (await run(command)).split(`${MARKER}\n`);
   return {
     readTable: async () => parseTableListings(await run(scriptCommand('dpvs-table', MARKER))),
     readServers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
@@ -124,15 +123,17 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
     listConnections: () => list(),
     listTemplates: () => list('--persistent-conn'),
     listAddresses: async () => {
-      const [kernel = '', dpvs = ''] = await readSections('dpvs-addresses');
+      const [kernel = '', dpvs = ''] = await readSections(scriptCommand('dpvs-addresses', MARKER));
       const dpvsAddresses = parseDpvsAddresses(dpvs).map((a) => ({
         interface: getLinkNameForPort(node, a.port),
         address: a.address,
       }));
       return [...parseIpAddrOutput(kernel), ...dpvsAddresses];
     },
-    findDifferences: async (lab) => findNetworkDifferences(lab, node, await readSections('dpvs-network')),
-    readAccessLists: async (service) => parseAccessLists(service, await readSections('dpvs-access')),
+    findDifferences: async (lab) =>
+      findNetworkDifferences(lab, node, await readSections(scriptCommand('dpvs-network', MARKER))),
+    readAccessLists: async (service) =>
+      parseAccessLists(service, await readSections(scriptCommand('dpvs-access', MARKER))),
     describe: async () => {
       const [version = '', ...details] = (await run(scriptCommand('dpvs-info'))).trim().split('\n');
       return [`DPVS ${version}`, ...details].join(', ');

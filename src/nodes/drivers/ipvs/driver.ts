@@ -1,4 +1,3 @@
-import { MARKER, PROTOCOL_OPTIONS } from '../ipvsadm.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
@@ -51,7 +50,9 @@ import { DPVS_OPTION_KEYS, getFullKernelScope } from '../driver.ts';
 import type { ServerCommandBuilder } from '../ipvsadm.ts';
 import {
   createServerEditor,
+  MARKER,
   mergeTableDetails,
+  PROTOCOL_OPTIONS,
   parseConnections,
   parseCounterColumns,
   parseIpvsadmTable,

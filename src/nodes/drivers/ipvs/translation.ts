@@ -25,7 +25,10 @@ import { TC_NAT_MODULE } from './module.ts';
  * the source on egress to a real server and restores it on ingress. Traffic from the director itself, such as health
  * checks, is not translated.
  */
-export function configureFullNat(service: VirtualService, node: LabNode): Pick<NodeConfig, 'modules' | 'ip' | 'sysctls' | 'tc'> {
+export function configureFullNat(
+  service: VirtualService,
+  node: LabNode,
+): Pick<NodeConfig, 'modules' | 'ip' | 'sysctls' | 'tc'> {
   const lips = getServiceLips(node, service);
   return {
     modules: [TC_NAT_MODULE],
