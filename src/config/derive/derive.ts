@@ -51,7 +51,7 @@ import { Resolver } from '../resolve/resolver.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { LabSource, YamlPath } from '../source.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
-import { deriveDirectorKeys, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
+import { deriveDirectorKeys, listBfdDependencies, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
 import { buildBackend, deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import type { ScriptPlan } from './scripts.ts';
@@ -596,6 +596,7 @@ function completeLab(
     : withDependencySteps(withDerivedScenario({ ...context, lab, backends, standIns }), [
         ...collect('dependencies'),
         ...local.dependencies,
+        ...listBfdDependencies(lab, context),
       ]);
   const guesses = source.lines.flatMap(
     (line, i) =>

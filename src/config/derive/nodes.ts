@@ -6,6 +6,7 @@ import { parseKniName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findEgressLink, findNodeByAddress, getAddressFamily, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { Dependency } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
@@ -161,7 +162,7 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
         source?.text ?? link?.addresses.find(({ address }) => getAddressFamily(address) === peer.family)?.address;
       notes.replace(undefined, `the BFD peer ${peer.text}, by keepalived on ${node.name}`);
       // The peer works with any hop limit, so that a director with the one that routers require is not rejected.
-      const options = `  hoplimit 255\n  max_hops 255\n${isMultihop ? '  multihop\n' : ''}`;
+      const options = `  multiplier 3\n  hoplimit 255\n  max_hops 255\n${isMultihop ? '  multihop\n' : ''}`;
       return `bfd_instance B${i} {\n  neighbor_ip ${neighbour}\n  source_ip ${peer.text}\n${options}}\n`;
     });
     const programs = [
@@ -173,6 +174,24 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
     ];
     return own[0] && { files: { '/etc/bfd-peer.conf': createFile(blocks.join('')) }, programs };
   });
+}
+
+/** Lists the faults that end a tracked BFD session of one director. A session between two directors has none that spares VRRP. */
+export function listBfdDependencies(lab: Lab, { cluster }: DeriveContext): readonly Dependency[] {
+  return cluster.sharedInstances.flatMap(({ name, members }) =>
+    members.flatMap(({ director, instance }) => {
+      const { tree = [], bfdSessions = [] } = cluster.directors.find((d) => d.name === director)?.config ?? {};
+      const { block = [] } = tree.find(({ location }) => location === instance.location) ?? {};
+      const tracked = findStatements(block, 'track_bfd').flatMap((statement) => statement.block ?? []);
+      return bfdSessions.flatMap((session): Dependency | [] => {
+        const peer = findNodeByAddress(lab, session.peer.text);
+        const isTracked = tracked.some(({ tokens }) => tokens[0] === session.name && !tokens.includes('reverse'));
+        return isTracked && peer && peer.kind !== 'director'
+          ? { instances: [name], fault: `partition:NODE+${peer.name}`, node: director }
+          : [];
+      });
+    }),
+  );
 }
 
 /** Returns the lab file's keys that a director's files determine. `services` are those that the lab tests. */

@@ -596,12 +596,10 @@ export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[
   if (!lab.hasDerivedScenario) return lab;
   const injected = lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
   const assumed = new Set(lab.caveats?.assumed);
-  // Another director's stand-in means nothing to a master that tracks something else.
-  const appliesTo = (master: string, { standInNode = master, instances }: Dependency) =>
-    standInNode === master ||
-    ![...dependencies.filter((d) => d.standInNode === master), ...(lab.scripts ?? []).filter((s) => s.node === master)]
-      .flatMap((own) => own.instances)
-      .some((name) => instances.includes(name));
+  // What belongs to another director means nothing to a master that has a tracker of its own.
+  const trackers = [...dependencies, ...(lab.scripts ?? [])];
+  const appliesTo = (master: string, { node = master, instances }: Dependency) =>
+    node === master || !trackers.some((own) => own.node === master && own.instances.some((i) => instances.includes(i)));
   const steps = groupByPossibleMaster(lab).flatMap(([master, instances]) =>
     [...new Set(dependencies.map(({ fault }) => fault))].flatMap((fault) => {
       const names = dependencies.flatMap((d) => (d.fault === fault && appliesTo(master, d) ? d.instances : []));

@@ -249,7 +249,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     dependencies: [
       ...watched.dependencies,
       ...missing.flatMap(({ tracker, instances }) =>
-        tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, standInNode: name } : [],
+        tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, node: name } : [],
       ),
     ],
     findings: supplied.flatMap((call): FileFinding | [] => {

@@ -4,7 +4,7 @@ import { type Address, formatAddress, isLoopback, parseAddress, subnetContains }
 import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
 import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { type FirewallMark, markAnyAddress } from '../keepalived/marks.ts';
-import { ImportNotes } from '../keepalived/notes.ts';
+import { ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
 import { mapHostsToNodeNames, type PreprocessedConfig, preprocessConfig } from '../keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../keepalived/read-director.ts';
 import { toPortAddress } from '../keepalived/read-dpvs.ts';
@@ -102,6 +102,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Imp
   // An included file is not a separate director.
   const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.localPath)) ?? []));
   const topLevel = sources.filter((s) => !included.has(resolve(s.config.file)));
+  reportSplitDirector(topLevel, notes);
   const given = addProxies(selectDirectors(topLevel, notes), request.files.filter(findProgram), request, notes);
   if (notes.diagnostics.count > 0) return undefined;
   const [first, second] = given;
@@ -114,6 +115,23 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Imp
   const cluster = buildCluster([...given, ...peers], machines, notes);
   reportBrokenDirectRouting(cluster, notes);
   return notes.diagnostics.count > 0 ? undefined : { ...cluster, marks, assumesMarks };
+}
+
+/** Rejects the file of a second keepalived process that only balances, which would otherwise become a director without the VIP. */
+function reportSplitDirector(sources: readonly DirectorSource[], notes: ImportNotes): void {
+  const configs = sources.flatMap(({ conf, config }) => (conf ? config : []));
+  for (const { file, services } of configs.filter(({ instances }) => !instances[0])) {
+    const owner = configs.find(
+      (other) =>
+        !other.services[0] &&
+        other.instances.some(({ vips }) => vips.some((v) => services.some((s) => s.vip.text === v.address.text))),
+    );
+    if (owner)
+      notes.addFileError(
+        file,
+        `this file has the virtual servers for a VIP of ${toDisplayPath(owner.file)}, but a director in a lab runs only one keepalived; test a file for each director that has an \`include\` line for both`,
+      );
+  }
 }
 
 /** The address of a proxy whose files name none (RFC 5737). */

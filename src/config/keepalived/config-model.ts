@@ -48,6 +48,7 @@ export interface DirectorConfig {
   readonly mailServer: MailServerConfig | undefined;
   /** The BFD sessions, with the settings that their peer must match. */
   readonly bfdSessions: readonly {
+    readonly name: string;
     readonly peer: Address;
     readonly source: Address | undefined;
     readonly isMultihop: boolean;

@@ -84,11 +84,11 @@ export function readDirectorConfig(
       user === undefined || (user === 'root' && group === undefined) ? [] : { user, group, location },
     ),
     mailServer: readMailServer(globals),
-    bfdSessions: findStatements(tree, 'bfd_instance').flatMap(({ block = [] }) => {
+    bfdSessions: findStatements(tree, 'bfd_instance').flatMap(({ tokens: [, name = ''], block = [] }) => {
       const [peer, source] = [['neighbor_ip', 'neighbour_ip'], ['source_ip']].map((k) =>
         parseAddress(readStringArg(block, ...k) ?? ''),
       );
-      return peer ? { peer, source, isMultihop: isKeywordEnabled(block, 'multihop') } : [];
+      return peer ? { name, peer, source, isMultihop: isKeywordEnabled(block, 'multihop') } : [];
     }),
     driver,
   };

@@ -31,8 +31,8 @@ export interface Dependency {
   readonly instances: readonly string[];
   /** The fault as written in a lab file, with `NODE` in place of the director. */
   readonly fault: string;
-  /** Set if the fault only makes the stand-in of this director's missing script fail. */
-  readonly standInNode?: string;
+  /** Set if each director may have its own, as with a BFD peer or the stand-in of a missing script. */
+  readonly node?: string;
 }
 
 /** A verdict on a part of the user's files that is reached before the scenario begins. */

@@ -226,13 +226,18 @@ export function listWantedSupplies(
     findListeningProgram(lab, findNodeByAddress(lab, address ?? '') ?? node, port) &&
     (!address || findNodeByAddress(lab, address));
   const initScripts = run.foundPaths.filter((path) => path.startsWith('/etc/init.d/'));
+  const lookups = listNetworkLookups(run, node, lab);
+  // Only one host at a time: the next may be a fallback, which would hide the loss of this one.
+  const [, ...laterHosts] = new Set(
+    lookups.flatMap(({ address }) => (address && !findNodeByAddress(lab, address) ? address : [])),
+  );
   const needed: readonly Supply[] = [
     ...listProcessLookups(run).flatMap(({ isFound, ...process }) =>
       isFound || listNodePrograms(lab, node).includes(process.name) ? [] : process,
     ),
-    ...listNetworkLookups(run, node, lab).filter((s) =>
-      s.kind === 'host' ? !findNodeByAddress(lab, s.address) : !hasPort(s.port, s.address),
-    ),
+    ...lookups
+      .filter(({ address }) => !address || !laterHosts.includes(address))
+      .filter((s) => (s.kind === 'host' ? !findNodeByAddress(lab, s.address) : !hasPort(s.port, s.address))),
     ...[...listMissingPrograms(run, source), ...initScripts].flatMap(
       (path): Supply | [] => ((SAFE_PATH.test(path) || canSupplyProgram(path)) && { kind: 'program', path }) || [],
     ),

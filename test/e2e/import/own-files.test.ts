@@ -51,6 +51,13 @@ describe.concurrent('a supplied script', TIMEOUT, () => {
     expect(code, stdout).toBe(0);
   });
 
+  it('may accept either of two hosts', async () => {
+    const script = 'ping -c 1 -W 1 10.40.0.1 || ping -c 1 -W 1 10.40.0.2';
+    const { code, stdout } = await testFiles('fallback', trackScript(script), 'no other step');
+    expect(stdout).toMatch(/fails without 10\.40\.0\.1\n/);
+    expect(code, stdout).toBe(0);
+  });
+
   it('may accept either of two processes, and give up by stopping keepalived', async () => {
     const script = 'pidof envoy || pidof traefik || systemctl start envoy || systemctl stop keepalived';
     const { code, stdout } = await testFiles('either', trackScript(script), 'cannot restart');
@@ -170,8 +177,17 @@ describe.concurrent('keepalived.conf', TIMEOUT, () => {
       'HTTP_GET {\n      url {\n        path /state\n        regex "healthy [0-9]+"\n      }',
     );
     const files = renderPair((p) => bfd + renderInstance(p, 'track_bfd {\n    UPLINK\n  }') + service);
-    const { code, stdout } = await testFiles('bfd', files, 'no other step');
+    const { code, stdout } = await testFiles('bfd', files, 'partitioned');
+    expect(stdout).toMatch(/lb1 and \S+ are partitioned/);
     expect(code, stdout).toBe(0);
+  });
+
+  it('fails if the weight of a BFD session is too small to move the VIP', async () => {
+    const bfd = 'bfd_instance UPLINK {\n  neighbor_ip 10.40.0.1\n  min_rx 200\n  min_tx 200\n}\n';
+    const files = renderPair((p) => bfd + renderInstance(p, 'track_bfd {\n    UPLINK weight -10\n  }'));
+    const { code, stdout } = await testFiles('bfd-weight', files, 'partitioned');
+    expect(stdout).toMatch(/are partitioned[\s\S]*FAIL expect\.master/);
+    expect(code).toBe(1);
   });
 });
 
