@@ -4,8 +4,6 @@ import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { createUndoFailure, describeJournalEntry, type JournalEntry, readJournal } from '../changes.ts';
 import type { LabExecutor } from '../executor.ts';
-import type { RunningLab } from '../lab-state.ts';
-import { requireRunningLab } from '../observe.ts';
 import { parseJournalFaults, reinjectFaults, undoJournalEntry } from './active.ts';
 import { describeExitAfterRestart } from './program.ts';
 
@@ -50,14 +48,14 @@ export async function healAll(
 
 /**
  * Undoes the changes of a test that was killed, and notes the others, which stay. The caller holds the test lock, so no
- * test that made a change is still running. Returns the state of the lab after that.
+ * test that made a change is still running. Returns whether there were any.
  * @throws Failure listing the changes that could not be undone.
  */
 export async function undoLeftoverChanges(
   executor: LabExecutor,
   bootTimeoutMs: number,
   emit: EventSink,
-): Promise<RunningLab> {
+): Promise<boolean> {
   const { name } = executor.running;
   const journal = await readJournal(executor);
   const [leftovers, others] = [journal.filter((c) => c.byTest), journal.filter((c) => !c.byTest)];
@@ -72,7 +70,7 @@ export async function undoLeftoverChanges(
       type: 'note',
       text: `testing ${name} with active faults or changes (${list(others)}); run \`lab heal ${name}\` to undo them`,
     });
-  return requireRunningLab(executor.engine, name);
+  return leftovers.length > 0;
 }
 
 /** Returns the nodes that a test has killed or stopped. That test, or else the next one, restarts them. */

@@ -90,3 +90,14 @@ export function createCacheFlushAction(nodes: readonly string[]): Action {
   };
   return { name: 'flush caches', run };
 }
+
+/**
+ * Flushes all caches once each instance has one master. A master that was only cut off does not announce its return, so
+ * clients would keep using the director that stood in for it.
+ */
+export async function forgetFormerMasters(testbed: Testbed): Promise<void> {
+  await testbed.watchNodes();
+  await Promise.all(testbed.lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)));
+  // A node may be down. The checks report that.
+  await Promise.allSettled(testbed.lab.nodes.map(({ name }) => createCacheFlushAction([name]).run(testbed)));
+}

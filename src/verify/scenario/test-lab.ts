@@ -25,6 +25,7 @@ import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
 import type { VirtualEngine } from '../../runtime/virtual/virtual-engine.ts';
 import { discoverServices } from '../actions/discover-services.ts';
+import { forgetFormerMasters } from '../actions/neighbours.ts';
 import { Testbed } from '../collect/testbed.ts';
 import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
@@ -155,8 +156,10 @@ export async function testLab(
     )
       throw new Failure('edited-before-test', { lab: lab.name });
     if (alreadyRunning) collectLabSecrets(running.lab, redactor);
-    if (createdFabricId === undefined)
-      running = await undoLeftoverChanges(new LabExecutor(engine, running, signal), run.bootTimeoutMs, record);
+    const hadLeftovers =
+      createdFabricId === undefined &&
+      (await undoLeftoverChanges(new LabExecutor(engine, running, signal), run.bootTimeoutMs, record));
+    if (createdFabricId === undefined) running = await requireRunningLab(engine, lab.name);
     engine.waitForExit(running.fabric.id, fabricWatch.signal).then(
       () => labRemoved.abort(createTakenDownFailure(lab.name, 'tested')),
       () => undefined,
@@ -171,7 +174,7 @@ export async function testLab(
     evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
     await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);
     await withCombinedSignal([signal, labRemoved.signal], (signal) =>
-      runTest(engine, tested, { ...session, signal }, { ...run, lab, keepsRunning }),
+      runTest(engine, tested, { ...session, signal }, { ...run, lab, keepsRunning, hadLeftovers }),
     ).finally(() => keepsRunning && setLabCpuWeight(engine, tested, 1));
   });
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cellFailure))
@@ -312,7 +315,13 @@ async function runTest(
   engine: Engine,
   running: RunningLab,
   { evidence, emit, signal, labRemoved, results, leftoverChanges }: TestSession,
-  { lab, bootTimeoutMs, bail, keepsRunning }: TestRun & { readonly keepsRunning: boolean },
+  {
+    lab,
+    bootTimeoutMs,
+    bail,
+    keepsRunning,
+    hadLeftovers,
+  }: TestRun & { readonly keepsRunning: boolean; readonly hadLeftovers: boolean },
 ): Promise<void> {
   const segments = running.lab.segments.map((s) => s.name);
   const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
@@ -324,6 +333,7 @@ async function runTest(
   const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
   const testbed = new Testbed(engine, { ...running, lab }, signal, options);
   try {
+    if (hadLeftovers) await forgetFormerMasters(testbed);
     await runScenario(testbed, bail, results, keepsRunning);
   } finally {
     const { activeDescriptions } = testbed.changes;

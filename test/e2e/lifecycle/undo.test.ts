@@ -55,7 +55,7 @@ async function interrupt(
     if (remaining.length === 0) child.kill(signal);
   };
   onContainerCommand(child, advance);
-  child.stdout?.on('data', (chunk: Buffer) => remaining[0] === FAULT_LINE && advance(chunk.toString()));
+  child.stdout?.on('data', (chunk: Buffer) => OUTPUT_LINES.includes(remaining[0]) && advance(chunk.toString()));
   const outcome = await done;
   expect(remaining).toEqual([]);
   return outcome;
@@ -84,6 +84,8 @@ function matchChange(fragment: string): RegExp {
 const REQUEST_COMMAND = /curl-batch\.sh | request /;
 /** Printed once a fault is active. From then on the CLI only reads streams, so it may start no further command. */
 const FAULT_LINE = /^ {2}fault /m;
+const TAKEOVER_LINE = /^ {2}pass failover\.garp /m;
+const OUTPUT_LINES: readonly (RegExp | undefined)[] = [FAULT_LINE, TAKEOVER_LINE];
 
 /** Reads a catalogue lab file as a plain object. */
 function readCatalogueLabFile(name: string): LabFile {
@@ -221,6 +223,14 @@ describe('the next test', () => {
     },
     240_000,
   );
+
+  it('does not leave clients with the address of the backup that had taken over', async () => {
+    const scenario = [{ fault: { inject: 'cut:lb1', during: [{ master: 'lb2', for: '3s' }] } }];
+    const path = writeLab(folder, { ...readFnatLabFile(), lab: NAME, scenario });
+    await runLabOk(['up', path, '--recreate']);
+    await interrupt(['test', NAME, '--verbose'], 'SIGKILL', [TAKEOVER_LINE]);
+    expect((await runLabOk(['test', NAME])).stdout).toContain('undoing what an earlier test left');
+  }, 240_000);
 });
 
 describe('a failure while writing the report', () => {
