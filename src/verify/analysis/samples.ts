@@ -1,6 +1,7 @@
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import type { Service } from '../../core/model/service.ts';
+import { getDirectors } from '../../core/model/lookup.ts';
+import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/format.ts';
 import type { ProbeSample } from '../recording/entries.ts';
@@ -56,9 +57,16 @@ export function evaluateSample(recording: Recording, service: Service, sample: P
   if (why === 'content') return { ...sample, why: `status ${status} without "${service.response?.contains}"` };
   // Frames of a WebSocket and datagrams of a stream are not whole responses.
   if (!ok || (kind !== 'new' && !server && !service.hasCustomServers)) return sample;
+  // A director chooses the server when a connection opens, so a sorry server keeps its own after it has left the table.
+  if (isHeld(sample) && isSorryServer(recording.lab, service, server)) return sample;
   const response = { ...(status && { status }), ...(server && { server }), ...(digest !== undefined && { digest }) };
   const problem = describeUnexpectedResponse(recording, service, response, at);
   return problem ? { ...sample, ok: false, why: problem } : sample;
+}
+
+function isSorryServer(lab: Lab, service: Service, name: string | undefined): boolean {
+  const node = isVirtualService(service) ? service.sorry?.node : undefined;
+  return node === 'localhost' ? getDirectors(lab).some((d) => d.name === name) : node !== undefined && node === name;
 }
 
 export function isHeld({ kind }: ProbeSample): boolean {

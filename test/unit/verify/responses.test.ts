@@ -9,6 +9,7 @@ import {
   describeRequestFailure,
   describeUnexpectedResponse,
 } from '../../../src/verify/analysis/responses.ts';
+import { evaluateSample } from '../../../src/verify/analysis/samples.ts';
 import {
   buildResponseCheck,
   planOtherClientsCheck,
@@ -69,6 +70,19 @@ describe('a baseline', () => {
     }),
   );
 });
+
+it.each([
+  ['held', 'b', true],
+  ['new', 'b', false],
+  ['held', 'c', false],
+] as const)(
+  'once sorry server b has left the table, a %s connection to %s is accepted: %s',
+  (kind, server, expected) => {
+    const lab = createLab(`${DR}, sorry: b, health: { tcp: 1s, interval: 1s }`);
+    const sample = { kind, server, n: 0, at: 0, end: 1, lag: 0, ok: true, status: 200 };
+    expect(evaluateSample(buildRecording(lab, {}), getWeb(lab), sample).ok).toBe(expected);
+  },
+);
 
 describe('a response', () => {
   const page = baseline({ digests: [7] });
