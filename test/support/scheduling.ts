@@ -11,6 +11,7 @@ import { actionEntry, buildRecording } from './recording.ts';
 /** The minimum and maximum of every numeric fault parameter, then a value just outside each. */
 export const FAULT_RANGES = [
   ['loss', '0.0001%', '100%', '0%', '100.01%'],
+  ['mtu', '576', '9000', '575', '9001'],
   ['duplicate', '0.0001%', '100%', '0%', '100.01%'],
   ['starve', '1%', '100%', '0.99%', '101%'],
   ['delay', '1ms', '4m', '0ms', '240001ms'],

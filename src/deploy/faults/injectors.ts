@@ -297,6 +297,15 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     },
     heal: removeBridgeRules,
   },
+  mtu: {
+    inject(executor, fault) {
+      const rules = [...buildDropRules(executor, fault, 'iifname'), ...buildDropRules(executor, fault, 'oifname')];
+      // In a bridge's hooks, the length excludes the Ethernet header, as an MTU does.
+      const limited = rules.map((rule) => `meta length > ${Number(fault.amount)} ${rule}`);
+      return addBridgeRules(executor, fault, limited);
+    },
+    heal: removeBridgeRules,
+  },
   duplicate: netemInjector,
   delay: netemInjector,
   rate: netemInjector,

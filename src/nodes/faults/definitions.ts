@@ -58,6 +58,7 @@ const BITS_PER_UNIT: Readonly<Record<string, number>> = { bit: 1, kbit: 1e3, mbi
 /** Each parser returns NaN for invalid text. */
 const PARSERS = {
   duration: (text: string) => parseDuration(text) ?? Number.NaN,
+  size: (text: string) => Number(/^\d+$/.exec(text)?.[0]),
   percentage: (text: string) => Number(/^(\d+(?:\.\d+)?)%$/.exec(text)?.[1]),
   rate: (text: string) => {
     const [, value, unit = ''] = /^(\d+)([kmg]?bit)$/.exec(text) ?? [];
@@ -255,6 +256,15 @@ export const faultDefinitions = {
     describe: (f) => [
       `${describeFaultLinks(f)} has ${f.amount} packet loss`,
       `${describeFaultLinks(f)} no longer has packet loss`,
+    ],
+  }),
+  mtu: define({
+    targetKind: 'links',
+    amount: defineRange('size', { defaultValue: '1400', min: '576', max: '9000' }),
+    summary: 'drop packets of more bytes than this to and from the node, without an ICMP error',
+    describe: (f) => [
+      `${describeFaultLinks(f)} loses packets over ${f.amount} bytes`,
+      `${describeFaultLinks(f)} no longer loses large packets`,
     ],
   }),
   duplicate: defineShapingFault({

@@ -32,6 +32,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'killed-keepalived-keeps-vip': [1, /^failed vip.arp web: lb\d and lb\d replied/m],
   'large-page': [0, /^passed failover.outage web/m],
   'limit-with-outage': [1, /^failed failover.outage web: outage [23]\./m],
+  'link-drops-large-packets': [1, /^passed service.integrity web.*^failed service.integrity web: 0 of 1 responses/ms],
   'load-errors-on-backup': [1, /^failed (failover.outage|load.requests) .*status 503/m],
   'one-slow-server': [0, /^passed failover.outage web/m],
   'own-site-without-json': [0, /^passed dr.bypass web/m],
