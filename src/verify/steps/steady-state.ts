@@ -25,7 +25,7 @@ import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { buildModeChecks } from '../checks/forwarding/mode.ts';
 import { planLargeTransferCheck } from '../checks/forwarding/mtu.ts';
 import type { GetTraffic } from '../checks/forwarding/request-path.ts';
-import { buildStandbyCheck } from '../checks/redundancy/adverts.ts';
+import { buildStandbyCheck, buildSyncGroupChecks } from '../checks/redundancy/adverts.ts';
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/routes.ts';
 import { listFaultNodes } from '../prediction/phases.ts';
@@ -72,6 +72,8 @@ export function planSteadyState(
       ? users.some((s) => working.some(({ name }) => name === s.name))
       : state.faults.every(settlesVrrp(state.lab, vrrp));
   });
+  // While a fault is active, `failover.master` says where each instance must be.
+  const groups = state.faults.length === 0 ? instances.flatMap((vrrp) => buildSyncGroupChecks(lab, vrrp)) : [];
   return [
     ...(state.hasSplitBrain ? [] : planAddressChecks(lab, working, instances, state)),
     ...working.flatMap((service) => {
@@ -82,7 +84,7 @@ export function planSteadyState(
         withProbesPaused(planServiceChecks(lab, slowed, getClients(service), state, extend)),
       );
     }),
-    { checks: instances.map((vrrp) => buildStandbyCheck(vrrp, state)) },
+    { checks: [...instances.map((vrrp) => buildStandbyCheck(vrrp, state)), ...groups] },
   ];
 }
 

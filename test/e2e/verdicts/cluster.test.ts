@@ -51,6 +51,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'split-brain-other-service': [1, /^failed fault.impact api: .* while the VIP did not move/m, /ip_forward/],
   'starved-director-inconclusive': [0, /^measured fault.impact web/m],
   'status-with-other-page': [1, /^failed failover.outage web: .*status 200 with other content/m],
+  'sync-group-missing': [1, /^failed vrrp.sync VIP: lb1 is master of VIP, but not of GW/m, /vrrp_sync_group/],
   'tracker-failover-unchecked': [1, /^failed fault.outage api: the service did not recover/m, /ip_forward/],
   'tracker-slower-than-wait': [0, /^passed failover.master/m],
   'tunnel-black-hole-mysql': [1, /^failed service.integrity db/m, /tc filter/],

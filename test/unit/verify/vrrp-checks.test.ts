@@ -9,6 +9,7 @@ import { findMasterIntervals, hasAnnouncementRace } from '../../../src/verify/an
 import type { Check } from '../../../src/verify/checks/check.ts';
 import {
   buildStandbyCheck,
+  buildSyncGroupChecks,
   buildVrrpAdvertsCheck,
   buildVrrpIdCheck,
   buildVrrpMasterCheck,
@@ -58,6 +59,33 @@ const garp = (node: string, timeMs: number, address = VIP) =>
   arpPacket(timeMs, { ...getHopMacs(lab, node, 'c'), sender: address, target: address });
 const run = (check: Check, packets: Packet[], { variant = lab, nowMs = 9000, stepStartMs = 0 } = {}) =>
   evaluateCheck(check, buildRecording(variant, { packets, nowMs, stepStartMs }));
+
+describe('vrrp.sync', () => {
+  const first = { ...vrrp, sync: 'G' };
+  const second = { ...withAddresses('10.0.0.101'), name: 'GW', id: 52, sync: 'G' };
+  function evaluate(packets: VrrpPacket[], other: VrrpInstance = second) {
+    const variant = { ...lab, vrrp: [first, other] };
+    return run(requireDefined(buildSyncGroupChecks(variant, first)[0], 'check'), packets, { variant });
+  }
+
+  it('needs one master for the whole group', () =>
+    expectVerdicts({
+      passed: {
+        together: evaluate([advert('lb1', 9000), advert('lb1', 9000, { id: 52 })]),
+        'a group of other directors': evaluate([advert('lb1', 9000)], { ...second, members: vrrp.members.slice(1) }),
+      },
+      failed: {
+        apart: evaluate([advert('lb1', 9000), advert('lb2', 9000, { id: 52 })]),
+        'an instance without a master': evaluate([advert('lb1', 9000)]),
+      },
+      inconclusive: { 'no master': evaluate([]) },
+    }));
+
+  it('is not planned without a second instance in the group', () => {
+    expect(buildSyncGroupChecks({ ...lab, vrrp: [first, { ...second, sync: 'H' }] }, first)).toEqual([]);
+    expect(buildSyncGroupChecks({ ...lab, vrrp: [vrrp, { ...vrrp, name: 'GW' }] }, vrrp)).toEqual([]);
+  });
+});
 
 describe('vrrp.standby', () => {
   const master = advert('lb1', 9000);

@@ -239,3 +239,32 @@ export function buildStandbyCheck(vrrp: VrrpInstance, { faults, isAsDeclared, de
     evaluate,
   };
 }
+
+/** Checks that an instance's master is also master of the rest of its sync group. Empty if there is no such instance. */
+export function buildSyncGroupChecks(lab: Lab, vrrp: VrrpInstance): readonly Check[] {
+  const others = lab.vrrp.filter((v) => v.name !== vrrp.name && v.sync !== undefined && v.sync === vrrp.sync);
+  if (others.length === 0) return [];
+  const evaluate = (recording: Recording): Evaluation => {
+    const [master] = getCurrentMasters(recording, vrrp);
+    if (master === undefined) return { verdict: 'inconclusive', actual: `${vrrp.name} has no master` };
+    // A group belongs to one director's configuration, so other directors may use its name for another one.
+    const group = others.filter((v) => getVrrpMemberNames(v).includes(master));
+    const apart = group.filter((v) => !getCurrentMasters(recording, v).includes(master));
+    const listNames = (instances: readonly VrrpInstance[]) => formatList(instances.map(({ name }) => name));
+    return {
+      verdict: passIf(apart.length === 0),
+      actual: `${master} is master of ${apart[0] ? `${vrrp.name}, but not of ${listNames(apart)}` : listNames([vrrp, ...group])}`,
+      timing: apart[0] && getMissedAdvertsTiming(recording, apart[0]),
+    };
+  };
+  return [
+    {
+      id: 'vrrp.sync',
+      subject: vrrp.name,
+      expected: `the master of ${vrrp.name} is master of its whole sync group ${vrrp.sync}`,
+      requires: [{ id: 'vrrp.standby', subject: vrrp.name }],
+      waitMs: Math.max(...others.map(maxElectionMs)),
+      evaluate,
+    },
+  ];
+}
