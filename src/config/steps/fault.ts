@@ -353,7 +353,7 @@ function resolveHealthStep(
   context: StepResolveContext,
   raw: z.infer<typeof healthStepSchema>,
   path: YamlPath,
-): Step | undefined {
+): FaultStep | undefined {
   const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
   const server = resolver.resolveRealServerName(context.nodes, raw.stop, [...path, 'stop']);
   if (server && service && !service.realServers.some((realServer) => realServer.node === raw.stop)) {
@@ -393,6 +393,27 @@ function resolveHealthStep(
 }
 
 export const healthStepDefinition = { shape: healthStepSchema, resolve: resolveHealthStep };
+
+const sorryStepSchema = serviceNameSchema(
+  'Shorthand for a fault that stops the application on every real server of a service. Its sorry server must take over',
+);
+
+function resolveSorryStep(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  name: string,
+  path: YamlPath,
+): Step | undefined {
+  const service = resolveServiceName(resolver, context, name, path);
+  if (service && !service.sorry) resolver.reportError(path, `service "${name}" has no sorry server; add sorry:`);
+  if (!service?.sorry) return undefined;
+  const inject = [...new Set(service.realServers.map(({ node }) => node))].flatMap(
+    (stop) => resolveHealthStep(resolver, context, { service: name, stop }, path)?.faults[0].text ?? [],
+  );
+  return resolveFaultStep(resolver, context, { inject, service: name }, path);
+}
+
+export const sorryStepDefinition = { shape: sorryStepSchema, resolve: resolveSorryStep };
 
 const upgradeStepSchema = z
   .strictObject(

@@ -6,6 +6,7 @@ import {
   failoverStepDefinition,
   faultStepDefinition,
   healthStepDefinition,
+  sorryStepDefinition,
   upgradeStepDefinition,
 } from './fault.ts';
 import type { StepDefinition } from './step-definition.ts';
@@ -21,6 +22,7 @@ import {
 export const stepDefinitions = {
   contract: contractStepDefinition,
   health: healthStepDefinition,
+  sorry: sorryStepDefinition,
   failover: failoverStepDefinition,
   fault: faultStepDefinition,
   check: checkStepDefinition,
