@@ -120,12 +120,8 @@ function resolveProbe({ http, ssl, misc, dns, udp, ping, custom }: RawHealth): H
 }
 
 function resolvePage(raw: RawPage): HealthCheckPage {
-  const { path, host, status, digest } = typeof raw === 'string' ? { path: raw } : raw;
-  return {
-    path,
-    ...(host === undefined ? {} : { host }),
-    ...(digest === undefined ? { status: status ?? 200 } : { digest, ...(status === undefined ? {} : { status }) }),
-  };
+  const page: HealthCheckPage = typeof raw === 'string' ? { path: raw } : raw;
+  return page.digest === undefined ? { ...page, status: page.status ?? 200 } : page;
 }
 
 function resolveQuorum({ weight, up, down }: NonNullable<RawService['quorum']>): Quorum {

@@ -127,14 +127,14 @@ const pageSchema = z.union([
       "Virtual host to request (default: the real server's address); with ssl, also sent as the SNI name",
       (v) => v.length <= 253,
       /^[A-Za-z0-9][A-Za-z0-9._-]*(:[1-9]\d{0,4})?$/,
-    ).optional(),
-    status: integerSchema('Expected status (default 200, unless a digest is given)', 100, 599).optional(),
+    ).exactOptional(),
+    status: integerSchema('Expected status (default 200, unless a digest is given)', 100, 599).exactOptional(),
     digest: stringSchema(
       'an MD5 of 32 hexadecimal digits',
       'Expected MD5 of the response body',
       () => true,
       /^[0-9a-f]{32}$/,
-    ).optional(),
+    ).exactOptional(),
   }),
 ]);
 
