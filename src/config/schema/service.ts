@@ -135,6 +135,13 @@ const pageSchema = z.union([
       () => true,
       /^[0-9a-f]{32}$/,
     ).exactOptional(),
+    // Every such text is a valid pattern, and needs no escapes in keepalived.conf.
+    regex: stringSchema(
+      'letters, digits, spaces and , : = / _ -, with . for any character and | between alternatives',
+      'A pattern that the response must contain, such as `status: up`. keepalived searches the headers too',
+      () => true,
+      /^[\w .,:=/|-]{1,200}$/,
+    ).exactOptional(),
   }),
 ]);
 
@@ -150,7 +157,9 @@ const webCheckSchema = (checker: string) =>
         error: `expected ${URL_PATH_HINT}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MAX_PAGES} of these`,
       },
     )
-    .meta({ description: `${checker}: a path to request, or \`{ path, host, status, digest }\`, or a list of these` })
+    .meta({
+      description: `${checker}: a path to request, or \`{ path, host, status, digest, regex }\`, or a list of these`,
+    })
     .optional();
 
 const customCheckSchema = z

@@ -9,6 +9,8 @@ export interface HealthCheckPage {
   readonly status?: number;
   /** MD5 of the response body, as printed by genhash(1). */
   readonly digest?: string;
+  /** A pattern that the response must contain (PCRE2). */
+  readonly regex?: string;
 }
 
 interface WebProbe {

@@ -131,13 +131,14 @@ function buildCheckerLines(
           probe.kind === 'http' ? 'HTTP_GET' : 'SSL_GET',
           [
             ...probe.pages.map(
-              ({ path, host, status, digest }): ConfigBlock => [
+              ({ path, host, status, digest, regex }): ConfigBlock => [
                 'url',
                 [
                   `path ${path}`,
                   ...(host === undefined ? [] : [`virtualhost ${host}`]),
                   ...(status === undefined ? [] : [`status_code ${status}`]),
                   ...(digest === undefined ? [] : [`digest ${digest}`]),
+                  ...(regex === undefined ? [] : [`regex "${regex}"`]),
                 ],
               ],
             ),

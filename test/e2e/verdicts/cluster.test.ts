@@ -28,6 +28,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'failback-ignores-limit': [1, /^failed return.outage web: outage \d+\.\d+ s/m],
   'fault-without-effect': [3, /^inconclusive fault.effect stop:lb1\/proxy: .* still listens on tcp:80/m],
   'fault-without-service': [3, /^inconclusive fault.ready .*no service of 10.30.0.100/m],
+  'health-page-lacks-text': [1, /^failed health.result web: lb: HTTP_GET of rs2 \S+ fails$/m, /10.30.0.3:80/],
   'idle-connection': [1, /^passed service.idle web.*^failed service.idle web: 0 of 4 idle/ms, /idle for 4.00 s/],
   'killed-keepalived-keeps-vip': [1, /^failed vip.arp web: lb\d and lb\d replied/m],
   'large-page': [0, /^passed failover.outage web/m],

@@ -326,6 +326,12 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
     'ssl: { path: / }',
     'ssl: { path: /, digest: 0123456789abcdef0123456789abcdef }',
   ),
+  ...Object.fromEntries(
+    ['http', 'ssl'].flatMap((probe) => [
+      [`services.*.health.${probe}.regex`, healthCase(`${probe}: /`, `${probe}: { path: /, regex: up }`)],
+      [`services.*.health.${probe}[].regex`, healthCase(`${probe}: [/]`, `${probe}: [{ path: /, regex: up }]`)],
+    ]),
+  ),
   'services.*.health.misc': healthCase('tcp: 1s', 'misc: "true"'),
   'services.*.health.dns': healthCase('tcp: 1s', 'dns: { name: www.lab }'),
   'services.*.health.dns.type': healthCase('dns: { name: www.lab }', 'dns: { name: www.lab, type: MX }'),

@@ -75,6 +75,14 @@ describe('a service', () => {
   );
 });
 
+it.each([
+  ['a"b', '', 'with . for any character'],
+  ['up', 'driver: dpvs', 'built without regex'],
+])('rejects a health check with the regex %s %s', (regex, more, message) => {
+  const text = render({ more }).replace('tcp: 1s', `http: { path: /, regex: '${regex}' }`);
+  expect(collectLabErrors(text)).toContainEqual(expect.stringContaining(message));
+});
+
 describe('a step', () => {
   const resolve = (step: string) => labFromYaml(render({ step })).scenario[0];
 

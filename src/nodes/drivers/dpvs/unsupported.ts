@@ -42,6 +42,11 @@ export function validateDpvsService(service: VirtualService): readonly Unsupport
       'health',
       "DPVS's keepalived does not support PING_CHECK; use another health check",
     ],
+    [
+      (health?.probe.kind === 'http' || health?.probe.kind === 'ssl') && health.probe.pages.some((p) => p.regex),
+      'health',
+      "DPVS's keepalived is built without regex; use a digest",
+    ],
     [suspends === 'checks', 'suspend', 'keepalived cannot see addresses assigned in DPVS; remove this key'],
     [fallsBack && service.scheduler !== 'mh', 'fallback', 'in DPVS, only mh has a fallback; remove this key'],
     [hashesPort && service.scheduler !== 'mh', 'scheduler', 'in DPVS, only mh can hash the client port'],
