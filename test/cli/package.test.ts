@@ -1,10 +1,20 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { replaceLinks } from '../../manual/markdown.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-package-'));
 const installed = join(folder, 'node_modules', 'lvslab');
@@ -50,18 +60,34 @@ describe('the package', () => {
         .filter((name) => name !== 'site')
         .sort(),
     ).toEqual([
+      'ARCHITECTURE.md',
       'CHANGELOG.md',
+      'CONTRIBUTING.md',
       'LICENSE',
       'README.md',
+      'SECURITY.md',
       'bin',
       'checklist',
       'dist',
+      'docs',
       'images',
       'lab.schema.json',
       'labs',
       'package.json',
     ]);
     expect(readdirSync(join(installed, 'dist')).filter((f) => f.endsWith('.map'))).toEqual([]);
+  });
+
+  it('has every file that its READMEs and its other top-level pages link to', () => {
+    const files = readdirSync(installed, { recursive: true, encoding: 'utf8' });
+    const linked: string[] = [];
+    for (const page of files.filter((file) => /^\w+\.md$|^labs\/.*README\.md$/.test(file)))
+      replaceLinks(readFileSync(join(installed, page), 'utf8'), (target) => {
+        if (!/^([a-z]+:|#)/.test(target)) linked.push(join(dirname(page), target.replace(/#.*/, '')));
+        return target;
+      });
+    expect(linked).toContain('docs/tutorial.md');
+    expect(linked.filter((path) => !existsSync(join(installed, path)))).toEqual([]);
   });
 
   it('bundles libraries with their licenses and depends only on what it imports', async () => {
