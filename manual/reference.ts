@@ -57,7 +57,7 @@ export function renderLibraryReference(): string {
   const findFileText = (name: string) => files.find((file) => file.startsWith(name)) ?? '';
   const exported = findFileText(ENTRY_POINTS.lvslab).match(/\{[^}]*\}/g) ?? [];
   const publicNames = new Set(exported.flatMap((names) => names.match(/\w+/g) ?? []));
-  const reasons = [...findFileText('core/errors/failure-messages.d.ts').matchAll(/^ {4}'?([a-z-]+)'?: \(/gm)].map(
+  const reasons = [...findFileText('core/errors/failure.d.ts').matchAll(/^ {4}'?([a-z-]+)'?: \(/gm)].map(
     ([, reason]) => reason,
   );
   const body = Object.entries(ENTRY_POINTS).flatMap(([entry, file]) => {

@@ -9,6 +9,7 @@ describe('the manual', () => {
   it('has no dead links, and a page for each sidebar entry and topic', () => {
     const { pages, topics } = collectManual();
     for (const name of listSections().flatMap(({ names }) => names)) expect(getTitle(pages, name)).not.toBe('');
+    expect(pages.get('api')).toMatch(/## Failure reasons.*`needs-real-time`/s);
     expect(topics).toMatchObject({
       index: '/index.html',
       dr: '/modes.html#dr',
