@@ -44,9 +44,12 @@ function getSection({ path }: Key): string {
   return /^scenario\[\]\.\w+|^\w+/.exec(path)?.[0] ?? path;
 }
 
+/** Keys that are documented once: those of a `check` step, and the IDs of lint rules. */
+const REPEATED_KEYS = /^lint_ignore\.|\.(during|healed)\[\]\./;
+
 /** Generates the Markdown reference of all lab file keys from the schema. */
 export function renderLabFileReference(): string {
-  const keys = listKeys(buildJsonSchema() as Schema, '');
+  const keys = listKeys(buildJsonSchema() as Schema, '').filter(({ path }) => !REPEATED_KEYS.test(path));
   const tables = new Map<string, string[]>();
   for (const key of keys) {
     const section = getSection(key);

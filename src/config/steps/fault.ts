@@ -115,11 +115,15 @@ const faultOptionsSchema = z.strictObject({
   sticky: booleanSchema('Clients must stay on the same real servers while the fault is active').optional(),
   during: z
     .array(expectationSchema, expecting('a list of expectations'))
-    .meta({ description: 'Expectations while the faults are active, in this order' })
+    .meta({
+      description: 'Expectations while the faults are active, in this order. Each has the keys of a `check` step',
+    })
     .optional(),
   healed: z
     .array(expectationSchema, expecting('a list of expectations'))
-    .meta({ description: 'Expectations after the faults are healed, in this order' })
+    .meta({
+      description: 'Expectations after the faults are healed, in this order. Each has the keys of a `check` step',
+    })
     .optional(),
   load: backgroundLoadSchema.optional(),
   repeat: integerSchema('Number of repetitions (default 1)', 1, 1000).optional(),

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { buildJsonSchema } from '../../../src/config/schema/lab.ts';
 import { renderLabFileReference } from '../../../src/config/schema/reference.ts';
+import { LINT_RULE_IDS } from '../../../src/core/model/keywords.ts';
 import { collectLabErrors as diagnostics } from '../../support/lab-fixtures.ts';
 
 /** A valid lab, minus the steps that depend on expected-output files next to it. */
@@ -619,7 +620,13 @@ describe('the JSON schema', () => {
     const rows = readFileSync('docs/generated/lab-file.md', 'utf8').matchAll(/^\| `(\S+)` \| (?:yes)? \| [^.]/gm);
     const documentedKeys = [...rows].map(([, key = '']) => key).filter((key) => !key.endsWith('.NAME'));
     expect(schemaKeys).toContain('scenario[].fault.during[].master');
-    expect(documentedKeys.sort()).toEqual(schemaKeys.sort());
+    const repeatedKeys = [
+      ...LINT_RULE_IDS.map((id) => `lint_ignore.${id}`),
+      ...documentedKeys
+        .filter((key) => key.startsWith('scenario[].check.'))
+        .flatMap((key) => ['during', 'healed'].map((list) => key.replace('check', `fault.${list}[]`))),
+    ];
+    expect([...documentedKeys, ...repeatedKeys].sort()).toEqual(schemaKeys.sort());
   });
   it('accepts all of its examples', async () => {
     const { Ajv2020 } = await import('ajv/dist/2020.js');
