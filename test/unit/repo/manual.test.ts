@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { collectManual, getTitle } from '../../../manual/collect.ts';
 import { findDeadLinks } from '../../../manual/markdown.ts';
@@ -32,6 +32,17 @@ describe('the manual', () => {
     ]);
     expect(findDeadLinks(pages)).toEqual(['a: /c.md', 'a: /b.md#x', 'a: #y']);
   });
+
+  it.each(['ARCHITECTURE.md', 'CONTRIBUTING.md', 'docs/explanation/decisions.md'])(
+    '%s names only source files that exist',
+    (page) => {
+      const paths = readFileSync(page, 'utf8').match(/(?<=`)[\w-]+\/[\w./-]+\.(ts|mjs|c)(?=`)/g) ?? [];
+      // The tables name files from the folder that their row is about.
+      const folders = ['.', 'src', ...readdirSync('src').map((name) => `src/${name}`)];
+      expect(paths).not.toEqual([]);
+      expect(paths.filter((path) => !folders.some((folder) => existsSync(`${folder}/${path}`)))).toEqual([]);
+    },
+  );
 
   it('lists every lab, and each README shows how to start it', () => {
     const index = readFileSync('docs/reference/labs.md', 'utf8');
