@@ -127,14 +127,21 @@ const pageSchema = z.union([
       "Virtual host to request (default: the real server's address); with ssl, also sent as the SNI name",
       (v) => v.length <= 253,
       /^[A-Za-z0-9][A-Za-z0-9._-]*(:[1-9]\d{0,4})?$/,
-    ).optional(),
-    status: integerSchema('Expected status (default 200, unless a digest is given)', 100, 599).optional(),
+    ).exactOptional(),
+    status: integerSchema('Expected status (default 200, unless a digest is given)', 100, 599).exactOptional(),
     digest: stringSchema(
       'an MD5 of 32 hexadecimal digits',
       'Expected MD5 of the response body',
       () => true,
       /^[0-9a-f]{32}$/,
-    ).optional(),
+    ).exactOptional(),
+    // Every such text is a valid pattern, and needs no escapes in keepalived.conf.
+    regex: stringSchema(
+      'letters, digits, spaces and , : = / _ -, with . for any character and | between alternatives',
+      'A pattern that the response must contain, such as `status: up`. keepalived searches the headers too',
+      () => true,
+      /^[\w .,:=/|-]{1,200}$/,
+    ).exactOptional(),
   }),
 ]);
 
@@ -150,7 +157,9 @@ const webCheckSchema = (checker: string) =>
         error: `expected ${URL_PATH_HINT}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MAX_PAGES} of these`,
       },
     )
-    .meta({ description: `${checker}: a path to request, or \`{ path, host, status, digest }\`, or a list of these` })
+    .meta({
+      description: `${checker}: a path to request, or \`{ path, host, status, digest, regex }\`, or a list of these`,
+    })
     .optional();
 
 const customCheckSchema = z

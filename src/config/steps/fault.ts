@@ -115,11 +115,15 @@ const faultOptionsSchema = z.strictObject({
   sticky: booleanSchema('Clients must stay on the same real servers while the fault is active').optional(),
   during: z
     .array(expectationSchema, expecting('a list of expectations'))
-    .meta({ description: 'Expectations while the faults are active, in this order' })
+    .meta({
+      description: 'Expectations while the faults are active, in this order. Each has the keys of a `check` step',
+    })
     .optional(),
   healed: z
     .array(expectationSchema, expecting('a list of expectations'))
-    .meta({ description: 'Expectations after the faults are healed, in this order' })
+    .meta({
+      description: 'Expectations after the faults are healed, in this order. Each has the keys of a `check` step',
+    })
     .optional(),
   load: backgroundLoadSchema.optional(),
   repeat: integerSchema('Number of repetitions (default 1)', 1, 1000).optional(),
@@ -353,7 +357,7 @@ function resolveHealthStep(
   context: StepResolveContext,
   raw: z.infer<typeof healthStepSchema>,
   path: YamlPath,
-): Step | undefined {
+): FaultStep | undefined {
   const service = resolveServiceName(resolver, context, raw.service, [...path, 'service']);
   const server = resolver.resolveRealServerName(context.nodes, raw.stop, [...path, 'stop']);
   if (server && service && !service.realServers.some((realServer) => realServer.node === raw.stop)) {
@@ -393,6 +397,27 @@ function resolveHealthStep(
 }
 
 export const healthStepDefinition = { shape: healthStepSchema, resolve: resolveHealthStep };
+
+const sorryStepSchema = serviceNameSchema(
+  'Shorthand for a fault that stops the application on every real server of a service. Its sorry server must take over',
+);
+
+function resolveSorryStep(
+  resolver: StepResolver,
+  context: StepResolveContext,
+  name: string,
+  path: YamlPath,
+): Step | undefined {
+  const service = resolveServiceName(resolver, context, name, path);
+  if (service && !service.sorry) resolver.reportError(path, `service "${name}" has no sorry server; add sorry:`);
+  if (!service?.sorry) return undefined;
+  const inject = [...new Set(service.realServers.map(({ node }) => node))].flatMap(
+    (stop) => resolveHealthStep(resolver, context, { service: name, stop }, path)?.faults[0].text ?? [],
+  );
+  return resolveFaultStep(resolver, context, { inject, service: name }, path);
+}
+
+export const sorryStepDefinition = { shape: sorryStepSchema, resolve: resolveSorryStep };
 
 const upgradeStepSchema = z
   .strictObject(

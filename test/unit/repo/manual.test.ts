@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { collectManual, getTitle } from '../../../manual/collect.ts';
 import { findDeadLinks } from '../../../manual/markdown.ts';
@@ -9,6 +9,7 @@ describe('the manual', () => {
   it('has no dead links, and a page for each sidebar entry and topic', () => {
     const { pages, topics } = collectManual();
     for (const name of listSections().flatMap(({ names }) => names)) expect(getTitle(pages, name)).not.toBe('');
+    expect(pages.get('api')).toMatch(/## Failure reasons.*`needs-real-time`/s);
     expect(topics).toMatchObject({
       index: '/index.html',
       dr: '/modes.html#dr',
@@ -31,6 +32,17 @@ describe('the manual', () => {
     ]);
     expect(findDeadLinks(pages)).toEqual(['a: /c.md', 'a: /b.md#x', 'a: #y']);
   });
+
+  it.each(['ARCHITECTURE.md', 'CONTRIBUTING.md', 'docs/explanation/decisions.md'])(
+    '%s names only source files that exist',
+    (page) => {
+      const paths = readFileSync(page, 'utf8').match(/(?<=`)[\w-]+\/[\w./-]+\.(ts|mjs|c)(?=`)/g) ?? [];
+      // The tables name files from the folder that their row is about.
+      const folders = ['.', 'src', ...readdirSync('src').map((name) => `src/${name}`)];
+      expect(paths).not.toEqual([]);
+      expect(paths.filter((path) => !folders.some((folder) => existsSync(`${folder}/${path}`)))).toEqual([]);
+    },
+  );
 
   it('lists every lab, and each README shows how to start it', () => {
     const index = readFileSync('docs/reference/labs.md', 'utf8');
