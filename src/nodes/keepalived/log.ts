@@ -166,7 +166,7 @@ const TABLE_CHANGE = /\b(Add|Enabl|Remov|Disabl)ing (sorry )?(service|server)\b/
 
 /** Returns whether a log line reports a table change made by keepalived. */
 export function isTableChangeLine(line: string): boolean {
-  return TABLE_CHANGE.test(readMessage(line));
+  return LOG_LINE.test(line.trimEnd()) && TABLE_CHANGE.test(line);
 }
 
 /** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */

@@ -130,9 +130,15 @@ function buildCheckerBlock(service: VirtualService, health: HealthCheck, realSer
   }
 }
 
-function buildUrlBlock({ path, host, status, digest }: HealthCheckPage): ConfigBlock {
-  const expectations = [status !== undefined && `status_code ${status}`, digest && `digest ${digest}`];
-  return ['url', [`path ${path}`, host && `virtualhost ${host}`, ...expectations]];
+function buildUrlBlock({ path, host, status, digest, regex }: HealthCheckPage): ConfigBlock {
+  const lines = [
+    `path ${path}`,
+    host && `virtualhost ${host}`,
+    status !== undefined && `status_code ${status}`,
+    digest && `digest ${digest}`,
+    regex !== undefined && `regex "${regex}"`,
+  ];
+  return ['url', lines];
 }
 
 function buildRetryLines({ retry, retryDelayMs, warmupMs }: HealthCheck): readonly ConfigItem[] {

@@ -75,6 +75,14 @@ describe('a service', () => {
   );
 });
 
+it.each([
+  ['a"b', '', 'with . for any character'],
+  ['up', 'driver: dpvs', 'built without regex'],
+])('rejects a health check with the regex %s %s', (regex, more, message) => {
+  const text = render({ more }).replace('tcp: 1s', `http: { path: /, regex: '${regex}' }`);
+  expect(collectLabErrors(text)).toContainEqual(expect.stringContaining(message));
+});
+
 describe('a step', () => {
   const resolve = (step: string) => labFromYaml(render({ step })).scenario[0];
 
@@ -86,6 +94,17 @@ describe('a step', () => {
   ])('%s is the fault %s', (shorthand, fault) =>
     expect(resolve(shorthand)).toEqual(resolve(`fault: { inject: ${fault}, service: web }`)),
   );
+
+  it('sorry stops every real server, and needs a sorry server', () => {
+    const withSorry = (step: string) =>
+      render({ step })
+        .replace('services:', '  spare: { kind: realserver, lan: 10.0.0.5, serve: [80/tcp] }\nservices:')
+        .replace('mode: dr,', 'mode: dr, sorry: spare,');
+    expect(labFromYaml(withSorry('sorry: web')).scenario).toEqual(
+      labFromYaml(withSorry('fault: { inject: [stop:rs1/nginx, stop:rs2/nginx], service: web }')).scenario,
+    );
+    expect(collectLabErrors(render({ step: 'sorry: web' }))).toEqual([expect.stringContaining('has no sorry server')]);
+  });
 
   it.each([
     ['fault: { inject: [kill:rs1, kill:lb1] }', { faults: [{ text: 'kill:rs1' }, { text: 'kill:lb1' }] }],
