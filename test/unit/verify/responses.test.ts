@@ -33,7 +33,7 @@ nodes:
   client: { kind: client, lan: 10.0.0.9 }
   lb: { kind: director, lan: 10.0.0.1 }
   a: { kind: realserver, lan: 10.0.0.2 }
-  b: { kind: realserver, lan: 10.0.0.3 }
+  b: { kind: realserver, lan: 10.0.0.3, serve: [80/tcp] }
   c: { kind: realserver, lan: 10.0.0.4 }
 services:
   web: { vip: 10.0.0.100, port: 80, ${keys} }
