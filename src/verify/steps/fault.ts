@@ -208,7 +208,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
       planOtherClientsCheck(s, state),
     ),
     ...reload.after,
-    { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab, step) : [] },
+    { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab) : [] },
     ...withProbesPaused(affinity.map(({ after }) => after)),
     ...planSteadyState(lab, listServices(lab), state, {
       requires: (service) => (heals ? [] : listOutageKeys([plan], (d) => d.service.name === service.name)),
@@ -248,9 +248,13 @@ function explainIfFailed(result: Evaluation, explainedBy: readonly Prerequisite[
 }
 
 /** A restart reads the configuration again, which may not be the one that ran before. */
-function buildRestartedTableChecks(lab: Lab, step: FaultStep): readonly Check[] {
-  const service = lab.services.find((s) => isSelected(step, s));
-  return service ? buildTableChecks(lab, service, SCHEDULING_MARGIN_MS + tableTimeoutMs(service.health)) : [];
+function buildRestartedTableChecks(lab: Lab): readonly Check[] {
+  return lab.services.flatMap((service, i) =>
+    buildTableChecks(lab, service, SCHEDULING_MARGIN_MS + tableTimeoutMs(service.health)).filter(
+      // The list of services is the same for all.
+      ({ id }) => i === 0 || id !== 'table.services',
+    ),
+  );
 }
 
 function describeWait({ fault, heals, failovers }: Phase): string {

@@ -48,6 +48,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'proxy-status-page': [0, /^passed service.responds 10.60.0.100:8404/m],
   'proxy-tls': [0, /^passed failover.outage 10.20.0.10:443/m],
   'remote-client-after-failover': [1, /^failed failover.outage web, remote: the service did not recover/m],
+  'restart-changes-scheduler': [1, /^failed table.scheduler api: lb1: lc; lb2: wrr/m],
   'server-fault-other-service': [1, /^failed fault.impact api: .*lb still sends connections to rs1/m],
   'sorry-server-takes-over': [0, /^passed service.responds web: .*spare ×20/m],
   'split-brain-other-service': [1, /^failed fault.impact api: .* while the VIP did not move/m, /ip_forward/],
