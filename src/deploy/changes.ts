@@ -4,7 +4,7 @@ import { Failure } from '../core/errors/failure.ts';
 import { ObservationError } from '../core/errors/observation-error.ts';
 import type { Clock } from '../core/util/clock.ts';
 import { parseJsonWithSchema } from '../core/util/parse-json.ts';
-import { scriptCommand } from '../core/util/shell.ts';
+import { scriptCommand, shellCommand } from '../core/util/shell.ts';
 
 /** Runs commands in a lab, to record and undo temporary changes. */
 interface CommandRunner {
@@ -68,16 +68,11 @@ export async function readJournal(executor: CommandRunner): Promise<readonly Jou
   return appendToJournal(executor, []);
 }
 
-/** Run in the fabric, prints output whenever the journal changes. */
-export const FOLLOW_JOURNAL_COMMAND = ['tail', '-n', '0', '-F', '/lab/changes'] as const;
-
-/** Parses a journal line. Returns undefined if it is not a valid entry. */
-export function parseJournalEntry(line: string): JournalEntry | undefined {
-  return parseJsonWithSchema(ENTRY_SCHEMA, line);
-}
+/** Run in the fabric, prints a line whenever the journal changes. tail reports on stderr that a removal replaced the file. */
+export const FOLLOW_JOURNAL_COMMAND = shellCommand('exec tail -n 0 -F /lab/changes 2>&1');
 
 function parseJournal(text: string): readonly JournalEntry[] {
-  return text.split('\n').flatMap((line) => parseJournalEntry(line) ?? []);
+  return text.split('\n').flatMap((line) => parseJsonWithSchema(ENTRY_SCHEMA, line) ?? []);
 }
 
 /** How long a change in progress may continue after the run is aborted. */

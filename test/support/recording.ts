@@ -35,7 +35,7 @@ export function buildRecording(
     store.add({ frameNumber, ...packet });
   }
   const startUs = 1000 * stageStartMs;
-  const lastUs = Math.max(startUs, store.latestTimeUs, ...entries.map((entry) => entry.timeUs));
+  const lastUs = Math.max(startUs, store.packetsSince(0).at(-1)?.timeUs ?? 0, ...entries.map((entry) => entry.timeUs));
   return new Recording(lab, log, store, { startUs, timeUs: nowMs === undefined ? lastUs : 1000 * nowMs });
 }
 

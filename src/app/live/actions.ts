@@ -1,4 +1,4 @@
-import type { Event, EventSink } from '../../core/events.ts';
+import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
@@ -17,7 +17,8 @@ import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import { startLab } from '../library/start-lab.ts';
 import type { LabFiles } from './lab-files.ts';
-import type { LogEntry, PageMessage, UiRequest } from './messages.ts';
+import type { PageMessage, UiRequest } from './messages.ts';
+import type { LabWatcher } from './watcher.ts';
 
 const BOOT_TIMEOUT_MS = 60_000;
 const MAX_LOG_LINES = 300;
@@ -32,11 +33,10 @@ export interface ActionContext {
    * @throws Failure listing its errors.
    */
   readonly load: (argument: string) => Lab;
-  /** Adds an entry to a lab's event log. Times use the engine's clock. */
-  readonly log: (lab: string, kind: LogEntry['kind'], text: string, timeUs?: number) => void;
-  readonly addMarker: (lab: string, kind: 'fault' | 'heal', text: string, timeUs: number) => void;
-  /** Pauses polling during `work`, because a partly started lab would appear broken. */
-  readonly withWatchPaused: <T>(lab: string, work: () => Promise<T>) => Promise<T>;
+  /** The watchers of the labs that are being viewed. */
+  readonly watchers: ReadonlyMap<string, LabWatcher>;
+  /** The labs that are not polled, because a partly started lab would appear broken. */
+  readonly startingLabs: Set<string>;
   /** Sends a message to the requesting page. */
   readonly send: (message: PageMessage) => void;
 }
@@ -51,22 +51,22 @@ type Action<K extends UiRequest['type']> = (
 ) => Promise<string>;
 
 export const uiActions: ActionHandlers = {
-  fault: async ({ lab, fault: text }, { engine, signal, addMarker }) => {
+  fault: async ({ lab, fault: text }, { engine, signal, watchers }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
     const fault = parseFaultOrThrow(executor.lab, text);
     const timeUs = await injectPersistentFault(executor, fault);
-    addMarker(lab, 'fault', text, timeUs);
+    watchers.get(lab)?.addMarker('fault', text, timeUs);
     return faultDefinitions[fault.kind].describe(fault)[0];
   },
 
-  heal: async ({ lab, fault: text }, { engine, signal, addMarker }) => {
+  heal: async ({ lab, fault: text }, { engine, signal, watchers }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, lab), signal);
     const parsed = text === undefined ? undefined : parseFault(text, executor.lab);
     const descriptions: string[] = [];
     // Other changes, such as a weight, cannot be healed individually, so they heal everything.
     await healAll(executor, parsed?.ok ? parsed.value : undefined, BOOT_TIMEOUT_MS, (healed) => {
       descriptions.push(healed.text);
-      if (text !== undefined && healed.timeUs !== undefined) addMarker(lab, 'heal', text, healed.timeUs);
+      if (text !== undefined && healed.timeUs !== undefined) watchers.get(lab)?.addMarker('heal', text, healed.timeUs);
     });
     return descriptions.join('; ');
   },
@@ -100,13 +100,13 @@ export const uiActions: ActionHandlers = {
   },
 
   up: async ({ lab: name }, context) => {
-    const { engine, signal, files, load, send, withWatchPaused } = context;
+    const { engine, signal, files, load, send, startingLabs } = context;
     const model = load(files.resolveArgument(name));
     const emit = createLogEmitter(model.name, context);
     if (model.name !== name) send({ type: 'navigate', lab: model.name });
-    const { outcome, running } = await withWatchPaused(model.name, () =>
-      startLab(engine, model, { emit, signal, recreate: false, bootTimeoutMs: BOOT_TIMEOUT_MS }),
-    );
+    startingLabs.add(model.name);
+    const options = { emit, signal, recreate: false, bootTimeoutMs: BOOT_TIMEOUT_MS };
+    const { outcome, running } = await startLab(engine, model, options).finally(() => startingLabs.delete(model.name));
     if (outcome !== 'unchanged') await waitForFirstResponses(engine, running, emit, signal);
     return outcome === 'unchanged' ? `${model.name} is already running` : `${model.name} is up`;
   },
@@ -145,11 +145,12 @@ export const uiActions: ActionHandlers = {
 };
 
 /** Returns an emitter that writes startup and shutdown events to the lab's event log. */
-function createLogEmitter(lab: string, { log }: ActionContext): EventSink {
-  return (event: Event) => {
+function createLogEmitter(lab: string, { watchers }: ActionContext): EventSink {
+  return (event) => {
+    const watcher = watchers.get(lab);
     if (event.type === 'node' && (event.state === 'ready' || event.state === 'failed'))
-      log(lab, 'node', `${event.node} is ${event.state}${event.detail === undefined ? '' : `: ${event.detail}`}`);
-    if (event.type === 'note' || event.type === 'wait') log(lab, 'info', event.text);
-    if (event.type === 'lab') log(lab, 'lab', `${lab} is ${event.state}: ${event.detail}`);
+      watcher?.log('node', `${event.node} is ${event.state}${event.detail === undefined ? '' : `: ${event.detail}`}`);
+    if (event.type === 'note' || event.type === 'wait') watcher?.log('info', event.text);
+    if (event.type === 'lab') watcher?.log('lab', `${lab} is ${event.state}: ${event.detail}`);
   };
 }

@@ -1,9 +1,11 @@
+import { formatMs } from '../../core/net/duration.ts';
 import type { ServiceView } from '../../report/page/data.ts';
+import type { ProbeSample } from '../../verify/recording/entries.ts';
 import type { LiveState, LogEntry } from './messages.ts';
 
 type Change = Pick<LogEntry, 'kind' | 'text'>;
 
-/** Describes the differences between two polls of a lab, for the event log. */
+/** Describes the differences between two states of a lab, for the event log. */
 export function describeStateChanges(before: LiveState | undefined, after: LiveState): readonly Change[] {
   const problemChanged = before?.problem !== after.problem;
   if (!before && after.status === 'gone') return [{ kind: 'lab', text: 'the lab is not running' }];
@@ -91,4 +93,36 @@ function describeRealServerChanges(director: string, before: ServiceView, after:
 
 function findAdded(before: readonly string[], after: readonly string[]): readonly string[] {
   return after.filter((text) => !before.includes(text));
+}
+
+/** The consecutive failures that start a gap, and the consecutive successes that end it. */
+const FAILURE_THRESHOLD = 2;
+const RECOVERY_THRESHOLD = 3;
+
+/**
+ * Detects service gaps in probe samples. A gap lasts from the start of the first failed connection to the start of the
+ * next successful one, which can be longer than the recording reaches back.
+ */
+export class GapDetector {
+  #gap: { readonly startUs: number; lost: number; successesUs: number[] } | undefined;
+
+  /** Processes a new-connection sample. Returns a log message if a gap started or ended. */
+  addSample(
+    client: string,
+    { at, ok }: Pick<ProbeSample, 'at' | 'ok'>,
+  ): { readonly timeUs: number; readonly text: string } | undefined {
+    if (!ok) {
+      this.#gap ??= { startUs: at, lost: 0, successesUs: [] };
+      this.#gap.successesUs = [];
+      if (++this.#gap.lost !== FAILURE_THRESHOLD) return undefined;
+      return { timeUs: this.#gap.startUs, text: `${client} is getting no response` };
+    }
+    const gap = this.#gap;
+    if (!gap || at < gap.startUs || gap.successesUs.push(at) < RECOVERY_THRESHOLD) return undefined;
+    this.#gap = undefined;
+    if (gap.lost < FAILURE_THRESHOLD) return undefined;
+    const timeUs = Math.min(...gap.successesUs);
+    const duration = formatMs((timeUs - gap.startUs) / 1000);
+    return { timeUs, text: `${client} is getting responses again: ${gap.lost} lost in ${duration}` };
+  }
 }

@@ -1,383 +1,263 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { LABEL } from '../../core/model/docker-labels.ts';
-import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors } from '../../core/model/lookup.ts';
-import { LabExecutor } from '../../deploy/executor.ts';
 import type { LabDeployment, RunningLab } from '../../deploy/lab-state.ts';
 import { findDeploymentProblems, inspectDeployment } from '../../deploy/observe.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
 import { listAllFaults } from '../../nodes/faults/enumerate.ts';
-import type { NodeStatus, TableView } from '../../report/page/data.ts';
+import type { TableView } from '../../report/page/data.ts';
 import { buildDiagram } from '../../report/page/diagram.ts';
-import { toServiceViews } from '../../report/page/tables.ts';
 import { mapVipsToInstances } from '../../report/page/trace.ts';
 import type { ContainerEvent, Engine } from '../../runtime/engine/engine.ts';
-import type { ProbeSample, RecordingEntry } from '../../verify/recording/entries.ts';
-import { describeStateChanges } from './changes.ts';
+import type { RecordingEntry } from '../../verify/recording/entries.ts';
+import { describeStateChanges, GapDetector } from './changes.ts';
+import { createSubscriber, Loop } from './loop.ts';
 import type { LiveState, LogEntry, PageMessage, StaticLabInfo } from './messages.ts';
-import { ChangeListener, listUnmanagedVips, pollLab, ServiceTableStreams, WakeableTimer } from './poll.ts';
-import { GapDetector } from './probe.ts';
-import { LiveSession } from './session.ts';
+import { LiveRecorder, type RecorderCallbacks } from './recorder.ts';
 
-/** Polling intervals. The longer one applies when every change also arrives as a notification. */
+/** Intervals between polls of the containers. The longer one applies while the engine sends events. */
 const POLL_INTERVAL_MS = 1000;
 const SUBSCRIBED_POLL_INTERVAL_MS = 5000;
-/** Intervals between timeline updates. */
-const BUSY_REDRAW_INTERVAL_MS = 200;
-const IDLE_REDRAW_INTERVAL_MS = 5000;
+/** Intervals between updates of the masters, the timeline and the counters, by how recently something happened. */
+const BUSY_INTERVALS_MS = { masters: 200, timeline: 0, counters: 1000 };
+const IDLE_INTERVALS_MS = { masters: 1000, timeline: 5000, counters: 5000 };
+const MIN_PAUSE_MS = 50;
 /** How long probing and redrawing stay fast after an event. */
 const BUSY_PERIOD_MS = 5000;
 const MAX_LOG_ENTRIES = 300;
-/** Identical markers within this window are one event, reported by both an action and a poll. */
+const MAX_MARKERS = 50;
+/** Identical markers within this window are one event, reported by both an action and the journal. */
 const DUPLICATE_MARKER_WINDOW_MS = 5000;
 
 export interface LabWatcherOptions {
-  /** Whether to probe a service continuously. */
-  readonly probe: boolean;
   readonly send: (message: PageMessage) => void;
+  /** Returns why the lab must not be probed, if that is so. */
+  readonly explainDisabledProbe: () => string | undefined;
   /** Polling is skipped while this returns true. */
-  readonly isPaused?: () => boolean;
+  readonly isPaused: () => boolean;
 }
 
 /**
- * Watches a lab and sends state changes and events. Keeps working while the engine is unreachable, and when the lab is
- * removed and recreated.
+ * Keeps a recorder attached to a lab, and sends its state, timeline and events. Keeps working while the engine is
+ * unreachable, and when the lab is edited, removed and recreated.
  */
 export class LabWatcher {
-  readonly name: string;
+  readonly #name: string;
   readonly #engine: Engine;
   readonly #options: LabWatcherOptions;
   readonly #abortController = new AbortController();
+  readonly #pollLoop = new Loop(() => this.#poll(), this.#abortController.signal, MIN_PAUSE_MS);
+  readonly #drawLoop = new Loop(() => this.#draw(), this.#abortController.signal, MIN_PAUSE_MS);
+  readonly #subscribe: () => boolean;
   readonly #log: LogEntry[] = [];
   #markers: readonly RecordingEntry<'fault'>[] = [];
-  #state: LiveState;
-  #lastObserved: LiveState | undefined;
+  #state: LiveState | undefined;
   /** Each director's last known table, so that changes made while it was unresponsive are logged once it responds. */
   #tables: readonly TableView[] = [];
   #labInfo: StaticLabInfo | undefined;
-  #connection:
-    | { readonly definition: string; readonly session: LiveSession; readonly tables: ServiceTableStreams }
-    | undefined;
-  readonly #pollTimer = new WakeableTimer();
-  readonly #listener: ChangeListener;
-  /** Node containers by ID, with the time at which the engine reported their exit. */
-  readonly #containers = new Map<string, { readonly node: string; exitedAtMs?: number }>();
-  /** When each change was read from the journal. */
-  readonly #journalTimesMs = new Map<string, number>();
-  #isSubscribed = false;
-  #isEverythingStreamed = false;
-  /** The most recently streamed tables. Their counters are published with the next timeline update. */
-  readonly #latestTables = new Map<string, TableView>();
+  #recorder: LiveRecorder | undefined;
+  /** The lab as of the last poll. Undefined until the recorder has its first state. */
+  #running: RunningLab | undefined;
+  /** The containers whose exit the engine has reported, but that no poll has found exited yet. */
+  #exits: readonly { readonly id: string }[] = [];
+  #failedPolls = 0;
   #busyUntilMs = 0;
-  #testing = false;
-  readonly #done: Promise<unknown>;
+  readonly #lastUpdateMs = { timeline: -Infinity, counters: -Infinity };
 
   constructor(engine: Engine, name: string, options: LabWatcherOptions) {
-    this.name = name;
+    this.#name = name;
     this.#engine = engine;
     this.#options = options;
-    this.#state = { name, status: 'unknown', nodes: [], masters: [], tables: [], activeChanges: [], probeStatus: '' };
-    const onChange = () => {
-      this.markBusy();
+    const onEvent = (event?: ContainerEvent) => {
+      if (event?.kind === 'exited') {
+        this.#exits = [...this.#exits, event];
+        this.#publish();
+      }
       this.pollNow();
     };
-    this.#listener = new ChangeListener(
-      engine,
-      { onChange, onJournalEntry: (text) => this.#handleJournalEntry(text) },
-      this.#abortController.signal,
-    );
-    this.#done = Promise.all([this.#pollLoop(), this.#redrawLoop()]);
+    this.#subscribe = createSubscriber(engine, `${LABEL.lab}=${name}`, onEvent, this.#abortController.signal);
   }
 
   /** Returns the messages that bring a new viewer up to date. */
   getInitialMessages(): readonly PageMessage[] {
-    const lab = this.name;
+    const lab = this.#name;
     return [
       ...(this.#labInfo ? [{ type: 'lab-info', lab, info: this.#labInfo } as const] : []),
-      ...(this.#lastObserved ? [{ type: 'state', lab, state: this.#state } as const] : []),
+      ...(this.#state ? [{ type: 'state', lab, state: this.#state } as const] : []),
       { type: 'log', lab, entries: this.#log },
     ];
   }
 
   pollNow(): void {
-    this.#pollTimer.wake();
+    this.#pollLoop.wake();
   }
 
   /** Speeds up probing and redrawing for `BUSY_PERIOD_MS`. */
   markBusy(): void {
-    const wasIdle = performance.now() >= this.#busyUntilMs;
+    if (performance.now() >= this.#busyUntilMs) this.#drawLoop.wake();
     this.#busyUntilMs = performance.now() + BUSY_PERIOD_MS;
-    if (wasIdle) queueMicrotask(() => this.#draw()); // wait until the current state update is complete
   }
 
-  /** Pauses the probe during a test, which would otherwise count the probe's packets. */
-  set testing(testing: boolean) {
-    this.#testing = testing;
-    this.pollNow();
-  }
-
-  /** Adds an event log entry. `timeUs` uses the engine's wall clock and defaults to now. */
-  log(kind: LogEntry['kind'], text: string, timeUs?: number): void {
-    const timeMs = (timeUs ?? this.#nowUs()) / 1000;
-    const entry = { timeMs, kind, text };
+  /** Adds an event log entry. `timeUs` uses the engine's wall clock. */
+  log(kind: LogEntry['kind'], text: string, timeUs = this.#nowUs): void {
+    const entry = { timeMs: timeUs / 1000, kind, text };
     if (kind !== 'info') this.markBusy();
-    this.#log.push(entry);
-    this.#log.splice(0, Math.max(0, this.#log.length - MAX_LOG_ENTRIES));
-    this.#options.send({ type: 'log', lab: this.name, entries: [entry] });
+    if (this.#log.push(entry) > MAX_LOG_ENTRIES) this.#log.shift();
+    this.#options.send({ type: 'log', lab: this.#name, entries: [entry] });
   }
 
-  /** Marks a fault or heal on the timeline. A marker with an exact time replaces one detected by polling. */
+  /** Marks a fault or heal on the timeline. A marker with an exact time replaces one that the journal caused. */
   addMarker(kind: 'fault' | 'heal', spec: string, exactTimeUs?: number): void {
-    const timeUs = exactTimeUs ?? this.#nowUs();
+    const timeUs = exactTimeUs ?? this.#nowUs;
     const healed = kind === 'heal';
     const isDuplicate = (m: RecordingEntry<'fault'>) =>
       m.healed === healed && m.spec === spec && Math.abs(m.timeUs - timeUs) < DUPLICATE_MARKER_WINDOW_MS * 1000;
     if (exactTimeUs === undefined && this.#markers.some(isDuplicate)) return;
     const marker = { kind: 'fault', timeUs, spec, healed, text: healed ? `${spec} healed` : spec } as const;
-    this.#markers = [...this.#markers.filter((m) => !isDuplicate(m)), marker].slice(-50);
+    this.#markers = [...this.#markers.filter((m) => !isDuplicate(m)), marker].slice(-MAX_MARKERS);
   }
 
-  /** Stops watching, including the probe and captures. */
+  /** Stops watching, including the probe and the capture. */
   async stop(): Promise<void> {
     this.#abortController.abort();
-    await this.#done;
-    await this.#close({ gone: false });
+    await this.#detach();
+    await Promise.all([this.#pollLoop.done, this.#drawLoop.done]);
+    await this.#detach(); // the last poll may have been attaching
   }
 
-  #nowUs(): number {
-    return this.#connection?.session.nowUs ?? Date.now() * 1000;
+  get #nowUs(): number {
+    return this.#recorder?.estimatedNowUs ?? Date.now() * 1000;
   }
 
-  async #pollLoop(): Promise<void> {
-    const { signal } = this.#abortController;
-    let failures = 0;
-    while (!signal.aborted) {
-      const startMs = performance.now();
-      try {
-        if (!this.#options.isPaused?.()) {
-          void this.#subscribeToEngine();
-          const running = await inspectDeployment(this.#engine, this.name);
-          if (isRunningLab(running)) await this.#poll(new LabExecutor(this.#engine, running, signal), startMs);
-          else await this.#handleLabNotRunning(running);
-        }
-        failures = 0;
-      } catch (error) {
-        if (signal.aborted) break;
-        await this.#close({ gone: true });
-        if (++failures > 1) this.#handleEngineError(error as Error); // a single failure may only mean that the lab was removed mid-poll
-      }
-      // Spend at most half the time polling: a poll's own commands cause engine events, which trigger more polls.
-      const pauseMs = Math.min(POLL_INTERVAL_MS / 2, performance.now() - startMs);
-      await delay(pauseMs, undefined, { signal }).catch(() => undefined); // aborted by stop()
-      await this.#pollTimer.wait(
-        (this.#isEverythingStreamed && this.#isSubscribed && failures === 0
-          ? SUBSCRIBED_POLL_INTERVAL_MS
-          : POLL_INTERVAL_MS) - pauseMs,
-        signal,
-      );
+  /** Returns the time until the next poll. */
+  async #poll(): Promise<number> {
+    if (this.#options.isPaused()) return POLL_INTERVAL_MS;
+    const isSubscribed = this.#subscribe();
+    const knownExits = this.#exits;
+    try {
+      const deployment = await inspectDeployment(this.#engine, this.#name);
+      if (isRunningLab(deployment)) {
+        const recorder = await this.#attach(deployment);
+        await recorder.update(deployment, this.#options.explainDisabledProbe());
+        this.#running = deployment;
+      } else await this.#showStoppedLab(deployment);
+      this.#exits = this.#exits.filter((exit) => !knownExits.includes(exit));
+      this.#publish();
+      this.#failedPolls = 0;
+      return isSubscribed ? SUBSCRIBED_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
+    } catch (error) {
+      await this.#detach();
+      // A single failure may only mean that the lab was removed during the poll.
+      if (++this.#failedPolls > 1) this.#setIdleState({ status: 'unknown', problem: (error as Error).message });
+      return POLL_INTERVAL_MS;
     }
   }
 
-  /** Triggers a poll on each engine event, such as a node exiting or another process running a command in it. */
-  async #subscribeToEngine(): Promise<void> {
-    if (this.#isSubscribed) return;
-    this.#isSubscribed = true;
-    const label = `${LABEL.lab}=${this.name}`;
-    const onEvent = ({ id, kind }: ContainerEvent) => {
-      if (kind === 'exited') this.#handleContainerExit(id);
-      this.pollNow();
-    };
-    const startMs = performance.now();
-    await this.#engine.watchEvents(label, onEvent, this.#abortController.signal).catch(() => undefined); // the next poll resubscribes
-    this.#isSubscribed = false;
-    if (performance.now() - startMs > POLL_INTERVAL_MS) this.pollNow(); // the engine disconnected or is restarting
-  }
-
-  /** Publishes the exit immediately, without waiting for a poll. */
-  #handleContainerExit(id: string): void {
-    const container = this.#containers.get(id);
-    if (!container || this.#state.status !== 'running') return;
-    container.exitedAtMs = performance.now();
-    const nodes = this.#state.nodes.map((n) => (n.name === container.node ? { ...n, state: 'exited' } : n));
-    this.#setState({ ...this.#state, nodes });
-  }
-
-  /** Corrects a poll result for nodes that exited after the poll started. */
-  #applyRecentExits(nodes: readonly NodeStatus[], startMs: number): readonly NodeStatus[] {
-    const exitedNodes = [...this.#containers.values()].filter((c) => (c.exitedAtMs ?? 0) > startMs).map((c) => c.node);
-    return nodes.map((n) => (exitedNodes.includes(n.name) ? { ...n, state: 'exited' } : n));
-  }
-
-  /** Returns the changes recorded after a poll started, which it may have missed. */
-  #getChangesSince(startMs: number): readonly string[] {
-    return [...this.#journalTimesMs].filter(([, timeMs]) => timeMs > startMs).map(([text]) => text);
-  }
-
-  async #poll(executor: LabExecutor, startMs: number): Promise<void> {
-    const fabric = executor.running.fabric.id;
-    const definition = executor.running.revision?.id ?? fabric;
-    if (this.#connection?.definition !== definition || this.#connection.session.isDisconnected) {
-      await this.#close({ gone: true });
-      const detectors = new Map<string, GapDetector>();
-      const onSample = (sample: ProbeSample, name: string) => {
-        if (!sample.ok) this.markBusy();
-        if (sample.kind !== 'new') return;
-        const detector = detectors.get(name) ?? new GapDetector(name);
-        detectors.set(name, detector);
-        const gap = detector.addSample(sample);
+  /** Returns the lab's recorder, which is a new one if the lab was edited or recreated. */
+  async #attach(running: RunningLab): Promise<LiveRecorder> {
+    const getDefinitionId = ({ revision, fabric }: RunningLab) => (revision ?? fabric).id;
+    const current = this.#recorder;
+    if (current && !current.isDisconnected && getDefinitionId(current.running) === getDefinitionId(running))
+      return current;
+    await this.#detach();
+    const gaps = new GapDetector();
+    const callbacks: RecorderCallbacks = {
+      onChange: () => this.#publish(),
+      onActivity: () => this.markBusy(),
+      onDiscovery: this.#pollLoop.wake,
+      onElection: this.#drawLoop.wake,
+      onSample: ({ node, sample }) => {
+        const gap = sample.kind === 'new' && gaps.addSample(node, sample);
         if (gap) this.log(sample.ok ? 'heal' : 'gap', gap.text, gap.timeUs);
-      };
-      const callbacks = { onSample, onLate: () => this.markBusy(), onDiscovery: () => this.pollNow() };
-      const session = await LiveSession.open(executor, callbacks, () => this.#refreshMasters());
-      const tables = new ServiceTableStreams((node, table) => this.#handleTable(executor.lab, node, table));
-      this.#connection = { definition, session, tables };
-      this.#labInfo = {
-        name: this.name,
-        source: executor.lab.source,
-        picture: buildDiagram(executor.lab),
-        faults: listAllFaults(executor.lab),
-        segments: executor.lab.segments.map((s) => s.name),
-        instancesByVip: mapVipsToInstances(executor.lab),
-      };
-      this.#options.send({ type: 'lab-info', lab: this.name, info: this.#labInfo });
-    }
-    const { session, tables } = this.#connection;
-    for (const [node, { id }] of executor.running.nodes)
-      if (!this.#containers.has(id)) this.#containers.set(id, { node });
-    void this.#listener.followJournal(fabric);
-    const polledDirectors = getDirectors(executor.lab).filter((node) => getDriver(node).tableWatch === undefined);
-    for (const { name } of polledDirectors) {
-      const container = executor.running.nodes.get(name);
-      if (container?.running) void this.#listener.followLogs(container.id);
-    }
-    this.#isEverythingStreamed = polledDirectors.length === 0 && listUnmanagedVips(executor.lab).length === 0;
-    const snapshot = await pollLab(executor, tables);
-    let disabledReason: string | undefined;
-    if (!this.#options.probe) disabledReason = 'probing is disabled (--no-probe)';
-    else if (this.#testing) disabledReason = 'probing is paused during the test';
-    await session.probe.ensureRunning(executor, disabledReason);
-    const state: LiveState = {
-      name: this.name,
-      status: 'running',
-      ...snapshot,
-      nodes: this.#applyRecentExits(snapshot.nodes, startMs),
-      activeChanges: [...new Set([...snapshot.activeChanges, ...this.#getChangesSince(startMs)])],
-      masters: session.getMasters(),
-      probeStatus: session.probe.status,
+      },
     };
-    this.#setState(this.#withLatestTables(state)); // a newer table may have arrived during the poll
+    const recorder = await LiveRecorder.open(this.#engine, running, callbacks, this.#abortController.signal);
+    this.#recorder = recorder;
+    await recorder.advance();
+    recorder.requestReadings();
+    const { lab } = running;
+    this.#labInfo = {
+      name: this.#name,
+      source: lab.source,
+      picture: buildDiagram(lab),
+      faults: listAllFaults(lab),
+      segments: lab.segments.map((s) => s.name),
+      instancesByVip: mapVipsToInstances(lab),
+    };
+    this.#options.send({ type: 'lab-info', lab: this.#name, info: this.#labInfo });
+    return recorder;
   }
 
-  async #handleLabNotRunning(running: LabDeployment): Promise<void> {
-    await this.#close({ gone: true });
-    const gone = running.containers.length === 0;
-    const [firstProblem] = gone ? [] : findDeploymentProblems(running);
-    const nodes = this.#state.nodes.map((n) => ({ ...n, state: running.nodes.get(n.name)?.state ?? 'gone' }));
-    const emptyState = { masters: [], tables: [], activeChanges: [], probeStatus: '' };
-    this.#setState({
-      name: this.name,
-      status: gone ? 'gone' : 'broken',
-      nodes,
-      ...emptyState,
-      ...(firstProblem ? { problem: firstProblem.problem } : {}),
+  async #detach(): Promise<void> {
+    const recorder = this.#recorder;
+    this.#recorder = undefined;
+    this.#running = undefined;
+    await recorder?.release();
+  }
+
+  async #showStoppedLab(deployment: LabDeployment): Promise<void> {
+    await this.#detach();
+    const isGone = deployment.containers.length === 0;
+    const [first] = isGone ? [] : findDeploymentProblems(deployment);
+    this.#setIdleState({
+      status: isGone ? 'gone' : 'broken',
+      nodes: (this.#state?.nodes ?? []).map((n) => ({ ...n, state: deployment.nodes.get(n.name)?.state ?? 'gone' })),
+      activeChanges: [],
+      ...(first && { problem: first.problem }),
     });
   }
 
-  #handleEngineError(error: Error): void {
+  /** Updates the masters, and the timeline and the counters when they are due. Returns the time until the next call. */
+  async #draw(): Promise<number> {
+    const recorder = this.#recorder;
+    await recorder?.advance().catch(() => undefined); // it was released
+    const nowMs = performance.now();
+    const isBusy = nowMs < this.#busyUntilMs;
+    const intervalsMs = isBusy ? BUSY_INTERVALS_MS : IDLE_INTERVALS_MS;
+    if (!recorder || recorder !== this.#recorder) return intervalsMs.masters;
+    const last = this.#lastUpdateMs;
+    recorder.probe.setFastMode(isBusy);
+    this.#publish();
+    if (nowMs - last.counters >= (recorder.needsReadings ? BUSY_INTERVALS_MS : intervalsMs).counters) {
+      last.counters = nowMs;
+      recorder.requestReadings();
+    }
+    if (nowMs - last.timeline >= intervalsMs.timeline) {
+      last.timeline = nowMs;
+      this.#options.send({ type: 'timeline', lab: this.#name, timeline: recorder.buildTimeline(this.#markers) });
+    }
+    return intervalsMs.masters;
+  }
+
+  /** Sends the recorder's state, if there is one. */
+  #publish(): void {
+    if (!this.#recorder || !this.#running) return;
+    const [first] = findDeploymentProblems(this.#running);
     this.#setState({
-      ...this.#state,
-      status: 'unknown',
-      problem: error.message,
-      masters: [],
-      tables: [],
-      probeStatus: '',
+      name: this.#name,
+      status: 'running',
+      ...this.#recorder.getMoment(this.#exits.map(({ id }) => id)),
+      probeStatus: this.#recorder.probe.status,
+      ...(first && { problem: first.problem }),
     });
+  }
+
+  /** Sets a state in which nothing is recorded. By default, the nodes and faults stay as they were last seen. */
+  #setIdleState(state: Pick<LiveState, 'status'> & Partial<LiveState>): void {
+    const { nodes = [], activeChanges = [] } = this.#state ?? {};
+    this.#setState({ name: this.#name, nodes, activeChanges, masters: [], tables: [], probeStatus: '', ...state });
   }
 
   #setState(state: LiveState): void {
-    const before = this.#lastObserved;
-    this.#state = state;
-    this.#lastObserved = state;
+    const before = this.#state;
     if (JSON.stringify(before) === JSON.stringify(state)) return;
+    this.#state = state;
     for (const { kind, text } of describeStateChanges(before && { ...before, tables: this.#tables }, state))
       this.log(kind, text);
     const staleTables = this.#tables.filter((old) => !state.tables.some((t) => t.node === old.node));
     this.#tables = state.status === 'running' ? [...state.tables, ...staleTables] : [];
-    this.#connection?.session.addTables(state.tables);
     if (before?.status === 'running' && state.status === 'running') {
       for (const text of state.activeChanges) if (!before.activeChanges.includes(text)) this.addMarker('fault', text);
       for (const text of before.activeChanges) if (!state.activeChanges.includes(text)) this.addMarker('heal', text);
     }
-    this.#options.send({ type: 'state', lab: this.name, state });
-  }
-
-  /** Publishes a new fault or change immediately, without waiting for a poll. */
-  #handleJournalEntry(text: string): void {
-    this.#journalTimesMs.set(text, performance.now());
-    const { status, activeChanges } = this.#state;
-    if (status === 'running' && !activeChanges.includes(text))
-      this.#setState({ ...this.#state, activeChanges: [...activeChanges, text] });
-  }
-
-  /** Publishes configuration changes immediately; counters wait for the next timeline update. */
-  #handleTable(lab: Lab, node: string, table: ServiceTable | undefined): void {
-    const services = table ? toServiceViews(lab, table) : [];
-    if (table) this.#latestTables.set(node, { node, services });
-    else this.#latestTables.delete(node);
-    const hadTable = this.#state.tables.some((t) => t.node === node);
-    if (hadTable !== services.length > 0) this.pollNow(); // the director stopped or resumed responding
-    if (!hadTable || services.length === 0) return;
-    const next = this.#withLatestTables(this.#state);
-    if (describeStateChanges(this.#state, next).length > 0) this.#setState(next);
-  }
-
-  #withLatestTables(state: LiveState): LiveState {
-    const tables = state.tables.map((t) => this.#latestTables.get(t.node) ?? t).filter((t) => t.services.length > 0);
-    return { ...state, tables };
-  }
-
-  #refreshMasters(): void {
-    const masters = this.#connection?.session.getMasters();
-    const changed = masters && JSON.stringify(masters) !== JSON.stringify(this.#state.masters);
-    if (changed && this.#state.status === 'running') this.#setState({ ...this.#state, masters });
-  }
-
-  async #redrawLoop(): Promise<void> {
-    const { signal } = this.#abortController;
-    let lastDrawMs = 0;
-    let isBusy = false;
-    while (!signal.aborted) {
-      this.#refreshMasters(); // a master may have stopped sending adverts
-      const now = performance.now();
-      const wasBusy = isBusy;
-      isBusy = now < this.#busyUntilMs;
-      if (isBusy || wasBusy || now - lastDrawMs >= IDLE_REDRAW_INTERVAL_MS) {
-        this.#draw();
-        lastDrawMs = now;
-      }
-      await delay(BUSY_REDRAW_INTERVAL_MS, undefined, { signal }).catch(() => undefined); // aborted by stop()
-    }
-  }
-
-  /** Publishes the timeline and the latest counters, and adjusts the probe rate. */
-  #draw(): void {
-    const session = this.#connection?.session;
-    if (!session) return;
-    session.probe.setFastMode(performance.now() < this.#busyUntilMs);
-    if (this.#state.status === 'running')
-      this.#setState({ ...this.#withLatestTables(this.#state), probeStatus: session.probe.status });
-    this.#options.send({ type: 'timeline', lab: this.name, timeline: session.buildTimeline(this.#markers) });
-  }
-
-  async #close(lab: { readonly gone: boolean }): Promise<void> {
-    const connection = this.#connection;
-    this.#connection = undefined;
-    this.#isEverythingStreamed = false;
-    this.#latestTables.clear();
-    this.#journalTimesMs.clear();
-    connection?.tables.close();
-    await connection?.session.close(lab);
+    this.#options.send({ type: 'state', lab: this.#name, state });
   }
 }
 

@@ -14,11 +14,6 @@ export class PacketStore {
     return this.#size;
   }
 
-  /** The timestamp of the latest packet, or 0 if there is none. */
-  get latestTimeUs(): number {
-    return Math.max(0, ...[...this.#bySegment.values()].map(({ all }) => all.at(-1)?.timeUs ?? 0));
-  }
-
   add(packet: Packet): void {
     const lists = this.#bySegment.get(packet.segment) ?? { all: [], control: [] };
     this.#bySegment.set(packet.segment, lists);

@@ -73,9 +73,10 @@ export interface ExpectedSnatEntry {
   readonly realServers: readonly Pick<TableRealServer, 'address' | 'port' | 'forward' | 'weight'>[];
 }
 
-/** A command that prints a director's table on every change and periodically. Each table ends with an empty line. */
-export interface TableWatchCommand {
-  readonly command: readonly string[];
+/** Prints a director's table on every change, periodically and on request (images/node/src/monitor/monitor.c). */
+interface TableMonitor {
+  /** @param withRates Asks for connection rates, even if reading them takes extra time. */
+  buildCommand(withRates?: boolean): readonly string[];
   /**
    * Parses one table.
    * @throws ObservationError if the output is malformed.
@@ -295,11 +296,9 @@ export interface Driver {
   /** Returns the table entries for an SNAT rule. Empty if SNAT is implemented outside the table. */
   getExpectedSnatEntries(node: LabNode, rule: SnatRule): readonly ExpectedSnatEntry[];
   /** Streams the complete table, without statistics, at the resolution that tests need. */
-  readonly tableMonitor: TableWatchCommand;
+  readonly tableMonitor: TableMonitor;
   /** Replaces the monitor's command on an emulated CPU, if a reading takes seconds there. */
-  readonly buildSlowMonitorCommand?: (intervalMs: number) => readonly string[];
-  /** Streams table changes and rates for the live UI. If absent, the table must be polled. */
-  readonly tableWatch?: TableWatchCommand;
+  readonly buildSlowMonitorCommand?: (intervalMs: number, withRates?: boolean) => readonly string[];
   /** Creates the admin interface for a running director. `run` executes commands on that director. */
   createAdmin(run: RunInNode, node: LabNode): BalancerAdmin;
 }

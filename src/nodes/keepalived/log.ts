@@ -149,14 +149,6 @@ export function findStartupEndIndex(lines: readonly string[]): number | undefine
   return endIndex < 0 ? undefined : endIndex;
 }
 
-/** Logged when a server is added to or removed from the table (check/ipwrapper.c, keepalived 2.3). */
-const TABLE_CHANGE = /\b(Add|Enabl|Remov|Disabl)ing (sorry )?(service|server)\b/;
-
-/** Returns whether a log line reports a table change made by keepalived. */
-export function isTableChangeLine(line: string): boolean {
-  return LOG_LINE.test(line.trimEnd()) && TABLE_CHANGE.test(line);
-}
-
 /** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */
 const SCRIPT_EXIT_CODE = /^Script `(.+)` now returning (\d+)$/;
 

@@ -19,10 +19,17 @@ const COUNTERS = ['activeConnections', 'inactiveConnections', 'rate', 'timeUs', 
 /** Parses one reading. It always returns the same number of entries. */
 type ReadingParser = (text: string, time: { timeUs: number; sinceUs: number }) => readonly RecordingEntry[];
 
+interface MonitorOptions {
+  /** Records every reading, with connection rates, instead of only those in which more than a counter has changed. */
+  readonly withCounters?: boolean;
+  /** How long a refresh waits before the state counts as unreadable. */
+  readonly timeoutMs?: number;
+}
+
 /** Creates the collectors for the directors' tables and for the routers' routes to VIPs. */
-export function createMonitors(recorder: Recorder) {
+export function createMonitors(recorder: Recorder, tableOptions: MonitorOptions = {}) {
   const { lab } = recorder;
-  const tables = getDirectors(lab).map((director) => createTableMonitor(recorder, director));
+  const tables = getDirectors(lab).map((director) => createTableMonitor(recorder, director, tableOptions));
   const domains = getRoutingDomains(lab);
   const routes = [...new Set(domains.flatMap((domain) => domain.routers))].map((node) => {
     const vips = new Set(domains.flatMap((d) => (d.routers.includes(node) ? getDomainVips(lab, d) : [])));
@@ -37,7 +44,7 @@ export function createMonitors(recorder: Recorder) {
   return [...tables, ...routes];
 }
 
-function createTableMonitor(recorder: Recorder, director: LabNode) {
+function createTableMonitor(recorder: Recorder, director: LabNode, options: MonitorOptions) {
   const { lab } = recorder;
   const node = director.name;
   const { tableMonitor, buildSlowMonitorCommand } = getDriver(director);
@@ -46,11 +53,14 @@ function createTableMonitor(recorder: Recorder, director: LabNode) {
   ];
   const kernel = buildSlowMonitorCommand && getRunningKernels(recorder.running).get(node);
   if (!buildSlowMonitorCommand || !kernel || !kernels[kernel].isEmulated)
-    return createMonitor(recorder, 'table', node, tableMonitor.command, parse);
+    return createMonitor(recorder, 'table', node, tableMonitor.buildCommand(options.withCounters), parse, options);
   // Readings compete with forwarding for the CPU. Without keepalived, only commands and faults change the table.
   const isStatic = !director.keepalived && lab.vrrp.length === 0 && lab.services.every((s) => !s.health);
-  const command = buildSlowMonitorCommand(isStatic ? 60_000 : 1000);
-  const monitor = createMonitor(recorder, 'table', node, command, parse, SLOW_READING_TIMEOUT_MS);
+  const command = buildSlowMonitorCommand(isStatic ? 60_000 : 1000, options.withCounters);
+  const monitor = createMonitor(recorder, 'table', node, command, parse, {
+    ...options,
+    timeoutMs: SLOW_READING_TIMEOUT_MS,
+  });
   const refresh = async (afterAction: boolean) => {
     const { recording } = recorder;
     const step = lab.scenario[recording.entries('step').at(-1)?.step ?? 0];
@@ -70,12 +80,14 @@ function createMonitor(
   node: string,
   command: readonly string[],
   parse: ReadingParser,
-  timeoutMs?: number,
+  { withCounters, timeoutMs }: MonitorOptions = {},
 ) {
   let refresh = async (_inFull: boolean) => {};
   let write = (_text: string) => {};
   const open = async (ended: AbortSignal, onExit: () => void) => {
     const starting = recorder.engine.execStream(recorder.getContainerId(node), ['nodectl', 'exec', '--', ...command]);
+    // It may be stopped while it starts.
+    starting.then(({ stdin }) => ended.aborted && stdin.end()).catch(() => undefined);
     const { stdin, stdout, stderr } = await raceWithAbort(starting, recorder.signal);
     const requests = { sent: 0, served: 0 };
     /** The latest entries without their counters. Undefined while the state is unreadable. */
@@ -88,7 +100,7 @@ function createMonitor(
     const recordChanges = (entries: readonly RecordingEntry[]) => {
       if (!known) recorder.recordCollector(name, node, 'started', entries[0]?.timeUs);
       const states = entries.map((e) => JSON.stringify(e, (key, value) => (COUNTERS.includes(key) ? 0 : value)));
-      for (const [i, entry] of entries.entries()) if (states[i] !== known?.[i]) recorder.record(entry);
+      for (const [i, entry] of entries.entries()) if (withCounters || states[i] !== known?.[i]) recorder.record(entry);
       known = states;
     };
     recorder.readCollectorOutput(stdout.once('close', onExit), (line) => {

@@ -15,7 +15,7 @@ const COLLECTOR = 'probe';
 const SYNC_MARGIN_MS = 3000;
 
 /** Builds the command of a probe for these services. See images/node/src/probe/probe.c. */
-export function buildProbeCommand(services: readonly Service[]): readonly string[] {
+function buildProbeCommand(services: readonly Service[]): readonly string[] {
   const toArgs = (service: Service) => {
     const { host, path, message } = getServiceRequest(service);
     const { probeMode } = getServiceApp(service).client;
@@ -34,7 +34,7 @@ export function buildProbeCommand(services: readonly Service[]): readonly string
 }
 
 /** Returns the line that sets the rate of a probe's target. `addedMs` is the latency that faults add. */
-export function formatRateCommand(target: number, service: Service, intervalMs: number, addedMs = 0): string {
+function formatRateCommand(target: number, service: Service, intervalMs: number, addedMs = 0): string {
   const timeoutsMs = [addedMs, addedMs + (service.latencyMs ?? 0)].map((latencyMs) =>
     getRequestTimeoutMs({ latencyMs }, PROBE_TIMEOUT_MS),
   );

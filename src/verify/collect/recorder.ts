@@ -20,7 +20,8 @@ const MAX_OUTPUT_BYTES = 128 * 1024 * 1024;
 
 export interface RecorderOptions extends LabExecutorOptions {
   readonly capture: PacketCapture;
-  readonly evidence: Evidence;
+  /** Where the recording is saved. Without it, the recording exists only in memory. */
+  readonly evidence?: Evidence;
 }
 
 /**
@@ -28,10 +29,10 @@ export interface RecorderOptions extends LabExecutorOptions {
  * results from a node. A stage is one part of a scenario step, made of actions and the checks that follow them.
  */
 export class Recorder extends LabExecutor {
-  readonly evidence: Evidence;
   /** Why packets are missing from the recording, if the last `sync` failed. */
   captureError: string | undefined;
   readonly #capture: PacketCapture;
+  readonly #evidence: Evidence | undefined;
   readonly #collectorActivity = new Notifier(this.clock);
   readonly #log = new EntryLog();
   readonly #stage = { startUs: 0, timeUs: 0 };
@@ -42,7 +43,7 @@ export class Recorder extends LabExecutor {
   /** @param running Its lab has the scenario to run. */
   constructor(engine: Engine, running: RunningLab, signal: AbortSignal, options: RecorderOptions) {
     super(engine, running, signal, options);
-    this.evidence = options.evidence;
+    this.#evidence = options.evidence;
     this.#capture = options.capture;
   }
 
@@ -55,8 +56,9 @@ export class Recorder extends LabExecutor {
     if (this.#log.get('end').length > 0) return;
     this.#log.append(entry);
     this.#entryCount++;
-    const redacted = { ...mapStrings(entry, this.evidence.redactor.redact), kind: entry.kind };
-    this.evidence.append(RECORDING_FILE, `${toPrintableJson(redacted)}\n`);
+    if (!this.#evidence) return;
+    const redacted = { ...mapStrings(entry, this.#evidence.redactor.redact), kind: entry.kind };
+    this.#evidence.append(RECORDING_FILE, `${toPrintableJson(redacted)}\n`);
   }
 
   /** Waits until every packet sent so far is in the recording, and returns the engine's time in microseconds. */
@@ -72,6 +74,12 @@ export class Recorder extends LabExecutor {
     const timeUs = await this.sync();
     this.record({ kind: 'step', timeUs, step });
     this.#capture.discardBefore(timeUs - packetHistoryUs(this.lab));
+  }
+
+  /** Drops older packets and entries from memory. See `EntryLog.discardBefore`. */
+  discardBefore(timeUs: number): void {
+    this.#capture.discardBefore(timeUs);
+    this.#log.discardBefore(timeUs);
   }
 
   /** Returns the start time of the stage. */

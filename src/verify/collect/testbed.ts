@@ -7,6 +7,7 @@ import { getDriver } from '../../nodes/drivers/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { Recording } from '../recording/recording.ts';
+import type { Evidence } from '../results/evidence.ts';
 import { createHeartbeatCollector } from './heartbeat.ts';
 import { createLogCollector, createMonitors } from './monitors.ts';
 import { Probes } from './probes.ts';
@@ -28,6 +29,7 @@ export function getEvaluationDelayMs(elapsedMs: number): number {
 }
 
 interface TestbedOptions extends RecorderOptions {
+  readonly evidence: Evidence;
   readonly emit: EventSink;
   /** Time allowed for restarted nodes to boot. */
   readonly bootTimeoutMs: number;
@@ -35,6 +37,7 @@ interface TestbedOptions extends RecorderOptions {
 
 /** A running lab under test, and its recording. Actions use it; checks never see it. */
 export class Testbed extends Recorder {
+  readonly evidence: Evidence;
   readonly emit: EventSink;
   readonly bootTimeoutMs: number;
   readonly probes = new Probes(this);
@@ -47,6 +50,7 @@ export class Testbed extends Recorder {
 
   constructor(engine: Engine, running: RunningLab, signal: AbortSignal, options: TestbedOptions) {
     super(engine, running, signal, options);
+    this.evidence = options.evidence;
     this.emit = options.emit;
     this.bootTimeoutMs = options.bootTimeoutMs;
   }

@@ -39,7 +39,7 @@ export function packetHistoryUs({ vrrp }: Lab): number {
   return 1000 * Math.max(MIN_PACKET_HISTORY_MS, 2 * Math.max(...masterDownMs));
 }
 
-/** The append-only list of entries of one run. */
+/** The entries of one run. A test only appends to it. */
 export class EntryLog {
   readonly #byKind = new Map<EntryKind, RecordingEntry[]>();
   /** For each sample entry, the latest start of a request up to it. Unlike the entries' own times, these are sorted. */
@@ -66,6 +66,21 @@ export class EntryLog {
     return this.get('sample')
       .slice(first)
       .filter(({ sample }) => sample.at >= sinceUs);
+  }
+
+  /** Drops the samples before a time, and the states of tables, routes and collectors that had been replaced by then. */
+  discardBefore(timeUs: number): void {
+    const count = this.#latestSampleStartsUs.findLastIndex((startUs) => startUs < timeUs) + 1;
+    this.#latestSampleStartsUs.splice(0, count);
+    this.#byKind.get('sample')?.splice(0, count);
+    for (const kind of ['table', 'route', 'collector'] as const) {
+      const entries = this.get(kind);
+      const getSubject = (e: (typeof entries)[number]) =>
+        [e.node, 'name' in e && e.name, 'destination' in e && e.destination].join();
+      const initial = new Map(entries.filter((e) => e.timeUs < timeUs).map((e) => [getSubject(e), e]));
+      const kept = entries.filter((e) => e.timeUs >= timeUs || initial.get(getSubject(e)) === e);
+      this.#byKind.set(kind, kept);
+    }
   }
 }
 

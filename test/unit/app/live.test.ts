@@ -1,9 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { describeStateChanges } from '../../../src/app/live/changes.ts';
+import { describeStateChanges, GapDetector } from '../../../src/app/live/changes.ts';
 import type { LiveState } from '../../../src/app/live/messages.ts';
 import { parseUiRequest } from '../../../src/app/live/messages.ts';
-import { listUnmanagedVips } from '../../../src/app/live/poll.ts';
-import { GapDetector } from '../../../src/app/live/probe.ts';
+import { listUnmanagedVips } from '../../../src/app/live/recorder.ts';
 import { buildDiagram } from '../../../src/report/page/diagram.ts';
 import { buildNodeBadges, describeServiceTraffic, hideAbsentVips } from '../../../web/components/badges.ts';
 import { isFaultOn } from '../../../web/components/moment.ts';
@@ -155,8 +154,8 @@ it('makes a node box wide enough for its name and status', () => {
 
 describe('gaps', () => {
   const gapMessages = (pattern: string) => {
-    const gaps = new GapDetector('client');
-    return [...pattern].flatMap((c, i) => gaps.addSample({ at: i * 50_000, ok: c === '.' })?.text ?? []);
+    const gaps = new GapDetector();
+    return [...pattern].flatMap((c, i) => gaps.addSample('client', { at: i * 50_000, ok: c === '.' })?.text ?? []);
   };
 
   it('are reported when they start and end', () =>

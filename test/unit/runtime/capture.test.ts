@@ -49,7 +49,6 @@ describe('packet capture', () => {
     const { capture, respond } = await openFakeCapture();
     await respond(frameRecord(LAN, 2), frameRecord(LAN, 4), frameRecord(WAN, 1), frameRecord(WAN, 3), syncRecord(9));
     expect(capture.packetsSince(2).map((p) => `${p.segment} ${p.timeUs}`)).toEqual(['lan 2', 'wan 3', 'lan 4']);
-    expect(capture.latestTimeUs).toBe(4);
   });
 
   it('saves one pcap file per segment, and numbers frames as that file does', async () => {

@@ -9,7 +9,6 @@ import {
   findAdvertRejection,
   findFaultStateMessages,
   findServerRemovalMessage,
-  isTableChangeLine,
   parseConfigLoads,
 } from '../../../src/nodes/keepalived/log.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
@@ -182,11 +181,6 @@ describe('disruptions in logs', () => {
     expect(findFaultStateMessages(keepalivedLog(start, faulty, script))).toEqual([script]);
     expect(findFaultStateMessages(keepalivedLog(start, faulty, '(VI) Entering BACKUP STATE'))).toEqual([]);
     expect(findFaultStateMessages(keepalivedLog(faulty, start))).toEqual([]);
-  });
-  it('detects table changes by keepalived', () => {
-    const lines = keepalivedLog(removed, 'Startup complete').split('\n').slice(0, 2);
-    expect(lines.map((line) => isTableChangeLine(line))).toEqual([true, false]);
-    expect(isTableChangeLine(`nginx: ${removed}`)).toBe(false);
   });
 });
 

@@ -105,19 +105,25 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
  * number in between, and the listing is then repeated.
  */
 const LIST_TABLE = `list() { out=$(ipvsadm "$@") || out=$(ipvsadm "$@") || exit; echo "$out"; }; list -ln; echo ${MARKER}; list -ln --thresholds`;
+const LIST_TABLE_AND_RATES = `${LIST_TABLE}; echo ${MARKER}; list -ln --rate`;
 const LIST_RULES = shellCommand('out=$(ipvsadm -Sn) || out=$(ipvsadm -Sn); echo "$out"');
 
 /** Reads the whole table at each interval. On an emulated CPU, each start of ipvsadm takes 70 ms or more. */
-function buildSlowMonitorCommand(intervalMs: number): readonly string[] {
-  return ['monitor', String(intervalMs), '1', '30000', LIST_TABLE, 'true'];
+function buildSlowMonitorCommand(intervalMs: number, withRates = false): readonly string[] {
+  return ['monitor', String(intervalMs), '1', '30000', withRates ? LIST_TABLE_AND_RATES : LIST_TABLE, 'true'];
 }
 
 /** Polls the one listing that has no counters every 50 ms. Reads the others when it changes, and once per second. */
 const tableMonitor: Driver['tableMonitor'] = {
-  command: ['monitor', '50', '1000', '2000', LIST_TABLE, ...LIST_RULES],
+  buildCommand(withRates) {
+    return ['monitor', '50', '1000', '2000', withRates ? LIST_TABLE_AND_RATES : LIST_TABLE, ...LIST_RULES];
+  },
   parse(text) {
-    const [table = '', limits = ''] = text.trimStart().split(MARKER);
-    return mergeTableDetails(parseIpvsadmTable(table), [parseRealServerRows(limits, parseThresholdColumns)]);
+    const [table = '', limits = '', rates] = text.trimStart().split(MARKER);
+    return mergeTableDetails(parseIpvsadmTable(table), [
+      parseRealServerRows(limits, parseThresholdColumns),
+      ...(rates ? [parseRealServerRows(rates, (tokens) => ({ rate: parseCounterColumns(tokens) }))] : []),
+    ]);
   },
 };
 

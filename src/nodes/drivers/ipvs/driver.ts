@@ -44,7 +44,6 @@ import type {
   Driver,
   DriverLabView,
   RunInNode,
-  TableWatchCommand,
   UnsupportedLabSetting,
   UnsupportedServiceFeature,
 } from '../driver.ts';
@@ -180,12 +179,8 @@ async function readTable(run: RunInNode): Promise<ServiceTable> {
 }
 
 /** The arguments of `monitor`: how often it polls, and the maximum time between its outputs. */
-function buildTableWatch(intervalMs: number, heartbeatMs: number): TableWatchCommand {
-  return { command: ['monitor', String(intervalMs), String(heartbeatMs), 'ipvs'], parse: parseWatchedTable };
-}
-
 /** Parses the output of images/node/src/monitor/ipvs.c. */
-function parseWatchedTable(text: string): ServiceTable {
+function parseMonitorOutput(text: string): ServiceTable {
   const details = parseRealServerRows(text, ([, , , , rate = '', tunnel = '', ...thresholds]) => ({
     rate: parseCounterColumns([rate]),
     tunnel,
@@ -401,7 +396,6 @@ export const ipvs: Driver = {
     };
   },
   getExpectedSnatEntries: () => [],
-  tableMonitor: buildTableWatch(20, 60_000),
-  tableWatch: buildTableWatch(200, 1000),
+  tableMonitor: { buildCommand: () => ['monitor', '20', '60000', 'ipvs'], parse: parseMonitorOutput },
   createAdmin,
 };
