@@ -84,7 +84,10 @@ export class LiveProbe {
     if (kind !== 'new' || typeof this.#target === 'string') return;
     this.#isResponding = ok;
     clearTimeout(this.#lateTimer);
-    this.#lateTimer = setTimeout(this.#callbacks.onActivity, IDLE_INTERVAL_MS + LATE_THRESHOLD_MS).unref();
+    // If this process was delayed, the next sample may be waiting to be read.
+    const onTimeout = () => setImmediate(() => timer === this.#lateTimer && this.#callbacks.onActivity());
+    const timer: NodeJS.Timeout = setTimeout(onTimeout, IDLE_INTERVAL_MS + LATE_THRESHOLD_MS).unref();
+    this.#lateTimer = timer;
   }
 
   /** Does not wait, because the client may be frozen. */

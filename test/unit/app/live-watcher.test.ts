@@ -26,7 +26,7 @@ interface Program {
 
 let watcher: LabWatcher;
 
-beforeEach(() => vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date', 'performance'] }));
+beforeEach(() => vi.useFakeTimers());
 afterEach(async () => {
   await Promise.all([watcher.stop(), advanceTime(100)]);
   vi.useRealTimers();
