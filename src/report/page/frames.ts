@@ -2,7 +2,7 @@ import type { FrameRef } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { describeMacOwner } from '../../core/model/lookup.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { IpPacket, Packet, TcpPacket } from '../../core/net/packet.ts';
+import type { Packet, TcpPacket } from '../../core/net/packet.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { type Frame, PcapReader } from '../../core/net/pcap.ts';
 import { isRequestFrame } from '../../verify/analysis/hops.ts';
@@ -89,6 +89,7 @@ export function toFramePage(
   packet: Packet,
   { originUs, isUnexpected = false }: { readonly originUs: number; readonly isUnexpected?: boolean },
 ): FrameViewModel {
+  const [protocol, info] = describePacket(packet);
   return {
     offsetMs: (packet.timeUs - originUs) / 1000,
     segment: packet.segment,
@@ -96,7 +97,9 @@ export function toFramePage(
     to: isMulticastMac(packet.dstMac) ? 'all' : describeMacOwner(lab, packet.dstMac),
     fromMac: packet.srcMac,
     toMac: packet.dstMac,
-    ...summarizePacket(packet),
+    ...formatAddresses(packet),
+    protocol: packet.vlan === undefined ? protocol : `VLAN ${packet.vlan} ${protocol}`,
+    info,
     ...('outer' in packet && packet.outer
       ? { outer: `${packet.outer.kind.toUpperCase()} ${packet.outer.src} → ${packet.outer.dst}` }
       : {}),
@@ -118,57 +121,38 @@ function describeClientOption(packet: Packet): { client?: string } {
     : {};
 }
 
-type PacketSummary = Pick<FrameViewModel, 'protocol' | 'src' | 'dst' | 'info'>;
-
-function summarizePacket(packet: Packet): PacketSummary {
-  const vlan = packet.vlan === undefined ? '' : `VLAN ${packet.vlan} `;
-  switch (packet.kind) {
-    case 'tcp':
-      return {
-        ...formatEndpoints(packet, packet.srcPort, packet.dstPort),
-        protocol: `${vlan}TCP`,
-        info: describeTcp(packet),
-      };
-    case 'udp':
-      return {
-        ...formatEndpoints(packet, packet.srcPort, packet.dstPort),
-        protocol: `${vlan}UDP`,
-        info: `${packet.payload.length} bytes, TTL ${packet.ttl}`,
-      };
-    case 'sctp':
-      return {
-        ...formatEndpoints(packet, packet.srcPort, packet.dstPort),
-        protocol: `${vlan}SCTP`,
-        info: `${packet.chunk}, TTL ${packet.ttl}`,
-      };
-    case 'icmp':
-      return {
-        ...formatEndpoints(packet),
-        protocol: `${vlan}${packet.family === 4 ? 'ICMP' : 'ICMPv6'}`,
-        info: `type ${packet.type} code ${packet.code}${packet.mtu === undefined ? '' : `, MTU ${packet.mtu}`}`,
-      };
-    case 'vrrp':
-      return {
-        ...formatEndpoints(packet),
-        protocol: `${vlan}VRRPv${packet.version}`,
-        info: `id ${packet.id}, priority ${packet.priority}${packet.priority === 0 ? ' (resigns)' : ''}, ${packet.addresses.join(' ')}`,
-      };
-    case 'arp':
-      return { protocol: `${vlan}ARP`, src: packet.sender, dst: packet.target, info: describeArp(packet) };
-    case 'neighbour':
-      return { protocol: `${vlan}NDP`, src: '', dst: packet.target, info: packet.op };
-    case 'receipt':
-      return { protocol: `${vlan}receipt`, src: '', dst: '', info: `${packet.payload.length} bytes` };
-    case 'other':
-      return { protocol: `${vlan}other`, src: '', dst: '', info: '' };
-  }
+function formatAddresses(packet: Packet): Pick<FrameViewModel, 'src' | 'dst'> {
+  if ('srcPort' in packet)
+    return { src: formatEndpoint(packet.src, packet.srcPort), dst: formatEndpoint(packet.dst, packet.dstPort) };
+  if ('src' in packet) return { src: packet.src, dst: packet.dst };
+  return { src: packet.kind === 'arp' ? packet.sender : '', dst: 'target' in packet ? packet.target : '' };
 }
 
-function formatEndpoints(packet: IpPacket, srcPort?: number, dstPort?: number): Pick<PacketSummary, 'src' | 'dst'> {
-  return {
-    src: srcPort === undefined ? packet.src : formatEndpoint(packet.src, srcPort),
-    dst: dstPort === undefined ? packet.dst : formatEndpoint(packet.dst, dstPort),
-  };
+function describePacket(packet: Packet): [protocol: string, info: string] {
+  switch (packet.kind) {
+    case 'tcp':
+      return ['TCP', describeTcp(packet)];
+    case 'udp':
+      return ['UDP', `${packet.payload.length} bytes, TTL ${packet.ttl}`];
+    case 'sctp':
+      return ['SCTP', `${packet.chunk}, TTL ${packet.ttl}`];
+    case 'icmp': {
+      const mtu = packet.mtu === undefined ? '' : `, MTU ${packet.mtu}`;
+      return [packet.family === 4 ? 'ICMP' : 'ICMPv6', `type ${packet.type} code ${packet.code}${mtu}`];
+    }
+    case 'vrrp': {
+      const priority = packet.priority === 0 ? '0 (resigns)' : packet.priority;
+      return [`VRRPv${packet.version}`, `id ${packet.id}, priority ${priority}, ${packet.addresses.join(' ')}`];
+    }
+    case 'arp':
+      return ['ARP', describeArp(packet)];
+    case 'neighbour':
+      return ['NDP', packet.op];
+    case 'receipt':
+      return ['receipt', `${packet.payload.length} bytes`];
+    case 'other':
+      return ['other', ''];
+  }
 }
 
 function describeTcp(packet: TcpPacket): string {

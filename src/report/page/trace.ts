@@ -2,13 +2,17 @@
 
 import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getNodeMacs } from '../../core/model/lookup.ts';
-import type { Packet } from '../../core/net/packet.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
-import { isRequestFrame, type RequestHop, TRACE_WINDOW_US, traceRequest } from '../../verify/analysis/hops.ts';
+import {
+  type Capture,
+  type ConnectionHop,
+  isRequestFrame,
+  TRACE_WINDOW_US,
+  toHops,
+  traceRequest,
+} from '../../verify/analysis/hops.ts';
 import { isHeld } from '../../verify/analysis/samples.ts';
 import type { ProbeSample, RecordingEntry } from '../../verify/recording/entries.ts';
-import { packetHistoryUs } from '../../verify/recording/recording.ts';
 import type { Diagram, Excerpt, LostRequest, OutageViewModel, StepViewModel, Trace } from './data.ts';
 import { getHopPoints } from './diagram.ts';
 import { toFramePage } from './frames.ts';
@@ -81,6 +85,10 @@ export function buildTrace(
     }) satisfies Excerpt<U>;
   const store = new PacketStore();
   for (const packet of packets) store.add(packet);
+  const capture: Capture = {
+    lab,
+    packets: (range, selection) => store.packetsSince(range?.startUs ?? 0, range?.endUs, selection),
+  };
   const logs = entries.filter((entry) => entry.kind === 'log');
   const timeline = buildTimeline(observations, tables, { startUs: originUs, endUs, originUs }, maxSamples, rows);
   return {
@@ -91,7 +99,7 @@ export function buildTrace(
       logs: excerpt(logs, SAMPLES_PER_ITEM.log, ({ timeUs, node, text }) => ({ timeMs: toMs(timeUs), node, text })),
       frames: excerpt(packets, SAMPLES_PER_ITEM.frame, (packet) => toFramePage(lab, packet, { originUs })),
       lostRequests: excerpt(losses, SAMPLES_PER_ITEM.request, ({ client, service, sample }): LostRequest => {
-        const hops = traceSample(lab, store, client, sample);
+        const hops = traceSample(capture, client, sample);
         const toLines = (isReply: boolean) =>
           hops.flatMap((hop) => (hop.isReply === isReply ? [getHopPoints({ ...hop, ...hop.frame }, diagram)] : []));
         return {
@@ -162,16 +170,14 @@ function selectNearest<T extends { readonly timeUs: number }>(
 }
 
 /** Returns no hops for a held connection, whose handshake succeeded long before it broke. */
-function traceSample(lab: Lab, store: PacketStore, client: string, sample: ProbeSample): readonly RequestHop[] {
+function traceSample(capture: Capture, client: string, sample: ProbeSample): readonly ConnectionHop[] {
   if (isHeld(sample)) return [];
-  const macs = lab.nodes.flatMap((node) => (node.name === client ? getNodeMacs(node) : []));
-  const frames = store.packetsSince(sample.at, sample.at + TRACE_WINDOW_US);
-  const request = frames.filter(isRequestFrame).find((p) => p.srcPort === sample.port && macs.includes(p.srcMac));
-  const adverts: readonly Packet[] = store.packetsSince(sample.at - packetHistoryUs(lab), sample.at - 1, 'control');
-  return request ? traceRequest(lab, [...adverts, ...frames], request) : [];
+  const frames = capture.packets({ startUs: sample.at, endUs: sample.at + TRACE_WINDOW_US }).filter(isRequestFrame);
+  const request = toHops(capture, frames).find(({ frame, from }) => from === client && frame.srcPort === sample.port);
+  return request ? traceRequest(capture, request.frame) : [];
 }
 
-function describeOutcome(client: string, sample: ProbeSample, hops: readonly RequestHop[]): string {
+function describeOutcome(client: string, sample: ProbeSample, hops: readonly ConnectionHop[]): string {
   const last = hops.at(-1);
   if (isHeld(sample)) return 'A connection that was held open broke.';
   if (!last) return 'The capture has no frame of this request.';

@@ -5,11 +5,10 @@ import { formatList } from '../../core/text/format.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { clientsToReachAllServers, countAvailableClients, schedulesBySource } from '../analysis/client-addresses.ts';
-import { findUnreachedServers } from '../analysis/connection-attribution.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
 import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
 import { findServerWeight } from '../analysis/tables.ts';
-import { readTraffic } from '../analysis/traffic.ts';
+import { findUnreachedServers, readTraffic } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
@@ -97,13 +96,9 @@ export async function sendToMissedServers(
   return batches.slice(earlier.length);
 }
 
-function findMissedServers(
-  { lab, recording }: Testbed,
-  service: VirtualService,
-  batches: Batches,
-): readonly RealServer[] {
+function findMissedServers({ recording }: Testbed, service: VirtualService, batches: Batches): readonly RealServer[] {
   return batches.every(isBatchSuccessful)
-    ? findUnreachedServers(lab, service, readTraffic(recording, service, batches))
+    ? findUnreachedServers(service, readTraffic(recording, service, batches))
     : [];
 }
 

@@ -2,10 +2,8 @@ import { countExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/mode
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getNode } from '../../core/model/lookup.ts';
 import { getRoundLength, getSchedulableServers } from '../../core/model/scheduling.ts';
-import type { Service, VirtualService } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
-import type { RequestResult } from './requests.ts';
-import { getRespondingServers } from './requests.ts';
+import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
+import { getRespondingServers, type RequestResult } from './requests.ts';
 
 /** Returns how many clients can be simulated, up to `wanted`: one per free address in the subnet, and at least one. */
 export function countAvailableClients(lab: Lab, service: Service, wanted: number): number {
@@ -48,9 +46,9 @@ export function dependsOnClientAddress(lab: Lab, service: Service): boolean {
  * leaves the scheduler's position unchanged.
  */
 export function clientsToReachAllServers(service: VirtualService): number {
-  const cycleLengths = { rr: getSchedulableServers(service).length, wrr: getRoundLength(service) };
-  return Math.min(
-    SOURCE_ADDRESS_COUNT,
-    cycleLengths[service.scheduler as keyof typeof cycleLengths] ?? SOURCE_ADDRESS_COUNT,
-  );
+  const cycleLengths: Record<string, number> = {
+    rr: getSchedulableServers(service).length,
+    wrr: getRoundLength(service),
+  };
+  return Math.min(SOURCE_ADDRESS_COUNT, cycleLengths[service.scheduler] ?? SOURCE_ADDRESS_COUNT);
 }

@@ -1,79 +1,167 @@
-// Follows one request through a capture, from node to node.
+// Follows connections through a capture, from node to node. The checks, the diagnosis and the report all read these hops.
 
 import type { Lab } from '../../core/model/lab.ts';
-import { getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
+import { getAdvertFamily, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
+import { packetHistoryUs, type Recording } from '../recording/recording.ts';
 import { findAdvertSenders } from './vrrp-sender.ts';
 
-/** A frame that opens or refuses a connection, or a datagram. */
-export type RequestFrame = TcpPacket | UdpPacket | SctpPacket;
+export type TransportPacket = TcpPacket | UdpPacket | SctpPacket;
 
-/** A frame of a request or its reply. `from` and `to` are node names, or MAC addresses that belong to no node. */
-export interface RequestHop {
-  readonly frame: RequestFrame;
+/** A lab and its captured packets. */
+export type Capture = Pick<Recording, 'lab' | 'packets'>;
+
+/**
+ * A frame between two nodes. `from` and `to` are node names, or MAC addresses that belong to no node. The capture also
+ * has frames that a link then dropped, so `to` may never have received it.
+ */
+export interface Hop<P extends Packet = TransportPacket> {
+  readonly frame: P;
   readonly from: string;
   readonly to: string;
+}
+
+/** A hop of a connection or a UDP flow, in either direction. */
+export interface ConnectionHop extends Hop {
+  /** Identifies the connection: the frame that opened it, or this hop's own frame if that was not captured. */
+  readonly origin: TransportPacket;
   readonly isReply: boolean;
 }
 
 /** How long a request is followed: until just before TCP retransmits it (RFC 6298). */
 export const TRACE_WINDOW_US = 900_000;
 /** How long a packet may be in flight. */
-const MAX_TRANSIT_US = 100_000;
+export const MAX_TRANSIT_US = 100_000;
 
-export function isRequestFrame(p: Packet): p is RequestFrame {
-  return p.kind === 'tcp' ? p.syn || p.rst : p.kind === 'udp' || p.kind === 'sctp';
+/** Attributes frames to nodes by MAC address. A virtual MAC belongs to whoever was master at its first frame. */
+export function toHops<P extends Packet>(capture: Capture, frames: readonly P[]): Hop<P>[] {
+  const nodes = new Map(capture.lab.nodes.flatMap((node) => getNodeMacs(node).map((mac) => [mac, node.name])));
+  const others = new Map<string, string>();
+  const findOwner = (frame: Packet, mac: string) => nodes.get(mac) ?? findOtherOwner(frame, mac);
+  const findOtherOwner = (frame: Packet, mac: string) => {
+    const key = `${mac} ${frame.segment}`;
+    if (!others.has(key)) others.set(key, findMaster(capture, frame, mac) ?? mac);
+    return others.get(key) ?? mac;
+  };
+  return frames.map((frame) => ({ frame, from: findOwner(frame, frame.srcMac), to: findOwner(frame, frame.dstMac) }));
+}
+
+/** Returns the sender of the latest advert of a virtual MAC's instance, or else the instance's first member. */
+function findMaster(capture: Capture, { segment, timeUs }: Packet, mac: string): string | undefined {
+  const { lab } = capture;
+  // Instances on different segments, or of different address families, can have the same ID.
+  const countMatches = (vrrp: VrrpInstance) =>
+    Number(vrrp.segment === segment) + Number(getVirtualMacs(vrrp)[getAdvertFamily(vrrp) === 4 ? 0 : 1] === mac);
+  const [vrrp] = lab.vrrp
+    .filter((instance) => getVirtualMacs(instance).includes(mac))
+    .sort((a, b) => countMatches(b) - countMatches(a));
+  if (!vrrp) return undefined;
+  const adverts = capture.packets({ startUs: timeUs - packetHistoryUs(lab), endUs: timeUs }, 'control');
+  return findAdvertSenders(lab, vrrp, adverts)[0]?.node.name ?? vrrp.members[0]?.node;
 }
 
 /**
- * Chains the frames that carry a request and its reply, across address translation and tunnels. For TCP these are the SYN
- * and the SYN-ACK. The chain ends before a reset or an abort. The capture also has frames that a link then dropped, so the
- * last hop's `to` may never have received it.
- * @param frames Packets of all segments in time order. Earlier VRRP adverts tell who has a virtual MAC address.
- * @param request The client's first frame, an element of `frames`.
+ * Assigns every frame to its connection, across address translation and tunnels but not across a proxy.
+ * @param frames Frames of one protocol, in time order.
+ * @param ports The destination ports of the connections to follow.
  */
-export function traceRequest(lab: Lab, frames: readonly Packet[], request: RequestFrame): RequestHop[] {
-  const clientPorts = new Set([request.srcPort]);
-  const hops: RequestHop[] = [];
-  for (const frame of frames.slice(frames.indexOf(request))) {
-    if (frame.timeUs > request.timeUs + TRACE_WINDOW_US) break;
-    if (!isRequestFrame(frame) || frame.kind !== request.kind) continue;
-    // An SCTP request is part of the handshake, so only DATA shows that it got a response. INIT ACK does not.
-    if (hasChunk(request, 'data') && hasChunk(frame, 'other')) continue;
-    const previous = hops.at(-1);
-    if (previous && isTranslation(lab, previous, frame)) clientPorts.add(frame.srcPort);
-    const isReply = clientPorts.has(frame.dstPort);
-    if (!isReply && !clientPorts.has(frame.srcPort)) continue;
-    if (frame.kind === 'tcp' ? frame.rst : hasChunk(frame, 'abort')) break;
-    const from = findMacOwner(lab, frames, frame.srcMac, frame.timeUs);
-    const to = findMacOwner(lab, frames, frame.dstMac, frame.timeUs);
-    const isRepeat = hops.some((hop) => hop.from === from && hop.isReply === isReply);
-    if (!isRepeat && from === (previous?.to ?? from)) hops.push({ frame, from, to, isReply });
+export function traceConnections(
+  capture: Capture,
+  frames: readonly TransportPacket[],
+  ports: readonly number[],
+): ConnectionHop[] {
+  // The connection of each client endpoint, before and after its translations.
+  const origins = new Map<string, TransportPacket>();
+  // The requests that each node has received and not forwarded.
+  const waiting = new Map(capture.lab.nodes.map(({ name }): [string, ConnectionHop[]] => [name, []]));
+  return toHops(capture, frames).map((hop) => {
+    const { frame, from, to } = hop;
+    const source = `${frame.src} ${frame.srcPort}`;
+    const known = origins.get(source);
+    const answered = known ? undefined : origins.get(`${frame.dst} ${frame.dstPort}`);
+    if (answered) return { ...hop, origin: answered, isReply: true };
+    // An SCTP request is a DATA chunk, which is followed without its handshake.
+    const isFirst = opensFlow(frame) || (!known && hasChunk(frame, 'data'));
+    if (!isFirst) return { ...hop, origin: known ?? frame, isReply: false };
+    const received = takeReceivedRequest(capture.lab, waiting.get(from) ?? [], hop);
+    const origin = received?.origin ?? (known && !reusesPort(known, frame) ? known : frame);
+    const request = { ...hop, origin, isReply: false };
+    if (received || ports.includes(frame.dstPort)) {
+      origins.set(source, origin);
+      waiting.get(to)?.push(request);
+    }
+    return request;
+  });
+}
+
+/** Returns whether a client opens a new connection from the port of an earlier one. */
+function reusesPort(origin: TransportPacket, frame: TransportPacket): boolean {
+  return frame.kind !== 'udp' && frame.srcMac === origin.srcMac && getFlowKey(frame) !== getFlowKey(origin);
+}
+
+/** Finds the request that a node forwards in a hop, and removes it from those that the node has received. */
+function takeReceivedRequest(lab: Lab, received: ConnectionHop[], { frame, from }: Hop): ConnectionHop | undefined {
+  const director = lab.nodes.find(({ name, driver }) => name === from && driver);
+  // DPVS also changes the sequence number, which leaves only the order of the frames.
+  const isRewritten =
+    director &&
+    getDriver(director).ports &&
+    (director.lips.some(({ address }) => address === frame.src) || lab.snat.some(({ to }) => to === frame.src));
+  const request =
+    received.findLast((hop) => hop.frame.src === frame.src && hop.frame.srcPort === frame.srcPort) ??
+    received.findLast((hop) => getFlowKey(hop.frame) === getFlowKey(frame)) ??
+    received.find((hop) => isRewritten && frame.timeUs < hop.frame.timeUs + MAX_TRANSIT_US);
+  if (request) received.splice(received.indexOf(request), 1);
+  return request;
+}
+
+/**
+ * Returns the path of one request and its reply, which for TCP are the SYN and the SYN-ACK. It ends before a reset or an
+ * abort, and at the first node that the request or the reply visits twice.
+ * @param request The client's first frame.
+ */
+export function traceRequest(capture: Capture, request: TransportPacket): ConnectionHop[] {
+  const frames = capture
+    .packets({ startUs: request.timeUs, endUs: request.timeUs + TRACE_WINDOW_US })
+    .filter(isRequestFrame)
+    .filter((frame) => frame.kind === request.kind && !(hasChunk(request, 'data') && isSctpControl(frame)));
+  const path: ConnectionHop[] = [];
+  for (const hop of traceConnections(capture, frames.slice(frames.indexOf(request)), [request.dstPort])) {
+    if (hop.origin !== request) continue;
+    if (isRefusal(hop.frame)) break;
+    const isRepeat = path.some(({ from, isReply }) => from === hop.from && isReply === hop.isReply);
+    if (!isRepeat && hop.from === (path.at(-1)?.to ?? hop.from)) path.push(hop);
   }
-  return hops;
+  return path;
 }
 
-function hasChunk(frame: RequestFrame, chunk: SctpPacket['chunk']): boolean {
-  return frame.kind === 'sctp' && frame.chunk === chunk;
+/** Returns whether a packet opens a connection, or is a datagram. */
+export function opensFlow(p: TransportPacket): boolean {
+  return p.kind === 'tcp' ? p.syn && !p.ack : p.kind === 'udp' || p.chunk === 'init';
 }
 
-/** Returns whether a frame continues a request with another source port. */
-function isTranslation(lab: Lab, { frame: received, to, isReply }: RequestHop, frame: RequestFrame): boolean {
-  if (isReply) return false;
-  if (frame.kind === 'tcp' && received.kind === 'tcp' && frame.seq === received.seq) return true;
-  // DPVS also changes the sequence number, and a datagram has none. That leaves only the order of the frames.
-  const director = lab.nodes.find(({ name, kind }) => name === to && kind === 'director');
-  if (!director || (frame.kind === 'tcp' && !getDriver(director).ports)) return false;
-  const sources = [...director.lips.map((lip) => lip.address), ...lab.snat.map((rule) => rule.to)];
-  return sources.includes(frame.src) && frame.timeUs < received.timeUs + MAX_TRANSIT_US;
+/** Returns what identifies the packet that opens a flow across NAT: its TCP sequence number, or else its payload. */
+export function getFlowKey(p: Extract<Packet, { payload: Buffer }>): string {
+  // A receipt has only the start of a full-size datagram.
+  return p.kind === 'tcp' ? String(p.seq) : p.payload.toString('base64', 0, 256);
 }
 
-/** A virtual MAC belongs to the director that sent the latest advert, or else to the first member of the instance. */
-function findMacOwner(lab: Lab, frames: readonly Packet[], mac: string, timeUs: number): string {
-  const node = lab.nodes.find((n) => getNodeMacs(n).includes(mac));
-  const vrrp = lab.vrrp.find((instance) => getVirtualMacs(instance).includes(mac));
-  if (node || !vrrp) return node?.name ?? mac;
-  const earlier = frames.filter((p) => p.timeUs <= timeUs);
-  return findAdvertSenders(lab, vrrp, earlier)[0]?.node.name ?? vrrp.members[0]?.node ?? mac;
+/** Returns whether a packet is a TCP handshake or reset, a datagram or an SCTP packet. */
+export function isRequestFrame(p: Packet): p is TransportPacket {
+  return p.kind === 'tcp' ? p.syn || p.rst : p.kind === 'udp' || p.kind === 'sctp';
+}
+
+export function isRefusal(p: TransportPacket): boolean {
+  return p.kind === 'tcp' ? p.rst : hasChunk(p, 'abort');
+}
+
+/** An SCTP request is part of the handshake, so only DATA shows that it got a response. INIT ACK does not. */
+export function isSctpControl(p: TransportPacket): boolean {
+  return hasChunk(p, 'other');
+}
+
+function hasChunk(p: TransportPacket, chunk: SctpPacket['chunk']): boolean {
+  return p.kind === 'sctp' && p.chunk === chunk;
 }

@@ -7,7 +7,7 @@ import {
   getForwardingMode,
   getNode,
   getNodeAddresses,
-  getNodeMacs,
+  getRealServerName,
   getRealServerPorts,
   getRequestPorts,
 } from '../../core/model/lookup.ts';
@@ -21,14 +21,41 @@ import {
 } from '../../core/model/service.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { IcmpPacket, Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
+import type { IcmpPacket, Packet, SctpPacket, TcpPacket } from '../../core/net/packet.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
+import {
+  type Capture,
+  type ConnectionHop,
+  getFlowKey,
+  type Hop,
+  opensFlow,
+  type TransportPacket,
+  traceConnections,
+} from './hops.ts';
 import { getServerNameByPort, type RequestBatch, type RequestResult } from './requests.ts';
 import { listServersInService } from './tables.ts';
 
+/** A hop of a connection to a virtual service. */
+export interface ServiceHop extends ConnectionHop {
+  /** The node of the real server that the connection reached, if any. */
+  readonly server: string | undefined;
+}
+
+/** The connections to a virtual service in a capture. */
+interface ServiceTrace {
+  /** Every frame of the service's protocol, including those of health checks. */
+  readonly hops: readonly ServiceHop[];
+  /** The hops in which a director's forwarding opened a connection to a real server. */
+  readonly arrivals: readonly ServiceHop[];
+  /** The hops that opened a connection to an active director which served it itself, as one of the real servers. */
+  readonly local: readonly ServiceHop[];
+  /** The replies as they left the real servers. */
+  readonly departures: readonly ServiceHop[];
+}
+
 /** One or more request batches and the packets captured during them. */
-export interface Traffic {
+export interface Traffic extends ServiceTrace {
   /** The requests of all batches. The first batch uses the client's own address and unmodified tables. */
   readonly requests: readonly RequestResult[];
   readonly batches: readonly [RequestBatch, ...RequestBatch[]];
@@ -40,8 +67,6 @@ export interface Traffic {
   /** The addresses from which the client sent requests. */
   readonly sources: readonly string[];
 }
-
-export type TransportPacket = TcpPacket | UdpPacket | SctpPacket;
 
 /** An even number, large enough to tell round-robin from chance. */
 export const REQUESTS_PER_BATCH = 20;
@@ -59,10 +84,12 @@ export function readTraffic(recording: Recording, service: VirtualService, batch
   const [first, ...others] = batches;
   if (!first?.directors.length) throw new ObservationError(`no director was active for ${service.name}`);
   const requests = batches.flatMap((batch) => batch.requests);
+  const packets = batches.flatMap((batch) => readBatchPackets(recording, batch));
   return {
+    ...traceService(recording, service, packets, first.directors),
     requests,
     batches: [first, ...others],
-    packets: batches.flatMap((batch) => readBatchPackets(recording, batch)),
+    packets,
     directors: first.directors.map((name) => getNode(recording.lab, name)),
     servers: listServersInService(recording, service, first.directors, first.startUs),
     client: getNode(recording.lab, first.client),
@@ -78,7 +105,7 @@ export function readTraffic(recording: Recording, service: VirtualService, batch
 export function readBatchPackets(recording: Recording, batch: TimeRange): readonly Packet[] {
   const packets = recording.packets(batch);
   const segments = packets.filter(isConnectionPacket);
-  const opening = segments.filter(opensConnection);
+  const opening = segments.filter(opensFlow);
   const opened = new Set(opening.map(getConnectionKey));
   const unmatched = segments.filter((p) => !opened.has(getConnectionKey(p)));
   if (unmatched.length === 0) return packets;
@@ -159,131 +186,127 @@ export function getVirtualSourceAddresses(lab: Lab): readonly string[] {
     .map(({ address }) => address);
 }
 
-/**
- * Matches a connection across NAT by its initial TCP sequence number, or else by its payload. Does not work across a
- * proxy.
- */
-export function getCorrelationKey(p: TransportPacket): string {
-  return p.kind === 'tcp' ? String(p.seq) : getPayloadKey(p.payload);
-}
-
-/** A receipt has only the start of a full-size datagram. */
-function getPayloadKey(payload: Buffer): string {
-  return payload.toString('base64', 0, 256);
-}
-
-/**
- * Returns the director endpoints that masquerade a service's clients. Unlike health checks, their packets correlate
- * with one that a client sent to the VIP.
- */
-export function findMasqueradedEndpoints(
-  lab: Lab,
-  service: VirtualService,
-  packets: readonly Packet[],
-): ReadonlySet<string> {
-  if (!service.masquerades) return new Set();
-  const directorAddresses = getDirectorAddresses(lab);
-  const opening = packets.filter((p) => startsFlow(service, p));
-  const clientKeys = new Set(
-    opening
-      .filter((p) => p.dst === service.vip && p.dstPort === service.port && !directorAddresses.has(p.src))
-      .map(getCorrelationKey),
-  );
-  return new Set(
-    opening
-      .filter((p) => directorAddresses.has(p.src) && p.dst !== service.vip && clientKeys.has(getCorrelationKey(p)))
-      .map(getSourceEndpoint),
-  );
-}
-
-/** Returns the real server with this MAC address on the packet's segment. */
-function findServerByMac(lab: Lab, service: VirtualService, p: Packet, mac: string): LabNode | undefined {
-  return getRealServerNodes(lab, service).find((n) => getNodeMacs(n).includes(mac) && isOnSegment(n, p.segment));
-}
-
-/** Returns whether a packet uses the service's protocol and either opens a connection or is a datagram. */
-export function startsFlow(service: Service, p: Packet): p is TransportPacket {
-  return p.kind === service.protocol && (p.kind === 'udp' || opensConnection(p));
-}
-
 /** Returns whether a packet opens a connection to a service, or is a datagram to it. */
 export function isServiceRequest(service: Service, p: Packet): p is TransportPacket {
-  return (
-    startsFlow(service, p) &&
-    getServicePorts(service).includes(p.dstPort) &&
-    [service.vip, ...getRealServers(service).map((r) => r.address)].includes(p.dst)
-  );
+  return p.kind === service.protocol && opensFlow(p) && isServiceEndpoint(service, p.dst, p.dstPort);
 }
 
-export function opensConnection(p: Packet): boolean {
-  return (p.kind === 'tcp' && p.syn && !p.ack) || (p.kind === 'sctp' && p.chunk === 'init');
+function isServiceReply(service: Service, p: Packet): boolean {
+  return p.kind === service.protocol && isServiceEndpoint(service, p.src, p.srcPort);
 }
 
-/** Returns whether a director other than `except` sent a packet. */
-export function isSentByDirector(lab: Lab, p: TransportPacket, except?: LabNode): boolean {
-  return getDirectors(lab).some((d) => d.name !== except?.name && getNodeMacs(d).includes(p.srcMac));
+/** Returns whether an endpoint is on a service's VIP or one of its real servers, and on one of its ports. */
+function isServiceEndpoint(service: Service, address: string, port: number): boolean {
+  const isOwn = address === service.vip || getRealServers(service).some((r) => r.address === address);
+  return isOwn && getServicePorts(service).includes(port);
 }
 
 /**
- * Returns whether a packet at a real server has already been balanced. A real server that is also a director receives
- * packets for the VIP straight from clients too.
+ * Follows the connections to a service, and finds where they reached and left its real servers.
+ * @param directors The names of the active directors.
  */
-function wasForwarded(lab: Lab, service: VirtualService, p: TransportPacket, receiver: LabNode): boolean {
-  return (
-    receiver.kind !== 'director' || p.outer !== undefined || p.dst !== service.vip || isSentByDirector(lab, p, receiver)
+export function traceService(
+  capture: Capture,
+  service: VirtualService,
+  packets: readonly Packet[],
+  directors: readonly string[] = [],
+): ServiceTrace {
+  const { lab } = capture;
+  const frames = packets.filter((p): p is TransportPacket => p.kind === service.protocol);
+  const hops = traceConnections(capture, frames, getServicePorts(service));
+  const isHealthCheck = createHealthCheckMatcher(lab, service);
+  const nodes = getRealServerNodes(lab, service);
+  const findServer = (name: string, { frame }: Hop) =>
+    nodes.find((node) => node.name === name && isOnSegment(node, frame.segment));
+  // A real server that is also a director receives packets for the VIP straight from clients too.
+  const isUnbalanced = ({ frame, from, to }: Hop) =>
+    isDirector(lab, to) && !frame.outer && frame.dst === service.vip && (from === to || !isDirector(lab, from));
+
+  const requests = hops.filter(({ frame }) => isServiceRequest(service, frame));
+  const arrivals = requests.filter(
+    (hop) => findServer(hop.to, hop) && !isUnbalanced(hop) && (hop.frame.outer || !isHealthCheck(hop, hop.frame.src)),
   );
+  // The only sign of a local connection is that it arrived and was not forwarded.
+  const local = requests
+    .filter((hop) => isUnbalanced(hop) && getRequestPorts(service).includes(hop.frame.dstPort))
+    .filter(({ to }) => directors.includes(to) && nodes.some(({ name }) => name === to))
+    .filter(
+      ({ origin, to }) => !hops.some((h) => h.origin === origin && h.from === to && opensFlow(h.frame) && !h.isReply),
+    );
+  const servers = new Map([...local, ...arrivals].map(({ origin, to }) => [origin, to]));
+  const departures = hops
+    .filter(({ frame }) => isServiceReply(service, frame))
+    .filter((hop) => findServer(hop.from, hop) && !isHealthCheck(hop, hop.frame.dst))
+    // A director that is also a real server forwards the replies of the others.
+    .filter(({ from, origin }) => !isDirector(lab, from) || servers.get(origin) === from);
+  const addServers = (list: readonly ConnectionHop[]) =>
+    list.map((hop) => ({ ...hop, server: servers.get(hop.origin) }));
+  return {
+    hops: addServers(hops),
+    arrivals: addServers(arrivals),
+    local: addServers(local),
+    departures: addServers(departures),
+  };
+}
+
+/**
+ * Matches the hops of the directors' own connections, by the address at the client's end. A masqueraded connection has a
+ * director's address too, but a client opened it.
+ */
+export function createHealthCheckMatcher(lab: Lab, service: VirtualService) {
+  const addresses = getDirectorAddresses(lab);
+  const isMasqueraded = ({ origin, frame }: ConnectionHop) =>
+    service.masquerades &&
+    frame.dst !== service.vip &&
+    origin.dst === service.vip &&
+    isServiceRequest(service, origin) &&
+    !addresses.has(origin.src);
+  return (hop: ConnectionHop, clientAddress: string) => addresses.has(clientAddress) && !isMasqueraded(hop);
+}
+
+export function isDirector(lab: Lab, name: string): boolean {
+  return lab.nodes.some((node) => node.name === name && node.kind === 'director');
 }
 
 /** Returns the opening packets that reached a service's real servers, excluding health checks. */
-export function findServerArrivals(
-  lab: Lab,
-  service: VirtualService,
-  packets: readonly Packet[],
-): readonly TransportPacket[] {
-  const directorAddresses = getDirectorAddresses(lab);
-  const masqueraded = findMasqueradedEndpoints(lab, service, packets);
-  return packets.filter((p): p is TransportPacket => {
-    if (!isServiceRequest(service, p)) return false;
-    if (p.outer === undefined && directorAddresses.has(p.src) && !masqueraded.has(getSourceEndpoint(p))) return false;
-    const realServer = findServerByMac(lab, service, p, p.dstMac);
-    return realServer !== undefined && wasForwarded(lab, service, p, realServer);
-  });
+export function findServerArrivals(capture: Capture, service: VirtualService, packets: readonly Packet[]) {
+  return traceService(capture, service, packets).arrivals.map(({ frame }) => frame);
 }
 
-/** Returns the packets that come from a service's VIP or real servers, on one of its ports. */
-function filterServiceReplies(service: VirtualService, packets: readonly Packet[]): readonly TransportPacket[] {
-  const sources = [service.vip, ...service.realServers.map((r) => r.address)];
-  const ports = getServicePorts(service);
-  return packets.filter(
-    (p): p is TransportPacket => p.kind === service.protocol && ports.includes(p.srcPort) && sources.includes(p.src),
+/** Returns the hops in which a service's packets arrive at a client. */
+export function findClientReplies<H extends Hop<Packet>>(service: Service, client: LabNode, hops: readonly H[]): H[] {
+  return hops.filter(
+    ({ frame, to }) => to === client.name && isOnSegment(client, frame.segment) && isServiceReply(service, frame),
   );
 }
 
-/** Returns the packets that a service's real servers sent, excluding health check responses. */
-export function findServerDepartures(
-  lab: Lab,
-  service: VirtualService,
-  packets: readonly Packet[],
-): readonly TransportPacket[] {
-  const directorAddresses = getDirectorAddresses(lab);
-  const masqueraded = findMasqueradedEndpoints(lab, service, packets);
-  return filterServiceReplies(service, packets).filter(
-    (p) =>
-      findServerByMac(lab, service, p, p.srcMac) !== undefined &&
-      (!directorAddresses.has(p.dst) || masqueraded.has(getDestinationEndpoint(p))),
+/** Returns whether a real server got any connection, either forwarded or served locally on a director. */
+export function wasServerReached({ arrivals, local }: ServiceTrace, { node, name, port }: RealServer): boolean {
+  return (
+    arrivals.some(({ to, frame }) => to === node && (name === undefined || frame.dstPort === port)) ||
+    local.some(({ to }) => to === node)
   );
 }
 
-/** Returns the packets of a service that arrive at its client. */
-export function findClientReplies(
-  service: VirtualService,
-  client: LabNode,
-  packets: readonly Packet[],
-): readonly TransportPacket[] {
-  const macs = getNodeMacs(client);
-  return filterServiceReplies(service, packets).filter(
-    (p) => macs.includes(p.dstMac) && isOnSegment(client, p.segment),
-  );
+/** Returns the real servers in service that got no connection. `service` may be the part that uses one mode. */
+export function findUnreachedServers(service: VirtualService, traffic: Traffic): readonly RealServer[] {
+  const inService = traffic.servers.map(getRealServerName);
+  return service.realServers.filter((r) => inService.includes(getRealServerName(r)) && !wasServerReached(traffic, r));
+}
+
+/** Keeps only the requests and hops of the connections that reached the real servers on these nodes. */
+export function filterTrafficByServers(traffic: Traffic, nodes: readonly string[]): Traffic {
+  const keep = (list: readonly ServiceHop[]) => list.filter(({ server = '' }) => nodes.includes(server));
+  const hops = keep(traffic.hops);
+  const clients = new Set(hops.map(({ origin }) => getSourceEndpoint(origin)));
+  return {
+    ...traffic,
+    requests: traffic.requests.filter((request) => clients.has(getRequestEndpoint(request))),
+    hops,
+    arrivals: keep(traffic.arrivals),
+    local: keep(traffic.local),
+    departures: keep(traffic.departures),
+  };
 }
 
 /** For example, `10.0.0.100:80 and 10.0.0.100:8080`. */
@@ -291,24 +314,6 @@ export function describeServiceEndpoints(service: Service): string {
   return getRequestPorts(service)
     .map((port) => formatEndpoint(service.vip, port))
     .join(' and ');
-}
-
-export function getServiceUrl(service: VirtualService): string {
-  return `${getServiceApp(service).scheme ?? 'http'}://${formatEndpoint(service.vip, service.port)}`;
-}
-
-/**
- * Returns the one-way datagrams that real servers received, keyed by payload. Built-in servers confirm each with a
- * receipt frame. For custom containers, arrival at the interface counts.
- */
-function findReceivedDatagrams(
-  lab: Lab,
-  service: VirtualService,
-  packets: readonly Packet[],
-): ReadonlyMap<string, Packet> {
-  if (service.hasCustomServers)
-    return new Map(findServerArrivals(lab, service, packets).map((p) => [getCorrelationKey(p), p]));
-  return new Map(packets.flatMap((p) => (p.kind === 'receipt' ? [[getPayloadKey(p.payload), p] as const] : [])));
 }
 
 /**
@@ -321,28 +326,29 @@ export function readRequests(
   batch: Pick<RequestBatch, 'client' | 'startUs' | 'requests'>,
 ): readonly RequestResult[] {
   if (!isVirtualService(service)) return batch.requests;
-  const { lab } = recording;
   const { oneWay, identifiesServer } = getServiceApp(service);
   const packets = recording.packets(batch);
-  const arrivals = oneWay || !identifiesServer ? findServerArrivals(lab, service, packets) : [];
-  const arrivalsByKey = new Map(arrivals.map((p) => [getCorrelationKey(p), p]));
-  const received = findReceivedDatagrams(lab, service, packets);
-  const clientMacs = getNodeMacs(getNode(lab, batch.client));
-  const sent = packets.filter((p) => isServiceRequest(service, p)).filter((p) => clientMacs.includes(p.srcMac));
+  const { hops, arrivals } = traceService(recording, service, packets);
+  const arrivalsByKey = new Map(oneWay || !identifiesServer ? arrivals.map((hop) => [getFlowKey(hop.frame), hop]) : []);
+  // Built-in servers confirm each one-way datagram. For custom containers, its arrival at the interface counts.
+  const receipts = new Set(packets.filter((p) => p.kind === 'receipt').map(getFlowKey));
+  const sent = hops.flatMap(({ from, frame }) =>
+    from === batch.client && isServiceRequest(service, frame) ? frame : [],
+  );
   return batch.requests.map((request) => {
     const i = sent.findIndex((p) => p.srcPort === request.port);
     const [packet] = i < 0 ? [] : sent.splice(i, 1);
     const source = request.source || (packet?.src ?? '');
-    const arrival = packet && arrivalsByKey.get(getCorrelationKey(packet));
-    if (oneWay && !(arrival && received.has(getCorrelationKey(arrival)))) return { ...request, ok: false, status: 0 };
+    const arrival = packet && arrivalsByKey.get(getFlowKey(packet));
+    const isReceived = arrival && (service.hasCustomServers || receipts.has(getFlowKey(arrival.frame)));
+    if (oneWay && !isReceived) return { ...request, ok: false, status: 0 };
     if (!arrival) return { ...request, source };
-    const node = findServerByMac(lab, service, arrival, arrival.dstMac)?.name ?? '';
     return {
       ...request,
       source,
-      server: getServerNameByPort(service, node, arrival.dstPort),
-      peerEndpoint: getSourceEndpoint(arrival),
-      serverEndpoint: getDestinationEndpoint(arrival),
+      server: getServerNameByPort(service, arrival.to, arrival.frame.dstPort),
+      peerEndpoint: getSourceEndpoint(arrival.frame),
+      serverEndpoint: getDestinationEndpoint(arrival.frame),
     };
   });
 }
@@ -352,7 +358,7 @@ export function isOnSegment(node: LabNode, segment: string): boolean {
 }
 
 /** ICMP "fragmentation needed" (RFC 1191) or ICMPv6 "packet too big" (RFC 8201). */
-export type TooBigPacket = IcmpPacket & { readonly mtu: number };
+type TooBigPacket = IcmpPacket & { readonly mtu: number };
 
 export function isTooBig(p: Packet): p is TooBigPacket {
   return p.kind === 'icmp' && p.mtu !== undefined;
@@ -394,4 +400,10 @@ export function describeFrames(packets: readonly Pick<Packet, 'segment' | 'frame
 /** Returns the evidence fields of an evaluation that evaluated these packets. */
 export function citeFrames(evaluated: readonly Packet[], wrong: readonly Packet[] = []) {
   return { evidence: describeFrames(evaluated), frames: selectEvidenceFrames([...new Set(evaluated)], wrong) };
+}
+
+/** Like `citeFrames`, for the frames of hops. */
+export function citeHops(evaluated: readonly Hop<Packet>[], wrong: readonly Hop<Packet>[] = []) {
+  const getFrame = ({ frame }: Hop<Packet>) => frame;
+  return citeFrames(evaluated.map(getFrame), wrong.map(getFrame));
 }

@@ -87,7 +87,7 @@ interface Attempt {
 function observeAttempt(recording: Recording, service: VirtualService, { source, request, control }: Attempt) {
   const packets = recording.packets({ startUs: request.startUs, endUs: control.endUs });
   const sent = packets.filter((p) => isServiceRequest(service, p) && p.src === source);
-  const forwarded = findServerArrivals(recording.lab, service, packets);
+  const forwarded = findServerArrivals(recording, service, packets);
   const replies = packets.filter((p) => p.kind === service.protocol && p.src === service.vip && p.dst === source);
   const isAdmitted = replies.length > 0 || new Set(forwarded.map(getSourceEndpoint)).size > control.count;
   return { source, sent, isAdmitted, isWrong: sent.length === 0 || isAdmitted !== isClientAdmitted(service, source) };
@@ -191,7 +191,7 @@ const CLOSE_TIMEOUT_MS = 3000;
 function traceConnection(recording: Recording, service: VirtualService, range: Partial<TimeRange>) {
   const packets = recording.packets(range).filter((p) => p.kind === 'tcp');
   const syn = packets.find((p) => p.dst === service.vip && isServiceRequest(service, p));
-  const [arrival] = findServerArrivals(recording.lab, service, packets);
+  const [arrival] = findServerArrivals(recording, service, packets);
   const directorMacs = getDirectors(recording.lab).flatMap((d) => getNodeMacs(d));
   const toClient = packets.filter((p) => p.src === service.vip && p.dst === syn?.src && p.dstPort === syn.srcPort);
   const toServer = packets.filter(
@@ -377,7 +377,7 @@ export function buildSynproxyChecks(lab: Lab, service: VirtualService, traffic: 
   const expected = `the director completes the client's handshake before it connects to a real server, and advertises ${closesWindow ? 'a zero window' : "the client's own window"}`;
   const check = defineTrafficCheck('service.synproxy', service, expected, traffic, (sent) => {
     const handshakes = findHandshakes(service, sent);
-    const arrivals = findServerArrivals(lab, service, sent.packets).toSorted((a, b) => a.timeUs - b.timeUs);
+    const arrivals = sent.arrivals.map(({ frame }) => frame);
     const connections = arrivals.filter(
       (p, i) => arrivals.findIndex((o) => getSourceEndpoint(o) === getSourceEndpoint(p)) === i,
     );

@@ -131,7 +131,7 @@ export const snatStepHandler: StepHandler<StepOf<'snat'>> = {
       { waitingFor: 'the table to match the lab file', actions: [createSnatReadyAction(rule)] },
       planNodeStateCheck(lab, name),
       { checks: buildSnatTableChecks(lab, rule, tableTimeoutMs(rule.health)) },
-      { waitingFor: 'traffic', actions: [traffic], checks: [...buildSnatChecks(lab, rule), errorCheck] },
+      { waitingFor: 'traffic', actions: [traffic], checks: [...buildSnatChecks(rule), errorCheck] },
       ...(rule.protocols.includes('tcp')
         ? [planRetransmissionCheck(lab, name, (recording) => [recording.result(traffic).value], traffic.run)]
         : []),

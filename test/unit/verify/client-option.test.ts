@@ -8,7 +8,7 @@ import type { ClientAddress, Packet } from '../../../src/core/net/packet.ts';
 import type { ClientOption } from '../../../src/nodes/drivers/driver.ts';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
-import type { Traffic } from '../../../src/verify/analysis/traffic.ts';
+import { type Traffic, traceService } from '../../../src/verify/analysis/traffic.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
 import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
 import { buildRecording } from '../../support/recording.ts';
@@ -129,8 +129,8 @@ function buildTraffic(
         requests,
       },
     ],
-    // Captures of several segments are concatenated, so packets may be out of order.
-    packets: packets.reverse(),
+    packets,
+    ...traceService(buildRecording(lab), { ...service, protocol }, packets),
     directors: [lb],
     client: getPrimaryClient(lab, service),
     servers: service.realServers,

@@ -2,12 +2,13 @@ import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { IcmpPacket, OuterHeader, Packet, TcpPacket } from '../../../src/core/net/packet.ts';
+import { toHops } from '../../../src/verify/analysis/hops.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readTraffic } from '../../../src/verify/analysis/traffic.ts';
 import { buildClientOptionCheck } from '../../../src/verify/checks/forwarding/client-option.ts';
 import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
 import { planPathMtuCheck } from '../../../src/verify/checks/forwarding/mtu.ts';
-import { isFrameFromAny, isFrameToAny } from '../../../src/verify/checks/forwarding/request-path.ts';
+import { isFromAny, isToAny } from '../../../src/verify/checks/forwarding/request-path.ts';
 import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/return-path.ts';
 import { planTunnelMtuCheck } from '../../../src/verify/checks/forwarding/tunnel.ts';
 import {
@@ -17,7 +18,7 @@ import {
   USER_FILE,
   withNode,
 } from '../../support/check-cases.ts';
-import { arpPacket, tcpPacket } from '../../support/recording.ts';
+import { arpPacket, buildRecording, tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 
 const [CLIENT, VIP, OTHER] = ['10.0.0.9', '10.0.0.100', '10.0.0.77'];
@@ -98,7 +99,8 @@ it.each([
   ['a router on another segment', syn('c', 'a', { segment: 'far' }), true, true],
 ])('given two nodes, attributes a frame from %s', (_, packet, isFrom, isTo) => {
   const nodes = [getNode(lab, 'lb'), getNode(lab, 'b')];
-  expect([isFrameFromAny(nodes, packet), isFrameToAny(lab, nodes, packet)]).toEqual([isFrom, isTo]);
+  const hops = toHops(buildRecording(lab), [packet]);
+  expect(hops.flatMap((hop) => [isFromAny(nodes, hop), isToAny(nodes, hop)])).toEqual([isFrom, isTo]);
 });
 
 it('replies of NAT and DR', () => {
@@ -304,12 +306,7 @@ it('TOA counts only in the segments that directly follow the SYN', () => {
   const opening = { ...forwarded, src: OTHER, seq: 2 ** 32 - 1 };
   const ack = { ...opening, syn: false, ack: true, seq: 0 };
   const run = (packets: Packet[], fields: Partial<RequestResult> = {}) => {
-    const check = buildClientOptionCheck(
-      lab,
-      nat,
-      (r) => readTraffic(r, nat, [buildServedBatch('aa a', fields)]),
-      'toa',
-    );
+    const check = buildClientOptionCheck(nat, (r) => readTraffic(r, nat, [buildServedBatch('aa a', fields)]), 'toa');
     return evaluateFirstCheck(lab, { checks: [check] }, [], [opening, ...packets]);
   };
   const carry = (fields: Fields) => run([{ ...ack, toa, ...fields }]);

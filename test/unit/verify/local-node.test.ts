@@ -4,15 +4,9 @@ import { getNode, getNodeMacs, getPrimaryClient, getService, requireDefined } fr
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
-import {
-  findLocalConnections,
-  findServerReplies,
-  mapConnectionsToServers,
-  wasServerReached,
-} from '../../../src/verify/analysis/connection-attribution.ts';
-import type { Traffic, TransportPacket } from '../../../src/verify/analysis/traffic.ts';
+import { type ServiceHop, type Traffic, traceService, wasServerReached } from '../../../src/verify/analysis/traffic.ts';
 import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
-import { buildLocalNodeChecks, isFrameFromAny } from '../../../src/verify/checks/forwarding/request-path.ts';
+import { buildLocalNodeChecks, isFromAny } from '../../../src/verify/checks/forwarding/request-path.ts';
 import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/return-path.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
@@ -48,10 +42,12 @@ function packet(from: typeof lb1, to: typeof lb1, port: number, isReply = false)
 function buildTraffic(
   packets: readonly Packet[],
   served: readonly (readonly [port: number, by: string])[] = [],
+  service = web,
 ): Traffic {
   const requests = served.map(([port, server]) => ({ ok: true, status: 200, port, source: CLIENT_ADDRESS, server }));
+  const trace = traceService(recording, service, packets, ['lb1']);
   const rest = { batches: [{ description: '', requests }], client, sources: [CLIENT_ADDRESS] };
-  return { packets, requests, directors: [lb1], servers: web.realServers, ...rest } as never;
+  return { packets, requests, directors: [lb1], servers: web.realServers, ...rest, ...trace } as never;
 }
 
 /** Connection 1 stays on lb1; connection 2 goes to lb2. */
@@ -66,34 +62,32 @@ const validPackets = [
 const pingPong = [packet(client, lb1, 3), packet(lb1, lb2, 3), packet(lb2, lb1, 3), packet(lb1, lb2, 3)];
 
 const recording = buildRecording(lab);
+const toPortAndServer = ({ origin, server }: ServiceHop) => [origin.srcPort, server];
 
 describe('a director that is also a real server', () => {
   it('serves the connections that it does not forward', () => {
     const traffic = buildTraffic(validPackets);
-    expect(findLocalConnections(lab, web, traffic).map((k) => [k.node, k.firstPacket.srcPort])).toEqual([['lb1', 1]]);
-    expect([...mapConnectionsToServers(lab, web, traffic)]).toEqual([
-      [`${CLIENT_ADDRESS}:1`, 'lb1'],
-      [`${CLIENT_ADDRESS}:2`, 'lb2'],
+    expect(traffic.local.map(toPortAndServer)).toEqual([[1, 'lb1']]);
+    expect(traffic.departures.map(toPortAndServer)).toEqual([
+      [1, 'lb1'],
+      [2, 'lb2'],
     ]);
-    expect(findServerReplies(lab, web, traffic)).toHaveLength(2);
   });
   it('does not count as reached by connections that it forwards', () => {
     const traffic = buildTraffic([packet(client, lb1, 2), packet(lb1, lb2, 2), packet(lb2, client, 2, true)]);
-    expect(web.realServers.map((r) => wasServerReached(lab, web, traffic, r))).toEqual([false, true]);
+    expect(web.realServers.map((r) => wasServerReached(traffic, r))).toEqual([false, true]);
   });
   it('sends only the replies to its own connections', () => {
     const relayed = packet(lb1, client, 2, true);
-    expect(findServerReplies(lab, web, buildTraffic([...validPackets, relayed]))).not.toContain(relayed);
+    expect(buildTraffic([...validPackets, relayed]).departures.map(({ frame }) => frame)).not.toContain(relayed);
   });
 
   it.each([{ dst: '10.20.0.11' }, { outer: {} }])('does not serve a packet with %j', (fields) =>
-    expect(findLocalConnections(lab, web, buildTraffic([{ ...packet(client, lb1, 1), ...fields } as Packet]))).toEqual(
-      [],
-    ),
+    expect(buildTraffic([{ ...packet(client, lb1, 1), ...fields } as Packet]).local).toEqual([]),
   );
 
   it('is the only server that a local connection reaches', () =>
-    expect(web.realServers.map((r) => wasServerReached(lab, web, buildTraffic([packet(client, lb1, 1)]), r))).toEqual([
+    expect(web.realServers.map((r) => wasServerReached(buildTraffic([packet(client, lb1, 1)]), r))).toEqual([
       true,
       false,
     ]));
@@ -113,12 +107,14 @@ describe('masquerading directors that are also real servers', () => {
   const masqueradingService = { ...web, mode: 'nat', masquerades: true } as const;
   // lb2 sees lb1 as the source instead of the client.
   const forwardedPacket = { ...packet(lb1, lb2, 2), src: '10.20.0.11', srcPort: 61_000, dst: '10.20.0.12' } as Packet;
-  const traffic = buildTraffic([packet(client, lb1, 1), packet(client, lb1, 2), forwardedPacket]);
+  const traffic = buildTraffic(
+    [packet(client, lb1, 1), packet(client, lb1, 2), forwardedPacket],
+    [],
+    masqueradingService,
+  );
 
   it('serve only connections that were not forwarded from a translated port', () =>
-    expect(findLocalConnections(lab, masqueradingService, traffic).map((k) => [k.node, k.firstPacket.srcPort])).toEqual(
-      [['lb1', 1]],
-    ));
+    expect(traffic.local.map(toPortAndServer)).toEqual([[1, 'lb1']]));
   it('balance each connection once', () =>
     expect(
       requireDefined(buildLocalNodeChecks(lab, masqueradingService, () => traffic)[0], 'check').evaluate(recording),
@@ -127,8 +123,8 @@ describe('masquerading directors that are also real servers', () => {
       actual: '1 forwarded once; 1 served locally by lb1',
     }));
   it('may reach each other through a router', () => {
-    const routed = { ...forwardedPacket, srcMac: '02:00:00:00:00:99' } as TransportPacket;
-    expect([isFrameFromAny([lb2], routed), isFrameFromAny([lb1, lb2], routed)]).toEqual([true, false]);
+    const routed = { ...requireDefined(traffic.arrivals[0], 'arrival'), from: 'router' };
+    expect([isFromAny([lb2], routed), isFromAny([lb1, lb2], routed)]).toEqual([true, false]);
   });
   it('translate the source for remote servers but not for local ones', () => {
     const source = requireDefined(

@@ -3,7 +3,8 @@ import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getPrimaryClient } from '../../../src/core/model/lookup.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
-import type { Traffic, TransportPacket } from '../../../src/verify/analysis/traffic.ts';
+import type { TransportPacket } from '../../../src/verify/analysis/hops.ts';
+import { type Traffic, traceService } from '../../../src/verify/analysis/traffic.ts';
 import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';
 import { buildRecording } from '../../support/recording.ts';
@@ -68,6 +69,7 @@ function connection(n: number, sourceAddress: string, options: { isHealthCheck?:
 /** Returns whether each packet check passes, by check ID. */
 function evaluatePackets(packets: readonly TransportPacket[]) {
   const traffic: Traffic = {
+    ...traceService(buildRecording(LAB), SERVICE, packets, ['lb']),
     requests: [],
     batches: [{ description: '', requests: [], directors: ['lb'] }],
     packets,

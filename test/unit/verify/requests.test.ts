@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { VirtualService } from '../../../src/core/model/service.ts';
-import { wasServerReached } from '../../../src/verify/analysis/connection-attribution.ts';
 import type { RequestBatch } from '../../../src/verify/analysis/requests.ts';
 import { explainFailedRequests, parseRequests } from '../../../src/verify/analysis/requests.ts';
+import { traceService, wasServerReached } from '../../../src/verify/analysis/traffic.ts';
 import {
   buildReachabilityCheck,
   buildResponseCheck,
@@ -10,7 +10,7 @@ import {
 } from '../../../src/verify/checks/availability/reachability.ts';
 import { createHealthyState } from '../../../src/verify/prediction/state.ts';
 import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';
-import { tcpPacket } from '../../support/recording.ts';
+import { buildRecording, tcpPacket } from '../../support/recording.ts';
 import { buildPool, buildRequestLine, buildServedBatch, getHopMacs } from '../../support/scheduling.ts';
 
 const { lab, service: web } = buildPool('scheduler: rr', 'a: 1, b: 1', 'nat');
@@ -36,10 +36,8 @@ describe('two real servers on one node', () => {
 
   it('are reached separately', () => {
     const packets = [tcpPacket(1, { ...getHopMacs(lab, 'lb', 'a'), dst: '10.0.0.2', dstPort: 81 })];
-    expect(shared.realServers.map((r) => wasServerReached(lab, shared, { packets, directors: [] }, r))).toEqual([
-      false,
-      true,
-    ]);
+    const trace = traceService(buildRecording(lab), shared, packets);
+    expect(shared.realServers.map((r) => wasServerReached(trace, r))).toEqual([false, true]);
   });
 });
 

@@ -18,7 +18,7 @@ const hop = (from: string, to: string, src: string, dst: string) =>
 function evaluate(id: string, packets: readonly Packet[], fields = {}, to = PUBLIC) {
   const traffic = { startUs: 0, endUs: 9000, source: INSIDE, destination: OUTSIDE, requests: [], ...fields };
   const actions = [createSnatReadyAction(rule), createSnatTrafficAction(rule)];
-  const checks = buildSnatChecks(lab, { ...rule, to }).filter((check) => check.id === id);
+  const checks = buildSnatChecks({ ...rule, to }).filter((check) => check.id === id);
   return evaluateFirstCheck(lab, { actions, checks }, ['lb', traffic], packets);
 }
 
@@ -30,7 +30,7 @@ it('every request of each protocol needs a response', () => {
       'one lost': evaluate('snat.udp', [], { responses }),
       'all lost': evaluate('snat.icmp', [], { responses }),
     },
-    inconclusive: { 'no traffic': evaluateFirstCheck(lab, { checks: buildSnatChecks(lab, rule) }, []) },
+    inconclusive: { 'no traffic': evaluateFirstCheck(lab, { checks: buildSnatChecks(rule) }, []) },
   });
 });
 

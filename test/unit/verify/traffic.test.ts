@@ -4,11 +4,10 @@ import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet, TcpPacket } from '../../../src/core/net/packet.ts';
 import {
   findClientReplies,
-  findMasqueradedEndpoints,
   findServerArrivals,
-  findServerDepartures,
-  getServiceUrl,
+  getSourceEndpoint,
   readRequests,
+  traceService,
 } from '../../../src/verify/analysis/traffic.ts';
 import { withNode } from '../../support/check-cases.ts';
 import { buildRecording, tcpPacket } from '../../support/recording.ts';
@@ -78,7 +77,9 @@ it.each([
   ['a routed and tunnelled request to a director', syn('c', 'b', { outer }), true],
   ['a routed and translated request to a director', syn('c', 'b', { dst: '10.0.0.3' }), true],
 ])('decides whether %s arrives at a real server', (_, packet, expected) =>
-  expect(findServerArrivals(withNode(lab, 'b', { kind: 'director' }), web, [packet]).length > 0).toBe(expected),
+  expect(findServerArrivals(buildRecording(withNode(lab, 'b', { kind: 'director' })), web, [packet]).length > 0).toBe(
+    expected,
+  ),
 );
 
 it.each([
@@ -89,7 +90,8 @@ it.each([
   ['a reply on another segment', reply('a', 'client', { segment: 'far' }), false, false],
   ['another protocol', { ...reply('a', 'client'), kind: 'udp' as const }, false, false],
 ])('decides whether %s leaves a server and reaches the client', (_, packet, leaves, reaches) => {
-  const found = [findServerDepartures(lab, web, [packet]), findClientReplies(web, getNode(lab, 'client'), [packet])];
+  const { hops, departures } = traceService(buildRecording(lab), web, [packet]);
+  const found = [departures, findClientReplies(web, getNode(lab, 'client'), hops)];
   expect(found.map((packets) => packets.length > 0)).toEqual([leaves, reaches]);
 });
 
@@ -107,11 +109,10 @@ it.each([
     syn('client', 'lb', original),
     syn('lb', 'a', { src: DIRECTOR, srcPort: 61_000, dst: SERVER, ...forwarded }),
   ];
-  expect([...findMasqueradedEndpoints(lab, { ...web, masquerades: true }, packets)]).toEqual(endpoints);
-  expect([...findMasqueradedEndpoints(lab, web, packets)]).toEqual([]);
+  const findSources = (service: VirtualService) =>
+    findServerArrivals(buildRecording(lab), service, packets)
+      .filter(({ src }) => src === DIRECTOR)
+      .map(getSourceEndpoint);
+  expect(findSources({ ...web, masquerades: true })).toEqual(endpoints);
+  expect(findSources(web)).toEqual([]);
 });
-
-it.each([
-  ['https', 'https://10.0.0.100:80'],
-  ['banner', 'http://10.0.0.100:80'],
-] as const)('the URL of the application %s is %s', (app, url) => expect(getServiceUrl({ ...web, app })).toBe(url));

@@ -11,7 +11,6 @@ import { findCertificateProblems } from '../../actions/baseline.ts';
 import { sendFromNewClients } from '../../actions/reach-servers.ts';
 import { createBatchAction, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
 import { countAvailableClients } from '../../analysis/client-addresses.ts';
-import { findUnreachedServers, wasServerReached } from '../../analysis/connection-attribution.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
 import {
   describeResponses,
@@ -23,7 +22,13 @@ import {
 } from '../../analysis/requests.ts';
 import { describeRequestFailure, findBaseline, listExpectedServers } from '../../analysis/responses.ts';
 import { listServersInService } from '../../analysis/tables.ts';
-import { describeServiceEndpoints, isServiceRequest, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
+import {
+  describeServiceEndpoints,
+  findUnreachedServers,
+  isServiceRequest,
+  REQUESTS_PER_BATCH,
+  wasServerReached,
+} from '../../analysis/traffic.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
 import { PROBE_TIMEOUT_MS } from '../../recording/entries.ts';
@@ -146,9 +151,9 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
       ...[...new Set([...required, ...kept])]
         .filter((r) => !sent.servers.includes(r))
         .map((r) => `${getRealServerName(r)} is out of service`),
-      ...findUnreachedServers(lab, service, sent).map((r) => `no request reached ${getRealServerName(r)}`),
+      ...findUnreachedServers(service, sent).map((r) => `no request reached ${getRealServerName(r)}`),
       ...idle
-        .filter((r) => (state.isAsDeclared || !sent.servers.includes(r)) && wasServerReached(lab, service, sent, r))
+        .filter((r) => (state.isAsDeclared || !sent.servers.includes(r)) && wasServerReached(sent, r))
         .map((r) => `${getRealServerName(r)} received connections`),
     ];
     const batches = sent.batches.map((b) => `${b.description}: ${evaluateResponses(recording, service, [b]).actual}`);

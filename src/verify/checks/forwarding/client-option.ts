@@ -1,24 +1,22 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { getDirectors, getNodeMacs } from '../../../core/model/lookup.ts';
+import { getDirectors } from '../../../core/model/lookup.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
-import type { ClientAddress, Packet, TcpPacket } from '../../../core/net/packet.ts';
+import type { ClientAddress, TcpPacket } from '../../../core/net/packet.ts';
 import { parseProxyHeader } from '../../../core/net/parse-packet.ts';
 import type { ClientOption } from '../../../nodes/drivers/driver.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
+import type { TransportPacket } from '../../analysis/hops.ts';
 import { formatFirstItems } from '../../analysis/requests.ts';
-import type { Traffic, TransportPacket } from '../../analysis/traffic.ts';
 import {
   citeFrames,
-  findServerArrivals,
   getDestinationEndpoint,
-  getRealServerNodes,
   getRequestEndpoint,
   getSourceEndpoint,
   REQUESTS_PER_BATCH,
+  type Traffic,
 } from '../../analysis/traffic.ts';
-import type { Check } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Check, passIf } from '../check.ts';
 import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
 
 interface OptionDefinition {
@@ -73,29 +71,20 @@ function getHandshakeKey(p: TransportPacket): string {
 }
 
 /** Returns the connections that reached the real servers, with the client option each one carried. */
-function findArrivedConnections(
-  lab: Lab,
-  service: VirtualService,
-  batch: Traffic,
-  option: ClientOption,
-): readonly ArrivedConnection[] {
+function findArrivedConnections(service: VirtualService, batch: Traffic, option: ClientOption): ArrivedConnection[] {
   const readClientOption = (packet: TransportPacket) => OPTIONS[option].read(packet, service);
-  const inOrder = [...batch.packets].sort((a, b) => a.timeUs - b.timeUs);
-  const firstPackets = new Map<string, TransportPacket>();
-  for (const p of findServerArrivals(lab, service, inOrder))
-    if (!firstPackets.has(getHandshakeKey(p))) firstPackets.set(getHandshakeKey(p), p);
-  return [...firstPackets.values()].map((first) => {
-    const node = getRealServerNodes(lab, service).find((n) => getNodeMacs(n).includes(first.dstMac));
-    const macs = node ? getNodeMacs(node) : [];
+  const keys = batch.arrivals.map(({ frame }) => getHandshakeKey(frame));
+  const firstArrivals = batch.arrivals.filter(({ frame }, i) => keys.indexOf(getHandshakeKey(frame)) === i);
+  return firstArrivals.map(({ frame: first, to: node }) => {
     const candidates =
       first.kind === 'tcp'
-        ? inOrder.filter((p): p is TransportPacket => macs.includes(p.dstMac) && followsSyn(first, p))
+        ? batch.hops.flatMap(({ frame, to }) => (to === node && followsSyn(first, frame) ? frame : []))
         : [first];
     const optionValues = candidates.flatMap((p) => readClientOption(p) ?? []);
     return {
       from: getSourceEndpoint(first),
       to: getDestinationEndpoint(first),
-      node: node?.name ?? first.dstMac,
+      node,
       reportedClients: [...new Set(optionValues.map((c) => formatEndpoint(c.address, c.port)))],
       packet: candidates.find(readClientOption) ?? candidates[0] ?? first,
     };
@@ -106,7 +95,7 @@ function findArrivedConnections(
  * Returns whether a packet's sequence number directly follows the SYN's: it is the handshake ACK or the first data
  * segment.
  */
-function followsSyn(syn: TcpPacket, p: Packet): boolean {
+function followsSyn(syn: TcpPacket, p: TransportPacket): boolean {
   return (
     p.kind === 'tcp' &&
     !p.syn &&
@@ -122,16 +111,11 @@ function followsSyn(syn: TcpPacket, p: Packet): boolean {
  * If the response identifies the connection, the option must match that client. Otherwise it may match any client that
  * no other connection claims. Real servers that decode the option must report the same client.
  */
-export function buildClientOptionCheck(
-  lab: Lab,
-  service: VirtualService,
-  getTraffic: GetTraffic,
-  option: ClientOption,
-): Check {
+export function buildClientOptionCheck(service: VirtualService, getTraffic: GetTraffic, option: ClientOption): Check {
   const flowNoun = service.protocol === 'udp' ? 'UDP flow' : 'connection';
   const expected = `every ${flowNoun} to a real server carries the client's address and port ${OPTIONS[option].description}`;
   return defineTrafficCheck(`${service.mode}.${option}`, service, expected, getTraffic, (batch) => {
-    const connections = findArrivedConnections(lab, service, batch, option);
+    const connections = findArrivedConnections(service, batch, option);
     const getPossibleClients = (a: ArrivedConnection) => {
       const matching = batch.requests.filter((r) => r.peerEndpoint === a.from && r.serverEndpoint === a.to);
       return (matching.length > 0 ? matching : batch.requests).map(getRequestEndpoint);
@@ -144,17 +128,14 @@ export function buildClientOptionCheck(
     const decoded = batch.requests.filter((r) => r.optionClient !== '');
     const misread = decoded.filter((r) => r.optionClient !== getRequestEndpoint(r));
     const correctCount = connections.length - missing.length - wrong.length;
+    const decoding = `decoded correctly by the real server in ${decoded.length - misread.length} of ${decoded.length} responses`;
     return {
       verdict: passIf(connections.length > 0 && correctCount === connections.length && misread.length === 0),
       actual: [
         `${correctCount} of ${connections.length} identify the correct client`,
         ...describeProblems('option missing', missing, (a) => `${a.from} at ${a.node}`),
         ...describeProblems('wrong client', wrong, (a) => `${a.from} at ${a.node} (${a.reportedClients.join(', ')})`),
-        ...(decoded.length > 0
-          ? [
-              `decoded correctly by the real server in ${decoded.length - misread.length} of ${decoded.length} responses`,
-            ]
-          : []),
+        ...(decoded.length > 0 ? [decoding] : []),
         ...describeProblems('misread', misread, (r) => `${getRequestEndpoint(r)} by ${r.server} (${r.optionClient})`),
       ].join('; '),
       ...citeFrames(

@@ -5,12 +5,10 @@ import { getForwardingPath, modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { createLipPortsAction, withoutServers } from '../../actions/scheduling.ts';
-import { filterTrafficByServers } from '../../analysis/connection-attribution.ts';
 import { explainFailedRequests, getRespondingServers } from '../../analysis/requests.ts';
-import { REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
+import { filterTrafficByServers, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { Check, Evaluation, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Check, type Evaluation, passIf, type Stage } from '../check.ts';
 import { buildClientOptionCheck, getClientOption } from './client-option.ts';
 import { planPathMtuCheck } from './mtu.ts';
 import { buildLocalNodeChecks, buildSourceAddressCheck, type GetTraffic } from './request-path.ts';
@@ -25,7 +23,7 @@ export function buildModeChecks(lab: Lab, service: VirtualService, traffic: GetT
   const checks = splitServiceByMode(service).flatMap((part, _, parts) => {
     if (parts.length === 1) return buildForwardingChecks(lab, part, traffic);
     const names = part.realServers.map((r) => r.node);
-    const partTraffic: GetTraffic = (recording) => filterTrafficByServers(lab, service, traffic(recording), names);
+    const partTraffic: GetTraffic = (recording) => filterTrafficByServers(traffic(recording), names);
     const partChecks = buildForwardingChecks(lab, part, partTraffic);
     return partChecks.map((check) => ({ ...check, expected: `${names.join(', ')}: ${check.expected}` }));
   });
@@ -36,7 +34,7 @@ function buildForwardingChecks(lab: Lab, service: VirtualService, traffic: GetTr
   const option = getClientOption(lab, service);
   return [
     buildSourceAddressCheck(lab, service, traffic),
-    ...(option === undefined ? [] : [buildClientOptionCheck(lab, service, traffic, option)]),
+    ...(option === undefined ? [] : [buildClientOptionCheck(service, traffic, option)]),
     ...(getForwardingPath(service).outer === 'none' ? [] : [buildTunnelTtlCheck(lab, service, traffic)]),
     ...(getServiceApp(service).oneWay ? [] : buildReturnPathChecks(lab, service, traffic)),
   ];

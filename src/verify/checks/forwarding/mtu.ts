@@ -1,17 +1,10 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { CheckExpectation } from '../../../core/model/check-summary.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import {
-  getAnyService,
-  getDirectors,
-  getInterfaceMtu,
-  getNodeMacs,
-  getPrimaryClient,
-  getSegmentMtu,
-} from '../../../core/model/lookup.ts';
+import { getAnyService, getInterfaceMtu, getPrimaryClient, getSegmentMtu } from '../../../core/model/lookup.ts';
 import type { Service, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
-import type { Packet } from '../../../core/net/packet.ts';
+import type { IpPacket, Packet } from '../../../core/net/packet.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { Action } from '../../actions/action.ts';
@@ -21,17 +14,15 @@ import {
   getLargeRequestBytes,
   type LargeTransfer,
 } from '../../actions/large-transfer.ts';
+import { type Hop, toHops } from '../../analysis/hops.ts';
 import { explainFailedRequests, formatTally } from '../../analysis/requests.ts';
 import { formatStatus } from '../../analysis/responses.ts';
 import {
   describeFrames,
   findClientReplies,
-  findServerDepartures,
   getDestinationEndpoint,
-  getRealServerNodes,
+  isDirector,
   isTooBig,
-  type TooBigPacket,
-  type TransportPacket,
 } from '../../analysis/traffic.ts';
 import { findLossyTransfers, findTransfers, isUploadAcknowledged } from '../../analysis/transfers.ts';
 import type { State } from '../../prediction/state.ts';
@@ -149,11 +140,13 @@ export const MTU_TOLERANCE_BYTES = 100;
 export function planPathMtuCheck(lab: Lab, service: VirtualService, payloadBytes: number): Stage {
   const expected = `${payloadBytes}-byte POSTs and responses arrive intact; packets use the full path MTU and never exceed a link's MTU; ICMP "too big" messages for ${service.vip} reach the real server that sent the packet`;
   const action = createTransferAction('path.mtu', service);
-  return planMtuCheck({ id: 'path.mtu', subject: service.name, expected }, action, (packets) => [
-    evaluateLargestPacket(lab, service, packets),
-    evaluateTooBigForwarding(lab, service, packets),
+  return planMtuCheck({ id: 'path.mtu', subject: service.name, expected }, action, (hops) => [
+    evaluateLargestPacket(lab, service, hops),
+    evaluateTooBigForwarding(lab, service, hops),
   ]);
 }
+
+type IpHop = Hop<Extract<Packet, IpPacket>>;
 
 interface Finding {
   readonly ok: boolean;
@@ -164,7 +157,7 @@ interface Finding {
 export function planMtuCheck(
   expectation: CheckExpectation,
   action: Action<LargeTransfer>,
-  inspect: (packets: readonly Packet[]) => readonly Finding[],
+  inspect: (hops: readonly IpHop[]) => readonly Finding[],
 ): Stage {
   const evaluate = (recording: Recording): Evaluation => {
     const { packets, failure, ...transfer } = evaluateTransfer(recording, recording.result(action));
@@ -172,7 +165,7 @@ export function planMtuCheck(
     const oversized = ipPackets
       .filter((p) => (p.outer ?? p).length > getSegmentMtu(recording.lab, p.segment))
       .map((p) => `${(p.outer ?? p).length} bytes on ${p.segment}`);
-    const findings = [transfer, ...inspect(packets)];
+    const findings = [transfer, ...inspect(toHops(recording, ipPackets))];
     if (oversized.length > 0) findings.push({ ok: false, description: `too large: ${formatTally(oversized)}` });
     const actual = findings.map((f) => f.description).join('; ');
     return { verdict: passIf(findings.every((f) => f.ok)), actual, evidence: describeFrames(ipPackets), ...failure };
@@ -184,29 +177,27 @@ export function planMtuCheck(
  * Checks that the largest packet to the client is close to the path MTU. A custom script may lower an MTU without
  * declaring it, so in such labs the size is only reported.
  */
-function evaluateLargestPacket(lab: Lab, service: VirtualService, packets: readonly Packet[]): Finding {
+function evaluateLargestPacket(lab: Lab, service: VirtualService, hops: readonly IpHop[]): Finding {
+  const packets = hops.map(({ frame }) => frame);
   const servers = [service.vip, ...service.realServers.map((r) => r.address)];
   const hasData = (p: Packet) => (p.kind === 'tcp' ? p.payload.length > 0 : p.kind === 'sctp' && p.chunk === 'data');
-  const responses = packets.filter((p): p is TransportPacket => hasData(p) && 'src' in p && servers.includes(p.src));
-  const crossed = [...new Set(responses.map((p) => p.segment))];
-  const macs = new Set(responses.flatMap((p) => [p.srcMac, p.dstMac]));
-  const visited = lab.nodes.filter((n) => getNodeMacs(n).some((mac) => macs.has(mac)));
+  const responses = hops.filter(({ frame }) => hasData(frame) && servers.includes(frame.src));
+  const crossed = [...new Set(responses.map(({ frame }) => frame.segment))];
+  const visited = lab.nodes.filter(({ name }) => responses.some(({ from, to }) => from === name || to === name));
   const sizes = [
     ...crossed.map((s) => getSegmentMtu(lab, s)),
     ...visited.flatMap((n) =>
       n.interfaces.filter((i) => crossed.includes(i.segment)).map((i) => getInterfaceMtu(n, i)),
     ),
-    ...packets.filter((p): p is TooBigPacket => isTooBig(p) && servers.includes(p.dst)).map((p) => p.mtu),
+    ...packets.flatMap((p) => (isTooBig(p) && servers.includes(p.dst) ? p.mtu : [])),
   ];
   const pathMtu = Math.min(...sizes);
   // After learning the smaller MTU of a tunnel to the real servers, the client also advertises a smaller MSS.
   const tunnelMtus = packets.flatMap((p) =>
-    'outer' in p && p.outer ? [getSegmentMtu(lab, p.segment) - (p.outer.length - p.length)] : [],
+    p.outer ? getSegmentMtu(lab, p.segment) - (p.outer.length - p.length) : [],
   );
-  const largest = Math.max(
-    0,
-    ...findClientReplies(service, getPrimaryClient(lab, service), packets).map((p) => p.length),
-  );
+  const delivered = findClientReplies(service, getPrimaryClient(lab, service), hops);
+  const largest = Math.max(0, ...delivered.map(({ frame }) => frame.length));
   const scripted = lab.nodes.some((n) => n.setup !== undefined || n.manual);
   return {
     ok: scripted || (largest <= pathMtu && largest > Math.min(pathMtu, ...tunnelMtus) - MTU_TOLERANCE_BYTES),
@@ -215,32 +206,24 @@ function evaluateLargestPacket(lab: Lab, service: VirtualService, packets: reado
 }
 
 /** Checks that each ICMP "too big" for the VIP was forwarded to the real server that sent the packet. */
-function evaluateTooBigForwarding(lab: Lab, service: VirtualService, packets: readonly Packet[]): Finding {
-  const directorMacs = new Set(getDirectors(lab).flatMap((d) => getNodeMacs(d, lab)));
-  const sent = findServerDepartures(lab, service, packets);
-  const tooBig = packets.filter(isTooBig).filter((p) => p.dst === service.vip && directorMacs.has(p.dstMac));
-  const results = tooBig.map((p) => {
-    const { quotedPacket } = p;
+function evaluateTooBigForwarding(lab: Lab, service: VirtualService, hops: readonly IpHop[]): Finding {
+  const servers = service.realServers.map(({ node }) => node);
+  const relayed = hops.filter(({ frame, from }) => isTooBig(frame) && isDirector(lab, from));
+  const results = hops.flatMap(({ frame, to }): Finding[] => {
+    if (!isTooBig(frame) || frame.dst !== service.vip || !isDirector(lab, to)) return [];
+    const client = frame.quotedPacket && getDestinationEndpoint(frame.quotedPacket);
     // In NAT modes the original packet had different addresses, so accept any real server.
     const sender =
-      quotedPacket && modes[service.mode].forwardingPath.target === 'vip'
-        ? sent.find((s) => s.dst === quotedPacket.dst && s.dstPort === quotedPacket.dstPort)?.srcMac
-        : undefined;
-    const candidates = getRealServerNodes(lab, service).filter(
-      (n) => sender === undefined || getNodeMacs(n).includes(sender),
-    );
-    const reached = candidates.find((n) =>
-      packets.some(
-        (q) => isTooBig(q) && q.timeUs >= p.timeUs && directorMacs.has(q.srcMac) && getNodeMacs(n).includes(q.dstMac),
-      ),
-    );
-    const message = `ICMP "too big" (MTU ${p.mtu}) from ${p.src}`;
-    if (reached) return { ok: true, description: `${message} reached ${reached.name}` };
-    const detail = quotedPacket ? ` (for a packet to ${getDestinationEndpoint(quotedPacket)})` : '';
-    return {
-      ok: false,
-      description: `${message} did not reach ${candidates.map((n) => n.name).join(' or ')}${detail}`,
-    };
+      modes[service.mode].forwardingPath.target === 'vip' &&
+      hops.find(
+        ({ frame: p, from }) => servers.includes(from) && 'dstPort' in p && getDestinationEndpoint(p) === client,
+      );
+    const candidates = sender ? [sender.from] : servers;
+    const reached = candidates.find((node) => relayed.some((h) => h.to === node && h.frame.timeUs >= frame.timeUs));
+    const message = `ICMP "too big" (MTU ${frame.mtu}) from ${frame.src}`;
+    if (reached) return [{ ok: true, description: `${message} reached ${reached}` }];
+    const detail = client ? ` (for a packet to ${client})` : '';
+    return [{ ok: false, description: `${message} did not reach ${candidates.join(' or ')}${detail}` }];
   });
   const descriptions = results.map((result) => result.description);
   const description = formatTally(descriptions, `no ICMP "too big" was sent to ${service.vip}`);

@@ -11,9 +11,8 @@ import type { IcmpPacket, Packet, TcpPacket } from '../../../core/net/packet.ts'
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { createResendAction } from '../../actions/reach-servers.ts';
-import type { RequestBatch } from '../../analysis/requests.ts';
-import { formatTally } from '../../analysis/requests.ts';
-import type { TransportPacket } from '../../analysis/traffic.ts';
+import { isRefusal, opensFlow, type TransportPacket } from '../../analysis/hops.ts';
+import { formatTally, type RequestBatch } from '../../analysis/requests.ts';
 import {
   describeFrames,
   getConnectionKey,
@@ -22,12 +21,10 @@ import {
   getSourceEndpoint,
   isConnectionPacket,
   isTooBig,
-  opensConnection,
   selectEvidenceFrames,
 } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { Check, Evaluation, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Check, type Evaluation, passIf, type Stage } from '../check.ts';
 import { getStepsBeforeContract } from '../configuration/node-state.ts';
 
 /**
@@ -121,7 +118,7 @@ function findUnexpectedResets(lab: Lab, subject: string, packets: readonly Packe
   const bannerPorts = lab.services.filter((s) => getServiceApp(s).clientClosesEarly).map((s) => s.port);
   const usesTls = lab.services.some((s) => s.name === subject && getServiceApp(s).scheme === 'https');
   return packets.filter(isConnectionPacket).filter((p, i, segments) => {
-    if (p.kind === 'tcp' ? !p.rst : p.chunk !== 'abort') return false;
+    if (!isRefusal(p)) return false;
     if (isHealthChecker(p.src, p.srcPort) || (bannerPorts.includes(p.dstPort) && p.srcPort !== p.dstPort)) return false;
     // An SCTP server aborts the association if the client closes it with data unread.
     if (p.kind === 'sctp') return !isHealthChecker(p.dst, p.dstPort);
@@ -188,7 +185,7 @@ function evaluateRetransmissions(recording: Recording, batches: readonly SentBat
   const { lab } = recording;
   const isHealthChecker = createHealthCheckerMatcher(lab);
   const segments = batches.flatMap((batch) => recording.packets(batch)).filter(isConnectionPacket);
-  const opening = segments.filter((p) => opensConnection(p) && !isHealthChecker(p.src, p.srcPort));
+  const opening = segments.filter((p) => opensFlow(p) && !isHealthChecker(p.src, p.srcPort));
   const opened = new Set(opening.map(getConnectionKey));
   const packets = segments.filter((p) => opened.has(getConnectionKey(p)));
   if (packets.length === 0) return { verdict: 'inconclusive', actual: 'no connections were captured' };

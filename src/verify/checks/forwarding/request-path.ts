@@ -1,9 +1,7 @@
 import type { Lab } from '../../../core/model/lab.ts';
 import {
-  describeMacOwner,
   getDirectors,
   getNodeAddresses,
-  getNodeMacs,
   getRealServerName,
   getRealServerPorts,
   getRequestPorts,
@@ -13,23 +11,19 @@ import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath } from '../../../core/modes/index.ts';
 import type { ForwardingPath } from '../../../core/modes/mode.ts';
-import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/format.ts';
-import { findLocalConnections, findUnreachedServers } from '../../analysis/connection-attribution.ts';
+import type { Hop, TransportPacket } from '../../analysis/hops.ts';
 import { explainFailedRequests, formatTally } from '../../analysis/requests.ts';
 import {
-  citeFrames,
-  describeFrames,
-  findMasqueradedEndpoints,
-  findServerArrivals,
-  getDirectorAddresses,
+  citeHops,
+  createHealthCheckMatcher,
+  findUnreachedServers,
   getRequestEndpoint,
   getSourceEndpoint,
+  isDirector,
   isOnSegment,
-  isSentByDirector,
   isServiceRequest,
   type Traffic,
-  type TransportPacket,
 } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Check, type Evaluation, passIf } from '../check.ts';
@@ -51,16 +45,16 @@ export function defineTrafficCheck(
   return { id, subject: service.name, expected, evaluate: (recording) => evaluateServed(traffic(recording)) };
 }
 
-/** Passes if no packet is wrong and none is missing. Only missing packets can be the result of a timeout. */
-export function evaluatePackets(
+/** Passes if no hop is wrong and none is missing. Only missing hops can be the result of a timeout. */
+export function evaluateHops(
   lab: Lab,
   { batches }: Traffic,
-  { observed, wrong, isComplete }: { observed: readonly Packet[]; wrong: readonly Packet[]; isComplete: boolean },
+  { observed, wrong, isComplete }: { observed: readonly Hop[]; wrong: readonly Hop[]; isComplete: boolean },
 ): Omit<Evaluation, 'actual'> {
   return {
     verdict: passIf(isComplete && wrong.length === 0),
     timing: wrong.length === 0 ? explainFailedRequests(lab, batches).timing : undefined,
-    ...citeFrames(observed, wrong),
+    ...citeHops(observed, wrong),
   };
 }
 
@@ -90,39 +84,38 @@ export function buildSourceAddressCheck(lab: Lab, service: VirtualService, traff
       : p.outer?.kind === path.outer &&
         (p.outer.checksum === true) === (service.tunnel?.checksum === true) &&
         service.realServers.some((r) => r.address === p.outer?.dst);
-  const isForwardedCorrectly = (p: TransportPacket) => hasExpectedDestination(p) && hasExpectedEncapsulation(p);
+  const describe = ({ frame: { src, dst, outer }, from }: Hop) =>
+    `${src} to ${dst}${outer ? ` inside ${outer.kind}${outer.checksum ? ' with a checksum' : ''} ${outer.src} to ${outer.dst}` : ''} from ${from}`;
   return defineTrafficCheck(`${service.mode}.source`, service, expected, traffic, (batch) => {
+    const { arrivals, local } = batch;
     const sources = getPeerAddresses(service, batch, path.source);
-    const arrived = findServerArrivals(lab, service, batch.packets);
+    const isForwardedCorrectly = (hop: Hop) =>
+      sources.includes(hop.frame.src) &&
+      hasExpectedDestination(hop.frame) &&
+      hasExpectedEncapsulation(hop.frame) &&
+      isFromAny(batch.directors, hop);
+    const observed = [...arrivals, ...local];
     // Connections that a director serves locally are not translated.
-    const local = findLocalConnections(lab, service, batch);
-    const untranslated = local.map(({ firstPacket }) => firstPacket);
-    const observed = [...arrived, ...untranslated];
     const wrong = [
-      ...arrived.filter(
-        (p) => !sources.includes(p.src) || !isForwardedCorrectly(p) || !isFrameFromAny(batch.directors, p),
-      ),
-      ...untranslated.filter((p) => !batch.sources.includes(p.src)),
+      ...arrivals.filter((hop) => !isForwardedCorrectly(hop)),
+      ...local.filter(({ frame }) => !batch.sources.includes(frame.src)),
     ];
     const wrongPeers = batch.requests
-      .filter((r) => r.peerEndpoint !== '' && !untranslated.some((p) => getSourceEndpoint(p) === r.peerEndpoint))
+      .filter((r) => r.peerEndpoint !== '' && !local.some(({ frame }) => getSourceEndpoint(frame) === r.peerEndpoint))
       .map((r) => r.peerEndpoint.replace(/^\[|\]?:\d+$/g, ''))
       .filter((address) => !sources.includes(address));
     const problems = [
-      ...findUnreachedServers(lab, service, batch).map((r) => `no request reached ${getRealServerName(r)}`),
+      ...findUnreachedServers(service, batch).map((r) => `no request reached ${getRealServerName(r)}`),
       ...(wrongPeers.length > 0 ? [`real servers reported the source ${formatTally(wrongPeers)}`] : []),
     ];
     const descriptions = [
-      ...arrived.map(
-        (p) =>
-          `${p.src} to ${p.dst}${p.outer ? ` inside ${p.outer.kind}${p.outer.checksum ? ' with a checksum' : ''} ${p.outer.src} to ${p.outer.dst}` : ''} from ${describeMacOwner(lab, p.srcMac)}`,
-      ),
-      ...local.map(({ firstPacket, node }) => `${firstPacket.src} to ${firstPacket.dst} served locally by ${node}`),
+      ...arrivals.map(describe),
+      ...local.map(({ frame, to }) => `${frame.src} to ${frame.dst} served locally by ${to}`),
     ];
     const directors = formatList(batch.directors.map((d) => d.name));
     const label = { client: 'client', lip: `LIP of ${directors}`, director: `addresses of ${directors}` }[path.source];
     return {
-      ...evaluatePackets(lab, batch, { observed, wrong, isComplete: observed.length > 0 && problems.length === 0 }),
+      ...evaluateHops(lab, batch, { observed, wrong, isComplete: observed.length > 0 && problems.length === 0 }),
       actual: `${[formatTally(descriptions, 'no forwarded packets'), ...problems].join(', ')}; ${label}: ${sources.join(', ') || 'none'}`,
     };
   });
@@ -147,18 +140,15 @@ function describeArrival({ vip, lips, tunnel }: VirtualService, { source, target
  * Returns whether one of these nodes sent a frame. Also true if none of them (other than the receiver) is on the
  * segment, since the frame then came through a router.
  */
-export function isFrameFromAny(nodes: readonly LabNode[], p: TransportPacket): boolean {
-  const attached = nodes.filter((n) => isOnSegment(n, p.segment) && !getNodeMacs(n).includes(p.dstMac));
-  return attached.length === 0 || attached.some((n) => getNodeMacs(n).includes(p.srcMac));
+export function isFromAny(nodes: readonly LabNode[], { frame, from, to }: Hop): boolean {
+  const attached = nodes.filter((node) => isOnSegment(node, frame.segment) && node.name !== to);
+  return attached.length === 0 || attached.some(({ name }) => name === from);
 }
 
-/**
- * Returns whether a frame is addressed to the physical or VRRP virtual MAC of one of these nodes. Also true if none of
- * them is on the segment.
- */
-export function isFrameToAny(lab: Lab, nodes: readonly LabNode[], p: TransportPacket): boolean {
-  const attached = nodes.filter((n) => isOnSegment(n, p.segment));
-  return attached.length === 0 || attached.some((n) => getNodeMacs(n, lab).includes(p.dstMac));
+/** Returns whether a frame is addressed to one of these nodes. Also true if none of them is on the segment. */
+export function isToAny(nodes: readonly LabNode[], { frame, to }: Hop): boolean {
+  const attached = nodes.filter((node) => isOnSegment(node, frame.segment));
+  return attached.length === 0 || attached.some(({ name }) => name === to);
 }
 
 /**
@@ -170,52 +160,46 @@ export function buildLocalNodeChecks(lab: Lab, service: VirtualService, traffic:
   if (servingDirectors.length === 0) return [];
   const names = formatList(servingDirectors.map((d) => d.name));
   const expected = `each connection is balanced once: the active director forwards it or serves it locally, and ${names} ${servingDirectors.length > 1 ? 'do' : 'does'} not forward it again`;
-  const check = defineTrafficCheck(`${service.mode}.localnode`, service, expected, traffic, (batch) => {
-    // A director's own connections are its health checks.
-    const directorAddresses = getDirectorAddresses(lab);
-    const masqueraded = findMasqueradedEndpoints(lab, service, batch.packets);
-    const forwarded = batch.packets.filter(
-      (p): p is TransportPacket =>
-        isServiceRequest(service, p) &&
-        isSentByDirector(lab, p) &&
-        (!directorAddresses.has(p.src) || masqueraded.has(getSourceEndpoint(p))),
+  const isHealthCheck = createHealthCheckMatcher(lab, service);
+  const evaluate = ({ hops, local, directors, requests }: Traffic): Evaluation => {
+    const forwarded = hops.filter(
+      (hop) => isServiceRequest(service, hop.frame) && isDirector(lab, hop.from) && !isHealthCheck(hop, hop.frame.src),
     );
-    const hopsByClient = new Map<string, string[]>();
-    for (const p of forwarded) {
-      const hop = `${describeMacOwner(lab, p.srcMac)} to ${describeMacOwner(lab, p.dstMac)}`;
-      hopsByClient.set(getSourceEndpoint(p), [...(hopsByClient.get(getSourceEndpoint(p)) ?? []), hop]);
-    }
-    const active = batch.directors.map((d) => d.name);
-    const rebalanced = [...hopsByClient].filter(([, hops]) =>
-      hops.some((hop) => !active.includes(hop.split(' ')[0] ?? '') || hop !== hops[0]),
+    const paths = [...new Set(forwarded.map(({ origin }) => origin))].map((origin) => ({
+      client: getSourceEndpoint(origin),
+      path: forwarded.filter((hop) => hop.origin === origin),
+    }));
+    const active = directors.map(({ name }) => name);
+    const rebalanced = paths.filter(({ path }) =>
+      path.some(({ from, to }) => !active.includes(from) || from !== path[0]?.from || to !== path[0].to),
     );
-    const servedLocally = findLocalConnections(lab, service, batch);
     // The response came from the director even though it forwarded the request.
-    const bounced = batch.requests.filter(
-      (r) => r.ok && active.includes(r.server) && hopsByClient.has(getRequestEndpoint(r)) && active.length === 1,
-    );
-    const first = rebalanced[0];
+    const bounced = requests
+      .filter((r) => r.ok && active.length === 1 && active.includes(r.server))
+      .filter((r) => paths.some(({ client }) => client === getRequestEndpoint(r)));
+    const [first] = rebalanced;
+    const problems = [
+      first &&
+        `${rebalanced.length} forwarded again: ${first.client} ${describePath(first.path)}, because IPVS is also balancing on a backup director`,
+      bounced[0] && `${bounced.length} served by the director that had forwarded them`,
+    ].filter(Boolean);
     return {
-      verdict: passIf(rebalanced.length + bounced.length === 0 && hopsByClient.size + servedLocally.length > 0),
+      verdict: passIf(problems.length === 0 && paths.length + local.length > 0),
       actual: [
-        `${hopsByClient.size - rebalanced.length} forwarded once`,
-        `${servedLocally.length} served locally by ${[...new Set(servedLocally.map((k) => k.node))].join(' and ') || 'a director'}`,
-        ...(first
-          ? [
-              `${rebalanced.length} forwarded again: ${first[0]} ${describeHops(first[1])}, because IPVS is also balancing on a backup director`,
-            ]
-          : []),
-        ...(bounced.length > 0 ? [`${bounced.length} served by the director that had forwarded them`] : []),
+        `${paths.length - rebalanced.length} forwarded once`,
+        `${local.length} served locally by ${[...new Set(local.map(({ to }) => to))].join(' and ') || 'a director'}`,
+        ...problems,
       ].join('; '),
-      evidence: describeFrames([...forwarded, ...servedLocally.map((c) => c.firstPacket)]),
+      evidence: citeHops([...forwarded, ...local]).evidence,
     };
-  });
-  return [check];
+  };
+  return [defineTrafficCheck(`${service.mode}.localnode`, service, expected, traffic, evaluate)];
 }
 
 const MAX_HOPS_SHOWN = 3;
 
-function describeHops(hops: readonly string[]): string {
-  const more = hops.length - MAX_HOPS_SHOWN;
-  return `${hops.slice(0, MAX_HOPS_SHOWN).join(', then ')}${more > 0 ? `, and ${more} more hops` : ''}`;
+function describePath(hops: readonly Hop[]): string {
+  const shown = hops.slice(0, MAX_HOPS_SHOWN).map(({ from, to }) => `${from} to ${to}`);
+  const more = hops.length - shown.length;
+  return `${shown.join(', then ')}${more > 0 ? `, and ${more} more hops` : ''}`;
 }

@@ -1,29 +1,29 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import { describeMacOwner, getDirectors, getNode, getNodeMacs, getRequestPorts } from '../../../core/model/lookup.ts';
+import { getDirectors, getNode, getRequestPorts } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../../core/model/routing.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath } from '../../../core/modes/index.ts';
-import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/format.ts';
-import { findServerReplies, mapConnectionsToServers, wasServerReached } from '../../analysis/connection-attribution.ts';
+import type { Hop } from '../../analysis/hops.ts';
 import { formatTally } from '../../analysis/requests.ts';
-import type { Traffic, TransportPacket } from '../../analysis/traffic.ts';
 import {
   describeServiceEndpoints,
   findClientReplies,
-  getDestinationEndpoint,
-  getRealServerNodes,
   getSourceEndpoint,
+  isDirector,
+  type ServiceHop,
+  type Traffic,
+  wasServerReached,
 } from '../../analysis/traffic.ts';
 import type { Check, Evaluation } from '../check.ts';
 import {
   defineTrafficCheck,
-  evaluatePackets,
+  evaluateHops,
   type GetTraffic,
   getPeerAddresses,
-  isFrameFromAny,
-  isFrameToAny,
+  isFromAny,
+  isToAny,
 } from './request-path.ts';
 
 const REPLY_DESTINATIONS = { client: 'the client', lip: 'the LIP', director: 'the masquerading address' };
@@ -63,7 +63,7 @@ export function buildReturnPathChecks(lab: Lab, service: VirtualService, traffic
 
 function describeExpectedSender(lab: Lab, service: VirtualService): string {
   const { viaDirector, direct } = partitionByGateway(lab, service);
-  const hasLocalServer = getRealServerNodes(lab, service).some((n) => n.kind === 'director');
+  const hasLocalServer = service.realServers.some(({ node }) => isDirector(lab, node));
   if (direct.length === 0) return "sent by the real server's gateway director";
   const exceptions = [
     ...(hasLocalServer ? ['as a real server itself'] : []),
@@ -88,40 +88,37 @@ function partitionByGateway(
   return { viaDirector, direct: service.realServers.filter((r) => !viaDirector.includes(r)) };
 }
 
-function filterBySender(lab: Lab, { node }: RealServer, sent: readonly TransportPacket[]): TransportPacket[] {
-  const macs = getNodeMacs(getNode(lab, node));
-  return sent.filter((p) => macs.includes(p.srcMac));
+function isFromVip(service: VirtualService, { frame }: Hop): boolean {
+  return frame.src === service.vip && getRequestPorts(service).includes(frame.srcPort);
 }
 
-function isFromVip(service: VirtualService, p: Packet): p is TransportPacket {
-  return p.kind === service.protocol && p.src === service.vip && getRequestPorts(service).includes(p.srcPort);
+/** Returns whether a reply has the addresses with which it must reach the client. */
+function isFromVipToClient(service: VirtualService, traffic: Traffic, hop: Hop): boolean {
+  return isFromVip(service, hop) && traffic.sources.includes(hop.frame.dst);
 }
 
 interface ReplyRule {
   readonly senders: readonly RealServer[];
-  readonly isCorrect: (reply: TransportPacket, sender: string) => boolean;
+  readonly isCorrect: (reply: Hop) => boolean;
   /** Replies that went wrong after the first hop. */
-  readonly misrouted?: readonly TransportPacket[];
+  readonly misrouted?: readonly Hop[];
 }
 
 /** Requires each sender that got requests to reply, and every reply to be correct. */
 function evaluateServerReplies(lab: Lab, service: VirtualService, traffic: Traffic, rule: ReplyRule): Evaluation {
   const { senders, isCorrect, misrouted = [] } = rule;
-  const replies = findServerReplies(lab, service, traffic);
-  const sentBy = (sender: RealServer) => filterBySender(lab, sender, replies);
-  const observed = [...new Set([...senders.flatMap(sentBy), ...misrouted])];
-  const wrong = [...senders.flatMap((r) => sentBy(r).filter((p) => !isCorrect(p, r.node))), ...misrouted];
-  const silent = senders.filter((r) => sentBy(r).length === 0 && wasServerReached(lab, service, traffic, r));
-  const isComplete = (senders.length > 0 ? observed : replies).length > 0 && silent.length === 0;
-  const hops = observed.map(
-    (p) => `${p.src === service.vip ? `${p.src} ` : ''}to ${p.dst} via ${describeMacOwner(lab, p.dstMac)}`,
-  );
+  const sentBy = ({ node }: RealServer) => traffic.departures.filter(({ from }) => from === node);
+  const sent = senders.flatMap(sentBy);
+  const observed = [...new Map([...sent, ...misrouted].map((hop) => [hop.frame, hop])).values()];
+  const wrong = [...sent.filter((hop) => !isCorrect(hop)), ...misrouted];
+  const silent = senders.filter((r) => sentBy(r).length === 0 && wasServerReached(traffic, r));
+  const isComplete = (senders.length > 0 ? observed : traffic.departures).length > 0 && silent.length === 0;
   const summary = formatTally(
-    hops,
+    observed.map(({ frame, to }) => `${frame.src === service.vip ? `${frame.src} ` : ''}to ${frame.dst} via ${to}`),
     isComplete ? 'all requests went to the real server on the active director' : 'no replies',
   );
   return {
-    ...evaluatePackets(lab, traffic, { observed, wrong, isComplete }),
+    ...evaluateHops(lab, traffic, { observed, wrong, isComplete }),
     actual: [summary, ...silent.map((r) => `${r.node} received requests but did not reply`)].join(', '),
   };
 }
@@ -131,31 +128,26 @@ function evaluateReturn(lab: Lab, service: VirtualService, traffic: Traffic): Ev
   return evaluateServerReplies(lab, service, traffic, {
     // An active director that is also a real server replies directly to the client.
     senders: service.realServers.filter((r) => !traffic.directors.some((d) => d.name === r.node)),
-    isCorrect: (p) => destinations.includes(p.dst) && isFrameToAny(lab, traffic.directors, p),
+    isCorrect: (hop) => destinations.includes(hop.frame.dst) && isToAny(traffic.directors, hop),
   });
 }
 
 function evaluateBypass(lab: Lab, service: VirtualService, traffic: Traffic): Evaluation {
   const { viaDirector, direct } = partitionByGateway(lab, service);
-  const directorMacs = getDirectors(lab).flatMap((d) => getNodeMacs(d, lab));
-  const servers = mapConnectionsToServers(lab, service, traffic);
-  const usesGateway = (p: TransportPacket) =>
-    viaDirector.some((r) => r.node === servers.get(getDestinationEndpoint(p)));
-  const replies = traffic.packets.filter((p) => isFromVip(service, p));
   return evaluateServerReplies(lab, service, traffic, {
     senders: direct,
-    isCorrect: (p) => isFromVip(service, p) && traffic.sources.includes(p.dst),
-    misrouted: replies.filter((p) => directorMacs.includes(p.dstMac) && !usesGateway(p)),
+    isCorrect: (hop) => isFromVipToClient(service, traffic, hop),
+    misrouted: traffic.hops.filter(
+      (hop) => isFromVip(service, hop) && isDirector(lab, hop.to) && !viaDirector.some((r) => r.node === hop.server),
+    ),
   });
 }
 
 function evaluateGatewayReturn(lab: Lab, service: VirtualService, traffic: Traffic): Evaluation {
   return evaluateServerReplies(lab, service, traffic, {
     senders: partitionByGateway(lab, service).viaDirector,
-    isCorrect: (p, sender) =>
-      isFromVip(service, p) &&
-      traffic.sources.includes(p.dst) &&
-      isFrameToAny(lab, getReturnDirectors(lab, service, traffic, sender), p),
+    isCorrect: (hop) =>
+      isFromVipToClient(service, traffic, hop) && isToAny(getReturnDirectors(lab, service, traffic, hop.from), hop),
   });
 }
 
@@ -165,43 +157,30 @@ function evaluateGatewayReturn(lab: Lab, service: VirtualService, traffic: Traff
  */
 function evaluateClientReplies(lab: Lab, service: VirtualService, traffic: Traffic): Evaluation {
   const isTranslated = getForwardingPath(service).replySender === 'director';
-  const servers = mapConnectionsToServers(lab, service, traffic);
   const gatewaysByServer = new Map(
     service.realServers.map((r) => [r.node, getReturnDirectors(lab, service, traffic, r.node)]),
   );
-  const hasExpectedSender = (p: TransportPacket) => {
-    if (isTranslated) return isFrameFromAny(traffic.directors, p);
-    const server = servers.get(getDestinationEndpoint(p));
-    const gateways = gatewaysByServer.get(server ?? '') ?? [];
-    if (gateways.length > 0) return isFrameFromAny(gateways, p);
-    return !getDirectors(lab).some((d) => d.name !== server && getNodeMacs(d).includes(p.srcMac));
+  const hasExpectedSender = (hop: ServiceHop) => {
+    if (isTranslated) return isFromAny(traffic.directors, hop);
+    const gateways = gatewaysByServer.get(hop.server ?? '') ?? [];
+    return gateways.length > 0 ? isFromAny(gateways, hop) : hop.from === hop.server || !isDirector(lab, hop.from);
   };
-  const observed = findClientReplies(service, traffic.client, traffic.packets);
-  const wrong = observed.filter(
-    (p) => !isFromVip(service, p) || !traffic.sources.includes(p.dst) || !hasExpectedSender(p),
-  );
-  const dropped = isTranslated ? [] : describeDroppedReplies(lab, service, traffic);
-  const hops = observed.map(
-    (p) =>
-      `${getSourceEndpoint(p)}${traffic.sources.includes(p.dst) ? '' : ` to ${p.dst}`} from ${describeMacOwner(lab, p.srcMac)}`,
-  );
-  return {
-    ...evaluatePackets(lab, traffic, { observed, wrong, isComplete: observed.length > 0 && dropped.length === 0 }),
-    actual: [formatTally(hops, 'no replies'), ...dropped].join('; '),
-  };
-}
-
-/** Describes gateway directors that received a real server's replies but forwarded none to the client. */
-function describeDroppedReplies(lab: Lab, service: VirtualService, traffic: Traffic): readonly string[] {
-  const delivered = new Set(findClientReplies(service, traffic.client, traffic.packets).map(getDestinationEndpoint));
-  const replies = findServerReplies(lab, service, traffic);
-  return service.realServers.flatMap((server) =>
-    getReturnDirectors(lab, service, traffic, server.node).flatMap((director) => {
-      const received = filterBySender(lab, server, replies).filter((p) =>
-        getNodeMacs(director, lab).includes(p.dstMac),
-      );
-      const dropsAll = received.length > 0 && !received.some((p) => delivered.has(getDestinationEndpoint(p)));
-      return dropsAll ? [`${director.name} does not forward replies from ${server.node}`] : [];
+  const observed = findClientReplies(service, traffic.client, traffic.hops);
+  const wrong = observed.filter((hop) => !isFromVipToClient(service, traffic, hop) || !hasExpectedSender(hop));
+  // A gateway that received a real server's replies must have forwarded some of them.
+  const dropped = (isTranslated ? [] : [...gatewaysByServer]).flatMap(([server, gateways]) =>
+    gateways.flatMap(({ name }) => {
+      const received = traffic.departures.filter(({ from, to }) => from === server && to === name);
+      const isDelivered = received.some(({ origin }) => observed.some((hop) => hop.origin === origin));
+      return received.length > 0 && !isDelivered ? `${name} does not forward replies from ${server}` : [];
     }),
   );
+  const descriptions = observed.map(
+    ({ frame, from }) =>
+      `${getSourceEndpoint(frame)}${traffic.sources.includes(frame.dst) ? '' : ` to ${frame.dst}`} from ${from}`,
+  );
+  return {
+    ...evaluateHops(lab, traffic, { observed, wrong, isComplete: observed.length > 0 && dropped.length === 0 }),
+    actual: [formatTally(descriptions, 'no replies'), ...dropped].join('; '),
+  };
 }

@@ -1,6 +1,4 @@
 import type { SnatProtocol } from '../../../core/model/keywords.ts';
-import type { Lab } from '../../../core/model/lab.ts';
-import { describeMacOwner, getNode, getNodeMacs } from '../../../core/model/lookup.ts';
 import type { SnatRule } from '../../../core/model/snat.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import {
@@ -9,24 +7,25 @@ import {
   SNAT_REQUEST_COUNT,
   SNAT_TIMEOUT_MS,
 } from '../../actions/traffic.ts';
+import { toHops } from '../../analysis/hops.ts';
 import { formatTally } from '../../analysis/requests.ts';
-import { citeFrames, isEchoRequest } from '../../analysis/traffic.ts';
+import { citeHops, isEchoRequest } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { Check } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Check, passIf } from '../check.ts';
 
 const REQUEST_NOUNS: Readonly<Record<SnatProtocol, string>> = { tcp: 'connections', udp: 'datagrams', icmp: 'pings' };
 
 /** Checks that each protocol of an SNAT rule gets responses, and that the outside host sees the translated address. */
-export function buildSnatChecks(lab: Lab, rule: SnatRule): readonly Check[] {
+export function buildSnatChecks(rule: SnatRule): readonly Check[] {
   const { name: subject, inside, outside, to } = rule;
   const directorLabel = rule.backups ? 'the active director' : rule.director;
-  const hasMac = (node: string, mac: string) => getNodeMacs(getNode(lab, node), lab).includes(mac);
   const getDirector = (recording: Recording) => recording.result(createSnatReadyAction(rule)).value;
   const readTraffic = (recording: Recording) => {
     const { value } = recording.result(createSnatTrafficAction(rule));
     const packets = recording.packets(value).filter((p) => 'src' in p);
-    return { ...value, packets, outbound: packets.filter((p) => p.dst === value.destination && isRequest(p, rule)) };
+    const hops = toHops(recording, packets);
+    const outbound = hops.filter(({ frame }) => frame.dst === value.destination && isRequest(frame, rule));
+    return { ...value, hops, outbound };
   };
   const buildResponseCheck = (protocol: SnatProtocol): Check => ({
     id: `snat.${protocol}`,
@@ -52,12 +51,12 @@ export function buildSnatChecks(lab: Lab, rule: SnatRule): readonly Check[] {
         const director = getDirector(recording);
         // A tunnel may cross routers, so its packets count where they reach the director.
         const sent = outbound.filter(
-          (p) => p.src === source && (p.outer ? hasMac(director, p.dstMac) : hasMac(inside, p.srcMac)),
+          ({ frame, from, to }) => frame.src === source && (frame.outer ? to === director : from === inside),
         );
-        const wrong = sent.filter((p) => !hasMac(director, p.dstMac));
-        const hops = sent.map((p) => `to ${describeMacOwner(lab, p.dstMac)}${p.outer ? ' through the tunnel' : ''}`);
-        const actual = formatTally(hops, 'no packets were sent');
-        return { verdict: passIf(sent.length > 0 && wrong.length === 0), actual, ...citeFrames(sent, wrong) };
+        const wrong = sent.filter((hop) => hop.to !== director);
+        const descriptions = sent.map((hop) => `to ${hop.to}${hop.frame.outer ? ' through the tunnel' : ''}`);
+        const actual = formatTally(descriptions, 'no packets were sent');
+        return { verdict: passIf(sent.length > 0 && wrong.length === 0), actual, ...citeHops(sent, wrong) };
       },
     },
     {
@@ -66,16 +65,16 @@ export function buildSnatChecks(lab: Lab, rule: SnatRule): readonly Check[] {
       expected: `${outside} sees source ${to} and never an address in ${rule.from}, according to both the capture and its responses`,
       evaluate: (recording) => {
         const { outbound, requests } = readTraffic(recording);
-        const arrived = outbound.filter((p) => !p.outer && hasMac(outside, p.dstMac));
-        const wrong = arrived.filter((p) => p.src !== to);
+        const arrived = outbound.filter((hop) => !hop.frame.outer && hop.to === outside);
+        const wrong = arrived.filter(({ frame }) => frame.src !== to);
         const untranslated = requests
           .map((r) => r.peerEndpoint)
           .filter((peer) => peer !== '' && !peer.startsWith(`${to}:`) && !peer.startsWith(`[${to}]:`));
-        const sources = arrived.map((p) => p.src);
+        const sources = arrived.map(({ frame }) => frame.src);
         return {
           verdict: passIf(arrived.length > 0 && wrong.length === 0 && untranslated.length === 0),
           actual: `${formatTally(sources, 'no packets')} in the capture${untranslated.length > 0 ? `, ${untranslated.join(', ')} reported by ${outside}` : ''}`,
-          ...citeFrames(arrived, wrong),
+          ...citeHops(arrived, wrong),
         };
       },
     },
@@ -84,15 +83,15 @@ export function buildSnatChecks(lab: Lab, rule: SnatRule): readonly Check[] {
       subject,
       expected: `replies to ${to} reach ${directorLabel} and are forwarded to ${inside}`,
       evaluate: (recording) => {
-        const { packets, source, destination } = readTraffic(recording);
-        const replies = packets.filter((p) => p.src === destination);
-        const toDirector = replies.filter((p) => p.dst === to && hasMac(getDirector(recording), p.dstMac));
-        const toInside = replies.filter((p) => p.dst === source && hasMac(inside, p.dstMac));
-        const hops = replies.map((p) => `to ${p.dst} via ${describeMacOwner(lab, p.dstMac)}`);
+        const { hops, source, destination } = readTraffic(recording);
+        const replies = hops.filter(({ frame }) => frame.src === destination);
+        const toDirector = replies.filter((hop) => hop.frame.dst === to && hop.to === getDirector(recording));
+        const toInside = replies.filter((hop) => hop.frame.dst === source && hop.to === inside);
+        const descriptions = replies.map((hop) => `to ${hop.frame.dst} via ${hop.to}`);
         return {
           verdict: passIf(toDirector.length > 0 && toInside.length > 0),
-          actual: `${toDirector.length} packets to ${to}, ${toInside.length} forwarded to ${inside} (${formatTally(hops, 'no replies')})`,
-          ...citeFrames(replies),
+          actual: `${toDirector.length} packets to ${to}, ${toInside.length} forwarded to ${inside} (${formatTally(descriptions, 'no replies')})`,
+          ...citeHops(replies),
         };
       },
     },

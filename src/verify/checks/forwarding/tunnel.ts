@@ -1,25 +1,11 @@
 import type { Lab } from '../../../core/model/lab.ts';
-import {
-  getDirectors,
-  getInterfaceMtu,
-  getNodeMacs,
-  getPrimaryClient,
-  getSegmentMtu,
-} from '../../../core/model/lookup.ts';
+import { getDirectors, getInterfaceMtu, getPrimaryClient, getSegmentMtu } from '../../../core/model/lookup.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { createTransferAction } from '../../actions/large-transfer.ts';
-import { findLocalConnections } from '../../analysis/connection-attribution.ts';
 import { formatTally } from '../../analysis/requests.ts';
-import {
-  citeFrames,
-  findServerArrivals,
-  getDirectorAddresses,
-  isServiceRequest,
-  isTooBig,
-} from '../../analysis/traffic.ts';
-import type { Check, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
+import { citeHops, getDirectorAddresses, isServiceRequest, isTooBig } from '../../analysis/traffic.ts';
+import { type Check, passIf, type Stage } from '../check.ts';
 import { MTU_TOLERANCE_BYTES, planMtuCheck } from './mtu.ts';
 import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
 
@@ -28,22 +14,22 @@ export function buildTunnelTtlCheck(lab: Lab, service: VirtualService, traffic: 
   const decrementsTtl = getDirectors(lab).every((d) => getDriver(d).tunnelDecrementsTtl);
   const expected = `the director ${decrementsTtl ? 'decrements' : 'preserves'} the inner packet's TTL; the outer packet has its own TTL`;
   return defineTrafficCheck(`${service.mode}.ttl`, service, expected, traffic, (batch) => {
-    const directorMacs = batch.directors.flatMap((d) => getNodeMacs(d, lab));
-    const original = batch.packets
-      .filter((p) => isServiceRequest(service, p))
-      .find((p) => p.dst === service.vip && !p.outer && directorMacs.includes(p.dstMac));
+    const { arrivals, local } = batch;
+    const original = batch.hops
+      .filter(({ frame }) => isServiceRequest(service, frame) && frame.dst === service.vip && !frame.outer)
+      .find(({ to }) => batch.directors.some(({ name }) => name === to));
     if (!original) return { verdict: 'failed', actual: 'no request reached the director' };
-    const arrived = findServerArrivals(lab, service, batch.packets);
-    if (arrived.length === 0 && findLocalConnections(lab, service, batch).length > 0)
+    if (arrivals.length === 0 && local.length > 0)
       return { verdict: 'measured', actual: 'the director served every connection itself' };
-    const wrong = arrived.filter((p) => !p.outer || p.ttl !== original.ttl - (decrementsTtl ? 1 : 0));
-    const ttls = arrived.map(
-      (p) => `inner TTL ${original.ttl} to ${p.ttl}, ${p.outer ? `outer TTL ${p.outer.ttl}` : 'no outer header'}`,
+    const { ttl } = original.frame;
+    const wrong = arrivals.filter(({ frame }) => !frame.outer || frame.ttl !== ttl - (decrementsTtl ? 1 : 0));
+    const ttls = arrivals.map(
+      ({ frame: p }) => `inner TTL ${ttl} to ${p.ttl}, ${p.outer ? `outer TTL ${p.outer.ttl}` : 'no outer header'}`,
     );
     return {
-      verdict: passIf(arrived.length > 0 && wrong.length === 0),
+      verdict: passIf(arrivals.length > 0 && wrong.length === 0),
       actual: formatTally(ttls, 'no request reached a real server'),
-      ...citeFrames([original, ...arrived], wrong),
+      ...citeHops([original, ...arrivals], wrong),
     };
   });
 }
@@ -64,7 +50,8 @@ export function planTunnelMtuCheck(lab: Lab, service: VirtualService, payloadByt
   const action = createTransferAction(id, service, { count: 1, timeoutMs: LARGE_REQUEST_TIMEOUT_MS });
   const directorAddresses = getDirectorAddresses(lab);
   const client = getPrimaryClient(lab, service);
-  return planMtuCheck({ id, subject: service.name, expected }, action, (packets) => {
+  return planMtuCheck({ id, subject: service.name, expected }, action, (hops) => {
+    const packets = hops.map(({ frame }) => frame);
     const requests = packets.filter((p) => 'srcPort' in p).filter((p) => p.dst === service.vip);
     const tunnelled = requests.flatMap((p) => (p.outer ? [{ ...p, outerBytes: p.outer.length }] : []));
     if (tunnelled.length === 0) return [{ ok: false, description: 'no packet was encapsulated' }];

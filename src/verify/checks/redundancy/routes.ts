@@ -1,7 +1,7 @@
 import type { Budget } from '../../../core/model/check-summary.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { describeMacOwner, getNode } from '../../../core/model/lookup.ts';
+import { getNode } from '../../../core/model/lookup.ts';
 import type { Bfd, RoutingDomain } from '../../../core/model/routing-protocols.ts';
 import { isBgp, isOspf, isStatic, listNextHops, listStandbys } from '../../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
@@ -20,11 +20,10 @@ import {
   listSessionActions,
 } from '../../actions/routing.ts';
 import { countAvailableClients, hasCustomEcmpHash } from '../../analysis/client-addresses.ts';
-import { findLocalConnections } from '../../analysis/connection-attribution.ts';
 import { getVipRoutes, hasNextHops } from '../../analysis/directors.ts';
 import type { RequestBatch } from '../../analysis/requests.ts';
 import { describeResponses, explainFailedRequests, formatTally, isBatchSuccessful } from '../../analysis/requests.ts';
-import { citeFrames, findServerArrivals, readTraffic } from '../../analysis/traffic.ts';
+import { citeHops, readTraffic } from '../../analysis/traffic.ts';
 import { getRouteRecoveryBudget, getWithdrawalBudget, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
 import type { Check, Evaluation, Stage } from '../check.ts';
@@ -237,12 +236,8 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualS
     expected: `connections are spread over ${formatList(listNextHops(domain))}, and all succeed`,
     evaluate: (recording) => {
       const batch = recording.result(send).value;
-      const traffic = readTraffic(recording, service, [batch]);
-      const arrivals = findServerArrivals(lab, service, traffic.packets);
-      const forwarders = [
-        ...arrivals.map((p) => describeMacOwner(lab, p.srcMac)),
-        ...findLocalConnections(lab, service, traffic).map(({ node }) => node),
-      ];
+      const { arrivals, local } = readTraffic(recording, service, [batch]);
+      const forwarders = [...arrivals.map(({ from }) => from), ...local.map(({ to }) => to)];
       const actual = formatTally(forwarders, 'no connections were forwarded');
       const reachedAll = batch.directors.every((name) => forwarders.includes(name));
       if (!reachedAll && hasCustomEcmpHash(lab, service) && clients < count && isBatchSuccessful(batch))
@@ -254,7 +249,7 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualS
         verdict: passIf(reachedAll && isBatchSuccessful(batch)),
         actual: isBatchSuccessful(batch) ? actual : `${actual}; ${describeResponses(batch.requests, 'requests')}`,
         value: actual,
-        ...citeFrames(arrivals),
+        ...citeHops(arrivals),
         ...explainFailedRequests(lab, [batch]),
       };
     },

@@ -1,7 +1,7 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Scheduler } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { describeMacOwner, findRoutingDomain, getRealServerName } from '../../../core/model/lookup.ts';
+import { findRoutingDomain, getRealServerName } from '../../../core/model/lookup.ts';
 import {
   getConnectionsPerRound,
   getRoundLength,
@@ -14,12 +14,7 @@ import { maxConnectionLingerMs } from '../../../nodes/drivers/index.ts';
 import type { RequestResult } from '../../analysis/requests.ts';
 import { formatTally, getRespondingServers } from '../../analysis/requests.ts';
 import type { Traffic } from '../../analysis/traffic.ts';
-import {
-  findServerArrivals,
-  getRequestEndpoint,
-  getSourceEndpoint,
-  REQUESTS_PER_BATCH,
-} from '../../analysis/traffic.ts';
+import { getRequestEndpoint, getSourceEndpoint, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
 import type { Check, Stage } from '../check.ts';
 import { passIf } from '../check.ts';
 import type { GetTraffic } from '../forwarding/request-path.ts';
@@ -69,7 +64,7 @@ export function buildRoundRobinChecks(lab: Lab, service: VirtualService, traffic
   return [
     defineTrafficCheck('scheduler.rr', service, expected, traffic, (batch) => {
       const order = getRespondingServers(batch.batches[0].requests);
-      const rotations = groupServersByDirector(lab, service, batch);
+      const rotations = groupServersByDirector(batch);
       if (order.length > 0 && rotations.flat().length === 0)
         throw new ObservationError('the capture does not show which director forwarded each connection');
       const worst = Math.max(...rotations.map((rotation) => measureDeviation(rotation, names.length)));
@@ -87,12 +82,10 @@ export function buildRoundRobinChecks(lab: Lab, service: VirtualService, traffic
 }
 
 /** Groups the responding servers by the director that forwarded each connection. */
-function groupServersByDirector(lab: Lab, service: VirtualService, batch: Traffic): readonly (readonly string[])[] {
+function groupServersByDirector(batch: Traffic): readonly (readonly string[])[] {
   const { requests } = batch.batches[0];
   if (batch.directors.length === 1) return [getRespondingServers(requests)];
-  const directorByClient = new Map(
-    findServerArrivals(lab, service, batch.packets).map((p) => [getSourceEndpoint(p), describeMacOwner(lab, p.srcMac)]),
-  );
+  const directorByClient = new Map(batch.arrivals.map(({ frame, from }) => [getSourceEndpoint(frame), from]));
   // A DNS server does not report the client's address.
   const getClientEndpoint = (r: RequestResult) => r.peerEndpoint || getRequestEndpoint(r);
   return batch.directors.map((d) =>
