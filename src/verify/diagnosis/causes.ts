@@ -40,6 +40,7 @@ export const USUAL_FIXES = {
   ops: 'Remove ops, or use DR or TUN mode, in which real servers reply directly.',
   'health-check-port': 'Check a port that the real servers listen on.',
   'health-check': 'Make the health check request something that the real servers serve.',
+  'health-status': "Add that status to the health check's status_code, or correct the page on the real servers.",
   'health-script':
     'Run the script on the director and correct it. keepalived uses no shell, so `>` and `|` are only arguments.',
   'failure-handling': 'Use the same health check timers and options on every director and in the lab file.',
@@ -52,7 +53,7 @@ export const USUAL_FIXES = {
   'vrrp-tracking': 'Track what the service depends on, with no weight or one that exceeds the difference in priority.',
   'vrrp-sync': 'Put the instances in one vrrp_sync_group, so that the VIP and the gateway fail over together.',
   'vrrp-log': 'Correct the setting or tracked item that keepalived reports.',
-  'connection-sync': 'Run lvs_sync_daemon on every director.',
+  'connection-sync': 'Run lvs_sync_daemon on every director, with the same id, port and group.',
   'early-failback':
     'Set preempt to false, or expect the failback to break connections. The sync daemon sends a connection again only after 50 of its packets, and an idle one never.',
   'idle-timeout': 'Raise the timeout, or have clients or servers send TCP keepalives more often than that.',
@@ -92,6 +93,8 @@ export interface Suspect {
   /** The address, service or VRRP instance that it affects, if not all of them. */
   readonly scope?: string | undefined;
   readonly evidence?: string | undefined;
+  /** For a difference in keepalived.conf: the keyword, and the file's value unless it is a secret. */
+  readonly setting?: { readonly keyword: string; readonly value?: string | number | boolean | undefined };
   /** For the cause `lint`: the rule that warns. */
   readonly rule?: LintRuleId;
   /** Replaces the usual fix. */

@@ -1,18 +1,28 @@
-import type { DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from '../../config/keepalived/config-model.ts';
+import type {
+  CheckerConfig,
+  DirectorConfig,
+  VirtualServerConfig,
+  VrrpInstanceConfig,
+} from '../../config/keepalived/config-model.ts';
 import { createNodeFileSource, KEEPALIVED_CONF_DIR } from '../../config/keepalived/files.ts';
 import { ImportNotes } from '../../config/keepalived/notes.ts';
 import { preprocessConfigFrom } from '../../config/keepalived/preprocessor.ts';
 import { readDirectorConfig } from '../../config/keepalived/read-director.ts';
 import { getTrackerKey } from '../../config/keepalived/read-vrrp.ts';
-import { readStringArg } from '../../config/keepalived/statements.ts';
+import { findLastStatement, findStatements, flattenTree, readStringArg } from '../../config/keepalived/statements.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import { getNode, getNodeVrrpInstances, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import type { Cause, Suspect } from './causes.ts';
 import { buildReferenceConfig } from './node-settings.ts';
 
 type SettingValue = string | number | boolean | undefined;
+
+/** What HTTP_GET and SSL_GET accept without a `status_code` (keepalived.conf(5)). */
+export const DEFAULT_STATUS_CODES = '200-299';
 
 /** A block of keepalived.conf with its effective settings, grouped by the kind of failure that they can cause. */
 interface SettingsBlock {
@@ -28,8 +38,13 @@ interface SettingsBlock {
 export function compareConfigFiles(lab: Lab, node: LabNode, actual: Record<'keepalived' | 'frr', string>): Suspect[] {
   return Object.entries(buildReferenceConfig(lab, node).files).flatMap(([path, expected]): Suspect[] => {
     if (typeof expected !== 'string') return [];
-    if (path === KEEPALIVED_CONF && actual.keepalived)
-      return compareBlocks(node.name, readBlocks(lab, node, actual.keepalived), readBlocks(lab, node, expected));
+    if (path === KEEPALIVED_CONF && actual.keepalived) {
+      const [own, reference] = [readConfig(lab, node, actual.keepalived), readConfig(lab, node, expected)];
+      return [
+        ...compareBlocks(node.name, toBlocks(lab, own), toBlocks(lab, reference)),
+        ...compareSyncDaemons(lab, node, own, reference),
+      ];
+    }
     if (!path.startsWith('/etc/frr/') || !actual.frr) return [];
     const lines = actual.frr.split('\n').flatMap((line) => line.split(`${path}:`)[1]?.trim() ?? []);
     const expectedLines = expected.split('\n').map((line) => line.trim());
@@ -49,12 +64,16 @@ function compareBlocks(node: string, actual: readonly SettingsBlock[], expected:
   return expected.flatMap(({ title, scope, cause, settings, children = [] }): Suspect[] => {
     const block = actual.find((b) => b.title === title);
     const instead = extra.find((b) => b.cause === cause);
-    if (!block)
-      return [{ cause, node, scope, text: `keepalived.conf has ${instead ? `${instead.title} but ` : ''}no ${title}` }];
+    const absence = `keepalived.conf has ${instead ? `${instead.title} but ` : ''}no ${title}`;
+    if (!block) return [{ cause, node, scope, text: absence, setting: { keyword: title.replace(/ .*/, '') } }];
+    const evidence = `The setting belongs to ${title} in keepalived.conf`;
     const differences = (Object.keys(settings) as Cause[]).flatMap((cause) =>
       Object.entries(settings[cause] ?? {}).flatMap(([keyword, value]) => {
-        const text = describeDifference(keyword, block.settings[cause]?.[keyword], value);
-        return text ? [{ cause, node, text, evidence: `The setting belongs to ${title} in keepalived.conf` }] : [];
+        const own = block.settings[cause]?.[keyword];
+        const text = describeDifference(keyword, own, value);
+        // Suspects are recorded, and a password must not be.
+        const setting = { keyword, value: keyword === 'auth_pass' ? undefined : own };
+        return text ? [{ cause, node, text, evidence, setting }] : [];
       }),
     );
     return [...differences, ...compareBlocks(node, block.children ?? [], children)].map((s) => ({ ...s, scope }));
@@ -71,7 +90,37 @@ function describeDifference(keyword: string, actual: SettingValue, expected: Set
   return `keepalived.conf has ${format(actual)}, but the lab file ${isSet(expected) ? `expects ${expected}` : 'does not'}`;
 }
 
-function readBlocks(lab: Lab, node: LabNode, text: string): readonly SettingsBlock[] {
+/**
+ * Finds the options of a director's sync daemon that a peer has differently. The lab file does not declare them, and any
+ * value works if all directors have it. A director that has the generated value is not blamed.
+ */
+function compareSyncDaemons(lab: Lab, node: LabNode, own: DirectorConfig, reference: DirectorConfig): Suspect[] {
+  const [options, generated] = [own, reference].map(readSyncDaemonOptions);
+  if (!options) return [];
+  return [...new Set(getNodeVrrpInstances(lab, node).flatMap(getVrrpMemberNames))]
+    .flatMap((name) => (name === node.name ? [] : getNode(lab, name)))
+    .flatMap((peer) => {
+      const file = peer.keepalived ?? buildReferenceConfig(lab, peer).files[KEEPALIVED_CONF];
+      return Object.entries(readSyncDaemonOptions(readConfig(lab, peer, readFileText(file))) ?? {})
+        .filter(([option, value]) => options[option] !== value && options[option] !== generated?.[option])
+        .map(([option, value]): Suspect => {
+          const text = `keepalived.conf has lvs_sync_daemon ${option} ${options[option]}, but ${peer.name} has ${value}`;
+          return { cause: 'connection-sync', node: node.name, text };
+        });
+    });
+}
+
+/** Returns the options on which sync daemons must agree, with the defaults of keepalived.conf(5) and ipvsadm(8). */
+function readSyncDaemonOptions({ tree, instances }: DirectorConfig): Readonly<Record<string, string>> | undefined {
+  const [, , ...args] = findLastStatement(flattenTree(tree), 'lvs_sync_daemon')?.tokens ?? [];
+  const instance = instances.find(({ syncDaemon }) => syncDaemon);
+  if (!instance) return undefined;
+  const read = (option: string) => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
+  const defaultId = args.includes(instance.name) ? String(instance.id) : '0';
+  return { id: read('id') ?? defaultId, port: read('port') ?? '8848', group: read('group') ?? '224.0.0.81' };
+}
+
+function readConfig(lab: Lab, node: LabNode, text: string): DirectorConfig {
   const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
   const files = createNodeFileSource({ keepalived, files: node.files }, KEEPALIVED_CONF_DIR);
   const marks = lab.services.flatMap(({ entry, port, protocol, ...service }) => {
@@ -81,7 +130,10 @@ function readBlocks(lab: Lab, node: LabNode, text: string): readonly SettingsBlo
   const notes = new ImportNotes();
   const { configId: host = node.name, environment } = node;
   const lines = preprocessConfigFrom(files, keepalived.path, { host, environment }, notes);
-  const config = readDirectorConfig(lines, { host, marks }, notes);
+  return readDirectorConfig(lines, { host, marks }, notes);
+}
+
+function toBlocks(lab: Lab, config: DirectorConfig): readonly SettingsBlock[] {
   const notifies = config.programs.some(({ statement }) => statement.tokens[0]?.startsWith('notify'));
   return [
     ...config.services.map((service) => toServiceBlock(lab, service)),
@@ -140,6 +192,7 @@ function toServiceBlock(lab: Lab, service: VirtualServerConfig): SettingsBlock {
               path: checker.pages.map((page) => page.path).join(', '),
               virtualhost: checker.pages.flatMap((page) => page.host ?? []).join(', '),
             },
+            'health-status': { status_code: listStatusCodes(checker).join(' ') },
             'failure-handling': {
               delay_loop: (checker.intervalMs ?? service.intervalMs) / 1000,
               retry: checker.retry,
@@ -151,6 +204,15 @@ function toServiceBlock(lab: Lab, service: VirtualServerConfig): SettingsBlock {
       }),
     ),
   };
+}
+
+/** Returns the codes and ranges that any URL of a health check accepts. */
+function listStatusCodes({ statement }: CheckerConfig): readonly string[] {
+  const codes = findStatements(statement.block ?? [], 'url').flatMap(({ block = [] }) => {
+    const listed = findStatements(block, 'status_code').flatMap(({ tokens }) => tokens.slice(1));
+    return listed.length > 0 ? listed : DEFAULT_STATUS_CODES;
+  });
+  return [...new Set(codes)];
 }
 
 function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanceConfig): SettingsBlock {

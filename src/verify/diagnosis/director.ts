@@ -1,7 +1,8 @@
-import { findEgressLink, getForwardingMode, getNode } from '../../core/model/lookup.ts';
+import { findEgressLink, getForwardingMode, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { pinsClientsToDeadServers } from '../../nodes/faults/server-effects.ts';
@@ -15,16 +16,17 @@ import {
 } from '../../nodes/keepalived/log.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import type { Cause, Suspect } from './causes.ts';
+import { DEFAULT_STATUS_CODES } from './config-differences.ts';
 import type { Incident } from './incident.ts';
 import { isListening } from './node-settings.ts';
 
 /** Explains why a service or its real servers are not in a director's table. Returns nothing if they all are. */
 export function explainTable(incident: Incident, directors = incident.directors): readonly Suspect[] {
-  const { recording, service } = incident;
+  const { service } = incident;
   if (!service) return [];
   return directors.flatMap((node): readonly Suspect[] => {
     const configured = incident.findSuspects([node], 'service', 'program');
-    const table = recording.entries('table').findLast((entry) => entry.node === node)?.table;
+    const table = incident.readTable(node);
     if (!table || !incident.snapshots.has(node)) return configured;
     const entry = findTableEntry(table, service)?.entry;
     const missing = (text: string): Suspect => ({ cause: 'service', node, text: `the table has no ${text}` });
@@ -41,10 +43,12 @@ export function explainTable(incident: Incident, directors = incident.directors)
         const reason = log.findLast(
           (line) => line.includes(`[${server.address}]`) && /fail|error|timed out/.test(line),
         );
-        if (!removal && !reason) return [...configured, missing(`real server ${endpoint} with a weight above 0`)];
+        const suspects = explainHealthCheck(incident, service, node, server);
+        const absent = missing(`real server ${endpoint} with a weight above 0`);
+        // With alpha, keepalived logs nothing about a server whose health check has never passed.
+        if (!removal && !reason) return [...configured, ...(service.alpha ? suspects : []), absent];
         const evidence = `${node} logged "${reason?.replace(/^.*? \d{4}: |\.$/g, '').trim() ?? removal}"`;
         const text = `the health check of ${endpoint} fails`;
-        const suspects = explainHealthCheck(incident, service, node, server);
         const cause: Cause = reason?.includes('Misc check') ? 'health-script' : 'health-check';
         return [...suspects, { cause, node, text }].map((s) => ({ ...s, evidence }));
       });
@@ -52,8 +56,9 @@ export function explainTable(incident: Incident, directors = incident.directors)
 }
 
 /** Finds the real servers that have the wrong forwarding method in a director's table. */
-export function explainForwardingMethod({ lab, recording, service }: Incident, node: string): readonly Suspect[] {
-  const table = recording.entries('table').findLast((entry) => entry.node === node)?.table;
+export function explainForwardingMethod(incident: Incident, node: string): readonly Suspect[] {
+  const { lab, service } = incident;
+  const table = incident.readTable(node);
   const entry = table && service && findTableEntry(table, service)?.entry;
   if (!entry) return [];
   const driver = getDriver(getNode(lab, node));
@@ -73,7 +78,7 @@ export function explainHealthCheck(
   server: RealServer,
 ): readonly Suspect[] {
   const [difference] = incident.findSuspects([node], 'health-check-port');
-  const port = Number(difference?.text.match(/\d+/)?.[0] ?? service.health?.port ?? server.port);
+  const port = Number(difference?.setting?.value ?? service.health?.port ?? server.port);
   const snapshot = incident.snapshots.get(server.node);
   const isWrongPort = port !== server.port && snapshot && !isListening(snapshot, server.address, port);
   const text = `health checks use port ${port} (${difference ? 'connect_port' : 'health.port'}), where nothing listens`;
@@ -84,14 +89,41 @@ export function explainHealthCheck(
     ...incident.findBadRoutes([node], server.address),
     ...sources.slice(0, 1).flatMap(({ address }) => incident.findBadRoutes([server.node], address)),
     ...incident.findSuspects([node], 'health-check', 'health-check-port', 'link', 'neighbour', 'translation'),
+    ...explainRejectedStatus(incident, service, node, server.address, port),
     ...incident.findSuspects([server.node, node], 'firewall'),
   ];
+}
+
+/** Compares the status of a real server's latest response to an HTTP check with those that the check accepts. */
+function explainRejectedStatus(
+  incident: Incident,
+  { health }: VirtualService,
+  node: string,
+  address: string,
+  port: number,
+): readonly Suspect[] {
+  if (health?.probe.kind !== 'http') return [];
+  const director = getNode(incident.lab, node);
+  const status = incident.recording
+    .packets({ startUs: incident.recording.nowUs - 2000 * (health.intervalMs + health.retryDelayMs) })
+    .filter((p) => p.kind === 'tcp')
+    .filter((p) => p.src === address && p.srcPort === port && hasAddress(director, p.dst))
+    .flatMap(({ payload }) => /^HTTP\/1\.\d (\d{3})/.exec(payload.toString('latin1', 0, 12))?.[1] ?? [])
+    .at(-1);
+  const [difference] = incident.findSuspects([node], 'health-status');
+  const declared = health.probe.pages.map((page) => page.status ?? DEFAULT_STATUS_CODES);
+  const accepted = String(difference?.setting?.value ?? [...new Set(declared)].join(' '));
+  // Each is a code or a range, and all codes have three digits.
+  if (!status || accepted.split(' ').some((range) => range.slice(0, 3) <= status && status <= range.slice(-3)))
+    return [];
+  const text = `the health check of ${formatEndpoint(address, port)} fails: it gets the status ${status}, but accepts only ${accepted} (status_code)`;
+  return [{ cause: 'health-status', node, text }];
 }
 
 /** Explains why a director keeps using a real server that has failed. */
 export function explainSlowRemoval(incident: Incident, directors: readonly string[]): readonly Suspect[] {
   const { service, lab } = incident;
-  const failed = service?.realServers.find(({ node }) => incident.isFaulty(node))?.node ?? incident.fault?.node;
+  const failed = incident.servers.find((node) => incident.isFaulty(node)) ?? incident.fault?.node;
   const text = `${service?.name} has no health check, so ${failed} stays in the table after it fails`;
   const keptText = `inhibit_on_failure keeps ${failed} in the table, and persistence keeps sending its clients there`;
   const keeping = service && pinsClientsToDeadServers(lab, service) ? directors : [];
@@ -151,7 +183,7 @@ function findPrecedingCommand({ lab, step }: Incident, node: string): Pick<Fault
 
 /** keepalived logs the same warning for notify scripts, so this looks for a `script` statement with the file's name. */
 function findDisabledTrackScripts(incident: Incident, node: string): readonly Suspect[] {
-  const config = Buffer.from(getNode(incident.lab, node).keepalived?.base64 ?? '', 'base64').toString();
+  const config = readFileText(getNode(incident.lab, node).keepalived);
   const statements = config.match(/(?<![\w#!])script[ \t].*/g) ?? [];
   return findUnexecutableScripts(incident.readLog(node))
     .filter((path) => statements.some((statement) => statement.includes(path.slice(path.lastIndexOf('/')))))

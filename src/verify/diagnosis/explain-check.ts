@@ -1,16 +1,10 @@
-import {
-  describeMacOwner,
-  findRoutingDomain,
-  getAnyService,
-  getNode,
-  getNodeMacs,
-  getRoutingDomains,
-} from '../../core/model/lookup.ts';
+import { findRoutingDomain, getAnyService, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { getDriver, getEffectiveTimeouts } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { predictFailovers } from '../../nodes/faults/failovers.ts';
+import { toHops } from '../analysis/hops.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
 import { getOutageBudget } from '../prediction/damage.ts';
 import { listPhases } from '../prediction/phases.ts';
@@ -23,7 +17,6 @@ import {
   explainTable,
 } from './director.ts';
 import type { Incident } from './incident.ts';
-import { findAddressDevices } from './node-settings.ts';
 import { explainMissingMark, explainMissingVip } from './trace-request.ts';
 
 /** Lists the settings that could have caused a failed check. `mentionedNodes` are the nodes that the check names. */
@@ -31,6 +24,10 @@ type Explainer = (incident: Incident, mentionedNodes: readonly string[]) => read
 
 function onDirectors(...causes: readonly Cause[]): Explainer {
   return (incident) => incident.findSuspects(incident.directors, ...causes);
+}
+
+function onMentionedNodes(...causes: readonly Cause[]): Explainer {
+  return (incident, mentionedNodes) => incident.findSuspects(mentionedNodes, ...causes);
 }
 
 function onAnyNode(...causes: readonly Cause[]): Explainer {
@@ -47,11 +44,7 @@ const explainTables: Explainer = (incident) => {
 /** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend],
-  [
-    /^script\./,
-    ({ directors, failure }) =>
-      directors.map((node) => ({ cause: 'script', node, text: `${failure.subject} does not work: ${failure.actual}` })),
-  ],
+  [/^script\./, explainScript],
   [/^(service\.idle|run)$/, explainIdleTimeout],
   [/^cluster\./, explainTables, explainTableChange, explainElection],
   [/^vrrp\.|\.master$/, explainForeignAdverts],
@@ -80,11 +73,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   // A correct route leads to the wrong director if two masters have the gateway's address.
   [/\.return$/, explainElection],
   [/\.(return|bypass)$/, explainMisroutedReply],
-  [
-    /\.clients$/,
-    (incident, mentionedNodes) =>
-      incident.service ? incident.findBadRoutes(mentionedNodes, incident.service.vip) : [],
-  ],
+  [/\.clients$/, (incident, nodes) => (incident.service ? incident.findBadRoutes(nodes, incident.service.vip) : [])],
   [/^expect\.output/, explainWeights],
   [/^fault\.unreachable/, explainMissingOutage],
   [/\.localnode$/, explainSecondBalancing],
@@ -94,11 +83,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],
-  [
-    /^nodes\.config/,
-    (incident, mentionedNodes) =>
-      incident.findSuspects(mentionedNodes, 'link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu'),
-  ],
+  [/^nodes\.config/, onMentionedNodes('link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu')],
   [
     /^run$/,
     (incident) => incident.findSuspects([incident.failure.subject], 'hook'),
@@ -120,6 +105,10 @@ export function explainFailedCheck(incident: Incident): Symptom {
   const symptom = describeFailedCheck(incident);
   const explainers = EXPLAINERS.flatMap(([pattern, ...row]) => (pattern.test(incident.failure.id) ? row : []));
   return { ...symptom, suspects: explainers.flatMap((explain) => explain(incident, symptom.nodes)) };
+}
+
+function explainScript({ directors, failure: { subject, actual } }: Incident): readonly Suspect[] {
+  return directors.map((node) => ({ cause: 'script', node, text: `${subject} does not work: ${actual}` }));
 }
 
 /** Explains a failed request to a VIP by a backend of HAProxy that has lost all its servers (messages of HAProxy 3.0). */
@@ -162,17 +151,15 @@ function explainTableSetting(incident: Incident, mentionedNodes: readonly string
   const configured = incident.findSuspects(incident.directors, 'service', 'forwarding-method', 'scheduling');
   const text = `the table differs from the lab file (${keywords.join(', ')}): ${actual}`;
   return [
-    ...configured.filter((suspect) => keywords.some((keyword) => suspect.text.includes(` ${keyword}`))),
+    ...configured.filter(({ setting }) => setting && keywords.includes(setting.keyword)),
     ...mentionedNodes
       .filter((node) => incident.directors.includes(node))
       .map((node): Suspect => ({ cause: 'table', node, text })),
   ];
 }
 
-function explainTableChange({ recording, service, fault }: Incident): readonly Suspect[] {
-  const changes = recording
-    .entries('table')
-    .filter(({ timeUs }) => timeUs > (recording.entries('fault').at(-1)?.timeUs ?? 0));
+function explainTableChange({ recording, service, fault, faultChangeUs }: Incident): readonly Suspect[] {
+  const changes = recording.entries('table').filter(({ timeUs }) => timeUs > faultChangeUs);
   return changes.flatMap(({ node, table }): Suspect[] => {
     const entry = service && findTableEntry(table, service)?.entry;
     const removed = entry && service.realServers.find((r) => r.node !== fault?.node && !findRealServerRow(entry, r));
@@ -180,16 +167,15 @@ function explainTableChange({ recording, service, fault }: Incident): readonly S
   });
 }
 
-function explainWeights({ lab, recording, failure }: Incident, [node = '']: readonly string[]): readonly Suspect[] {
-  const table = recording.entries('table').findLast((entry) => entry.node === node)?.table;
-  return lab.services.flatMap((service) =>
+function explainWeights(incident: Incident, [node = '']: readonly string[]): readonly Suspect[] {
+  const table = incident.readTable(node);
+  return incident.lab.services.flatMap((service) =>
     service.realServers.flatMap((server): Suspect[] => {
       const entry = table && findTableEntry(table, service)?.entry;
       const weight = (entry && findRealServerRow(entry, server)?.weight) ?? server.weight;
+      if (weight === server.weight || !incident.failure.actual.includes(server.address)) return [];
       const text = `real server ${server.address} has weight ${weight}, but the lab file expects ${server.weight}`;
-      return weight !== server.weight && failure.actual.includes(server.address)
-        ? [{ cause: 'table', node, text }]
-        : [];
+      return [{ cause: 'table', node, text }];
     }),
   );
 }
@@ -200,10 +186,10 @@ function explainSecondBalancing(incident: Incident): readonly Suspect[] {
 }
 
 function explainMisroutedReply(incident: Incident): readonly Suspect[] {
-  const timeUs = incident.failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
-  const [reply] = timeUs ? incident.recording.packets({ startUs: timeUs, endUs: timeUs }) : [];
-  if (!reply || !('dst' in reply)) return [];
-  return incident.findBadRoutes([describeMacOwner(incident.lab, reply.srcMac)], reply.dst, () => true);
+  const { recording, failure } = incident;
+  const timeUs = failure.frames?.find(({ unexpected }) => unexpected)?.timeUs;
+  const [reply] = toHops(recording, timeUs ? recording.packets({ startUs: timeUs, endUs: timeUs }) : []);
+  return reply && 'dst' in reply.frame ? incident.findBadRoutes([reply.from], reply.frame.dst, () => true) : [];
 }
 
 function explainMissingOutage({ fault, target }: Incident): readonly Suspect[] {
@@ -243,18 +229,18 @@ function explainSpread(incident: Incident): readonly Suspect[] {
 }
 
 function explainArpReplies(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {
-  const { step, service, snapshots, directors, instances } = incident;
+  const { step, servers, snapshots, directors, instances } = incident;
   if (step?.kind === 'arp') {
-    const holders = [...snapshots.values()].filter((snapshot) => findAddressDevices(snapshot, step.address).length > 0);
+    const holders = [...snapshots.values()].filter(({ node }) => incident.hasAddress(node, step.address));
     return holders.map(({ node, output }) => {
       const [text = 'arp_ignore is 0'] = /^\S+arp_ignore = [1-9]/m.exec(output.sysctls) ?? [];
       return { cause: 'arp-ignore', node, text: text.replace('=', 'is') };
     });
   }
-  const servers = mentionedNodes.filter((node) => service?.realServers.some((server) => server.node === node));
+  const mentionedServers = mentionedNodes.filter((node) => servers.includes(node));
   return [
     ...incident.findSuspects(mentionedNodes, 'duplicate-address'),
-    ...incident.findSuspects(servers, 'arp-ignore', 'arp-announce'),
+    ...incident.findSuspects(mentionedServers, 'arp-ignore', 'arp-announce'),
     ...explainMissingVip(incident),
     ...incident.findSuspects(instances.some(({ vmac }) => vmac) ? directors : [], 'arp-ignore'),
   ];
@@ -264,19 +250,15 @@ function explainArpReplies(incident: Incident, mentionedNodes: readonly string[]
 const ICMP_REDIRECT = 5;
 
 function explainNetworkErrors(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {
-  const { recording } = incident;
-  const hasRedirect = recording
-    .packets({ startUs: recording.stepStartUs })
-    .some((p) => p.kind === 'icmp' && p.type === ICMP_REDIRECT);
+  const hasRedirect = incident.readStepPackets().some((p) => p.kind === 'icmp' && p.type === ICMP_REDIRECT);
   return incident.findSuspects(mentionedNodes, hasRedirect ? 'redirects' : 'duplicate-address');
 }
 
 /** ECMP can deliver an ICMP error to a director that does not know the connection, and that drops it by default. */
 function explainLostIcmp(incident: Incident): readonly Suspect[] {
-  const { recording, directors } = incident;
-  const hasError = recording.packets({ startUs: recording.stepStartUs }).some(isTooBig);
+  const directors = incident.readStepPackets().some(isTooBig) ? incident.directors : [];
   const evidence = 'ECMP can deliver "packet too big" to a director that does not know the connection, which drops it';
-  return incident.findSuspects(hasError ? directors : [], 'icmp-scheduling').map((s) => ({ ...s, evidence }));
+  return incident.findSuspects(directors, 'icmp-scheduling').map((s) => ({ ...s, evidence }));
 }
 
 /** Finds a node outside an instance that advertises the instance's router ID. */
@@ -321,8 +303,9 @@ function explainBrokenConnections(incident: Incident): readonly Suspect[] {
 }
 
 /** Finds a connection that a director reset after it had been idle for longer than the timeout of its entry. */
-function explainIdleTimeout({ lab, recording, directors }: Incident): readonly Suspect[] {
-  const segments = recording.packets({ startUs: recording.stepStartUs }).filter((p) => p.kind === 'tcp');
+function explainIdleTimeout(incident: Incident): readonly Suspect[] {
+  const { lab, directors } = incident;
+  const segments = incident.readStepPackets().filter((p) => p.kind === 'tcp');
   return lab.services.flatMap((service) =>
     directors.flatMap((node): Suspect[] => {
       const timeoutMs =
@@ -333,32 +316,26 @@ function explainIdleTimeout({ lab, recording, directors }: Incident): readonly S
         if (p.dst === service.vip) lastUs.set(getSourceEndpoint(p), p.timeUs);
         return previousUs !== undefined && p.timeUs - previousUs > 1000 * timeoutMs;
       });
-      return hasExpired
-        ? [
-            {
-              cause: 'idle-timeout',
-              node,
-              text: `IPVS forgets a connection that is idle for ${formatMs(timeoutMs)} (timeouts.tcp)`,
-            },
-          ]
-        : [];
+      const text = `IPVS forgets a connection that is idle for ${formatMs(timeoutMs)} (timeouts.tcp)`;
+      return hasExpired ? [{ cause: 'idle-timeout', node, text }] : [];
     }),
   );
 }
 
 /** Explains a response that came from a director instead of the servers, or that a director sent from another address. */
 function explainWrongResponder(incident: Incident): readonly Suspect[] {
-  const { lab, recording, target, service, failure, directors } = incident;
+  const { recording, target, service, failure, directors } = incident;
   if (!target) return [];
   const responder = directors.find((name) => failure.actual.includes(`from ${name}, which`));
   if (responder && service?.entry?.kind === 'mark') return explainMissingMark(incident, responder, service.entry.mark);
-  const packets = recording.packets({ startUs: recording.stepStartUs }).filter((p) => p.kind === 'udp');
+  if (service) return [];
+  const packets = incident.readStepPackets().filter((p) => p.kind === 'udp');
   const clients = new Set(packets.filter((p) => isServiceRequest(target, p)).map(getSourceEndpoint));
-  const stray =
-    !service &&
-    packets.findLast(
-      (p) => p.srcPort === target.port && p.src !== target.vip && clients.has(getDestinationEndpoint(p)),
-    );
-  const text = stray && `the server on port ${target.port} replies from ${stray.src} instead of VIP ${target.vip}`;
-  return text ? [{ cause: 'reply-source', node: describeMacOwner(lab, stray.srcMac), text }] : [];
+  const strays = packets.filter(
+    (p) => p.srcPort === target.port && p.src !== target.vip && clients.has(getDestinationEndpoint(p)),
+  );
+  return toHops(recording, strays.slice(-1)).map(({ frame, from }) => {
+    const text = `the server on port ${target.port} replies from ${frame.src} instead of VIP ${target.vip}`;
+    return { cause: 'reply-source', node: from, text };
+  });
 }

@@ -8,16 +8,22 @@ import {
   getServiceVrrpInstances,
   listServices,
 } from '../../core/model/lookup.ts';
-import type { Service, VirtualService } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
-import type { Fault, Step } from '../../core/model/step.ts';
-import { isSelected } from '../../core/model/step.ts';
+import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
+import { type Fault, isSelected, type Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import type { Packet } from '../../core/net/packet.ts';
+import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
 import { createStopFault } from '../../nodes/faults/fault.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
-import { findMatchingRoutes, listNodeSuspects, type NodeSnapshot, type OfflineSnapshot } from './node-settings.ts';
+import {
+  findAddressDevices,
+  findMatchingRoutes,
+  listNodeSuspects,
+  type NodeSnapshot,
+  type OfflineSnapshot,
+} from './node-settings.ts';
 
 export const SNAPSHOT_ACTION_NAME = 'snapshot nodes';
 export const CONFIRM_ACTION_NAME = 'confirm the cause';
@@ -53,11 +59,15 @@ export class Incident {
   readonly step: Step | undefined;
   /** The latest of the active faults. */
   readonly fault: Fault | undefined;
+  /** When the latest fault of the run was injected or healed, or 0. */
+  readonly faultChangeUs: number;
   /** The service that failed, and the same as `service` if it is a virtual one. */
   readonly target: Service | undefined;
   readonly service: VirtualService | undefined;
   readonly instances: readonly VrrpInstance[];
   readonly directors: readonly string[];
+  /** The nodes of the service's real servers. */
+  readonly servers: readonly string[];
   readonly snapshots: ReadonlyMap<string, NodeSnapshot>;
   readonly #stoppedPrograms: readonly Fault[];
   /** Every setting that can affect the service, on any node. */
@@ -71,6 +81,7 @@ export class Incident {
     this.failure = failure;
     this.step = step;
     this.fault = recording.faultsAt().at(-1);
+    this.faultChangeUs = recording.entries('fault').at(-1)?.timeUs ?? 0;
     this.#stoppedPrograms = findStoppedPrograms(lab, step);
     this.directors = getDirectors(lab).map((director) => director.name);
     this.snapshots = new Map(snapshots.filter((s) => 'output' in s).map((snapshot) => [snapshot.node, snapshot]));
@@ -90,6 +101,7 @@ export class Incident {
     const related = service ? getServiceVrrpInstances(lab, service) : lab.vrrp;
     this.target = service;
     this.service = service && isVirtualService(service) ? service : undefined;
+    this.servers = this.service?.realServers.map(({ node }) => node) ?? [];
     this.instances = subjectInstances.length > 0 ? subjectInstances : related;
 
     const scopes = [
@@ -135,6 +147,21 @@ export class Incident {
       const isBad = /^(blackhole|unreachable|prohibit|local \S+\/)/.test(route) || isWrong?.(route);
       return isBad ? [{ ...suspect, text: `packets to ${address} take the route "${route}"` }] : [];
     });
+  }
+
+  /** Returns whether a node's kernel had an address at the time of the failure. */
+  hasAddress(node: string, address: string): boolean {
+    const snapshot = this.snapshots.get(node);
+    return snapshot !== undefined && findAddressDevices(snapshot, address).length > 0;
+  }
+
+  readStepPackets(): readonly Packet[] {
+    return this.recording.packets({ startUs: this.recording.stepStartUs });
+  }
+
+  /** Returns a director's latest table, even if it is no longer being recorded. */
+  readTable(node: string): ServiceTable | undefined {
+    return this.recording.entries('table').findLast((entry) => entry.node === node)?.table;
   }
 
   readLog(node: string): string {

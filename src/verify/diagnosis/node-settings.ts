@@ -31,7 +31,7 @@ export interface NodeSnapshot {
 /** What is known about a node that a fault has taken down. */
 export type OfflineSnapshot = Omit<NodeSnapshot, 'output'>;
 
-type Settings = Iterable<[cause: Cause, text: string, details?: Pick<Suspect, 'scope' | 'correction'>]>;
+type Settings = Iterable<[cause: Cause, text: string, details?: Pick<Suspect, 'scope' | 'correction' | 'fix'>]>;
 
 /** Returns the configuration that the lab would generate for a node without custom files or scripts. */
 export function buildReferenceConfig(lab: Lab, { keepalived: _, ...node }: LabNode): NodeConfig {
@@ -52,6 +52,7 @@ export function listNodeSuspects(lab: Lab, snapshot: NodeSnapshot): readonly Sus
   const settings = [
     ...(stack.addresses ? inspectKernel() : []),
     ...inspectAddresses(lab, node, reference, snapshot),
+    ...inspectNeighbours(lab, snapshot),
     ...inspectIptables(lab, snapshot),
     ...inspectNftables(lab, snapshot),
     ...inspectFilters(node.manual ? [] : reference.tc, snapshot),
@@ -108,22 +109,21 @@ function* inspectLinks(
     for (const name of device.kind === 'bond' || device.kind === 'bridge' ? device.over : [])
       if (!findLink(name).includes(` master ${device.name} `)) yield ['link', `${name} is not part of ${device.name}`];
   }
-  for (const [, name, options] of output.qdiscs.matchAll(
-    /^qdisc netem \S+ dev (\S+) root .*?(limit .*?)( seed .*)?$/gm,
-  ))
-    yield [
-      'firewall',
-      `${name} has the qdisc "netem ${options}"`,
-      correct(
-        `no qdisc on ${name}`,
-        `tc qdisc del dev ${name} root`,
-        `tc qdisc add dev ${name} root netem ${options}`,
-        'netem',
-      ),
-    ];
+  const netem = /^qdisc netem \S+ dev (\S+) root .*?(limit .*?)( seed .*)?$/gm;
+  for (const [, name, options] of output.qdiscs.matchAll(netem)) {
+    const [apply, undo] = [`tc qdisc del dev ${name} root`, `tc qdisc add dev ${name} root netem ${options}`];
+    const details = correct(`no qdisc on ${name}`, apply, undo, 'netem');
+    yield ['firewall', `${name} has the qdisc "netem ${options}"`, details];
+  }
 }
 
-function listAddresses({ output }: NodeSnapshot) {
+interface AddressRow {
+  readonly device: string;
+  readonly address: string;
+  readonly prefix: number;
+}
+
+function listAddresses({ output }: NodeSnapshot): readonly AddressRow[] {
   const rows = output.addresses.split('\n').map((line) => line.split(/[\s/]+/));
   return rows.map(([, device = '', , address = '', prefix]) => ({ device, address, prefix: Number(prefix) }));
 }
@@ -143,81 +143,57 @@ function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snaps
       return address ? { address, prefix: Number(prefix), device } : [];
     }),
   ];
-  const format = ({ address, prefix, device }: (typeof expected)[number]) => `${address}/${prefix} dev ${device}`;
-  const add = (row: (typeof expected)[number]) =>
-    `ip addr add ${format(row)}${row.address.includes(':') ? ' nodad' : ''}`;
-  const remove = (row: (typeof expected)[number]) => `ip addr del ${format(row)}`;
+  const format = ({ address, prefix, device }: AddressRow) => `${address}/${prefix} dev ${device}`;
+  const add = (row: AddressRow) => `ip addr add ${format(row)}${row.address.includes(':') ? ' nodad' : ''}`;
+  const remove = (row: AddressRow) => `ip addr del ${format(row)}`;
+  const removal = (row: AddressRow, place = '') =>
+    correct(`${row.address} removed${place}`, remove(row), add(row), row.address);
+  const isOnInterface = ({ device }: AddressRow) => node.interfaces.some(({ name }) => name === device);
   const vips = lab.services.map((service) => service.vip);
-  for (const address of new Set([...expected.map((row) => row.address), ...vips, ...lab.nodes.flatMap(listStatic)])) {
+  const known = new Set([...expected.map((row) => row.address), ...vips, ...lab.nodes.flatMap(listStatic)]);
+  const configured = listAddresses(snapshot);
+  for (const address of known) {
     const scope = vips.includes(address) ? address : undefined;
     const label = `${scope ? 'VIP' : 'address'} ${address}`;
-    const rows = listAddresses(snapshot).filter((row) => row.address === address);
+    const rows = configured.filter((row) => row.address === address);
     const [wanted, [actual]] = [expected.find((row) => row.address === address), rows];
     if (!wanted) {
       // VRRP moves a VIP between directors, but never puts it on lo.
       const extra = rows.find(({ device }) => device === 'lo' || !(scope && node.driver && usesKernelStack));
-      const details = extra && correct(`${address} removed`, remove(extra), add(extra), address);
-      if (extra) yield ['duplicate-address', `${label} is configured on ${extra.device}`, { scope, ...details }];
+      if (extra) yield ['duplicate-address', `${label} is configured on ${extra.device}`, { scope, ...removal(extra) }];
     } else if (!actual) {
-      const details = correct(
-        `${address}/${wanted.prefix} added to ${wanted.device}`,
-        add(wanted),
-        remove(wanted),
-        'addr del',
-        address,
-      );
+      const description = `${address}/${wanted.prefix} added to ${wanted.device}`;
+      const details = correct(description, add(wanted), remove(wanted), 'addr del', address);
       if (usesKernelStack) yield ['address', `the kernel is missing ${label}`, { scope, ...details }];
     } else if (rows.every((row) => format(row) !== format(wanted))) {
       // The address exists throughout, so that the routes which depend on it remain.
       const [apply, undo] = [`${add(wanted)} && ${remove(actual)}`, `${add(actual)} && ${remove(wanted)}`];
       const details = { scope, ...correct(format(wanted), apply, undo, address) };
-      if (scope && !node.driver && node.interfaces.some(({ name }) => name === actual.device))
+      if (scope && !node.driver && isOnInterface(actual))
         yield ['duplicate-address', `${label} is configured on ${actual.device} instead of only on lo`, details];
       else if (actual.prefix !== wanted.prefix && !(scope && node.driver))
         yield ['prefix', `${label} has the prefix /${actual.prefix} instead of /${wanted.prefix}`, details];
     } else if (scope && !node.driver) {
-      const extra = rows.find(({ device }) => node.interfaces.some(({ name }) => name === device));
-      const details = extra && correct(`${address} removed from ${extra.device}`, remove(extra), add(extra), address);
-      const devices = rows.map(({ device }) => device).join(' and ');
-      if (extra)
-        yield [
-          'duplicate-address',
-          `${label} is configured on ${devices} instead of only on lo`,
-          { scope, ...details },
-        ];
+      const extra = rows.find(isOnInterface);
+      const text = `${label} is configured on ${rows.map(({ device }) => device).join(' and ')} instead of only on lo`;
+      if (extra) yield ['duplicate-address', text, { scope, ...removal(extra, ` from ${extra.device}`) }];
     }
   }
   // The subnet of a stray address, such as that of a Docker bridge, attracts packets for others.
-  const known = [...expected.map(({ address }) => address), ...vips, ...lab.nodes.flatMap(listStatic)];
-  for (const row of node.driver ? [] : listAddresses(snapshot))
-    if (
-      row.prefix < 32 &&
-      !row.address.includes(':') &&
-      !row.address.startsWith('127.') &&
-      !known.includes(row.address)
-    )
-      yield [
-        'stray-address',
-        `${row.device} has the address ${row.address}/${row.prefix}, which is not in the lab file`,
-        correct(`${row.address} removed`, remove(row), add(row), row.address),
-      ];
-  for (const [, address = '', device, mac = ''] of snapshot.output.neighbours.matchAll(
-    /^(\S+) dev (\S+) lladdr (\S+)/gm,
-  )) {
+  for (const row of node.driver ? [] : configured) {
+    const text = `${row.device} has the address ${row.address}/${row.prefix}, which is not in the lab file`;
+    if (row.prefix < 32 && !/:|^127\./.test(row.address) && !known.has(row.address))
+      yield ['stray-address', text, removal(row)];
+  }
+}
+
+function* inspectNeighbours(lab: Lab, { output }: NodeSnapshot): Settings {
+  for (const [, address = '', device, mac = ''] of output.neighbours.matchAll(/^(\S+) dev (\S+) lladdr (\S+)/gm)) {
     const owner = findNodeByAddress(lab, address);
-    const entry = `${address} dev ${device}`;
-    if (!owner || !getNodeMacs(owner).includes(mac))
-      yield [
-        'neighbour',
-        `a static neighbour entry maps ${address} to ${mac}`,
-        correct(
-          'that entry deleted',
-          `ip neigh del ${entry}`,
-          `ip neigh replace ${entry} lladdr ${mac} nud permanent`,
-          address,
-          mac,
-        ),
-      ];
+    if (owner && getNodeMacs(owner).includes(mac)) continue;
+    const undo = `ip neigh replace ${address} dev ${device} lladdr ${mac} nud permanent`;
+    const details = correct('that entry deleted', `ip neigh del ${address} dev ${device}`, undo, address, mac);
+    yield ['neighbour', `a static neighbour entry maps ${address} to ${mac}`, details];
   }
 }
 
@@ -233,7 +209,7 @@ function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output
   const toSubnet = (text: string, line: string) => formatDestination(text, line.includes('::') ? 6 : 4);
   const actual = output.routes.split('\n').flatMap((line) => {
     const route = line.replace(/ ?(\b(scope|pref|linkdown)\b|\\).*/, '').trim();
-    const [, to] = /^(?:blackhole |unreachable |prohibit )?(\S+)/.exec(route) ?? [];
+    const to = getRouteDestination(route);
     // Routes of the kernel and of daemons have another protocol.
     return to && !/ (table|proto(?! static)) /.test(line) ? { to: toSubnet(to, line), route } : [];
   });
@@ -248,31 +224,22 @@ function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output
       const details = correct(`the route ${replacement}`, apply, '', 'route', route.split(' ')[2] ?? '');
       yield ['route', `the route "${route}" replaces ${replacement} of the lab file`, details];
     } else if (!own && !generated.some((word) => toSubnet(word, word) === to) && !mayHaveVirtualRoutes) {
-      const details = correct(
-        'that route deleted',
-        `ip route del ${route}`,
-        '',
-        'route',
-        to.replace(/\/(32|128)$/, ''),
-      );
+      const destination = to.replace(/\/(32|128)$/, '');
+      const details = correct('that route deleted', `ip route del ${route}`, '', 'route', destination);
       yield ['route', `the route "${route}" is not in the lab file`, details];
     }
   }
   for (const { to, via } of wanted.filter((one) => one.via && !actual.some((route) => route.to === one.to))) {
     const route = `${to} via ${via}`;
-    yield [
-      'route',
-      `the route ${route} is missing`,
-      correct('that route added', formatAddRoute(route), '', 'route', 'del'),
-    ];
+    const details = correct('that route added', formatAddRoute(route), '', 'route', 'del');
+    yield ['route', `the route ${route} is missing`, details];
   }
-  for (const [, priority, rule] of output.rules.matchAll(/^(?!0:|3276[67]:)(\d+):\s+(.*\S)/gm))
-    if (!reference.ip.some((line) => line.startsWith('rule ')))
-      yield [
-        'route',
-        `the routing rule "${rule}" is not in the lab file`,
-        correct('that rule deleted', `ip rule del pref ${priority}`, `ip rule add pref ${priority} ${rule}`, 'ip rule'),
-      ];
+  if (reference.ip.some((line) => line.startsWith('rule '))) return;
+  for (const [, priority, rule] of output.rules.matchAll(/^(?!0:|3276[67]:)(\d+):\s+(.*\S)/gm)) {
+    const undo = `ip rule add pref ${priority} ${rule}`;
+    const details = correct('that rule deleted', `ip rule del pref ${priority}`, undo, 'ip rule');
+    yield ['route', `the routing rule "${rule}" is not in the lab file`, details];
+  }
 }
 
 /** The kind of failure that a sysctl causes, by the last part of its name. */
@@ -309,12 +276,9 @@ function getWorkingSysctls(lab: Lab, node: LabNode, reference: NodeConfig, { out
         () => !usesVmac && !Object.keys(reference.sysctls).some((n) => n.endsWith('arp_ignore')),
       ),
       ...(/Filter +[1-9]/.test(output.rpFilterDrops) ? perDevice('rp_filter', '0') : []),
-      ...(forwards
-        ? [
-            ['net.ipv4.ip_forward', '1'],
-            ['net.ipv6.conf.all.forwarding', '1'],
-          ]
-        : []),
+      ...(forwards ? ['net.ipv4.ip_forward', 'net.ipv6.conf.all.forwarding'].map((name) => [name, '1']) : []),
+      // Without it, IPVS hides its connections from the netfilter rule that masquerades them (ipvs-sysctl).
+      ...(node.driver && lab.services.some((s) => s.masquerades) ? [['net.ipv4.vs.conntrack', '1']] : []),
       ...(forwards && hasGlobalForwarding ? perDevice('forwarding', '1') : []),
       ...(isEcmpMember ? ['sloppy_tcp', 'schedule_icmp'].map((key) => [`net.ipv4.vs.${key}`, '1']) : []),
       ['net.ipv4.vs.pmtu_disc', '1'],
@@ -330,15 +294,12 @@ function* inspectSysctls(lab: Lab, node: LabNode, reference: NodeConfig, snapsho
     const value = values.get(name);
     if (value === undefined || value === wanted || name.includes('fib_multipath')) continue;
     const key = name.slice(name.lastIndexOf('.') + 1);
-    const details = correct(
-      `${name}=${wanted}`,
-      `sysctl -qw ${name}=${wanted}`,
-      `sysctl -qw ${name}=${value}`,
-      key,
-      value,
-    );
+    const set = (to: string) => `sysctl -qw ${name}=${to}`;
+    const details = correct(`${name}=${wanted}`, set(wanted), set(value), key, value);
+    // The usual fix of a translation is about rules.
+    const fix = key === 'conntrack' && { fix: `Set ${name} to ${wanted}.` };
     const scope = /\.(conf|ip_forward)/.test(name) && key !== 'send_redirects' ? `IPv${name.charAt(7)}` : undefined;
-    yield [SYSCTL_CAUSES[key] ?? 'sysctl', `${name} is ${value}`, { scope, ...details }];
+    yield [SYSCTL_CAUSES[key] ?? 'sysctl', `${name} is ${value}`, { scope, ...details, ...fix }];
   }
   for (const family of [4, 6]) {
     const prefix = `net.ipv${family}.fib_multipath_hash`;
@@ -359,29 +320,19 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
     program = /^# Generated by (ip6?tables)/.exec(line)?.[1] ?? program;
     table = /^\*(\w+)/.exec(line)?.[1] ?? table;
     const command = `${program} -t ${table}`;
-    const [, policyChain] = /^:(\S+) DROP \[[1-9]/.exec(line) ?? [];
+    const [, policyChain = ''] = /^:(\S+) DROP \[[1-9]/.exec(line) ?? [];
     const setPolicy = (policy: string) => `${command} -P ${policyChain} ${policy}`;
-    if (policyChain)
-      yield [
-        'firewall',
-        `the iptables policy "-P ${policyChain} DROP" drops packets`,
-        correct('the policy ACCEPT', setPolicy('ACCEPT'), setPolicy('DROP'), policyChain, 'DROP'),
-      ];
-    const [, packets, name = '', match, target = ''] = /^\[(\d+):\d+\] -A (\S+) (.*?)-j (\w+.*)$/.exec(line) ?? [];
+    const acceptance = correct('the policy ACCEPT', setPolicy('ACCEPT'), setPolicy('DROP'), policyChain, 'DROP');
+    if (policyChain) yield ['firewall', `the iptables policy "-P ${policyChain} DROP" drops packets`, acceptance];
+    const [, packets, name = '', match = '', target = ''] = /^\[(\d+):\d+\] -A (\S+) (.*?)-j (\w+.*)$/.exec(line) ?? [];
     if (!line.includes('] -A ')) position = 0;
     else [chain, position] = [line.split(' ')[2] ?? '', line.split(' ')[2] === chain ? position + 1 : 1];
     if (!Number(packets)) continue;
     // A rule without a target keeps its position.
     const replace = (rule: string) => `${command} -R ${name} ${position} ${rule}`;
     const rule = `${match}-j ${target}`;
-    const details = correct(
-      'that rule disabled',
-      replace(match ?? ''),
-      replace(rule),
-      'tables',
-      name,
-      target.split(' ')[0] ?? '',
-    );
+    const keywords = ['tables', name, target.replace(/ .*/, '')];
+    const details = correct('that rule disabled', replace(match), replace(rule), ...keywords);
     if (/^(DROP|REJECT)/.test(target))
       yield ['firewall', `the iptables rule "-A ${name} ${rule}" drops packets`, details];
     if (/^(\w?NAT|MASQUERADE|REDIRECT)/.test(target) && !lab.services.some((s) => s.masquerades))
@@ -399,25 +350,17 @@ function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
     chain = /^chain (\S+)/.exec(rule)?.[1] ?? chain;
     // The rules of iptables-nft are reported with iptables.
     const isNative = !table.endsWith(' keepalived') && !output.iptables.includes(`*${table.replace(/^ip6? /, '')}\n`);
+    const isRuleOrPolicy = handle ?? /^type .* hook .* policy drop/.test(rule);
     // A rule without a counter may never have matched.
+    const mayHaveDropped = /\b(drop|reject)\b/.test(rule) && !rule.includes('packets 0 ');
     const port = /dport (\d+) /.exec(rule)?.[1];
-    if (
-      !isNative ||
-      !(handle ?? /^type .* hook .* policy drop/.test(rule)) ||
-      !/\b(drop|reject)\b/.test(rule) ||
-      rule.includes('packets 0 ')
-    )
-      continue;
-    if (port && !ports.includes(Number(port))) continue;
+    if (!isNative || !isRuleOrPolicy || !mayHaveDropped || (port && !ports.includes(Number(port)))) continue;
     const quote = (text: string) => `'${text.replaceAll("'", '')}'`;
     const set = (text: string) =>
       `nft ${quote(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
     const [apply, undo] = handle ? [set('counter'), set(rule)] : [set('policy accept'), set('policy drop')];
-    yield [
-      'firewall',
-      `nftables has the rule "${rule}"`,
-      correct('that rule disabled', apply, undo, rule.includes('drop') ? 'drop' : 'reject'),
-    ];
+    const details = correct('that rule disabled', apply, undo, rule.includes('drop') ? 'drop' : 'reject');
+    yield ['firewall', `nftables has the rule "${rule}"`, details];
   }
   for (const [, client] of output.denyList.matchAll(/:\d+ +(\S+)/g))
     yield ['firewall', `${client} is on the deny list of DPVS`];
@@ -444,6 +387,10 @@ function* inspectFilters(referenceCommands: readonly string[], { output }: NodeS
   if (filter) yield ['translation', `the tc filter "${filter}" is missing`];
 }
 
+function getRouteDestination(line: string): string {
+  return line.replace(/^(local|blackhole|unreachable|prohibit) /, '').replace(/ .*/, '');
+}
+
 /** Returns the destination of a route as ADDRESS/PREFIX, or the text itself if it is none. */
 function formatDestination(text: string, family: 4 | 6): string {
   const subnet = parseDestination(text, family);
@@ -454,10 +401,7 @@ function formatDestination(text: string, family: 4 | 6): string {
 export function findMatchingRoutes({ output }: NodeSnapshot, destination: string): readonly string[] {
   const address = parseAddress(destination);
   const matches = output.routes.split('\n').flatMap((line) => {
-    const subnet = parseDestination(
-      line.replace(/^(local|blackhole|unreachable|prohibit) /, '').split(' ')[0] ?? '',
-      4,
-    );
+    const subnet = parseDestination(getRouteDestination(line), 4);
     if (!subnet || !address || !subnetContains(subnet, address) || / table (?!local)/.test(line)) return [];
     const rank = line.startsWith('local') ? 129 : subnet.prefix;
     return [{ rank, route: line.replace(/ (table|proto|scope|metric) .*/, '').trim() }];

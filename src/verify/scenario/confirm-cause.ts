@@ -177,20 +177,13 @@ export function createConfirmAction(
 
 async function runExperiment(testbed: Testbed, experiment: Experiment, hasTime: () => boolean) {
   const { lab } = testbed;
-  let trial: Trial | undefined;
-  for (const candidate of listTrials(testbed, experiment))
-    if (!trial && hasTime() && !(await candidate())) trial = candidate;
-  if (!trial) return undefined;
-  const failingTrial = trial;
+  const failingTrial = await findFailingTrial(listTrials(testbed, experiment), hasTime);
+  if (!failingTrial) return undefined;
   const outcomes = new Map<string, string | undefined>();
   const tryCorrections = async (groups: readonly (readonly Suspect[])[]) => {
-    const key = JSON.stringify(
-      groups
-        .flat()
-        .map(({ node, correction }) => [node, correction?.apply])
-        .sort(),
-    );
-    if (!outcomes.has(key) && hasTime()) outcomes.set(key, await withCorrections(testbed, groups.flat(), failingTrial));
+    const suspects = groups.flat();
+    const key = JSON.stringify(suspects.map(({ node, correction }) => [node, correction?.apply]).sort());
+    if (!outcomes.has(key) && hasTime()) outcomes.set(key, await withCorrections(testbed, suspects, failingTrial));
     return outcomes.get(key);
   };
   const groups = groupByCorrection(await findCurrentDifferences(testbed, experiment));
@@ -213,6 +206,11 @@ async function runExperiment(testbed: Testbed, experiment: Experiment, hasTime: 
     return evidence ? { ...suspect, evidence } : suspect;
   });
   return { step: experiment.step, suspects, confirmation: `with ${formatList(changes)}, ${outcome}` };
+}
+
+async function findFailingTrial(trials: readonly Trial[], hasTime: () => boolean): Promise<Trial | undefined> {
+  for (const trial of trials) if (hasTime() && !(await trial())) return trial;
+  return undefined;
 }
 
 /** Returns the differences that still exist. A later step may have changed or restarted a node. */
@@ -288,13 +286,9 @@ function withCorrections(testbed: Testbed, suspects: readonly Suspect[], trial: 
 function listTrials(testbed: Testbed, { trials, service, faults, faultyNodes }: Experiment): readonly Trial[] {
   const { lab } = testbed;
   const isUnaffected = (node: string) => !faultyNodes.includes(node);
-  const flush = () =>
-    createCacheFlushAction(lab.nodes.flatMap(({ name }) => (faults.some((f) => f.node === name) ? [] : name))).run(
-      testbed,
-    );
-  const directors = getDirectors(lab)
-    .map(({ name }) => name)
-    .filter(isUnaffected);
+  const running = lab.nodes.flatMap(({ name }) => (faults.some(({ node }) => node === name) ? [] : name));
+  const flush = () => createCacheFlushAction(running).run(testbed);
+  const directors = getDirectors(lab).flatMap(({ name }) => (isUnaffected(name) ? name : []));
   const count = limitRequestCount(service, REQUEST_COUNT);
   const clients = listExpectedClients(lab, service).flatMap(({ name }) => (isUnaffected(name) ? name : []));
   const send = async (options: RequestOptions = {}) => {
@@ -306,9 +300,7 @@ function listTrials(testbed: Testbed, { trials, service, faults, faultyNodes }: 
     const failures = requests.filter(({ ok }) => !ok).length;
     if (requests.length >= REQUEST_COUNT && failures > 0 && failures < MIN_FAILURES)
       throw new ObservationError('the failure is too rare for an experiment');
-    return requests.length > 0 && requests.every(({ ok }) => ok)
-      ? `${requests.length} of ${requests.length}`
-      : undefined;
+    return requests.length > 0 && failures === 0 ? `${requests.length} of ${requests.length}` : undefined;
   };
 
   const sendRequests: Trial = async () => (await send())?.concat(' requests succeed');

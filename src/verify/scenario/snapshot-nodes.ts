@@ -3,6 +3,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -40,7 +41,7 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
     const downNodes = testbed.recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
     const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | never[]> => {
       if (!downNodes.includes(node.name)) return snapshotNode(testbed, node).catch(ignoreUnreadable);
-      const keepalived = Buffer.from(node.keepalived?.base64 ?? '', 'base64').toString();
+      const keepalived = readFileText(node.keepalived);
       return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived, frr: '' }) };
     });
     const warnings = lintLab({ lab: testbed.lab }).map(({ id, message, fix, file, location }) => {

@@ -11,6 +11,7 @@ import { diagnoseRun } from '../../../src/verify/diagnosis/diagnose-run.ts';
 import { SNAPSHOT_ACTION_NAME } from '../../../src/verify/diagnosis/incident.ts';
 import type { NodeSnapshot } from '../../../src/verify/diagnosis/node-settings.ts';
 import type { RecordingEntry } from '../../../src/verify/recording/entries.ts';
+import { USER_FILE, withNode } from '../../support/check-cases.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { actionEntry, logEntry, tableEntry, tcpPacket, vrrpPacket } from '../../support/recording.ts';
 
@@ -256,6 +257,62 @@ describe('a lost request', () => {
     ]);
     expect(diagnose({ packets: TO_DIRECTOR, entries })).toMatchObject([{ cause: 'health-script' }]);
   });
+});
+
+describe('a request that the director did not masquerade', () => {
+  const services = LAB.services.map((service) => ({ ...service, mode: 'nat', masquerades: true }) as const);
+  const run = (lab: Lab, value: number) =>
+    summarize({ lab, nodes: { lb1: { sysctls: `net.ipv4.vs.conntrack = ${value}` }, rs: { routes: '' } } });
+
+  it('is explained by the connection tracking of IPVS, not by the route back to the client', () =>
+    expect(run({ ...LAB, services }, 0)).toEqual(['On lb1, net.ipv4.vs.conntrack is 0.']));
+
+  it('is not if that is on, or if no service masquerades', () =>
+    expect([...run({ ...LAB, services }, 1), ...run(LAB, 0)].join()).not.toContain('conntrack'));
+});
+
+it.each([
+  ['status_code 200', 204, 'accepts only 200'],
+  ['status_code 200 301-302', 204, 'accepts only 200 301-302'],
+  ['', 503, 'accepts only 200-299'],
+  ['status_code 200 203-205', 204, 'the table has no real server'],
+  ['', 204, 'the table has no real server'],
+])('explains a health check with "%s" that gets %i and never passes by "%s"', (statement, status, text) => {
+  const service = { protocol: 'tcp', address: '10.0.0.100', port: 80, scheduler: 'rr', flags: [], realServers: [] };
+  const payload = Buffer.from(`HTTP/1.1 ${status} \r\n`);
+  expect(
+    summarize({
+      lab: createLab('contract: web', 'alpha: true, health: { http: /health, interval: 1s }'),
+      packets: [{ ...reply(1500, 'lb1'), src: '10.0.0.3', dst: '10.0.0.1', syn: false, payload }],
+      entries: [tableEntry('lb1', { services: [service] })],
+      result: { id: 'health.result' },
+      nodes: { lb1: { conf: ['status_code 200', statement] } },
+    }),
+  ).toEqual([expect.stringContaining(text)]);
+});
+
+describe('the options of the sync daemon', () => {
+  const lab: Lab = { ...LAB, vrrp: LAB.vrrp.map((vrrp) => ({ ...vrrp, syncDaemon: true })) };
+  /** Returns the differences of both directors, given the arguments of each one's `lvs_sync_daemon`. */
+  function compare(...args: readonly string[]) {
+    const directors = args.map((text, i) => {
+      const node = getNode(lab, `lb${i + 1}`);
+      const conf = renderKeepalivedConf(lab, node, IPVS_DIALECT).replace(/(lvs_sync_daemon \S+).*/, `$1 ${text}`);
+      return { conf, node: { ...node, keepalived: { ...USER_FILE, base64: Buffer.from(conf).toString('base64') } } };
+    });
+    const custom = directors.reduce((result, { node }) => withNode(result, node.name, node), lab);
+    return directors
+      .flatMap(({ node, conf }) => compareConfigFiles(custom, node, { keepalived: conf, frr: '' }))
+      .map(({ node, cause, text }) => `${node} ${cause}: ${text.replace(/.*lvs_sync_daemon /, '')}`);
+  }
+
+  it.each([
+    ['id 51', 'id 52', ['lb2 connection-sync: id 52, but lb1 has 51']],
+    ['id 51 port 9000', 'id 51', ['lb1 connection-sync: port 9000, but lb2 has 8848']],
+    ['id 7', '', ['lb1 connection-sync: id 7, but lb2 has 0', 'lb2 connection-sync: id 0, but lb1 has 7']],
+    ['id 7 group 224.0.0.82', 'group 224.0.0.82 id 7', []],
+    ['inst VI', 'id 51', []],
+  ])('"%s" and "%s" differ in %j', (first, second, differences) => expect(compare(first, second)).toEqual(differences));
 });
 
 describe('an outage', () => {
