@@ -21,7 +21,7 @@ const LAYERS = {
 const SUBFOLDER_ORDER = {
   core: ['net', 'model', 'modes'],
   nodes: ['images', 'base|frr', 'apps', 'kernels', 'drivers|keepalived', 'provision', 'faults', 'paths'],
-  config: ['keepalived', 'schema|resolve|steps', 'lint'],
+  config: ['keepalived', 'schema', 'resolve', 'lint'],
   runtime: ['engine|images', 'fabric'],
   verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'scenario'],
   report: ['graph', 'terminal', 'page'],

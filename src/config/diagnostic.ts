@@ -35,28 +35,24 @@ export function redactDiagnostic(diagnostic: Diagnostic, redactor: Redactor): Di
 const MAX_EXCERPT_WIDTH = 160;
 
 /** Formats `file:line:column message` and the underlined source line, escaped for terminal output. */
-export function formatDiagnostic(diagnostic: Diagnostic): string {
-  const file = escapeToSingleLine(diagnostic.file);
-  const message = escapeToSingleLine(diagnostic.message);
-  if (!diagnostic.location) return `${file}: ${message}`;
-  const heading = `${file}:${diagnostic.location.line}:${diagnostic.location.column} ${message}`;
-  const related = diagnostic.related
-    ? [`    ${escapeToSingleLine(diagnostic.related.message)} (line ${diagnostic.related.line})`]
-    : [];
-  if (diagnostic.source === undefined) return [heading, ...related].join('\n');
-  const offset = diagnostic.location.column - 1;
-  const from = Math.max(0, offset - MAX_EXCERPT_WIDTH / 2);
-  const to = Math.min(diagnostic.source.length, from + MAX_EXCERPT_WIDTH);
-  const before = escapeToSingleLine(diagnostic.source.slice(from, offset));
-  const marked = escapeToSingleLine(diagnostic.source.slice(offset, Math.min(to, offset + diagnostic.location.length)));
-  const after = escapeToSingleLine(diagnostic.source.slice(Math.min(to, offset + diagnostic.location.length), to));
-  const underline = '~'.repeat(Math.max(1, stringWidth(marked)));
-  return [
-    heading,
-    `    ${before}${marked}${after}`,
-    `    ${' '.repeat(stringWidth(before))}${underline}`,
-    ...related,
-  ].join('\n');
+export function formatDiagnostic({ location, source, related, ...diagnostic }: Diagnostic): string {
+  const [file, message] = [diagnostic.file, diagnostic.message].map((text) => escapeToSingleLine(text));
+  if (!location) return `${file}: ${message}`;
+  const details = [
+    ...(source === undefined ? [] : formatExcerpt(source, location)),
+    ...(related ? [`${escapeToSingleLine(related.message)} (line ${related.line})`] : []),
+  ];
+  return [`${file}:${location.line}:${location.column} ${message}`, ...details].join('\n    ');
+}
+
+function formatExcerpt(source: string, { column, length }: SourceLocation): readonly string[] {
+  const start = column - 1;
+  const from = Math.max(0, start - MAX_EXCERPT_WIDTH / 2);
+  const to = from + MAX_EXCERPT_WIDTH;
+  const end = Math.min(to, start + length);
+  const cut = (first: number, last: number) => escapeToSingleLine(source.slice(first, last));
+  const underline = ' '.repeat(stringWidth(cut(from, start))) + '~'.repeat(Math.max(1, stringWidth(cut(start, end))));
+  return [cut(from, start) + cut(start, end) + cut(end, to), underline];
 }
 
 /** Errors beyond this number are only counted. */

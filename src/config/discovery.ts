@@ -1,6 +1,7 @@
 import { readdirSync, type Stats, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { PACKAGE_ROOT } from '../core/util/folders.ts';
+import { attempt } from './safe-read.ts';
 
 /** The catalogue that comes with lvslab. */
 export const BUNDLED_LABS_FOLDER = join(PACKAGE_ROOT, 'labs');
@@ -17,13 +18,7 @@ export function listLabNames(): readonly string[] {
 
 /** Lists the names of the subfolders that have a lab.yaml. */
 export function listLabsInFolder(folder: string): string[] {
-  try {
-    return readdirSync(folder)
-      .filter((name) => isFile(join(folder, name, 'lab.yaml')))
-      .sort();
-  } catch {
-    return [];
-  }
+  return (attempt(() => readdirSync(folder)) ?? []).filter((name) => isFile(join(folder, name, 'lab.yaml'))).sort();
 }
 
 /** Returns whether a path is a regular file, or a link to one. */
@@ -33,9 +28,5 @@ export function isFile(path: string): boolean {
 
 /** Stats a path, following symlinks. Returns undefined on failure. */
 export function tryStat(path: string): Stats | undefined {
-  try {
-    return statSync(path);
-  } catch {
-    return undefined;
-  }
+  return attempt(() => statSync(path));
 }

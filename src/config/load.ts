@@ -1,20 +1,17 @@
-import type { z } from 'zod';
+import * as z from 'zod';
 import { didYouMean } from '../core/text/suggest.ts';
 import type { DiagnosticCollector } from './diagnostic.ts';
-import type { RawLab } from './schema/lab.ts';
-import { labFileSchema, NODE_KEYS, splitServices } from './schema/lab.ts';
-import type { LabSource, YamlPath } from './source.ts';
+import { labFileSchema, NODE_KEYS, type RawLab, splitServices } from './schema/lab.ts';
+import type { Anchor, LabSource, YamlPath } from './source.ts';
 
 type Issue = z.core.$ZodIssue;
 
+function isObject(value: unknown): value is Record<string, unknown> {
+  return value !== null && typeof value === 'object';
+}
+
 function getValueAt(value: unknown, path: YamlPath): unknown {
-  return path.reduce<unknown>(
-    (v, key) =>
-      v !== null && typeof v === 'object' && Object.hasOwn(v, key)
-        ? (v as Record<string | number, unknown>)[key]
-        : undefined,
-    value,
-  );
+  return path.reduce((v, key) => (isObject(v) && Object.hasOwn(v, key) ? v[key] : undefined), value);
 }
 
 function describeValue(value: unknown): string {
@@ -26,29 +23,14 @@ function describeValue(value: unknown): string {
 }
 
 /** Returns the keys that the schema has at a path, to suggest the nearest one for a misspelling. */
-function getKnownKeys(schema: unknown, path: YamlPath): readonly string[] {
-  let current = schema as
-    | {
-        def?: {
-          type?: string;
-          innerType?: unknown;
-          shape?: object;
-          valueType?: unknown;
-          element?: unknown;
-          options?: readonly { def?: { type?: string } }[];
-        };
-      }
-    | undefined;
-  for (const key of [...path, undefined]) {
-    while (current?.def?.innerType) current = current.def.innerType as typeof current;
-    if (current?.def?.options) current = current.def.options.find((o) => o.def?.type === 'object') as typeof current;
-    if (key === undefined) break;
-    const def = current?.def;
-    current = (
-      def?.shape ? (def.shape as Record<string, unknown>)[String(key)] : (def?.valueType ?? def?.element)
-    ) as typeof current;
-  }
-  return Object.keys(current?.def?.shape ?? {});
+function getKnownKeys(path: YamlPath, schema: unknown = labFileSchema): readonly string[] {
+  if (schema instanceof z.ZodOptional) return getKnownKeys(path, schema.unwrap());
+  const mapping = schema instanceof z.ZodUnion ? schema.options.find((form) => form instanceof z.ZodObject) : schema;
+  const [key, ...rest] = path;
+  if (key === undefined) return mapping instanceof z.ZodObject ? Object.keys(mapping.shape) : [];
+  if (mapping instanceof z.ZodObject) return getKnownKeys(rest, mapping.shape[key] ?? null);
+  if (schema instanceof z.ZodRecord) return getKnownKeys(rest, schema.valueType);
+  return schema instanceof z.ZodArray ? getKnownKeys(rest, schema.element) : [];
 }
 
 /** Returns a hint if the text is `key:value` without a space after the colon, or else an empty string. */
@@ -76,44 +58,31 @@ function unwrapUnionIssue(issue: Issue): readonly Issue[] {
 
 function reportIssue(source: LabSource, issue: Issue, diagnostics: DiagnosticCollector): void {
   const path = issue.path as YamlPath;
+  const [parent, name] = [path.slice(0, -1), String(path.at(-1))];
   const value = getValueAt(source.value, path);
-  const addError = (errorPath: YamlPath, message: () => string, target: 'key' | 'value') =>
-    diagnostics.add(() => source.createDiagnostic(errorPath, message(), target));
+  // A suggestion is only worth its time if the error will be shown.
+  const addError = (errorPath: YamlPath, anchor: Anchor, buildMessage: () => string) =>
+    diagnostics.add(() => source.createDiagnostic(errorPath, buildMessage(), anchor));
   if (issue.code === 'unrecognized_keys') {
-    const known = getKnownKeys(labFileSchema, path);
-    const keys = path.length > 0 ? issue.keys : issue.keys.filter((key) => !source.unparsedPaths.has(`${key}.`));
-    for (const key of keys)
-      addError(
-        [...path, key],
-        () =>
-          `unknown key "${key}"${suggestMissingSpace(key, known) || didYouMean(key, known) || suggestLabKey(key, known)}`,
-        'key',
-      );
-    return;
-  }
-  if (issue.code === 'invalid_key') {
-    const [inner] = issue.issues;
-    if (inner) addError(path, () => `invalid name "${String(path.at(-1))}": ${inner.message}`, 'key');
-    return;
-  }
-  // Keys that are not segment names are handled by `reportUnknownNodeKeys`.
-  if (isNodeKey(path) && getValueAt(source.value, ['segments', String(path[2])]) === undefined) return;
-  if (value === undefined && path.length > 0) {
-    const parent = path.slice(0, -1);
+    const known = getKnownKeys(path);
+    const suggest = (key: string) =>
+      suggestMissingSpace(key, known) || didYouMean(key, known) || suggestLabKey(key, known);
+    for (const key of issue.keys.filter((k) => path.length > 0 || !source.unparsedPaths.has(`${k}.`)))
+      addError([...path, key], 'key', () => `unknown key "${key}"${suggest(key)}`);
+  } else if (issue.code === 'invalid_key') {
+    addError(path, 'key', () => `invalid name "${name}": ${issue.issues[0]?.message}`);
+  } else if (isNodeKey(path) && getValueAt(source.value, ['segments', name]) === undefined) {
+    // `reportUnknownNodeKeys` reports keys that are not segment names.
+  } else if (value === undefined && path.length > 0) {
     const owner = parent.length > 0 ? `"${parent.join('.')}"` : 'the lab';
-    addError(parent, () => `${owner} is missing "${String(path.at(-1))}": ${issue.message}`, 'key');
-    return;
-  }
-  const buildMessage = () => {
-    if (path.at(-1) === 'password') return typeof value === 'number' ? `${issue.message}, in quotes` : issue.message;
-    const allowed = issue.code === 'invalid_value' ? issue.values.map(String) : [];
-    const suggestion =
-      typeof value === 'string'
-        ? suggestMissingSpace(value, getKnownKeys(labFileSchema, path)) || didYouMean(value, allowed)
-        : '';
-    return `${issue.message}, not ${describeValue(value)}${suggestion}`;
-  };
-  addError(path, buildMessage, value !== null && typeof value === 'object' ? 'key' : 'value');
+    addError(parent, 'key', () => `${owner} is missing "${name}": ${issue.message}`);
+  } else
+    addError(path, isObject(value) ? 'key' : 'value', () => {
+      if (name === 'password') return typeof value === 'number' ? `${issue.message}, in quotes` : issue.message;
+      const allowed = issue.code === 'invalid_value' ? issue.values.map(String) : [];
+      const suggest = (text: string) => suggestMissingSpace(text, getKnownKeys(path)) || didYouMean(text, allowed);
+      return `${issue.message}, not ${describeValue(value)}${typeof value === 'string' ? suggest(value) : ''}`;
+    });
 }
 
 /** The part of a lab file that passed schema validation. */
@@ -127,21 +96,15 @@ export interface SchemaResult {
 /** Validates a parsed file against the schema. Adds all errors to `diagnostics` and returns the valid remainder. */
 export function validateSchema(source: LabSource, diagnostics: DiagnosticCollector): SchemaResult {
   const parsed = labFileSchema.safeParse(source.value);
-  if (parsed.success && source.unparsedPaths.size === 0) {
-    reportUnknownNodeKeys(source, parsed.data.segments, diagnostics);
-    return { raw: splitServices(stripPrototypes(parsed.data)), dropped: new Set() };
-  }
-  const issues = (parsed.error?.issues ?? [])
-    .flatMap(unwrapUnionIssue)
-    .flatMap((issue) => omitSyntaxRelated(source, issue));
+  const issues = (parsed.error?.issues ?? []).flatMap(unwrapUnionIssue).flatMap((i) => omitSyntaxRelated(source, i));
   for (const issue of issues) reportIssue(source, issue, diagnostics);
-  reportUnknownNodeKeys(source, getValueAt(source.value, ['segments']), diagnostics);
+  reportUnknownNodeKeys(source, diagnostics);
+  const dropped = new Set(getUnparsedPaths(source));
+  const isValid = parsed.success && dropped.size === 0;
+  const { data } = isValid ? parsed : labFileSchema.safeParse(removeInvalidEntries(source.value, issues, dropped));
   // Addresses cannot be validated unless all segments are known.
-  if (source.unparsedPaths.has('segments.')) return { raw: undefined, dropped: new Set() };
-  const { value, dropped } = removeInvalidEntries(source.value, issues, getUnparsedPaths(source));
-  if ([...dropped].some((entry) => entry.startsWith('segments.'))) return { raw: undefined, dropped };
-  const reparsed = labFileSchema.safeParse(value);
-  return { raw: reparsed.success ? splitServices(stripPrototypes(reparsed.data)) : undefined, dropped };
+  const hasAllSegments = ![...dropped].some((entry) => entry.startsWith('segments.'));
+  return { raw: data && hasAllSegments ? splitServices(stripPrototypes(data)) : undefined, dropped };
 }
 
 /** Drops an issue, or those of its keys, that a syntax error may have caused. */
@@ -175,68 +138,43 @@ function getUnparsedPaths({ unparsedPaths, value }: LabSource): ReadonlySet<stri
  */
 function stripPrototypes<T>(value: T): T {
   if (Array.isArray(value)) return value.map(stripPrototypes) as T;
-  if (value === null || typeof value !== 'object') return value;
+  if (!isObject(value)) return value;
   const entries = Object.entries(value).map(([key, inner]) => [key, stripPrototypes(inner)] as const);
   return Object.assign(Object.create(null), Object.fromEntries(entries)) as T;
 }
 
 /**
- * Returns a copy without the unparsed and invalid parts. An unknown key is removed by itself; any other issue removes
- * the entire node, service or step.
+ * Returns a copy without the entries in `dropped`, to which it adds the invalid ones. An unknown key is removed by
+ * itself; any other issue removes the entire node, service or step.
  */
-function removeInvalidEntries(
-  value: unknown,
-  issues: readonly Issue[],
-  unparsedPaths: ReadonlySet<string>,
-): { value: unknown; dropped: ReadonlySet<string> } {
+function removeInvalidEntries(value: unknown, issues: readonly Issue[], dropped: Set<string>): unknown {
   const copy = structuredClone(value);
-  const dropped = new Set<string>(unparsedPaths);
-  const steps = new Set<number>();
-  for (const part of unparsedPaths) if (/^scenario\.\d/.test(part)) steps.add(Number(part.slice('scenario.'.length)));
+  const remove = (path: YamlPath, key: string) => {
+    const owner = getValueAt(copy, path);
+    if (isObject(owner)) delete owner[key];
+  };
   for (const issue of issues) {
     const path = issue.path as YamlPath;
-    const owner = issue.code === 'unrecognized_keys' ? getValueAt(copy, path) : undefined;
-    if (issue.code === 'unrecognized_keys' && owner !== null && typeof owner === 'object') {
-      for (const key of issue.keys) delete (owner as Record<string, unknown>)[key];
-      // The misspelled key is gone, so the entry may lack the right one.
-      if (path.length >= 2) dropped.add(`${path[0]}.${path[1]}`);
-    } else if (path[0] === 'scenario' && typeof path[1] === 'number') {
-      steps.add(path[1]);
-    } else if (path.length >= 2) {
-      dropped.add(`${path[0]}.${path[1]}`);
-    }
+    if (issue.code === 'unrecognized_keys') for (const key of issue.keys) remove(path, key);
+    // Without its misspelled key, the entry may lack the right one.
+    if (path.length >= 2) dropped.add(`${path[0]}.${path[1]}`);
   }
-  for (const entry of dropped) {
-    const dot = entry.indexOf('.');
-    const section = getValueAt(copy, [entry.slice(0, dot)]);
-    if (section !== null && typeof section === 'object')
-      delete (section as Record<string, unknown>)[entry.slice(dot + 1)];
-  }
-  const scenario = getValueAt(copy, ['scenario']);
-  if (Array.isArray(scenario)) for (const i of steps) scenario[i] = null;
-  if (Array.isArray(scenario) && steps.size > 0)
-    (copy as { scenario: unknown }).scenario = scenario.filter((s) => s !== null);
-  return { value: copy, dropped };
+  for (const entry of dropped) remove([entry.slice(0, entry.indexOf('.'))], entry.slice(entry.indexOf('.') + 1));
+  // `flat` closes the gaps that the removed steps leave.
+  if (isObject(copy) && Array.isArray(copy['scenario'])) copy['scenario'] = copy['scenario'].flat(0);
+  return copy;
 }
 
 /** Reports keys of nodes that are neither known nor the name of a segment. */
-function reportUnknownNodeKeys(source: LabSource, segments: unknown, diagnostics: DiagnosticCollector): void {
-  const names = segments !== null && typeof segments === 'object' ? Object.keys(segments) : [];
-  const known = new Set([...names, ...NODE_KEYS]);
-  const nodes = getValueAt(source.value, ['nodes']);
+function reportUnknownNodeKeys(source: LabSource, diagnostics: DiagnosticCollector): void {
+  const [segments, nodes] = [getValueAt(source.value, ['segments']), getValueAt(source.value, ['nodes'])];
   if (segments === undefined || source.unparsedPaths.has('segments.')) return; // any key may be a segment
-  if (nodes === null || typeof nodes !== 'object') return;
-  for (const [node, value] of Object.entries(nodes) as [string, unknown][]) {
-    const keys = value !== null && typeof value === 'object' && !Array.isArray(value) ? Object.keys(value) : [];
-    for (const key of keys.filter((k) => !known.has(k) && !isUnparsed(source, ['nodes', node, k])))
-      diagnostics.add(() =>
-        source.createDiagnostic(
-          ['nodes', node, key],
-          `"${key}" is neither a segment name nor a valid node key${didYouMean(key, known)}`,
-          'key',
-        ),
-      );
-  }
+  const known = new Set([...(isObject(segments) ? Object.keys(segments) : []), ...NODE_KEYS]);
+  const describe = (key: string) => `"${key}" is neither a segment name nor a valid node key${didYouMean(key, known)}`;
+  for (const [node, value] of isObject(nodes) ? Object.entries(nodes) : [])
+    for (const key of isObject(value) && !Array.isArray(value) ? Object.keys(value) : [])
+      if (!known.has(key) && !isUnparsed(source, ['nodes', node, key]))
+        diagnostics.add(() => source.createDiagnostic(['nodes', node, key], describe(key), 'key'));
 }
 
 /** The lab file's keys for the keywords of keepalived.conf that have a different name. */

@@ -62,21 +62,19 @@ export function locateCustomBuild(
 ): Result<string, string> {
   try {
     const realPath = realpathSync(path);
-    if (rootDir !== undefined && !isInside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
+    if (isOutside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
     const stats = statSync(realPath);
-    const actualKind = toBuildKind(stats);
-    if (actualKind === undefined || !kind.includes(actualKind))
-      return fail(`is ${describeFileType(stats)}, not a ${kind}`);
+    const isExpected = stats.isFile() ? kind !== 'folder' : stats.isDirectory() && kind !== 'file';
+    if (!isExpected) return fail(`is ${describeFileType(stats)}, not a ${kind}`);
     let bytes = 0;
-    for (const file of actualKind === 'file' ? [realPath] : walkFiles(realPath)) {
-      const target = tryRealpath(file);
+    for (const file of stats.isFile() ? [realPath] : walkFiles(realPath)) {
+      const target = attempt(() => realpathSync(file));
       if (target === undefined) continue;
-      if (rootDir !== undefined && !isInside(target, rootDir))
+      if (isOutside(target, rootDir))
         return fail(
           `contains a symlink that points outside the lab's folder (${file}); remove it, or use --allow-outside`,
         );
-      const { size } = statSync(target);
-      bytes += size;
+      bytes += statSync(target).size;
       if (bytes > MAX_BUILD_BYTES)
         return fail(`exceeds the size limit for a build (${formatFileSize(MAX_BUILD_BYTES)})`);
     }
@@ -86,26 +84,12 @@ export function locateCustomBuild(
   }
 }
 
-function toBuildKind(stats: Stats): 'file' | 'folder' | undefined {
-  if (stats.isFile()) return 'file';
-  return stats.isDirectory() ? 'folder' : undefined;
-}
-
 /** Recursively yields every entry that is not a folder. */
 function* walkFiles(folder: string): Generator<string> {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name);
     if (entry.isDirectory()) yield* walkFiles(path);
     else yield path;
-  }
-}
-
-/** Resolves symlinks. Returns undefined for a dangling link. */
-function tryRealpath(link: string): string | undefined {
-  try {
-    return realpathSync(link);
-  } catch {
-    return undefined;
   }
 }
 
@@ -120,39 +104,39 @@ export function formatFileSize(bytes: number): string {
 
 function readRegularFile(path: string, { rootDir, maxBytes }: ReadLimits): Result<FileContent, string> {
   const realPath = realpathSync(path);
-  if (rootDir !== undefined && !isInside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
+  if (isOutside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
   const before = lstatSync(realPath);
   if (!before.isFile()) return fail(`is ${describeFileType(before)}, not a file`);
   const fd = openSync(realPath, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW | constants.O_NOCTTY);
   try {
     const opened = fstatSync(fd);
-    if (
-      opened.dev !== before.dev ||
-      opened.ino !== before.ino ||
-      (getOpenFilePath(fd) ?? realpathSync(path)) !== realPath
-    )
+    // The path in /proc is immune to symlink races, but not every system has it.
+    const openedPath = attempt(() => readlinkSync(`/proc/self/fd/${fd}`)) ?? realpathSync(path);
+    if (opened.dev !== before.dev || opened.ino !== before.ino || openedPath !== realPath)
       return fail('changed while it was being read');
     const bytes = readUpTo(fd, maxBytes + 1);
-    if (bytes.length > maxBytes)
-      return fail(`is ${describeSize(opened, maxBytes)}; the limit is ${formatFileSize(maxBytes)}`);
+    const limit = formatFileSize(maxBytes);
+    // The size that a file in /proc reports can be wrong.
+    const size = opened.size > maxBytes ? formatFileSize(opened.size) : `more than ${limit}`;
+    if (bytes.length > maxBytes) return fail(`is ${size}; the limit is ${limit}`);
     return ok({ bytes, mode: opened.mode & PERMISSION_MASK });
   } finally {
     closeSync(fd);
   }
 }
 
-/** Returns the path of an open file, which is immune to symlink races. Returns undefined on systems without /proc. */
-function getOpenFilePath(fd: number): string | undefined {
+function isOutside(path: string, rootDir: string | undefined): boolean {
+  const relativePath = relative(rootDir ?? path, path);
+  return relativePath === '..' || relativePath.startsWith(`..${sep}`) || isAbsolute(relativePath);
+}
+
+/** Returns the result of a call to the file system, or undefined if it fails. */
+export function attempt<T>(call: () => T): T | undefined {
   try {
-    return readlinkSync(`/proc/self/fd/${fd}`);
+    return call();
   } catch {
     return undefined;
   }
-}
-
-function isInside(path: string, folder: string): boolean {
-  const relativePath = relative(folder, path);
-  return relativePath !== '..' && !relativePath.startsWith(`..${sep}`) && !isAbsolute(relativePath);
 }
 
 function readUpTo(fd: number, maxBytes: number): Buffer {
@@ -167,11 +151,6 @@ function readUpTo(fd: number, maxBytes: number): Buffer {
   return Buffer.concat(chunks);
 }
 
-/** Formats the size that a file reports, which can be wrong for files in /proc. */
-function describeSize(stats: Stats, maxBytes: number): string {
-  return stats.size > maxBytes ? formatFileSize(stats.size) : `more than ${formatFileSize(maxBytes)}`;
-}
-
 function describeFileType(stats: Stats): string {
   if (stats.isFile()) return 'a file';
   if (stats.isDirectory()) return 'a folder';
@@ -181,21 +160,16 @@ function describeFileType(stats: Stats): string {
   return 'a special file';
 }
 
-function describeFsError(error: NodeJS.ErrnoException): string {
-  switch (error.code) {
-    case 'ENOENT':
-    case 'ENOTDIR':
-      return 'does not exist';
-    case 'ELOOP':
-      return 'is a symbolic link loop';
-    case 'EACCES':
-    case 'EPERM':
-      return 'cannot be read: permission denied';
-    case 'ENAMETOOLONG':
-      return 'has a name that is too long';
-    case 'EAGAIN':
-      return 'has no data to read; reading it would block';
-    default:
-      return `cannot be read: ${error.message}`;
-  }
+const FS_ERRORS: Readonly<Record<string, string>> = {
+  ENOENT: 'does not exist',
+  ENOTDIR: 'does not exist',
+  ELOOP: 'is a symbolic link loop',
+  EACCES: 'cannot be read: permission denied',
+  EPERM: 'cannot be read: permission denied',
+  ENAMETOOLONG: 'has a name that is too long',
+  EAGAIN: 'has no data to read; reading it would block',
+};
+
+function describeFsError({ code = '', message }: NodeJS.ErrnoException): string {
+  return FS_ERRORS[code] ?? `cannot be read: ${message}`;
 }

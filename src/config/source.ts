@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import {
   type Alias,
   CST,
@@ -23,10 +24,12 @@ import { PASSWORD_KEYWORD, Redactor } from '../core/text/secrets.ts';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLocation } from './diagnostic.ts';
 import { formatFileSize } from './safe-read.ts';
 
+/** The offsets of the start and the end of a part of the text. */
+type Range = readonly [number, number];
+
 /** A YAML syntax error, with a message that avoids YAML jargon. */
 interface YamlSyntaxError {
-  readonly start: number;
-  readonly end: number;
+  readonly range: Range;
   readonly message: string;
 }
 
@@ -69,18 +72,14 @@ function findUnclosedDelimiter(document: Document, text: string, { message, pos 
 }
 
 function translateError(document: Document, text: string, error: YAMLError): YamlSyntaxError {
-  const openingOffset = findUnclosedDelimiter(document, text, error);
-  if (openingOffset !== undefined)
-    return {
-      start: openingOffset,
-      end: openingOffset + 1,
-      message: `invalid YAML: this ${text[openingOffset]} is not closed`,
-    };
+  const opening = findUnclosedDelimiter(document, text, error);
+  if (opening !== undefined)
+    return { range: [opening, opening + 1], message: `invalid YAML: this ${text[opening]} is not closed` };
   const message =
     MESSAGES_BY_CODE[error.code] ??
     MESSAGES_BY_PATTERN.find(([pattern]) => pattern.test(error.message))?.[1] ??
-    `invalid YAML: ${error.message.charAt(0).toLowerCase()}${error.message.slice(1)}`;
-  return { start: error.pos[0], end: Math.max(error.pos[1], error.pos[0] + 1), message };
+    `invalid YAML: ${lowerFirst(error.message)}`;
+  return { range: [error.pos[0], Math.max(error.pos[1], error.pos[0] + 1)], message };
 }
 
 /**
@@ -110,19 +109,11 @@ function getItemStart(item: unknown): number {
  * parser reports an unterminated item at the start of the next one.
  */
 function getItemsFrom(node: unknown, offset: number): readonly (readonly [string, unknown])[] {
-  if (!isMap(node) && !isSeq(node)) return [];
-  const items: readonly unknown[] = node.items;
-  const first = Math.max(
-    0,
-    items.findLastIndex((item) => getItemStart(item) < offset),
-  );
-  return items
-    .slice(first)
-    .map((item, i) =>
-      isPair(item)
-        ? [isScalar(item.key) ? String(item.key.value) : '', item.value]
-        : ([String(first + i), item] as const),
-    );
+  const items: readonly unknown[] = isCollection(node) ? node.items : [];
+  const last = items.findLastIndex((item) => getItemStart(item) < offset);
+  const toEntry = (item: unknown, i: number): readonly [string, unknown] =>
+    isPair(item) ? [isScalar(item.key) ? String(item.key.value) : '', item.value] : [String(i), item];
+  return items.map(toEntry).slice(Math.max(0, last));
 }
 
 /** Returns the paths affected by a syntax error: from the entry that contains it to the end of its section. */
@@ -155,6 +146,8 @@ export const LAB_FILE_LIMITS = {
   values: 20_000,
 } as const;
 
+type Limit = keyof typeof LAB_FILE_LIMITS;
+
 /** An exceeded limit, and the offset at which a file exceeds it. */
 interface LimitViolation {
   readonly offset: number;
@@ -162,8 +155,8 @@ interface LimitViolation {
 }
 
 /** Returns the message for an exceeded limit. */
-function describeExceededLimit(unit: string, max: number): string {
-  return `the lab file exceeds the limit of ${max.toLocaleString('en')} ${unit}`;
+function describeExceededLimit(unit: string, limit: Limit): string {
+  return `the lab file exceeds the limit of ${LAB_FILE_LIMITS[limit].toLocaleString('en')} ${unit}`;
 }
 
 /**
@@ -174,8 +167,10 @@ export function findLimitViolation(text: string): LimitViolation | undefined {
   const parser = new Parser();
   let tokens = 0;
   let aliases = 0;
+  let offset = 0;
+  const exceed = (unit: string, limit: Limit) => ({ offset, message: describeExceededLimit(unit, limit) });
   for (const token of new Lexer().lex(text)) {
-    const offset = parser.offset;
+    offset = parser.offset;
     tokens++;
     if (CST.tokenType(token) === 'alias') aliases++;
     for (const _ of parser.next(token));
@@ -187,14 +182,10 @@ export function findLimitViolation(text: string): LimitViolation | undefined {
       depth++;
       if (collection.items.length > entries) entries = collection.items.length;
     }
-    if (tokens > LAB_FILE_LIMITS.tokens)
-      return { offset, message: describeExceededLimit('YAML tokens', LAB_FILE_LIMITS.tokens) };
-    if (aliases > LAB_FILE_LIMITS.aliases)
-      return { offset, message: describeExceededLimit('aliases', LAB_FILE_LIMITS.aliases) };
-    if (depth > LAB_FILE_LIMITS.depth)
-      return { offset, message: describeExceededLimit('levels of nested mappings and lists', LAB_FILE_LIMITS.depth) };
-    if (entries > LAB_FILE_LIMITS.entries)
-      return { offset, message: describeExceededLimit('entries in one mapping or list', LAB_FILE_LIMITS.entries) };
+    if (tokens > LAB_FILE_LIMITS.tokens) return exceed('YAML tokens', 'tokens');
+    if (aliases > LAB_FILE_LIMITS.aliases) return exceed('aliases', 'aliases');
+    if (depth > LAB_FILE_LIMITS.depth) return exceed('levels of nested mappings and lists', 'depth');
+    if (entries > LAB_FILE_LIMITS.entries) return exceed('entries in one mapping or list', 'entries');
   }
   return undefined;
 }
@@ -232,6 +223,15 @@ function findSourceSecrets(text: string, document: Document): SourceSecrets {
 /** The keys and indexes from the document root to a value. */
 export type YamlPath = readonly (string | number)[];
 
+/** Which part of an entry a diagnostic underlines. */
+export type Anchor = 'key' | 'value';
+
+/** Another place in the file that a diagnostic refers to. */
+export interface RelatedPath {
+  readonly message: string;
+  readonly path: YamlPath;
+}
+
 /** A parsed YAML file, possibly partial, with the source location of every value. */
 export interface LabSource {
   readonly file: string;
@@ -249,12 +249,7 @@ export interface LabSource {
   /** Present only if the file has duplicate keys. */
   readonly shadowed?: ShadowedValues | undefined;
   /** Creates a diagnostic at the key or value of `path`, or at the nearest ancestor that exists. */
-  createDiagnostic(
-    path: YamlPath,
-    message: string,
-    anchor?: 'key' | 'value',
-    related?: { message: string; path: YamlPath },
-  ): Diagnostic;
+  createDiagnostic(path: YamlPath, message: string, anchor?: Anchor, related?: RelatedPath): Diagnostic;
 }
 
 /** The file parsed with the first value of each duplicate key, so that errors in those values are reported too. */
@@ -268,53 +263,87 @@ class YamlSource implements LabSource {
   readonly file: string;
   value: unknown = undefined;
   readonly diagnostics: DiagnosticCollector;
-  readonly unparsedPaths = new Set<string>();
-  readonly keysBeforeError = new Set<string>();
+  unparsedPaths: ReadonlySet<string> = new Set();
+  keysBeforeError: ReadonlySet<string> = new Set();
   shadowed: ShadowedValues | undefined;
   readonly lines: readonly string[];
-  readonly #counter: LineCounter;
-  readonly #document: Document;
+  readonly document: Document;
+  readonly #counter = new LineCounter();
   readonly #text: string;
+  readonly #aliasTargets = new Map<Alias, Node>();
   #secrets: SourceSecrets | undefined;
-  /** The target of each alias. */
-  readonly aliasTargets = new Map<Alias, Node>();
 
-  constructor(file: string, text: string, counter: LineCounter, document: Document) {
+  constructor(file: string, text: string) {
     this.file = file;
     this.diagnostics = new DiagnosticCollector(file);
     this.lines = text.split(/\r?\n/);
-    this.#counter = counter;
-    this.#document = document;
+    this.document = parseDocument(text, {
+      lineCounter: this.#counter,
+      merge: true,
+      prettyErrors: false,
+      logLevel: 'error',
+    });
     this.#text = text;
   }
 
-  createDiagnostic(
-    path: YamlPath,
-    message: string,
-    anchor: 'key' | 'value' = 'value',
-    related?: { message: string; path: YamlPath },
-  ): Diagnostic {
-    const range = this.#findRange(path, anchor);
-    const relatedLine = related && this.#counter.linePos(this.#findRange(related.path, 'key')[0]).line;
-    return this.createRangeDiagnostic(
-      range[0],
-      range[1],
-      message,
-      related && relatedLine ? { message: related.message, line: relatedLine } : undefined,
-    );
+  getOffset({ line, column }: SourceLocation): number {
+    return (this.#counter.lineStarts[line - 1] ?? 0) + column - 1;
   }
 
-  createRangeDiagnostic(
-    start: number,
-    end: number,
-    message: string,
-    related?: { message: string; line: number },
-  ): Diagnostic {
+  createDiagnostic(path: YamlPath, message: string, anchor: Anchor = 'value', related?: RelatedPath): Diagnostic {
+    const getLine = (other: YamlPath) => this.#counter.linePos(this.#findRange(other, 'key')[0]).line;
+    const other = related && { message: related.message, line: getLine(related.path) };
+    return this.createRangeDiagnostic(this.#findRange(path, anchor), message, other);
+  }
+
+  /** Reports undefined or circular aliases and invalid keys. Also returns the number of values with aliases expanded. */
+  validate(): { readonly errors: DiagnosticCollector; readonly valueCount: number } {
+    const errors = new DiagnosticCollector(this.file);
+    const anchors = new Map<string, Node>();
+    /** The number of values in each node whose end has been reached. */
+    const sizes = new Map<Node, number>();
+    const report = (node: Node, message: string) =>
+      errors.add(() => this.createRangeDiagnostic(getNodeRange(node), message));
+    const visitAlias = (alias: Alias) => {
+      const name = alias.source;
+      const target = anchors.get(name);
+      if (!target) report(alias, `alias "*${name}" has no preceding anchor; add "&${name}" to the value it refers to`);
+      else if (!sizes.has(target)) report(alias, `"*${name}" is inside the value that it refers to`);
+      else this.#aliasTargets.set(alias, target);
+      return (target && sizes.get(target)) ?? 1;
+    };
+    const visitPair = ({ key, value }: Pair): number => {
+      if (isScalar(key) && key.value === '__proto__') report(key, 'invalid name "__proto__"');
+      if (isCollection(key)) report(key, 'a key must be a plain name, not a mapping or list');
+      const size = visitNode(key) + visitNode(value);
+      // A merge key is a symbol in `yaml`. Undefined aliases have already been reported.
+      if (!isScalar(key) || typeof key.value !== 'symbol') return size;
+      const parts = (isSeq(value) ? value.items : [value]).map((part) =>
+        isAlias(part) ? anchors.get(part.source) : part,
+      );
+      if (parts.some((part) => part !== undefined && !isMap(part)))
+        report(key, '"<<" needs a mapping, or a list of mappings');
+      return size;
+    };
+    const visitNode = (node: unknown): number => {
+      if (isPair(node)) return visitPair(node);
+      if (isAlias(node)) return visitAlias(node);
+      if (!isNode(node)) return 0;
+      if (node.anchor !== undefined) anchors.set(node.anchor, node);
+      const items: readonly unknown[] = isCollection(node) ? node.items : [];
+      const size = items.reduce<number>((sum, item) => sum + visitNode(item), 1);
+      sizes.set(node, size);
+      return size;
+    };
+    return { errors, valueCount: visitNode(this.document.contents) };
+  }
+
+  createRangeDiagnostic([start, end]: Range, message: string, related?: Diagnostic['related']): Diagnostic {
     const from = this.#counter.linePos(start);
     const to = this.#counter.linePos(end);
     const line = Math.max(1, from.line);
     const column = Math.max(1, from.col);
-    this.#secrets ??= findSourceSecrets(this.#text, this.#document);
+    this.#secrets ??= findSourceSecrets(this.#text, this.document);
     const source = this.#secrets.maskedLines[line - 1] ?? '';
     const length = to.line === from.line ? to.col - from.col : source.length - column + 1;
     const location: SourceLocation = { line, column, length: Math.max(1, length) };
@@ -322,124 +351,36 @@ class YamlSource implements LabSource {
     return redactDiagnostic(diagnostic, this.#secrets.redactor);
   }
 
-  #findRange(path: YamlPath, anchor: 'key' | 'value'): readonly [number, number] {
-    let node: unknown = this.#document.contents;
-    let range: readonly [number, number] =
+  #findRange(path: YamlPath, anchor: Anchor): Range {
+    let node: unknown = this.document.contents;
+    let range: Range =
       isNode(node) && node.range ? [node.range[0], Math.min(node.range[1], node.range[0] + 1)] : [0, 0];
     for (const [i, key] of path.entries()) {
-      if (isAlias(node)) node = this.aliasTargets.get(node);
-      const isLast = i === path.length - 1;
-      if (isMap(node)) {
-        const pair = findPair(node.items, String(key));
-        if (!pair) break;
-        const target = isLast && anchor === 'value' && isNode(pair.value) && pair.value.range ? pair.value : pair.key;
-        if (isNode(target) && target.range)
-          range = getNodeRange(target, isLast && anchor === 'value' && target !== pair.key);
-        node = pair.value;
-      } else if (isSeq(node)) {
-        const item: unknown = node.items[Number(key)];
-        if (!isNode(item) || !item.range) break;
-        range = getNodeRange(item, true);
-        node = item;
-      } else break;
+      if (isAlias(node)) node = this.#aliasTargets.get(node);
+      const pair = isMap(node)
+        ? node.items.findLast((p) => isScalar(p.key) && String(p.key.value) === String(key))
+        : undefined;
+      node = isSeq(node) ? node.items[Number(key)] : pair?.value;
+      const marksValue = !pair || (i === path.length - 1 && anchor === 'value' && isNode(node));
+      const target = marksValue ? node : pair.key;
+      if (!isNode(target)) break;
+      range = getNodeRange(target);
     }
     return range;
   }
 }
 
-/** Returns the range of a node. An empty value has no width, so its start is marked. */
-function getNodeRange(node: Node, isValue: boolean): readonly [number, number] {
-  const [start, end] = node.range ?? [0, 0, 0];
-  return isValue && !isScalar(node) && !isAlias(node) ? [start, start + 1] : [start, Math.max(end, start + 1)];
-}
-
-/**
- * Walks a document once, in text order. Reports undefined or circular aliases and non-scalar keys, and counts the
- * values that aliases expand to.
- */
-class DocumentValidator {
-  readonly diagnostics: DiagnosticCollector;
-  readonly #source: YamlSource;
-  readonly #anchors = new Map<string, Node>();
-  readonly #ancestors = new Set<Node>();
-  /** The number of values in each anchored node, with aliases expanded. */
-  readonly #sizes = new Map<Node, number>();
-
-  constructor(source: YamlSource) {
-    this.#source = source;
-    this.diagnostics = new DiagnosticCollector(source.file);
-  }
-
-  /** Validates a node and returns the number of values it contains. */
-  visit(node: unknown): number {
-    if (isAlias(node)) return this.#visitAlias(node);
-    if (!isNode(node)) return 0;
-    if (node.anchor !== undefined) this.#anchors.set(node.anchor, node);
-    if (!isCollection(node)) return this.#recordSize(node, 1);
-    this.#ancestors.add(node);
-    let sum = 1;
-    for (const item of node.items) {
-      if (isPair(item)) this.#validateKey(item.key);
-      sum += isPair(item) ? this.visit(item.key) + this.visit(item.value) : this.visit(item);
-      if (isPair(item) && isScalar(item.key) && typeof item.key.value === 'symbol')
-        this.#validateMerge(item.key, item.value);
-    }
-    this.#ancestors.delete(node);
-    return this.#recordSize(node, sum);
-  }
-
-  #recordSize(node: Node, size: number): number {
-    if (node.anchor !== undefined) this.#sizes.set(node, size);
-    return size;
-  }
-
-  #visitAlias(alias: Alias): number {
-    const target = this.#anchors.get(alias.source);
-    if (!target)
-      this.#reportError(
-        alias,
-        `alias "*${alias.source}" has no preceding anchor; add "&${alias.source}" to the value it refers to`,
-      );
-    else if (this.#ancestors.has(target))
-      this.#reportError(alias, `"*${alias.source}" is inside the value that it refers to`);
-    else this.#source.aliasTargets.set(alias, target);
-    return (target && this.#sizes.get(target)) ?? 1;
-  }
-
-  /**
-   * Reports a merge key (a symbol in `yaml`) whose value cannot be merged. Undefined aliases have already been
-   * reported.
-   */
-  #validateMerge(key: Node, value: unknown): void {
-    const parts = isSeq(value) ? value.items : [value];
-    const resolved = parts.map((part) => (isAlias(part) ? this.#anchors.get(part.source) : part));
-    if (resolved.some((part) => part !== undefined && !isMap(part)))
-      this.#reportError(key, '"<<" needs a mapping, or a list of mappings');
-  }
-
-  #validateKey(key: unknown): void {
-    if (isScalar(key) && key.value === '__proto__') this.#reportError(key, 'invalid name "__proto__"');
-    if (isCollection(key)) this.#reportError(key, 'a key must be a plain name, not a mapping or list');
-  }
-
-  #reportError(node: Node, message: string): void {
-    const [start, end] = getNodeRange(node, true);
-    this.diagnostics.add(() => this.#source.createRangeDiagnostic(start, end, message));
-  }
-}
-
-function parse(text: string, counter: LineCounter): Document {
-  return parseDocument(text, { lineCounter: counter, merge: true, prettyErrors: false, logLevel: 'error' });
+/** Returns the range of a node. Only the start of a collection or of an empty value is marked. */
+function getNodeRange(node: Node): Range {
+  const [start, end] = node.range ?? [0, 0];
+  return [start, isCollection(node) ? start + 1 : Math.max(end, start + 1)];
 }
 
 /** Parses the file again, keeping the first value of each duplicate key. Returns undefined if that fails. */
-function parseShadowedValues(
-  { file, unparsedPaths, keysBeforeError }: LabSource,
-  text: string,
-): ShadowedValues | undefined {
-  const counter = new LineCounter();
-  const document = parse(text, counter);
-  const ranges: (readonly [number, number])[] = [];
+function parseShadowedValues(original: LabSource, text: string): ShadowedValues | undefined {
+  const source = new YamlSource(original.file, text);
+  const { document } = source;
+  const ranges: Range[] = [];
   visit(document, {
     Map: (_, map) => {
       const first = new Map<string, Pair>();
@@ -453,19 +394,18 @@ function parseShadowedValues(
       });
     },
   });
-  const source = new YamlSource(file, text, counter, document);
-  for (const part of unparsedPaths) source.unparsedPaths.add(part);
-  for (const part of keysBeforeError) source.keysBeforeError.add(part);
-  const validator = new DocumentValidator(source);
+  source.unparsedPaths = original.unparsedPaths;
+  source.keysBeforeError = original.keysBeforeError;
+  const { errors, valueCount } = source.validate();
   // Removing a later anchor with the same name can make an alias expand to more values.
-  if (validator.visit(document.contents) > LAB_FILE_LIMITS.values || validator.diagnostics.count > 0) return undefined;
+  if (valueCount > LAB_FILE_LIMITS.values || errors.count > 0) return undefined;
   try {
     source.value = document.toJS({ maxAliasCount: -1 });
   } catch {
     return undefined;
   }
   const has = ({ location }: Diagnostic) => {
-    const offset = location && (counter.lineStarts[location.line - 1] ?? 0) + location.column - 1;
+    const offset = location && source.getOffset(location);
     return offset !== undefined && ranges.some(([start, end]) => offset >= start && offset < end);
   };
   return { source, has };
@@ -480,60 +420,49 @@ const RECOVERABLE_ERRORS: readonly string[] = ['DUPLICATE_KEY', 'MULTIPLE_DOCS']
  * invalid aliases.
  */
 export function parseLabSource(file: string, bytes: Buffer): Result<LabSource, readonly Diagnostic[]> {
+  const reject = (message: string) => fail([{ file, message }]);
+  const limit = formatFileSize(LAB_FILE_LIMITS.bytes);
   if (bytes.length > LAB_FILE_LIMITS.bytes)
-    return fail([
-      {
-        file,
-        message: `the file is ${formatFileSize(bytes.length)}; the limit for a lab file is ${formatFileSize(LAB_FILE_LIMITS.bytes)}`,
-      },
-    ]);
+    return reject(`the file is ${formatFileSize(bytes.length)}; the limit for a lab file is ${limit}`);
   if (/^(\xff\xfe|\xfe\xff)/.test(bytes.toString('latin1', 0, 2)))
-    return fail([{ file, message: 'this is UTF-16 text; save the file as UTF-8' }]);
-  if (bytes.includes(0)) return fail([{ file, message: 'this is a binary file; a lab file is YAML text' }]);
-  let text: string;
-  try {
-    text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
-  } catch {
-    const lossyText = bytes.toString('utf8');
-    const message = 'invalid UTF-8; save the file as UTF-8';
-    return fail([createOffsetDiagnostic(file, lossyText, { offset: lossyText.indexOf('\ufffd'), message })]);
-  }
-  if (/\r(?!\n)/.test(text)) return fail([{ file, message: 'the file has CR line endings; use LF or CRLF' }]);
+    return reject('this is UTF-16 text; save the file as UTF-8');
+  if (bytes.includes(0)) return reject('this is a binary file; a lab file is YAML text');
+  const text = new TextDecoder().decode(bytes);
+  const message = 'invalid UTF-8; save the file as UTF-8';
+  if (!isUtf8(bytes)) return fail([createOffsetDiagnostic(file, text, { offset: text.indexOf('\ufffd'), message })]);
+  if (/\r(?!\n)/.test(text)) return reject('the file has CR line endings; use LF or CRLF');
   const violation = findLimitViolation(text);
   if (violation) return fail([createOffsetDiagnostic(file, text, violation)]);
-  const counter = new LineCounter();
-  const document = parse(text, counter);
-  const source = new YamlSource(file, text, counter, document);
-  const { diagnostics } = source;
+  const source = new YamlSource(file, text);
+  const { diagnostics, document } = source;
   const { contents } = document;
-  const fatalErrors = document.errors.filter((e) => !RECOVERABLE_ERRORS.includes(e.code));
-  for (const { start, end, message } of getSyntaxErrors(document, text))
-    diagnostics.add(() => source.createRangeDiagnostic(start, end, message));
-  for (const e of fatalErrors) for (const part of findUnparsedPaths(contents, e.pos[0])) source.unparsedPaths.add(part);
-  if (fatalErrors.length > 0)
-    for (const part of findKeysBeforeError(contents, Math.min(...fatalErrors.map((e) => e.pos[0]))))
-      source.keysBeforeError.add(part);
-  if (contents === null) {
-    if (diagnostics.count > 0) return fail(diagnostics.list());
-    return fail([{ file, message: 'the file is empty; run `lab schema --reference` to list the available keys' }]);
-  }
-  const validator = new DocumentValidator(source);
-  const valueCount = validator.visit(contents);
+  const rejectUnlessReported = (message: string) =>
+    diagnostics.count > 0 ? fail(diagnostics.list()) : reject(message);
+  for (const { range, message } of getSyntaxErrors(document, text))
+    diagnostics.add(() => source.createRangeDiagnostic(range, message));
+  const fatalOffsets = document.errors.filter((e) => !RECOVERABLE_ERRORS.includes(e.code)).map((e) => e.pos[0]);
+  source.unparsedPaths = new Set(fatalOffsets.flatMap((offset) => findUnparsedPaths(contents, offset)));
+  if (fatalOffsets.length > 0)
+    source.keysBeforeError = new Set(findKeysBeforeError(contents, Math.min(...fatalOffsets)));
+  if (contents === null)
+    return rejectUnlessReported('the file is empty; run `lab schema --reference` to list the available keys');
+  const { errors, valueCount } = source.validate();
   // An alias may refer to something in an unreadable part.
-  if (fatalErrors.length === 0) diagnostics.merge(validator.diagnostics);
-  if (validator.diagnostics.count > 0) return fail(diagnostics.list());
+  if (fatalOffsets.length === 0) diagnostics.merge(errors);
+  if (errors.count > 0) return fail(diagnostics.list());
   if (valueCount > LAB_FILE_LIMITS.values)
-    return fail([
-      { file, message: describeExceededLimit('keys and values (with aliases expanded)', LAB_FILE_LIMITS.values) },
-    ]);
+    return reject(describeExceededLimit('keys and values (with aliases expanded)', 'values'));
   try {
     source.value = document.toJS({ maxAliasCount: -1 }); // Alias expansion was checked above.
   } catch (error) {
-    if (diagnostics.count > 0) return fail(diagnostics.list());
-    return fail([{ file, message: `cannot resolve merge keys: ${lowerFirst((error as Error).message)}` }]);
+    return rejectUnlessReported(`cannot resolve merge keys: ${lowerFirst((error as Error).message)}`);
   }
   if (document.errors.some((e) => e.code === 'DUPLICATE_KEY')) source.shadowed = parseShadowedValues(source, text);
   return ok(source);
+}
+
+function lowerFirst(text: string): string {
+  return text.charAt(0).toLowerCase() + text.slice(1);
 }
 
 /** Creates a diagnostic at an offset in unparsed text. */
@@ -543,12 +472,4 @@ function createOffsetDiagnostic(file: string, text: string, { offset, message }:
   const source = text.slice(offset - column + 1).split('\n', 1)[0] ?? '';
   const diagnostic = { file, message, location: { line: precedingLines.length, column, length: 1 }, source };
   return redactDiagnostic(diagnostic, new Redactor().scan([source]));
-}
-
-function lowerFirst(text: string): string {
-  return text.charAt(0).toLowerCase() + text.slice(1);
-}
-
-function findPair(pairs: readonly Pair[], key: string): Pair | undefined {
-  return pairs.findLast((p) => isPair(p) && isScalar(p.key) && String(p.key.value) === key);
 }

@@ -34,7 +34,7 @@ import { listTakeoverPrograms } from '../import/directors.ts';
 import type { CheckerConfig } from '../keepalived/config-model.ts';
 import { matchesLabService } from '../keepalived/custom-configs.ts';
 import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
-import { MARGIN_MS, maxMasterChangeMs } from '../steps/expectation.ts';
+import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
 import type { DeriveContext } from './context.ts';
 import { hasUnmanagedVip } from './context.ts';
 import { checksApplication } from './health.ts';

@@ -1,15 +1,20 @@
 import { describeCustomApp } from '../../core/model/derived-services.ts';
 import { type App, MODES, type Protocol, SERVED_PROTOCOLS, type ServedProtocol } from '../../core/model/keywords.ts';
-import { includesRealServerNode, parseRealServerKey, requireDefined } from '../../core/model/lookup.ts';
+import {
+  getDirectors,
+  getRealServerName,
+  getRealServerPorts,
+  includesRealServerNode,
+  parseRealServerKey,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { BlackBoxService, RealServer, Service } from '../../core/model/service.ts';
+import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
-import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
-import type { RawLab } from '../schema/lab.ts';
-import { validateAssignableAddress } from './address.ts';
-import type { Resolver } from './resolver.ts';
-
-type RawService = NonNullable<RawLab['services']>[string];
+import type { PortKind } from '../../nodes/apps/app.ts';
+import { getServiceApp, serverDefinitions, serversByProtocol, speaksHttp } from '../../nodes/apps/index.ts';
+import type { RawEntry, RawService } from '../schema/lab.ts';
+import type { YamlPath } from '../source.ts';
+import { type Resolver, requireAddress } from './resolver.ts';
 
 /** A service's `app` is its application protocol. This maps the protocols in a node's `serve` list, except HTTP, to it. */
 const APP_BY_PROTOCOL: Readonly<Partial<Record<ServedProtocol, App>>> = { tls: 'https', dns: 'dns' };
@@ -30,12 +35,7 @@ const HEALTH_CHECK_APPS = [
  * Determines the app of a service from, in order: the `app` key, what its real servers serve on the port, and its
  * health check type. Defaults to HTTP.
  */
-export function resolveApp(
-  raw: RawService,
-  realServers: readonly RealServer[],
-  nodes: readonly LabNode[],
-  allServices: readonly RawService[],
-): App {
+export function resolveApp(raw: RawService, realServers: readonly RealServer[], { nodes, raw: lab }: Resolver): App {
   if (raw.app !== undefined) return raw.app;
   const served = realServers
     .flatMap((realServer) =>
@@ -52,7 +52,7 @@ export function resolveApp(
   );
   if (impliedByCheck) return supportsProtocol(impliedByCheck.app) ? impliedByCheck.app : 'http';
   // A DNS server binds both UDP and TCP, so a web server cannot share its port.
-  const sharesDnsPort = allServices.some(
+  const sharesDnsPort = Object.values(lab.services ?? {}).some(
     (s) => s !== raw && s.port === raw.port && isNameServer(s) && sharesServer(s, raw),
   );
   return sharesDnsPort && supportsProtocol('dns') ? 'dns' : 'http';
@@ -71,104 +71,70 @@ function sharesServer(a: RawService, b: RawService): boolean {
  * Reports an app that is incompatible with the service's protocol or health check, or whose requests could not be
  * observed.
  */
-export function validateApp(
-  resolver: Resolver,
-  name: string,
-  raw: RawService,
-  protocol: Protocol,
-  nodes: readonly LabNode[],
-): void {
-  if (raw.app === undefined) return;
-  const path = ['services', name, 'app'];
-  const { transports, oneWay } = getServiceApp({ app: raw.app, protocol });
-  if (!transports.includes(protocol)) {
-    resolver.reportError(
-      path,
-      `${raw.app} needs ${transports[0].toUpperCase()}; the service is ${protocol.toUpperCase()}`,
-    );
-    return;
-  }
-  for (const { name: node } of nodes.filter(
-    (n) => oneWay && n.kind === 'director' && includesRealServerNode(raw.reals, n.name),
-  ))
-    resolver.reportError(
-      ['services', name, 'reals', node],
-      `"${node}" is a director: locally delivered packets cannot be captured, and ${raw.app} sends no response; use another real server`,
-      'key',
-    );
-  const { app, health } = raw;
-  const conflict = HEALTH_CHECK_APPS.find(
-    (c) => c.incompatibleApp === app && health?.[c.check] !== undefined && health.port === undefined,
-  );
+export function validateApp(scope: Resolver, name: string, { app, protocol = 'tcp', health, reals }: RawService): void {
+  if (app === undefined || !validateTransport(scope, { app, protocol })) return;
+  for (const { name: node } of getServiceApp({ app, protocol }).oneWay ? getDirectors(scope) : [])
+    if (includesRealServerNode(reals, node))
+      scope.rejectKey(
+        ['reals', node],
+        `"${node}" is a director: locally delivered packets cannot be captured, and ${app} sends no response; use another real server`,
+      );
+  const conflict = HEALTH_CHECK_APPS.find((c) => c.incompatibleApp === app && health?.[c.check] && !health.port);
   if (conflict)
-    resolver.reportError(
-      path,
+    scope.reject(
+      'app',
       `the ${conflict.check} health check uses ${conflict.protocolName}, but the real servers of "${name}" serve ${app} on that port; use app: ${conflict.app}, or set a separate port for the check`,
-      'value',
-      { message: `${conflict.check} is set here`, path: ['services', name, 'health', conflict.check] },
+      { message: `${conflict.check} is set here`, path: [...scope.path, 'health', conflict.check] },
     );
 }
 
-type RawEntry = RawLab['blackBoxServices'][string];
+/** Returns whether an app runs over a service's protocol. Reports an error if it does not. */
+function validateTransport(scope: Resolver, { app, protocol }: Pick<Service, 'app' | 'protocol'>): boolean {
+  const { transports } = getServiceApp({ app, protocol });
+  if (transports.includes(protocol)) return true;
+  scope.reject('app', `${app} needs ${transports[0].toUpperCase()}; the service is ${protocol.toUpperCase()}`);
+  return false;
+}
+
+/** Returns whether two services have the same VIP, port and protocol. */
+export function isSameEndpoint(a: RawEntry<'services'>, b: RawEntry<'services'>): boolean {
+  if (a.port !== b.port || (a.protocol ?? 'tcp') !== (b.protocol ?? 'tcp')) return false;
+  // Only IPv6 addresses have more than one spelling.
+  return a.vip === b.vip || (a.vip.includes(':') && parseAddress(a.vip)?.text === parseAddress(b.vip)?.text);
+}
+
+export const NO_CLIENT_MESSAGE = 'the lab has no client; add a node of kind client';
 
 const BLACK_BOX_KEYS: readonly string[] = ['vip', 'port', 'protocol', 'app', 'request', 'response', 'servers'];
 
-/** Resolves a service that has no forwarding mode. Returns undefined if it has errors. */
-export function resolveBlackBoxService(
-  resolver: Resolver,
-  name: string,
-  nodes: readonly LabNode[],
-): BlackBoxService | undefined {
-  const raw = requireDefined(resolver.raw.blackBoxServices[name], name);
-  const path = ['services', name];
-  const { port, protocol = 'tcp', servers, request, response } = raw;
-  const vip = parseAddress(raw.vip);
-  const [balancingKey] = Object.keys(raw).filter((key) => !BLACK_BOX_KEYS.includes(key));
-  const twin = Object.entries({ ...resolver.raw.services, ...resolver.raw.blackBoxServices }).find(
-    ([, s]) =>
-      parseAddress(s.vip)?.text === vip?.text && s.port === port && (s.protocol ?? 'tcp') === protocol && !!s.mode,
-  );
-  if (raw.mode)
-    resolver.reportError(
-      path,
-      `"services.${name}" is missing "reals": expected real servers with their weights: { rs1: 100 }`,
-      'key',
-    );
+/** Resolves a service that has no forwarding mode. */
+export function resolveBlackBoxService(scope: Resolver, name: string, raw: RawEntry<'services'>): BlackBoxService {
+  const { port, protocol = 'tcp', servers, request } = raw;
+  const vip = requireAddress(raw.vip);
+  const balancingKey = Object.keys(raw).find((key) => !BLACK_BOX_KEYS.includes(key));
+  const all = Object.entries({ ...scope.raw.services, ...scope.raw.blackBoxServices });
+  const [twin] = all.find(([, other]) => other.mode && isSameEndpoint(raw, other)) ?? [];
+  const missing = `"services.${name}" is missing`;
+  if (raw.mode) scope.rejectKey(`${missing} "reals": expected real servers with their weights: { rs1: 100 }`);
   else if (balancingKey)
-    resolver.reportError(
-      path,
-      `"services.${name}" is missing "mode": expected one of ${MODES.join(', ')}, because it has "${balancingKey}"`,
-      'key',
-    );
-  else if (port === 0) resolver.reportError([...path, 'port'], 'only a service with a mode can match every port');
-  else if (twin) resolver.reportError([...path, 'port'], `service "${twin[0]}" already uses ${raw.vip} port ${port}`);
-  if (!nodes.some((n) => n.kind === 'client') && !resolver.isIncomplete('nodes') && !balancingKey)
-    resolver.reportError(path, 'the lab has no client; add a node of kind client', 'key');
-  for (const [i, server] of (servers ?? []).entries())
-    resolver.resolveNodeName(nodes, server, undefined, [...path, 'servers', i]);
-  if (!vip) return undefined;
-  validateAssignableAddress(resolver, vip, [...path, 'vip']);
+    scope.rejectKey(`${missing} "mode": expected one of ${MODES.join(', ')}, because it has "${balancingKey}"`);
+  else if (port === 0) scope.reject('port', 'only a service with a mode can match every port');
+  else if (twin) scope.reject('port', `service "${twin}" already uses ${raw.vip} port ${port}`);
+  if (scope.lacks('client') && !balancingKey) scope.rejectKey(NO_CLIENT_MESSAGE);
+  for (const [server, item] of scope.at('servers').listItems(servers)) item.resolveNodeName(server);
+  scope.at('vip').validateAssignable(vip);
   const app = raw.app ?? (request?.data === undefined ? undefined : 'raw');
   const service = { name, vip: vip.text, port, protocol, ...describeCustomApp(protocol, app) };
-  const { transports, oneWay } = getServiceApp(service);
-  if (!transports.includes(protocol))
-    resolver.reportError(
-      [...path, 'app'],
-      `${service.app} needs ${transports[0].toUpperCase()}; the service is ${protocol.toUpperCase()}`,
-    );
-  else if (oneWay)
-    resolver.reportError(
-      [...path, 'app'],
-      `${service.app} sends no response, so it needs a mode and real servers to observe`,
-    );
-  return { ...service, ...(servers && { servers }), ...resolveExchange(resolver, service, { request, response }) };
+  if (validateTransport(scope, service) && getServiceApp(service).oneWay)
+    scope.reject('app', `${service.app} sends no response, so it needs a mode and real servers to observe`);
+  return { ...service, ...(servers && { servers }), ...resolveExchange(scope, service, raw) };
 }
 
 /** Resolves the `request` and `response` of a service. With either, the built-in pages no longer apply. */
 export function resolveExchange(
-  resolver: Resolver,
+  scope: Resolver,
   service: Service,
-  { request, response }: Pick<RawEntry, 'request' | 'response'>,
+  { request, response }: RawEntry<'services'>,
 ): Pick<Service, 'request' | 'response' | 'hasCustomServers'> {
   const { name, app } = service;
   const isHttp = speaksHttp(service);
@@ -179,14 +145,71 @@ export function resolveExchange(
     ['response', 'status', response?.status, isHttp || app === 'dns', 'HTTP and the app dns'],
     ['response', 'contains', response?.contains, !['dns', 'connect', 'syslog'].includes(app), 'responses with text'],
   ] as const;
-  for (const [section, key, value, applies, scope] of rules)
+  const actual = `"${name}" runs ${app} over ${service.protocol}`;
+  for (const [section, key, value, applies, uses] of rules)
     if (value !== undefined && !applies)
-      resolver.reportError(
-        ['services', name, section, key],
-        `"${key}" applies only to ${scope}, but "${name}" runs ${app} over ${service.protocol}`,
-        'key',
-      );
+      scope.rejectKey([section, key], `"${key}" applies only to ${uses}, but ${actual}`);
   const isCustom = request || response || app === 'raw' || app === 'connect';
   // Parsing drops the keys that the schema allows to be undefined.
   return isCustom ? JSON.parse(JSON.stringify({ request, response, hasCustomServers: true })) : {};
+}
+
+/** A listening port on a node, and where the lab file declares it. */
+interface PortClaim {
+  readonly port: number;
+  readonly protocol: PortKind;
+  readonly transports: readonly Protocol[];
+  readonly path: YamlPath;
+}
+
+/** Reports ports of a node on which two servers would listen, duplicates, and more ports than a server supports. */
+export function validateNodePorts(resolver: Resolver, node: LabNode, services: readonly VirtualService[]): void {
+  const { name, serve } = node;
+  const claims: PortClaim[] = [];
+  for (const service of services) {
+    const { program, portKind } = getServiceApp(service);
+    for (const server of service.realServers.filter((r) => r.node === name && program !== undefined)) {
+      const path = ['services', service.name, 'reals', getRealServerName(server)];
+      for (const port of getRealServerPorts(service, server))
+        claims.push({ port, protocol: portKind, transports: [service.protocol], path });
+    }
+  }
+  for (const [i, { port, protocol }] of serve.entries()) {
+    const path = ['nodes', name, 'serve', i];
+    if (serve.findIndex((other) => other.port === port && other.protocol === protocol) < i)
+      resolver.reject(path, `${port}/${protocol} is listed twice`);
+    claims.push({ port, protocol, transports: serversByProtocol[protocol].transports, path });
+  }
+  const rejectClaim = ({ path }: PortClaim, message: string, other: PortClaim, subject: string | number) =>
+    resolver.reject(path, message, { message: `${subject} is declared here`, path: other.path });
+  for (const [i, claim] of claims.entries()) {
+    const { port, protocol, transports } = claim;
+    const other = claims
+      .slice(0, i)
+      .find((c) => c.port === port && c.protocol !== protocol && c.transports.some((t) => transports.includes(t)));
+    if (other)
+      rejectClaim(
+        claim,
+        `${protocol} and ${other.protocol} both need port ${port} of "${name}"`,
+        other,
+        other.protocol,
+      );
+  }
+  for (const limit of serverDefinitions.flatMap((server) => server.portLimits))
+    if ('singlePortKind' in limit) {
+      const [first, ...rest] = claims.filter((c) => c.protocol === limit.singlePortKind);
+      const second = rest.find((c) => c.port !== first?.port);
+      if (first && second)
+        rejectClaim(
+          second,
+          `"${name}" can run only ${limit.label}; it already uses port ${first.port}`,
+          first,
+          first.port,
+        );
+    } else {
+      const limited = claims.filter((c) => limit.portKinds.includes(c.protocol));
+      const { size } = new Set(limited.map((c) => `${c.protocol} ${c.port}`));
+      const message = `"${name}" serves ${size} ${limit.label} ports; the maximum is ${limit.max}`;
+      if (size > limit.max) resolver.rejectKey(['nodes', name, 'serve'], message);
+    }
 }

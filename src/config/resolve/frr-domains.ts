@@ -14,6 +14,7 @@ import {
   announcesVip,
   type Bfd,
   type BgpDomain,
+  type DomainBase,
   type OspfDomain,
   type RoutingDaemon,
   type RoutingDomain,
@@ -32,59 +33,60 @@ import {
   readOspfInterface,
   readOspfThrottleMs,
 } from '../frr/read-frr-conf.ts';
-import type { RawLab } from '../schema/lab.ts';
-import type { YamlPath } from '../source.ts';
+import type { RawNode } from '../schema/lab.ts';
 import type { Resolver } from './resolver.ts';
 
 /** vtysh silently skips the statements of a daemon that is not running, and the node image lacks these. */
 const MISSING_DAEMON =
   /^(router (?!bgp|ospf)|router ospf \d|(ip|ipv6) (router|rip|ripng|pim|igmp|mld|nhrp) |(vrrp|isis|babel|pbr-map|mpls ldp|segment-routing)\b)/;
 
-/** Returns where the lab file names a node's frr.conf. */
-function locateFrrFile({ raw }: Resolver, node: string): YamlPath {
-  return ['nodes', node, ...(raw.nodes[node]?.frr === undefined ? ['files', FRR_CONF] : ['frr'])];
+/** Returns the view of the value that names a node's frr.conf. */
+function atFrrFile({ raw, root }: Resolver, node: string): Resolver {
+  return root.at('nodes', node, ...(raw.nodes[node]?.frr === undefined ? ['files', FRR_CONF] : ['frr']));
 }
 
 /** Reads a node's frr.conf, and reports what FRR would accept without any effect in this lab. */
-export function resolveFrrFile(resolver: Resolver, node: LabNode, raw: RawLab['nodes'][string]): Pick<LabNode, 'frr'> {
+export function resolveFrrFile(resolver: Resolver, node: LabNode, raw: RawNode): Pick<LabNode, 'frr'> {
   const name = raw.frr ?? raw.files?.[FRR_CONF];
-  const path = locateFrrFile(resolver, node.name);
-  const file = name === undefined ? undefined : resolver.readUserFile(name, path);
+  const scope = atFrrFile(resolver, node.name);
+  const file = scope.readUserFile(name);
   if (!file) return {};
-  const report = (message: string) => resolver.reportError(path, message);
   if (raw.frr !== undefined && raw.files?.[FRR_CONF] !== undefined)
-    report(`files has ${FRR_CONF} too; remove one of the two`);
+    scope.reject(`files has ${FRR_CONF} too; remove one of the two`);
   if (!['director', 'switch'].includes(node.kind))
-    report(`FRR runs on directors and switches; "${node.name}" is a ${node.kind}`);
+    scope.reject(`FRR runs on directors and switches; "${node.name}" is a ${node.kind}`);
   const { statements, neighbours, interfaces, ospfInterfaces, daemons, localAs, announcements } = readFrrConf(
     readFileText(file),
   );
   for (const { lineNumber, text } of statements.filter((s) => MISSING_DAEMON.test(s.text)))
-    report(
+    scope.reject(
       `${name}:${lineNumber}: "${text}" needs a daemon that nodes do not have; they run BGP, OSPF, BFD and static routes`,
     );
   for (const { address } of neighbours.filter((n) => !parseAddress(n.address) && !parseSubnet(n.address)))
-    report(`${name} has the neighbour "${address}", which is not an address; unnumbered BGP is not supported`);
+    scope.reject(`${name} has the neighbour "${address}", which is not an address; unnumbered BGP is not supported`);
   // A setup script may create interfaces.
   const links = ['lo', ...getLinks(node).map((link) => link.name)];
   const used = node.setup ? [] : [...interfaces.filter((i) => i.addresses[0]), ...ospfInterfaces];
   for (const missing of new Set(used.map((i) => i.name).filter((i) => !links.includes(i))))
-    report(
+    scope.reject(
       `${name} configures ${missing}, but "${node.name}" has only ${links.join(', ')}; rename one with interface_names`,
     );
   return { frr: { file, daemons, announcements, ...(localAs && { localAs }) } };
 }
 
 /** A node that has its own frr.conf. */
-export interface Speaker {
+interface Speaker {
   readonly node: LabNode;
   readonly config: FrrConfig;
 }
 
-export function listSpeakers(nodes: readonly LabNode[], names?: readonly string[]): readonly Speaker[] {
-  return nodes.flatMap((node) =>
-    node.frr && (names?.includes(node.name) ?? true) ? { node, config: readFrrConf(readFileText(node.frr.file)) } : [],
-  );
+export function listSpeakers(nodes: readonly LabNode[]): readonly Speaker[] {
+  return nodes.flatMap((node) => (node.frr ? { node, config: readFrrConf(readFileText(node.frr.file)) } : []));
+}
+
+/** Returns the directors and routers of a domain. */
+export function listDomainNodes({ nodes }: Resolver, { members, routers }: Pick<DomainBase, 'members' | 'routers'>) {
+  return nodes.filter(({ name }) => members.includes(name) || routers.includes(name));
 }
 
 /** Returns a speaker's BGP neighbours among these nodes. */
@@ -130,10 +132,10 @@ export function rankByCost(costs: Readonly<Record<string, number | undefined>>):
  */
 export function deriveDomains(
   resolver: Resolver,
-  nodes: readonly LabNode[],
   services: readonly VirtualService[],
   daemons: Readonly<Record<4 | 6, RoutingDaemon>>,
 ) {
+  const { nodes } = resolver;
   const speakers = listSpeakers(getDirectors({ nodes }));
   const switches = nodes.filter((n) => n.kind === 'switch');
   const groups = new Map<string, { on: string[]; addresses: string[] }>();
@@ -150,12 +152,12 @@ export function deriveDomains(
           })
         : listOspfLinks(speaker, family).map(({ segment }) => segment);
     const on = [...new Set(speakers.flatMap(listSegments))].filter((segment) =>
-      switches.some((n) => isOn(n, [segment])),
+      switches.some((n) => isOnSegments(n, [segment])),
     );
-    const outsider = getDirectors({ nodes }).find((director) => !isOn(director, on));
+    const outsider = getDirectors({ nodes }).find((director) => !isOnSegments(director, on));
     if (outsider) {
       const message = `the directors announce ${vip} with ${daemon}, but no frr.conf connects "${outsider.name}" to a switch on one of its segments`;
-      resolver.reportError(locateFrrFile(resolver, outsider.name), message);
+      atFrrFile(resolver, outsider.name).reject(message);
       if (on.length === 0) continue;
     }
     const key = JSON.stringify([family, rankByCost(readCosts(nodes, daemon, vip))]);
@@ -164,7 +166,7 @@ export function deriveDomains(
   return [...groups.values()];
 }
 
-function isOn(node: LabNode, segments: readonly string[]): boolean {
+export function isOnSegments(node: LabNode, segments: readonly string[]): boolean {
   return node.interfaces.some(({ segment }) => segments.includes(segment));
 }
 
@@ -176,15 +178,12 @@ export function negotiateBfd(director: BfdTimers | undefined, router: BfdTimers 
 }
 
 /** What a domain's entry in the lab file states. A derived entry states nothing. */
-interface Declaration {
-  readonly resolver: Resolver;
-  readonly path: YamlPath;
-  readonly stated: Readonly<Record<string, unknown>>;
-}
+type Stated = Readonly<Record<string, unknown>>;
 
 /** Returns a function that takes a setting from the files, and reports those that differ from the lab file or each other. */
 function createSettingReader<S extends { readonly node: LabNode }>(
-  { resolver, path, stated }: Declaration,
+  scope: Resolver,
+  stated: Stated,
   sources: readonly S[],
 ) {
   const format = (value: unknown) => {
@@ -198,8 +197,7 @@ function createSettingReader<S extends { readonly node: LabNode }>(
     const other = sources.find((source) => !isDeepStrictEqual(read(source), value));
     const describe = (v: T) => `${format(v)}${v === undefined ? '' : unit}`;
     if (other)
-      resolver.reportError(
-        isStated ? [...path, key] : locateFrrFile(resolver, other.node.name),
+      (isStated ? scope.at(key) : atFrrFile(scope, other.node.name)).reject(
         `${key} is ${describe(read(other))} for ${other.node.name} according to frr.conf, but ${describe(value)} ${isStated ? 'here' : `for ${first?.node.name}; a domain must have one value`}`,
       );
     return value;
@@ -214,23 +212,18 @@ const NEEDS_COUNTERPART = {
 };
 
 /** Adds the standbys of the files. Those that the lab file states stay, and the test shows whether they are right. */
-function completeDomain<D extends BgpDomain | OspfDomain>(
-  { resolver, stated }: Declaration,
-  domain: D,
-  nodes: readonly LabNode[],
-  vip: string,
-): D {
+function completeDomain<D extends BgpDomain | OspfDomain>(scope: Resolver, stated: Stated, domain: D, vip: string): D {
   const daemon = getRoutingDaemon(domain);
-  const generated = nodes.filter((n) => !n.frr && [...domain.members, ...domain.routers].includes(n.name));
-  for (const { node, config } of listSpeakers(nodes, [...domain.members, ...domain.routers])) {
-    const peer = generated.find(({ kind }) => kind !== node.kind);
+  const nodes = listDomainNodes(scope, domain);
+  for (const { node, config } of listSpeakers(nodes)) {
+    const peer = nodes.find(({ frr, kind }) => !frr && kind !== node.kind);
     for (const { text, lineNumber } of peer ? config.statements : []) {
       const keyword = NEEDS_COUNTERPART[daemon].exec(text)?.[1];
       const message = `${node.frr?.file.path}:${lineNumber}: the generated configuration of "${peer?.name}" cannot match ${keyword}; give that node a frr.conf too`;
-      if (keyword) resolver.reportError(locateFrrFile(resolver, node.name), message);
+      if (keyword) atFrrFile(scope, node.name).reject(message);
     }
   }
-  const costs = readCosts(nodes, daemon, vip);
+  const costs = readCosts(scope.nodes, daemon, vip);
   const derived = rankByCost(Object.fromEntries(domain.members.map((name) => [name, name in costs ? costs[name] : 0])));
   const listStandbys = ({ standbyRanks = {} }: typeof derived) => Object.keys(standbyRanks).sort().join();
   const isAllGenerated = domain.members.every((name) => !(name in costs));
@@ -238,12 +231,8 @@ function completeDomain<D extends BgpDomain | OspfDomain>(
   return isAllGenerated || keepsStated ? domain : { ...domain, ...derived };
 }
 
-export function completeBgpDomain(
-  declaration: Declaration,
-  domain: BgpDomain,
-  nodes: readonly LabNode[],
-  vip: string,
-): BgpDomain {
+export function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, vip: string): BgpDomain {
+  const nodes = listDomainNodes(scope, domain);
   const routers = nodes.filter(({ name }) => domain.routers.includes(name));
   const ownRouters = listSpeakers(routers);
   const sessions = nodes
@@ -254,50 +243,33 @@ export function completeBgpDomain(
       const ends = [near, far].filter((end) => end !== undefined);
       return ends[0] ? { node, near, far, ends } : [];
     });
-  if (!sessions[0]) return completeDomain(declaration, domain, nodes, vip);
-  const read = createSettingReader(declaration, sessions);
+  if (!sessions[0]) return completeDomain(scope, stated, domain, vip);
+  const read = createSettingReader(scope, stated, sessions);
   const minOf = (ends: (typeof sessions)[number]['ends'], key: 'holdTimeMs' | 'keepaliveMs') =>
     Math.min(...ends.map((end) => end[key]));
   // Directors may each have their own AS.
   const as = read('as', domain.as, ({ node, far }) =>
-    declaration.stated['as'] === undefined ? domain.as : (node.frr?.localAs ?? far?.as ?? domain.as),
+    stated['as'] === undefined ? domain.as : (node.frr?.localAs ?? far?.as ?? domain.as),
   );
   const routerAs = ownRouters[0]?.config.localAs;
-  const externalAs = declaration.stated['peer'] === undefined ? UNUSED_PRIVATE_AS : domain.peer;
+  const externalAs = stated['peer'] === undefined ? UNUSED_PRIVATE_AS : domain.peer;
   const ends = sessions.flatMap((session) => session.ends);
   const { bfd: _, restartTimeMs: __, ...rest } = domain;
   const bfd = read('bfd', domain.bfd, ({ near, far }) => negotiateBfd(near?.bfd, far?.bfd));
-  const restartTimeMs = read(
-    'graceful_restart',
-    domain.restartTimeMs,
-    ({ near, far }) => {
-      if (far?.isRestartHelper === false) return undefined;
-      return near ? near.restartTimeMs : domain.restartTimeMs;
-    },
-    ' ms',
-  );
+  const readRestartTimeMs = ({ near, far }: (typeof sessions)[number]) =>
+    far?.isRestartHelper === false ? undefined : (near ?? domain).restartTimeMs;
+  const restartTimeMs = read('graceful_restart', domain.restartTimeMs, readRestartTimeMs, ' ms');
+  // The ends agree on the shorter hold time, and send at least three keepalives in it (RFC 4271 §4.2, §4.4).
+  const readKeepaliveMs = ({ near, ends }: (typeof sessions)[number]) =>
+    Math.min(near?.keepaliveMs ?? minOf(ends, 'keepaliveMs'), 1000 * Math.floor(minOf(ends, 'holdTimeMs') / 3000));
   const completed = {
     ...rest,
     as,
     peer: read('peer', domain.peer, ({ near }) => routerAs ?? near?.as ?? externalAs),
-    // The ends agree on the shorter hold time, and send at least three keepalives in it (RFC 4271 §4.2, §4.4).
     holdTimeMs: read('hold', domain.holdTimeMs, (s) => minOf(s.ends, 'holdTimeMs'), ' ms'),
-    keepaliveMs: read(
-      'keepalive',
-      domain.keepaliveMs,
-      (s) =>
-        Math.min(
-          s.near?.keepaliveMs ?? minOf(s.ends, 'keepaliveMs'),
-          1000 * Math.floor(minOf(s.ends, 'holdTimeMs') / 3000),
-        ),
-      ' ms',
-    ),
+    keepaliveMs: read('keepalive', domain.keepaliveMs, readKeepaliveMs, ' ms'),
     advertisementIntervalMs: Math.max(...ends.map((end) => end.advertisementIntervalMs)),
-    startDelayMs: Math.max(
-      ...listSpeakers(nodes, [...domain.members, ...domain.routers]).map(({ config }) =>
-        readBgpStartDelayMs(config.statements),
-      ),
-    ),
+    startDelayMs: Math.max(...listSpeakers(nodes).map(({ config }) => readBgpStartDelayMs(config.statements))),
     // A generated end connects sooner.
     ...(sessions.some(({ near, far }) => near && far) && {
       connectRetryMs: Math.max(...ends.map((end) => end.connectRetryMs)),
@@ -305,24 +277,19 @@ export function completeBgpDomain(
     ...(bfd && { bfd }),
     ...(restartTimeMs && { restartTimeMs }),
   };
-  return completeDomain(declaration, completed, nodes, vip);
+  return completeDomain(scope, stated, completed, vip);
 }
 
 /** The AS of generated routers if the directors only say `remote-as external`: the last private one (RFC 6996). */
 const UNUSED_PRIVATE_AS = 4_294_967_294;
 
-export function completeOspfDomain(
-  declaration: Declaration,
-  domain: OspfDomain,
-  nodes: readonly LabNode[],
-  vip: string,
-): OspfDomain {
-  const speakers = listSpeakers(nodes, [...domain.members, ...domain.routers]);
+export function completeOspfDomain(scope: Resolver, stated: Stated, domain: OspfDomain, vip: string): OspfDomain {
+  const speakers = listSpeakers(listDomainNodes(scope, domain));
   const links = speakers
     .flatMap((s) => listOspfLinks(s, domain.family))
     .filter((l) => domain.segments.includes(l.segment));
-  if (!links[0]) return completeDomain(declaration, domain, nodes, vip);
-  const read = createSettingReader(declaration, links);
+  if (!links[0]) return completeDomain(scope, stated, domain, vip);
+  const read = createSettingReader(scope, stated, links);
   const findBfd = (segment: string, kind: LabNode['kind']) =>
     links.find((l) => l.segment === segment && l.node.kind === kind)?.bfd;
   const toNumber = (area: string) => Number(parseAddress(area)?.value ?? area);
@@ -343,5 +310,5 @@ export function completeOspfDomain(
     }),
     ...(bfd && { bfd }),
   };
-  return completeDomain(declaration, completed, nodes, vip);
+  return completeDomain(scope, stated, completed, vip);
 }

@@ -1,44 +1,34 @@
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { withDerivedServices } from '../../core/model/derived-services.ts';
-import type { DriverName, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
-import { KERNEL_PROGRAM, listStepFaults } from '../../core/model/step.ts';
+import { formatSubnet } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
-import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
-import { explainIrreplaceableNode, markCustomServers } from '../containers.ts';
+import { markCustomServers } from '../containers.ts';
 import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
+import { matchesLabService, readCustomConfigs } from '../keepalived/custom-configs.ts';
 import { validateSchema } from '../load.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
-import { resolveBlackBoxService } from './app.ts';
-import { crossCheck, reportUnusedSettings } from './cross-check.ts';
-import { inheritDpvsOptions, validateClientAccess } from './dpvs-options.ts';
-import { validateSegmentMtus } from './interfaces.ts';
+import { resolveBlackBoxService, validateNodePorts } from './app.ts';
+import { crossCheck, validateModel } from './cross-check.ts';
+import { validateSegmentMtus } from './links.ts';
 import { resolveBuilds, resolveNode } from './node.ts';
-import { validateNodePorts } from './ports.ts';
-import { type BuildLocator, type ReferencedFileReader, Resolver } from './resolver.ts';
+import { type ReferencedFileReader, Resolver, type ResolverOptions } from './resolver.ts';
 import { resolveRouting } from './routing.ts';
-import { resolveService } from './service.ts';
+import { applySharedHealthPort, resolveService } from './service.ts';
 import { resolveSnat } from './snat.ts';
 import { resolveSteps } from './step.ts';
-import { applySharedHealthPort } from './table-entry.ts';
 import { addCustomSettings, addSyncGroupContenders, resolveVrrp } from './vrrp.ts';
 
 /** Options that the caller gives in addition to the lab file. */
-export interface LabOverrides {
+export interface LabOverrides extends ResolverOptions {
   /** The name of the running instance. Defaults to the lab name. */
   readonly name?: string | undefined;
-  /** The driver for directors that do not specify one. */
-  readonly driver?: DriverName | undefined;
-  /** The DPVS port backend for directors that do not specify one. */
-  readonly dpvsPorts?: PortBackend | undefined;
-  /** Locates custom builds. By default their paths are used as written. */
-  readonly findBuild?: BuildLocator | undefined;
   /** Adds what a node needs besides its entry in the lab file. */
   readonly completeNode?: (node: LabNode) => LabNode;
 }
@@ -50,32 +40,34 @@ export interface LabOverrides {
 export function resolveLab(
   source: LabSource,
   readFile: ReferencedFileReader,
-  { name, driver, dpvsPorts, findBuild, completeNode = (node) => node }: LabOverrides = {},
+  { name, completeNode = (node) => node, ...options }: LabOverrides = {},
 ): Result<Lab, readonly Diagnostic[]> {
   const diagnostics = new DiagnosticCollector(source.file);
   diagnostics.merge(source.diagnostics);
-  for (const diagnostic of validateShadowedValues(source, readFile, { name, driver, dpvsPorts, findBuild }))
-    diagnostics.add(() => diagnostic);
+  // The values that a duplicate key overrides may have errors too.
+  const shadowed = source.shadowed && resolveLab(source.shadowed.source, readFile, options);
+  for (const diagnostic of shadowed?.ok === false ? shadowed.error : [])
+    if (source.shadowed?.has(diagnostic)) diagnostics.add(() => diagnostic);
   const { raw, dropped } = validateSchema(source, diagnostics);
   if (!raw) return fail(diagnostics.list());
-  const resolver = new Resolver(raw, source, readFile, { dropped, diagnostics }, { driver, dpvsPorts, findBuild });
+  const resolver = new Resolver(raw, source, readFile, { dropped, diagnostics }, options);
+  const resolveEach = <R, T>(section: string, entries: Record<string, R> = {}, resolve: EntryResolver<R, T>) =>
+    Object.entries(entries).flatMap(([key, value]) => resolve(resolver.at(section, key), key, value) ?? []);
   resolver.resolveSegments();
   validateSegmentMtus(resolver);
-  const nodes = Object.keys(raw.nodes).map((n) => completeNode(resolveNode(resolver, n)));
-  const services = Object.keys(raw.services ?? {}).flatMap((s) => resolveService(resolver, s, nodes) ?? []);
+  const { nodes } = resolver;
+  nodes.push(...Object.keys(raw.nodes).map((node) => completeNode(resolveNode(resolver, node))));
+  const services = resolveEach('services', raw.services, resolveService);
   for (const node of nodes) validateNodePorts(resolver, node, services);
-  const blackBoxServices = Object.keys(raw.blackBoxServices).flatMap(
-    (s) => resolveBlackBoxService(resolver, s, nodes) ?? [],
-  );
-  const instances = Object.keys(raw.vrrp ?? {}).map((v) =>
-    resolveVrrp(resolver, v, nodes, [...services, ...blackBoxServices]),
+  const blackBoxServices = resolveEach('services', raw.blackBoxServices, resolveBlackBoxService);
+  const instances = resolveEach('vrrp', raw.vrrp, (...entry) =>
+    resolveVrrp(...entry, [...services, ...blackBoxServices]),
   );
   const vrrp = addCustomSettings(addSyncGroupContenders(instances), nodes);
-  const snat = Object.keys(raw.snat ?? {}).flatMap((s) => resolveSnat(resolver, s, nodes, vrrp) ?? []);
-  const { ospf, bgp, staticDomains } = resolveRouting(resolver, { nodes, services, vrrp });
-  crossCheck(resolver, nodes, services, { snat, vrrp, ospf, bgp, staticDomains });
-  reportUnusedSettings(resolver, nodes, services);
-  const untested = resolveUntested(resolver, services);
+  const snat = resolveEach('snat', raw.snat, (...entry) => resolveSnat(...entry, vrrp));
+  const { ospf, bgp, staticDomains } = resolveRouting(resolver, { services, vrrp });
+  crossCheck(resolver, { nodes, services, snat, vrrp, ospf, bgp, staticDomains });
+  const untested = resolveUntested(resolver.at('untested'), services);
   const builds = resolveBuilds(resolver);
   const scenario = resolveSteps(resolver, { nodes, services, blackBoxServices, snat, vrrp, ospf, bgp });
   if (diagnostics.count > 0) return fail(diagnostics.list());
@@ -84,11 +76,10 @@ export function resolveLab(
     name: name ?? raw.lab,
     lab: raw.lab,
     source: raw.source ?? '',
-    segments: [...resolver.segments].map(([segment, subnets]) => ({
-      name: segment,
-      subnets: subnets.map((s) => `${s.address.text}/${s.prefix}`),
-      ...(resolver.mtus.has(segment) ? { mtu: resolver.mtus.get(segment) as number } : {}),
-    })),
+    segments: [...resolver.segments].map(([segment, subnets]) => {
+      const mtu = resolver.mtus.get(segment);
+      return { name: segment, subnets: subnets.map(formatSubnet), ...(mtu && { mtu }) };
+    }),
     nodes,
     services: services.map((s) => markCustomServers(applySharedHealthPort(services, s), nodes)),
     ...(blackBoxServices.length > 0 && { blackBoxServices }),
@@ -96,30 +87,28 @@ export function resolveLab(
     snat,
     vrrp,
     ospf,
-    ...(bgp.length > 0 ? { bgp } : {}),
+    ...(bgp.length > 0 && { bgp }),
     ...(staticDomains.length > 0 && { staticDomains }),
     scenario,
     ...(raw.clock && { clock: raw.clock }),
     ...resolveCaveats(raw, nodes),
-    ...(builds ? { builds } : {}),
-    ...(raw.lint_ignore ? { lintSuppressions: resolveLintSuppressions(raw.lint_ignore) } : {}),
-    ...(untested.length > 0 ? { untestedServices: untested } : {}),
-    ...(timeouts
-      ? {
-          timeouts: {
-            tcpMs: durationToMs(timeouts.tcp),
-            finMs: durationToMs(timeouts.fin),
-            udpMs: durationToMs(timeouts.udp),
-          },
-        }
-      : {}),
+    ...(builds && { builds }),
+    ...(raw.lint_ignore && { lintSuppressions: Object.fromEntries(Object.entries(raw.lint_ignore)) }),
+    ...(untested.length > 0 && { untestedServices: untested }),
+    ...(timeouts && {
+      timeouts: {
+        tcpMs: durationToMs(timeouts.tcp),
+        finMs: durationToMs(timeouts.fin),
+        udpMs: durationToMs(timeouts.udp),
+      },
+    }),
   });
-  validateImages(resolver, lab);
-  validateProgramNames(resolver, lab);
-  validateFaultPrograms(resolver, lab);
-  validateClientAccess(resolver, lab);
+  validateModel(resolver, lab);
   return diagnostics.count > 0 ? fail(diagnostics.list()) : ok({ ...lab, services: inheritDpvsOptions(resolver, lab) });
 }
+
+/** Resolves one named entry of a section. Returns undefined if nothing usable is left of it. */
+type EntryResolver<Raw, T> = (scope: Resolver, name: string, raw: Raw) => T | undefined;
 
 /** Returns whether nothing configures a director: it is manual, and has no script or program either. */
 function isLeftToUser(nodes: Lab['nodes']): boolean {
@@ -133,63 +122,34 @@ function resolveCaveats({ caveats }: RawLab, nodes: Lab['nodes']): Pick<Lab, 'ca
   return { caveats: { ...caveats, replaced: [...(caveats?.replaced ?? []), ...overrides] } };
 }
 
-/** Returns the errors in values that a duplicate key overrides. */
-function validateShadowedValues(
-  { shadowed }: LabSource,
-  readFile: ReferencedFileReader,
-  overrides: LabOverrides,
-): readonly Diagnostic[] {
-  const lab = shadowed && resolveLab(shadowed.source, readFile, overrides);
-  return lab && !lab.ok ? lab.error.filter(shadowed.has) : [];
-}
-
-/** Reports nodes that cannot run an image of the user's. This needs the complete model. */
-function validateImages(resolver: Resolver, lab: Lab): void {
-  for (const node of lab.nodes) {
-    const reason = node.container && explainIrreplaceableNode(lab, node);
-    if (reason)
-      resolver.reportError(['nodes', node.name, 'image'], `${node.name} cannot run an image: ${reason}`, 'key');
-  }
-}
-
-/** Reports programs of the user's that have the name of one of lvslab's. This needs the complete model. */
-function validateProgramNames(resolver: Resolver, lab: Lab): void {
-  for (const { programs, ...node } of lab.nodes)
-    for (const { name } of programs ?? [])
-      if (name === KERNEL_PROGRAM || listNodePrograms(lab, node).includes(name))
-        resolver.reportError(
-          ['nodes', node.name, 'programs', name],
-          `lvslab already runs "${name}" on ${node.name}; choose another name`,
-          'key',
-        );
-}
-
-/** Reports faults that target a program that does not run on the node. This needs the complete model. */
-function validateFaultPrograms(resolver: Resolver, lab: Lab): void {
-  for (const [i, step] of lab.scenario.entries())
-    for (const error of listStepFaults(step).flatMap((fault) => validateFaultProgram(lab, fault) ?? [])) {
-      const subPath = typeof resolver.raw.scenario?.[i]?.fault === 'string' ? [] : ['inject'];
-      resolver.reportError(['scenario', i, 'fault', ...subPath], error);
-    }
-}
-
 /** Resolves the `untested` list to IPVS table notation. */
-function resolveUntested(resolver: Resolver, services: readonly VirtualService[]): readonly string[] {
-  return (resolver.raw.untested ?? []).flatMap((text, i) => {
+function resolveUntested(scope: Resolver, services: readonly VirtualService[]): readonly string[] {
+  return scope.listItems(scope.raw.untested).flatMap(([text, item]) => {
     const entry = parseTableEntryKey(text);
     if (!entry) return [];
     const label = formatTableEntryKey(entry);
-    const testedService = services.find((s) => formatTableEntryKey(getTableEntryKey(s)) === label);
-    if (testedService)
-      resolver.reportError(
-        ['untested', i],
-        `${label} is already tested as service "${testedService.name}"; remove one of the two`,
-      );
-    return [label];
+    const tested = services.find((s) => formatTableEntryKey(getTableEntryKey(s)) === label);
+    if (tested) item.reject(`${label} is already tested as service "${tested.name}"; remove one of the two`);
+    return label;
   });
 }
 
-/** Returns the lint rules that the lab suppresses, each with its reason. */
-function resolveLintSuppressions(raw: NonNullable<RawLab['lint_ignore']>): NonNullable<Lab['lintSuppressions']> {
-  return Object.fromEntries(Object.entries(raw).filter(([, reason]) => reason !== undefined));
+/**
+ * Completes the services with the options of a custom keepalived.conf that need nothing from clients or real servers.
+ * They are then checked as if the lab file had them. A key in the lab file takes precedence.
+ */
+function inheritDpvsOptions({ raw }: Resolver, lab: Lab): readonly VirtualService[] {
+  const directors = lab.nodes.filter((n) => n.keepalived && n.driver && getDriver(n).keepalivedFork);
+  const [config] = directors[0] ? readCustomConfigs({ ...lab, scenario: [] }, '').directors.values() : [];
+  return lab.services.map((service) => {
+    const own = raw.services?.[service.name];
+    const { synproxy, establishedTimeoutMs, expiresQuiescent } =
+      config?.services.find((s) => matchesLabService(s, service))?.dpvs ?? {};
+    return {
+      ...(synproxy && own?.synproxy === undefined ? { synproxy } : {}),
+      ...(expiresQuiescent && own?.expire_quiescent === undefined ? { expiresQuiescent } : {}),
+      ...(establishedTimeoutMs ? { establishedTimeoutMs } : {}),
+      ...service,
+    };
+  });
 }

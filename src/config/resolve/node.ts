@@ -1,50 +1,33 @@
+import { posix } from 'node:path';
 import { getFabricPortName } from '../../core/model/dpvs.ts';
-import {
-  type DriverName,
-  KERNEL_VERSION_PATTERN,
-  type KernelChoice,
-  PORT_BACKENDS,
-  STOCK_KERNELS,
-} from '../../core/model/keywords.ts';
+import { type DriverName, KERNEL_VERSION_PATTERN, PORT_BACKENDS, STOCK_KERNELS } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
 import { findSubnetLink, getLinks, type Link } from '../../core/model/lookup.ts';
-import type { KniAddress, LabNode, Lip, Page, ServedPort } from '../../core/model/node.ts';
-import { parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
+import type { KniAddress, LabNode, Lip, Page, ServedPort, UserFile } from '../../core/model/node.ts';
+import { isInNetwork } from '../../core/net/cidr.ts';
+import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
 import { DEFAULT_DRIVER, drivers } from '../../nodes/drivers/index.ts';
+import { FRR_CONF } from '../../nodes/frr/user-conf.ts';
 import { isBuiltInDeviceName } from '../../nodes/kernels/device-names.ts';
-import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
-import type { RawLab } from '../schema/lab.ts';
-import { validateAssignableAddress } from './address.ts';
-import { resolveDevices } from './device.ts';
-import { resolveFiles } from './files.ts';
+import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
+import type { RawLab, RawNode } from '../schema/lab.ts';
 import { resolveFrrFile } from './frr-domains.ts';
-import { resolveInterfaces } from './interfaces.ts';
+import { resolveDevices, resolveInterfaces, resolveRoutes } from './links.ts';
 import type { Resolver } from './resolver.ts';
-import { resolveRoutes } from './route.ts';
-
-/** Returns the lab-wide kernel choice. */
-function getLabKernelChoice({ kernel }: RawLab): KernelChoice {
-  return typeof kernel === 'object' ? CUSTOMIZABLE_KERNEL : (kernel ?? 'auto');
-}
 
 /** Resolves the custom builds, if any, and reports those that cannot be used. */
 export function resolveBuilds(resolver: Resolver): CustomBuilds | undefined {
   const { kernel, builds } = resolver.raw;
   const version = typeof kernel === 'object' ? String(kernel.qemu) : undefined;
-  if (version !== undefined && KERNEL_VERSION_PATTERN.test(version) && !STOCK_KERNELS.includes(version))
-    resolver.reportError(
-      ['kernel', CUSTOMIZABLE_KERNEL],
-      `no known Debian release ships kernel ${version}; expected ${STOCK_KERNELS.join(', ')}, or a folder`,
-    );
-  const qemu =
-    version === undefined || KERNEL_VERSION_PATTERN.test(version)
-      ? version
-      : resolver.locateBuild(version, 'folder', ['kernel', CUSTOMIZABLE_KERNEL]);
+  const scope = resolver.at('kernel', CUSTOMIZABLE_KERNEL);
+  if (version && KERNEL_VERSION_PATTERN.test(version) && !STOCK_KERNELS.includes(version))
+    scope.reject(`no known Debian release ships kernel ${version}; expected ${STOCK_KERNELS.join(', ')}, or a folder`);
+  const qemu = version && scope.resolveBuild(version, 'folder', KERNEL_VERSION_PATTERN);
   const keepalived =
-    builds?.keepalived && resolver.resolveBuild(builds.keepalived, 'file or folder', ['builds', 'keepalived']);
-  const frr = builds?.frr && resolver.resolveBuild(builds.frr, 'folder', ['builds', 'frr']);
-  if (qemu === undefined && keepalived === undefined && frr === undefined) return undefined;
-  return { ...(qemu ? { qemu } : {}), ...(keepalived ? { keepalived } : {}), ...(frr ? { frr } : {}) };
+    builds?.keepalived && resolver.at('builds', 'keepalived').resolveBuild(builds.keepalived, 'file or folder');
+  const frr = builds?.frr && resolver.at('builds', 'frr').resolveBuild(builds.frr, 'folder');
+  if (!qemu && !keepalived && !frr) return undefined;
+  return { ...(qemu && { qemu }), ...(keepalived && { keepalived }), ...(frr && { frr }) };
 }
 
 /** Matches a per-device sysctl and captures the device name. The last component has no dot or slash (sysctl(8)). */
@@ -55,149 +38,129 @@ const INTEGER_SYSCTL =
 const INT32_LIMIT = 2 ** 31;
 
 /** Resolves a node's sysctls. Reports unknown devices and values that the kernel would reject. */
-function resolveSysctls(
-  resolver: Resolver,
-  { name: node, ...links }: Pick<LabNode, 'name' | 'interfaces' | 'devices'>,
-): Readonly<Record<string, string>> {
-  const sysctls = Object.entries(resolver.raw.nodes[node]?.sysctls ?? {}).map(
-    ([name, value]) => [name, String(value)] as const,
-  );
-  const devices = getLinks(links).map((l: Link) => l.name);
+function resolveSysctls(scope: Resolver, node: string, raw: RawNode, links: readonly Link[]): LabNode['sysctls'] {
+  const sysctls = Object.entries(raw.sysctls ?? {}).map(([name, value]) => [name, String(value)] as const);
+  const devices = links.map((l) => l.name);
   for (const [name, value] of sysctls) {
-    const path = ['nodes', node, 'sysctls', name];
     const device = DEVICE_SYSCTL.exec(name)?.[1];
-    if (
-      device !== undefined &&
-      !isBuiltInDeviceName(device) &&
-      !devices.includes(device) &&
-      !resolver.isIncomplete('segments')
-    )
-      resolver.reportError(path, `"${node}" has no device "${device}"; it has ${devices.join(', ')}`, 'key');
+    if (device && !isBuiltInDeviceName(device) && !devices.includes(device) && !scope.isIncomplete('segments'))
+      scope.rejectKey(name, `"${node}" has no device "${device}"; it has ${devices.join(', ')}`);
     const number = Number(value);
-    if (
-      INTEGER_SYSCTL.test(name) &&
-      !(Number.isInteger(number) && number >= -INT32_LIMIT && number < INT32_LIMIT && value.trim() !== '')
-    )
-      resolver.reportError(
-        path,
-        `expected an integer from ${-INT32_LIMIT} to ${INT32_LIMIT - 1}, not ${value || 'nothing'}`,
-      );
+    const isInt32 = Number.isInteger(number) && number >= -INT32_LIMIT && number < INT32_LIMIT && value.trim() !== '';
+    if (INTEGER_SYSCTL.test(name) && !isInt32)
+      scope.reject(name, `expected an integer from ${-INT32_LIMIT} to ${INT32_LIMIT - 1}, not ${value || 'nothing'}`);
   }
   return Object.fromEntries(sysctls);
 }
 
-type RawNode = RawLab['nodes'][string];
 /** IFNAMSIZ, excluding the terminating NUL. */
 const MAX_INTERFACE_NAME_BYTES = 15;
 
 /** Resolves a node's interfaces, devices, addresses, routes and files. */
 export function resolveNode(resolver: Resolver, name: string): LabNode {
-  const raw = resolver.raw.nodes[name] as RawNode;
-  const path = ['nodes', name];
-  const driver =
-    raw.kind === 'director' ? (raw.driver ?? resolver.driver ?? resolver.raw.driver ?? DEFAULT_DRIVER) : undefined;
+  const { raw: lab, options } = resolver;
+  const raw = lab.nodes[name] as RawNode;
+  const scope = resolver.at('nodes', name);
+  const driver = raw.kind === 'director' ? (raw.driver ?? options.driver ?? lab.driver ?? DEFAULT_DRIVER) : undefined;
   const portBackends = driver && drivers[driver].ports;
-  const ports = portBackends && (raw.ports ?? resolver.ports);
-  const interfaces = resolveInterfaces(resolver, name, raw, ports && portBackends[ports]);
-  if (interfaces.length === 0 && !resolver.isIncomplete('segments')) {
-    const names = [...resolver.segments.keys()].map((s) => `"${s}"`).join(' or ');
-    resolver.reportError(path, `node "${name}" is not on any segment; give it an address on ${names || 'one'}`, 'key');
+  const ports = portBackends && (raw.ports ?? options.dpvsPorts);
+  const interfaces = resolveInterfaces(scope, name, raw, ports && portBackends[ports]);
+  if (interfaces.length === 0 && !scope.isIncomplete('segments')) {
+    const names = [...scope.segments.keys()].map((s) => `"${s}"`).join(' or ');
+    scope.rejectKey(`node "${name}" is not on any segment; give it an address on ${names || 'one'}`);
   }
   const maxInterfaces = interfaces.findIndex((_, i) => getFabricPortName(name, i).length > MAX_INTERFACE_NAME_BYTES);
   if (maxInterfaces >= 0)
-    resolver.reportError(
-      path,
+    scope.rejectKey(
       `node "${name}" has ${interfaces.length} interfaces, but a name of this length allows only ${maxInterfaces}; shorten the name`,
-      'key',
     );
-  if (raw.lips && raw.kind !== 'director')
-    resolver.reportError([...path, 'lips'], `only a director has LIPs; "${name}" is a ${raw.kind}`, 'key');
-  for (const key of ['keepalived', 'ipvsadm', 'haproxy', 'nginx', 'backup_of'] as const)
-    if (raw[key] && raw.kind !== 'director')
-      resolver.reportError(
-        [...path, key],
-        `${key} ${key === 'backup_of' ? 'applies to' : 'runs on'} directors; "${name}" is a ${raw.kind}`,
-        'key',
-      );
-    else if (raw[key] && key !== 'keepalived' && resolver.raw.from_files === false)
-      resolver.reportError([...path, key], `${key} has no effect with from_files: false; remove one of the two`, 'key');
-  for (const key of ['config_id', 'config_test'] as const)
-    if (raw[key] !== undefined && raw.keepalived === undefined)
-      resolver.reportError([...path, key], `${key} applies to your own keepalived.conf; add keepalived: FILE`, 'key');
-  if (raw.keepalived && raw.manual)
-    resolver.reportError(
-      [...path, 'keepalived'],
-      `"${name}" is manual, so lvslab does not start keepalived on it; start it in your setup script`,
-      'key',
-    );
-  if (raw.driver !== undefined && raw.kind !== 'director')
-    resolver.reportError([...path, 'driver'], `only a director has a driver; "${name}" is a ${raw.kind}`, 'key');
-  if (raw.image !== undefined && ![undefined, 'auto', HOST_KERNEL].includes(raw.kernel))
-    resolver.reportError([...path, 'kernel'], `an image runs on the host's kernel; remove kernel from "${name}"`);
-  validateWorkers(resolver, name, raw, driver);
-  validateProgramPorts(resolver, name, raw);
-  if (raw.ports !== undefined && !portBackends)
-    resolver.reportError(
-      [...path, 'ports'],
-      driver === undefined
-        ? `only a director has ports; "${name}" is a ${raw.kind}`
-        : `driver ${driver} does not support ports: the kernel manages the interfaces`,
-      'key',
-    );
-  for (const key of ['port_names', 'uoa', 'dpvs_conf'] as const)
-    if (raw[key] !== undefined && !portBackends)
-      resolver.reportError([...path, key], `only a director with driver dpvs has ${key}`, 'key');
-  if (raw.uoa !== undefined && raw.dpvs_conf !== undefined)
-    resolver.reportError([...path, 'uoa'], `set uoa_mode in ${raw.dpvs_conf} instead`, 'key');
-  if (resolver.raw.timeouts !== undefined && raw.dpvs_conf !== undefined)
-    resolver.reportError(['timeouts'], `set the timeouts in ${raw.dpvs_conf} instead`, 'key');
-  const dpvsConf =
-    raw.dpvs_conf === undefined ? undefined : resolver.readUserFile(raw.dpvs_conf, [...path, 'dpvs_conf']);
-  const devices = resolveDevices(resolver, name, raw, interfaces);
-  const setup = raw.setup === undefined ? undefined : resolver.readUserFile(raw.setup, [...path, 'setup']);
-  const keepalived =
-    raw.keepalived === undefined ? undefined : resolver.readUserFile(raw.keepalived, [...path, 'keepalived']);
+  validateKeys(scope, name, raw, driver);
+  validateProgramPorts(scope, raw);
+  const readFile = (key: 'dpvs_conf' | 'setup' | 'keepalived') => scope.at(key).readUserFile(raw[key]);
+  const dpvsConf = readFile('dpvs_conf');
+  const devices = resolveDevices(scope, name, raw, interfaces);
+  const [setup, keepalived] = [readFile('setup'), readFile('keepalived')];
   const build =
-    raw.builds &&
-    resolver.resolveKeepalivedBuild({ name, ...(driver && { driver }) }, raw.builds.keepalived, [
-      ...path,
-      'builds',
-      'keepalived',
-    ]);
-  const baseNode = {
+    raw.builds && scope.at('builds', 'keepalived').resolveKeepalivedBuild(name, driver, raw.builds.keepalived);
+  const node = {
     name,
     kind: raw.kind,
-    kernel: raw.kernel ?? getLabKernelChoice(resolver.raw),
-    needs: [...new Set([...(raw.kind === 'director' ? (resolver.raw.needs ?? []) : []), ...(raw.needs ?? [])])],
-    ...(driver === undefined ? {} : { driver }),
-    ...(raw.workers === undefined ? {} : { workers: raw.workers }),
-    ...(ports === undefined || ports === PORT_BACKENDS[0] ? {} : { ports }),
-    ...(raw.uoa === undefined ? {} : { uoa: raw.uoa }),
-    ...(dpvsConf ? { dpvsConf } : {}),
+    kernel: raw.kernel ?? (typeof lab.kernel === 'object' ? CUSTOMIZABLE_KERNEL : (lab.kernel ?? 'auto')),
+    needs: [...new Set([...((driver && lab.needs) ?? []), ...(raw.needs ?? [])])],
+    ...(driver && { driver }),
+    ...(raw.workers && { workers: raw.workers }),
+    ...(ports && ports !== PORT_BACKENDS[0] && { ports }),
+    ...(raw.uoa && { uoa: raw.uoa }),
+    ...(dpvsConf && { dpvsConf }),
     interfaces,
     devices,
-    carrier: raw.carrier ?? needsCarrier(resolver.raw, name),
+    carrier: raw.carrier ?? needsCarrier(lab, name),
     lips: [],
     routes: [],
-    sysctls: resolveSysctls(resolver, { name, interfaces, devices }),
+    sysctls: resolveSysctls(scope.at('sysctls'), name, raw, [...interfaces, ...devices]),
     serve: (raw.serve ?? []).map(parseServedPort),
     ...(raw.hostnames && { hostnames: raw.hostnames }),
-    ...(raw.pages && { pages: resolvePages(resolver, name, raw.pages) }),
+    ...(raw.pages && { pages: resolvePages(scope, raw.pages) }),
     manual: raw.manual ?? false,
-    files: resolveFiles(resolver, name, raw),
-    ...(setup ? { setup } : {}),
-    ...(keepalived ? { keepalived } : {}),
-    ...(build ? { builds: { keepalived: build } } : {}),
+    files: resolveFiles(scope, raw),
+    ...(setup && { setup }),
+    ...(keepalived && { keepalived }),
+    ...(build && { builds: { keepalived: build } }),
     ...resolveUserSoftware(raw),
   } satisfies LabNode;
-  const kni = resolveKniAddresses(resolver, baseNode, raw);
+  const kni = resolveKniAddresses(scope.at('kni'), node, raw);
   return {
-    ...baseNode,
-    ...(kni.length > 0 ? { kni } : {}),
-    ...resolveFrrFile(resolver, baseNode, raw),
-    lips: resolveLips(resolver, baseNode, raw),
-    routes: resolveRoutes(resolver, baseNode, raw),
+    ...node,
+    ...(kni.length > 0 && { kni }),
+    ...resolveFrrFile(scope, node, raw),
+    lips: resolveLips(scope.at('lips'), node, raw),
+    routes: resolveRoutes(scope, node, raw),
   };
+}
+
+/** The keys that only a director can have, each with the reason. */
+const DIRECTOR_KEYS = {
+  lips: 'only a director has LIPs',
+  keepalived: 'keepalived runs on directors',
+  ipvsadm: 'ipvsadm runs on directors',
+  haproxy: 'haproxy runs on directors',
+  nginx: 'nginx runs on directors',
+  backup_of: 'backup_of applies to directors',
+  driver: 'only a director has a driver',
+  workers: 'only a director has workers',
+  ports: 'only a director has ports',
+  kni: 'only a director has KNI devices',
+};
+
+/** Reports keys that do not apply to a node's kind or driver, or that contradict each other. */
+function validateKeys(scope: Resolver, name: string, raw: RawNode, driver: DriverName | undefined): void {
+  for (const [key, reason] of Object.entries(DIRECTOR_KEYS))
+    if (!driver && raw[key]) scope.rejectKey(key, `${reason}; "${name}" is a ${raw.kind}`);
+  for (const key of ['ipvsadm', 'haproxy', 'nginx', 'backup_of'] as const)
+    if (driver && raw[key] && scope.raw.from_files === false)
+      scope.rejectKey(key, `${key} has no effect with from_files: false; remove one of the two`);
+  for (const key of ['config_id', 'config_test'] as const)
+    if (raw[key] !== undefined && !raw.keepalived)
+      scope.rejectKey(key, `${key} applies to your own keepalived.conf; add keepalived: FILE`);
+  if (raw.keepalived && raw.manual)
+    scope.rejectKey(
+      'keepalived',
+      `"${name}" is manual, so lvslab does not start keepalived on it; start it in your setup script`,
+    );
+  if (raw.image && ![undefined, 'auto', HOST_KERNEL].includes(raw.kernel))
+    scope.reject('kernel', `an image runs on the host's kernel; remove kernel from "${name}"`);
+  const { maxWorkers, ports } = driver ? drivers[driver] : {};
+  if (driver && raw.workers && !maxWorkers)
+    scope.rejectKey('workers', `driver ${driver} has no workers: the kernel uses every CPU`);
+  if (raw.workers && maxWorkers && raw.workers > maxWorkers)
+    scope.reject('workers', `driver ${driver} supports at most ${maxWorkers} workers in a lab`);
+  if (driver && raw.ports && !ports)
+    scope.rejectKey('ports', `driver ${driver} does not support ports: the kernel manages the interfaces`);
+  for (const key of ['port_names', 'uoa', 'dpvs_conf'] as const)
+    if (raw[key] && !ports) scope.rejectKey(key, `only a director with driver dpvs has ${key}`);
+  if (raw.dpvs_conf && raw.uoa) scope.rejectKey('uoa', `set uoa_mode in ${raw.dpvs_conf} instead`);
+  if (raw.dpvs_conf && scope.raw.timeouts)
+    scope.root.rejectKey('timeouts', `set the timeouts in ${raw.dpvs_conf} instead`);
 }
 
 function resolveUserSoftware(raw: RawNode): Partial<LabNode> {
@@ -218,37 +181,18 @@ function resolveUserSoftware(raw: RawNode): Partial<LabNode> {
 }
 
 /** Reports a program's port that is also in `serve`. The built-in server would respond in the program's place. */
-function validateProgramPorts(resolver: Resolver, name: string, { programs = {}, serve = [] }: RawNode): void {
+function validateProgramPorts(scope: Resolver, { programs = {}, serve = [] }: RawNode): void {
   for (const [i, { port, protocol }] of serve.map(parseServedPort).entries()) {
     const condition = `${protocol === 'tls' ? 'tcp' : protocol}:${port}`;
     const program = Object.keys(programs).find((key) => [programs[key]?.ready].flat().includes(condition));
-    if (program !== undefined)
-      resolver.reportError(
-        ['nodes', name, 'serve', i],
-        `${program} listens on port ${port}, so the built-in server cannot; remove the port from serve`,
-      );
+    const message = `${program} listens on port ${port}, so the built-in server cannot; remove the port from serve`;
+    if (program) scope.reject(['serve', i], message);
   }
 }
 
-/** Reports a worker count that the node's driver does not support. */
-function validateWorkers(resolver: Resolver, name: string, raw: RawNode, driver: DriverName | undefined): void {
-  if (raw.workers === undefined) return;
-  const path = ['nodes', name, 'workers'];
-  const max = driver && drivers[driver].maxWorkers;
-  if (driver === undefined)
-    resolver.reportError(path, `only a director has workers; "${name}" is a ${raw.kind}`, 'key');
-  else if (max === undefined)
-    resolver.reportError(path, `driver ${driver} has no workers: the kernel uses every CPU`, 'key');
-  else if (raw.workers > max) resolver.reportError(path, `driver ${driver} supports at most ${max} workers in a lab`);
-}
-
 /** Returns whether the lab relies on the node detecting carrier loss. */
-function needsCarrier(raw: RawLab, node: string): boolean {
-  return Object.values(raw.vrrp ?? {}).some(
-    (v) =>
-      v.priorities[node] !== undefined &&
-      (v.sync !== undefined || v.track?.some((t) => t.segment !== undefined) === true),
-  );
+function needsCarrier({ vrrp = {} }: RawLab, node: string): boolean {
+  return Object.values(vrrp).some((v) => v.priorities[node] && (v.sync || v.track?.some((t) => t.segment)));
 }
 
 export function parseServedPort(text: string): ServedPort {
@@ -260,59 +204,142 @@ export function parseServedPort(text: string): ServedPort {
   };
 }
 
-function resolvePages(resolver: Resolver, name: string, pages: NonNullable<RawNode['pages']>): readonly Page[] {
+function resolvePages(scope: Resolver, pages: NonNullable<RawNode['pages']>): readonly Page[] {
   return Object.entries(pages).flatMap(([path, page]) => {
     if (typeof page === 'string') return { path, status: 200, content: page };
     if ('status' in page) return { path, status: page.status, content: page.text ?? '' };
-    const content = resolver.readUserFile(page.file, ['nodes', name, 'pages', path, 'file']);
+    const content = scope.at('pages', path, 'file').readUserFile(page.file);
     return content ? { path, status: 200, content } : [];
   });
 }
 
-function resolveLips(resolver: Resolver, node: LabNode, raw: RawNode): Lip[] {
-  return (raw.lips ?? []).flatMap((text, i): Lip[] => {
-    const address = parseAddress(text);
-    const path = ['nodes', node.name, 'lips', i];
-    if (!address) return [];
-    resolver.claimAddress(address, path, `a LIP of director "${node.name}"`);
-    validateAssignableAddress(resolver, address, path);
+function resolveLips(scope: Resolver, node: LabNode, raw: RawNode): Lip[] {
+  return scope.listItems(raw.lips).flatMap(([text, item]) => {
+    const { address } = item.assignAddress(text, `a LIP of director "${node.name}"`);
     const link = findSubnetLink(node, address.text);
-    if (!link && resolver.isIncomplete('segments')) return [];
-    if (!link) {
-      resolver.reportError(
-        path,
-        `LIP ${text} is outside every segment that "${node.name}" is on; real servers cannot reply to it`,
-      );
-      return [];
-    }
-    return [{ address: address.text, interface: link.name }];
+    if (!link && !scope.isIncomplete('segments'))
+      item.reject(`LIP ${text} is outside every segment that "${node.name}" is on; real servers cannot reply to it`);
+    return link ? { address: address.text, interface: link.name } : [];
   });
 }
 
 /** Resolves KNI addresses, assigning each to the interface on its subnet. */
-function resolveKniAddresses(resolver: Resolver, node: LabNode, raw: RawNode): readonly KniAddress[] {
-  if (raw.kni && raw.kind !== 'director')
-    resolver.reportError(
-      ['nodes', node.name, 'kni'],
-      `only a director has KNI devices; "${node.name}" is a ${raw.kind}`,
-      'key',
-    );
-  return (raw.kni ?? []).flatMap((text, i): KniAddress[] => {
-    const address = parseAddress(text);
-    const path = ['nodes', node.name, 'kni', i];
-    if (!address) return [];
-    resolver.claimAddress(address, path, `a KNI address of director "${node.name}"`);
-    validateAssignableAddress(resolver, address, path);
-    if (address.family !== 4) resolver.reportError(path, `${text} is IPv6; only IPv4 KNI addresses are supported`);
-    const matches = getLinks(node).flatMap((iface) => {
-      const sameSubnet = iface.addresses.find((a) => {
-        const subnet = parseSubnet(`${a.address}/${a.prefix}`);
-        return subnet && subnetContains(subnet, address);
-      });
-      return sameSubnet ? [{ address: address.text, prefix: sameSubnet.prefix, interface: iface.name }] : [];
-    });
-    if (matches.length === 0 && !resolver.isIncomplete('segments'))
-      resolver.reportError(path, `KNI address ${text} is not on the subnet of any link of "${node.name}"`);
-    return matches.slice(0, 1);
+function resolveKniAddresses(scope: Resolver, node: LabNode, raw: RawNode): readonly KniAddress[] {
+  return scope.listItems(raw.kni).flatMap(([text, item]) => {
+    const { address } = item.assignAddress(text, `a KNI address of director "${node.name}"`);
+    if (address.family !== 4) item.reject(`${text} is IPv6; only IPv4 KNI addresses are supported`);
+    for (const { name, addresses } of getLinks(node)) {
+      const neighbour = addresses.find((a) => isInNetwork(address.text, `${a.address}/${a.prefix}`));
+      if (neighbour) return { address: address.text, prefix: neighbour.prefix, interface: name };
+    }
+    if (!scope.isIncomplete('segments'))
+      item.reject(`KNI address ${text} is not on the subnet of any link of "${node.name}"`);
+    return [];
   });
+}
+
+/** Folders reserved for lvslab and the kernel. */
+const RESERVED_FOLDERS: Readonly<Record<string, string>> = {
+  '/lab': 'reserved for lvslab files',
+  [NODE_SCRIPTS_FOLDER]: 'reserved for lvslab programs',
+  '/proc': 'reserved for the kernel',
+  '/sys': 'reserved for the kernel',
+  '/dev': 'reserved for the kernel',
+};
+/** The only folder below /dev that may hold the user's files. */
+const SHARED_MEMORY_DIR = '/dev/shm/';
+/** lvslab's programs in a node (images/node/Dockerfile), excluding kernel-specific ones. */
+const PROGRAMS = [
+  'nodectl',
+  'svc',
+  'probe',
+  'heartbeat',
+  'monitor',
+  'dump-checkers',
+  'request',
+  'ask',
+  'udp-server',
+  'answer',
+  'tcp-reset',
+].map((p) => `/usr/local/bin/${p}`);
+/** Directories that exist in every node and cannot be replaced by a file. */
+const DIRECTORIES = [
+  '/',
+  '/bin',
+  '/boot',
+  '/etc',
+  '/home',
+  '/lib',
+  '/lib64',
+  '/media',
+  '/mnt',
+  '/opt',
+  '/root',
+  '/run',
+  '/sbin',
+  '/srv',
+  '/tmp',
+  '/usr',
+  '/var',
+  '/usr/bin',
+  '/usr/lib',
+  '/usr/libexec',
+  '/usr/local',
+  '/usr/local/bin',
+  '/usr/local/sbin',
+  '/usr/sbin',
+  '/usr/share',
+  '/var/cache',
+  '/var/lib',
+  '/var/lock',
+  '/var/log',
+  '/var/run',
+  '/var/tmp',
+  '/etc/frr',
+  '/etc/iproute2',
+  '/etc/keepalived',
+  '/etc/mysql',
+  '/etc/nginx',
+  '/run/frr',
+  '/dev/shm',
+];
+
+/**
+ * Length limits for a path and for one component (path_resolution(7)). The path limit leaves room for the staging
+ * folder.
+ */
+const MAX_BYTES = { path: 4000, name: 255 };
+
+/** Reads a node's custom files and validates their target paths. */
+function resolveFiles(scope: Resolver, { files = {} }: RawNode): Record<string, UserFile> {
+  const resolved: Record<string, UserFile> = {};
+  for (const [to, from] of Object.entries(files)) {
+    if (to === FRR_CONF) continue; // the same as `frr`
+    const parentFile = Object.keys(files).find((other) => to.startsWith(`${other}/`));
+    const error = validateTargetPath(to) ?? (parentFile && `"${parentFile}" is a file, not a directory`);
+    if (error) scope.rejectKey(['files', to], `invalid path ${JSON.stringify(to)}: ${error}`);
+    const file = scope.at('files', to).readUserFile(from, { mayBeExternal: true });
+    if (file) resolved[to] = file;
+  }
+  return resolved;
+}
+
+/** Returns the reason that an absolute path is not a valid target, or undefined if it is valid. */
+function validateTargetPath(path: string): string | undefined {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters
+  if (/[\x00-\x1f\x7f]/.test(path)) return 'it contains a control character';
+  const normalized = posix.resolve('/', path);
+  const reserved = Object.keys(RESERVED_FOLDERS).find(
+    (folder) => `${normalized}/`.startsWith(`${folder}/`) && !normalized.startsWith(SHARED_MEMORY_DIR),
+  );
+  if (reserved !== undefined) return RESERVED_FOLDERS[reserved];
+  if (DIRECTORIES.includes(normalized)) return 'it is a directory; append the file name';
+  if (normalized !== path)
+    return path.endsWith('/') ? 'it ends with a slash, like a directory' : `write it as ${normalized}`;
+  if (PROGRAMS.includes(normalized) || Object.values(kernels).some((k) => k.programs.includes(normalized)))
+    return 'it would overwrite an lvslab program';
+  const hasLongName = normalized.split('/').some((name) => Buffer.byteLength(name) > MAX_BYTES.name);
+  return hasLongName || Buffer.byteLength(normalized) > MAX_BYTES.path
+    ? `a path is limited to ${MAX_BYTES.path} bytes, and each component to ${MAX_BYTES.name}`
+    : undefined;
 }

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { ok, type Result } from '../../core/errors/result.ts';
 import {
   BUNDLED_BUILD,
@@ -5,10 +6,14 @@ import {
   type PortBackend,
   PROGRAM_VERSION_PATTERN,
 } from '../../core/model/keywords.ts';
-import type { LabNode, UserFile } from '../../core/model/node.ts';
+import { getDirectors, requireDefined } from '../../core/model/lookup.ts';
+import type { HostAddress, LabNode, UserFile } from '../../core/model/node.ts';
 import {
   type Address,
+  describeReservedAddress,
   describeSpecialAddress,
+  formatSubnet,
+  parseAddress,
   parseSubnet,
   type Subnet,
   subnetContains,
@@ -21,9 +26,7 @@ import { getDeviceNameConflict } from '../../nodes/kernels/device-names.ts';
 import type { DiagnosticCollector } from '../diagnostic.ts';
 import type { FileContent } from '../safe-read.ts';
 import type { RawLab } from '../schema/lab.ts';
-import type { LabSource, YamlPath } from '../source.ts';
-import type { StepResolver } from '../steps/step-resolver.ts';
-import { MacAllocator } from './mac.ts';
+import type { Anchor, LabSource, RelatedPath, YamlPath } from '../source.ts';
 
 /**
  * Reads a file referenced by the lab file. An error is a phrase to append to the file name, such as "does not exist".
@@ -39,30 +42,47 @@ export type ReferencedFileReader = (
  */
 export type BuildLocator = (path: string, kind: 'file' | 'folder' | 'file or folder') => Result<string, string>;
 
-interface ResolverOptions {
+/** Options that the caller gives in addition to the lab file. */
+export interface ResolverOptions {
+  /** The driver for directors that do not specify one. */
   readonly driver?: DriverName | undefined;
+  /** The DPVS port backend for directors that do not specify one. */
   readonly dpvsPorts?: PortBackend | undefined;
+  /** Locates custom builds. By default their paths are used as written. */
   readonly findBuild?: BuildLocator | undefined;
 }
 
-/** Shared state for resolving a lab file: its content, segments, address assignments and the errors found so far. */
-export class Resolver implements StepResolver {
+/** A message, and the part of the resolver's value that it is about, if it is not about all of it. */
+type Rejection =
+  | [message: string]
+  | [keys: string | number | YamlPath, message: string, related?: RelatedPath | undefined];
+
+/** Points from an error to the entry of a section that it conflicts with. */
+export function pointToEntry(section: string, name: string): RelatedPath {
+  return { message: `"${name}" is declared here`, path: [section, name] };
+}
+
+/**
+ * Resolves a lab file. A resolver stands at one value of the file, and reports its errors there. `at` returns a view of
+ * a value below it, which shares the segments, nodes, addresses and errors found so far.
+ */
+export class Resolver {
+  readonly path: YamlPath = [];
+  readonly root: Resolver = this;
+  readonly raw: RawLab;
+  readonly options: ResolverOptions;
   readonly segments = new Map<string, readonly Subnet[]>();
   /** Explicit MTUs, by segment. */
   readonly mtus = new Map<string, number>();
+  readonly nodes: LabNode[] = [];
   readonly macs = new MacAllocator();
-  readonly raw: RawLab;
-  /** The default driver from the command line. */
-  readonly driver: DriverName | undefined;
-  /** The default port backend from the command line. */
-  readonly ports: PortBackend | undefined;
-  readonly #claims = new Map<string, { path: YamlPath; usage: string }>();
-  readonly #source: LabSource;
-  readonly #readFile: ReferencedFileReader;
-  readonly #findBuild: BuildLocator;
-  readonly #dropped: ReadonlySet<string>;
-  readonly #incompleteSections: ReadonlySet<string>;
-  readonly #diagnostics: DiagnosticCollector;
+  // Views inherit these from the root, which is not possible with #fields.
+  private readonly claims = new Map<string, RelatedPath>();
+  private readonly source: LabSource;
+  private readonly readFile: ReferencedFileReader;
+  private readonly dropped: ReadonlySet<string>;
+  private readonly incompleteSections: ReadonlySet<string>;
+  private readonly diagnostics: DiagnosticCollector;
 
   /**
    * `dropped` lists the entries that were removed as invalid, such as `nodes.rs1`. A trailing dot (`nodes.`) marks a
@@ -73,112 +93,122 @@ export class Resolver implements StepResolver {
     source: LabSource,
     readFile: ReferencedFileReader,
     { dropped, diagnostics }: { readonly dropped: ReadonlySet<string>; readonly diagnostics: DiagnosticCollector },
-    { driver, dpvsPorts, findBuild = ok }: ResolverOptions = {},
+    options: ResolverOptions,
   ) {
-    this.#findBuild = findBuild;
-    this.driver = driver;
-    this.ports = dpvsPorts;
     this.raw = raw;
-    this.#source = source;
-    this.#readFile = readFile;
-    this.#dropped = dropped;
-    this.#incompleteSections = new Set([...dropped].map((entry) => entry.slice(0, entry.indexOf('.'))));
-    this.#diagnostics = diagnostics;
+    this.options = options;
+    this.source = source;
+    this.readFile = readFile;
+    this.dropped = dropped;
+    this.incompleteSections = new Set([...dropped].map((entry) => entry.slice(0, entry.indexOf('.'))));
+    this.diagnostics = diagnostics;
   }
 
-  /** Returns whether invalid entries were removed from a section. Used to suppress follow-on errors. */
-  isIncomplete(section: string): boolean {
-    return this.#incompleteSections.has(section);
+  at(...keys: YamlPath): Resolver {
+    return Object.assign(Object.create(this.root), { path: [...this.path, ...keys] });
+  }
+
+  /** Returns the view of a step of `raw.scenario`, from which the invalid steps of the file were removed. */
+  atStep(index: number): Resolver {
+    let indexInFile = index;
+    for (let i = 0; i <= indexInFile; i++) if (this.dropped.has(`scenario.${i}`)) indexInFile++;
+    return this.root.at('scenario', indexInFile);
+  }
+
+  /** Returns the items of a value that is one item or a list, each with the view of it. */
+  listItems<T extends string>(value: T | readonly T[] = []): readonly (readonly [T, Resolver])[] {
+    return typeof value === 'string' ? [[value, this]] : value.map((item, i) => [item, this.at(i)]);
+  }
+
+  /** Returns whether invalid entries were removed from any of these sections. Used to suppress follow-on errors. */
+  isIncomplete(...sections: readonly string[]): boolean {
+    return sections.some((section) => this.incompleteSections.has(section));
   }
 
   /** Returns whether an entry was removed as invalid. */
-  isInvalidEntry(entry: string): boolean {
-    return this.#dropped.has(entry) || this.#dropped.has(entry.slice(0, entry.indexOf('.') + 1));
+  isInvalidEntry(section: string, name: string): boolean {
+    return this.dropped.has(`${section}.${name}`) || this.dropped.has(`${section}.`);
   }
 
-  reportError(
-    path: YamlPath,
-    message: string,
-    target: 'key' | 'value' = 'value',
-    related?: { message: string; path: YamlPath },
-  ): void {
-    this.#diagnostics.add(() => this.#source.createDiagnostic(path, message, target, related));
+  /** Reports an error that underlines a value. */
+  reject(...rejection: Rejection): undefined {
+    return this.report('value', ...rejection);
   }
 
-  /** Records an address as used, or reports a conflict. */
-  claimAddress(address: Address, path: YamlPath, usage: string): void {
-    const other = this.#claims.get(address.text);
-    if (other) this.#reportConflict(address, path, other);
-    else this.#claims.set(address.text, { path, usage });
+  /** Reports an error that underlines a key. */
+  rejectKey(...rejection: Rejection): undefined {
+    return this.report('key', ...rejection);
   }
 
-  /** Reports an address that already has an owner, without recording it. */
-  checkUnclaimed(address: Address, path: YamlPath): void {
-    const other = this.#claims.get(address.text);
-    if (other) this.#reportConflict(address, path, other);
+  private report(anchor: Anchor, ...rejection: Rejection): undefined {
+    const [keys, message, related] = rejection.length === 1 ? [[], rejection[0], undefined] : rejection;
+    this.diagnostics.add(() => this.source.createDiagnostic(this.path.concat(keys), message, anchor, related));
   }
 
-  #reportConflict(address: Address, path: YamlPath, other: { path: YamlPath; usage: string }): void {
-    this.reportError(path, `${address.text} is already in use`, 'value', {
-      message: `it is ${other.usage}`,
-      path: other.path,
-    });
+  /** Reports an address that already has an owner. Otherwise records its `usage`, if that is given. */
+  claimAddress({ text }: Address, usage?: string): void {
+    const other = this.claims.get(text);
+    if (other) this.reject([], `${text} is already in use`, other);
+    else if (usage !== undefined) this.claims.set(text, { message: `it is ${usage}`, path: this.path });
+  }
+
+  /**
+   * Reports an address that cannot be assigned: multicast, loopback and the like, or one reserved in the lab's subnet or
+   * in `explicitSubnet` (for an address written with a prefix).
+   */
+  validateAssignable(address: Address, explicitSubnet?: Subnet): void {
+    const describeIn = (subnet: Subnet | undefined, owner: string) =>
+      subnet && describeReservedAddress(subnet, address)?.concat(` of ${owner}`);
+    const { segment, subnet } = this.findSubnet(address) ?? {};
+    const kind =
+      describeSpecialAddress(address) ??
+      describeIn(subnet, `segment "${segment}"`) ??
+      describeIn(explicitSubnet, `its /${explicitSubnet?.prefix} subnet`);
+    if (kind) this.reject(`${address.text} is ${kind} and cannot be assigned to a node`);
+    if (explicitSubnet?.prefix === 0)
+      this.reject('a prefix length of 0 makes every address on-link; use the prefix length of the subnet');
+  }
+
+  /** Validates and claims an address, which may have a prefix length. */
+  assignAddress(text: string, usage: string): { readonly address: Address; readonly prefix?: number } {
+    const subnet = parseSubnet(text);
+    const address = subnet?.address ?? requireAddress(text);
+    this.claimAddress(address, usage);
+    this.validateAssignable(address, subnet);
+    return subnet ?? { address };
   }
 
   resolveSegments(): void {
     for (const [name, value] of Object.entries(this.raw.segments)) {
-      const path = ['segments', name];
-      const reservedReason = getDeviceNameConflict(name);
-      if (reservedReason !== undefined)
-        this.reportError(path, `a segment cannot be named "${name}": ${reservedReason}`, 'key');
-      const longForm = typeof value === 'object' && 'subnet' in value ? value : undefined;
-      const subnetPath = longForm ? [...path, 'subnet'] : path;
-      const list = longForm ? longForm.subnet : (value as Exclude<typeof value, { subnet: unknown }>);
-      if (longForm?.mtu !== undefined) this.mtus.set(name, longForm.mtu);
-      const texts = list === 'none' ? [] : [list].flat();
+      const segment = this.at('segments', name);
+      const conflict = getDeviceNameConflict(name);
+      if (conflict !== undefined) segment.rejectKey(`a segment cannot be named "${name}": ${conflict}`);
+      const isLongForm = typeof value === 'object' && 'subnet' in value;
+      const [list, scope] = isLongForm ? [value.subnet, segment.at('subnet')] : [value, segment];
+      if (isLongForm && value.mtu !== undefined) this.mtus.set(name, value.mtu);
       const subnets: Subnet[] = [];
-      for (const [i, text] of texts.entries()) {
-        const network = this.#parseSegmentSubnet(text, Array.isArray(list) ? [...subnetPath, i] : subnetPath);
-        if (!network) continue;
-        for (const [other, existingSubnets] of [...this.segments, [name, subnets] as const]) {
-          if (existingSubnets.some((t) => subnetsOverlap(network, t)))
-            this.reportError(
-              subnetPath,
-              `${text} overlaps ${other === name ? 'another subnet' : 'the subnet'} of segment "${other}"`,
-              'value',
-              {
-                message: `"${other}" is declared here`,
-                path: ['segments', other],
-              },
-            );
+      this.segments.set(name, subnets);
+      for (const [text, item] of scope.listItems(list === 'none' ? [] : list)) {
+        const { address } = toNetwork(requireSubnet(text));
+        const kind = describeSpecialAddress(address);
+        if (kind !== undefined) item.reject(`${text} cannot be a subnet: ${address.text} is ${kind}`);
+        const network = item.resolveNetwork(text, 'subnet');
+        for (const [other, existing] of this.segments) {
+          const message = `${text} overlaps ${other === name ? 'another subnet' : 'the subnet'} of segment "${other}"`;
+          if (existing.some((s) => subnetsOverlap(network, s)))
+            scope.reject([], message, pointToEntry('segments', other));
         }
         subnets.push(network);
       }
-      this.segments.set(name, subnets);
     }
   }
 
-  #parseSegmentSubnet(text: string, path: YamlPath): Subnet | undefined {
-    const subnet = parseSubnet(text);
-    if (!subnet) return undefined;
-    const network = toNetwork(subnet);
-    const kind = describeSpecialAddress(network.address);
-    if (kind !== undefined) this.reportError(path, `${text} cannot be a subnet: ${network.address.text} is ${kind}`);
-    if (network.address.text !== subnet.address.text) {
-      this.reportError(path, `${text} has host bits set; the subnet is ${network.address.text}/${network.prefix}`);
-    }
-    return network;
-  }
-
-  /** Clears the host bits of a subnet, and reports an error if any were set. */
-  resolveNetwork(text: string, subnet: Subnet, path: YamlPath, target: 'key' | 'value' = 'value'): Subnet {
+  /** Parses a subnet and clears its host bits. Reports an error if any were set. */
+  resolveNetwork(text: string, noun = 'network'): Subnet {
+    const subnet = requireSubnet(text);
     const network = toNetwork(subnet);
     if (network.address.text !== subnet.address.text)
-      this.reportError(
-        path,
-        `${text} has host bits set; the network is ${network.address.text}/${network.prefix}`,
-        target,
-      );
+      this.reject(`${text} has host bits set; the ${noun} is ${formatSubnet(network)}`);
     return network;
   }
 
@@ -191,63 +221,109 @@ export class Resolver implements StepResolver {
     return undefined;
   }
 
-  /** Reads a referenced file, or reports an error at `path`. Only a file that is merely copied may be external. */
-  readUserFile(name: string, path: YamlPath, { mayBeExternal = false } = {}): UserFile | undefined {
-    const result = this.#readFile(name, mayBeExternal);
-    if (!result.ok) {
-      this.reportError(path, `the file "${name}" ${result.error}`);
-      return undefined;
-    }
+  /** Reads a referenced file, if there is one, or reports an error. Only a file that is merely copied may be external. */
+  readUserFile(name: string | undefined, { mayBeExternal = false } = {}): UserFile | undefined {
+    if (name === undefined) return undefined;
+    const result = this.readFile(name, mayBeExternal);
+    if (!result.ok) return this.reject(`the file "${name}" ${result.error}`);
     const { bytes, mode, external } = result.value;
     return { path: name, base64: external ? '' : bytes.toString('base64'), mode, ...(external && { external }) };
   }
 
-  /** Returns a package version as it is, and a path as `locateBuild` does. */
-  resolveBuild(name: string, kind: Parameters<BuildLocator>[1], path: YamlPath): string | undefined {
-    return PROGRAM_VERSION_PATTERN.test(name) ? name : this.locateBuild(name, kind, path);
+  /** Returns a version as it is, and the absolute path of any other build. Reports one that cannot be used. */
+  resolveBuild(name: string, kind: Parameters<BuildLocator>[1], version = PROGRAM_VERSION_PATTERN): string | undefined {
+    const result = version.test(name) ? ok(name) : (this.options.findBuild?.(name, kind) ?? ok(name));
+    return result.ok ? result.value : this.reject(`"${name}" ${result.error}`);
   }
 
-  /** Returns the absolute path of a build, or reports an error. */
-  locateBuild(name: string, kind: Parameters<BuildLocator>[1], path: YamlPath): string | undefined {
-    const result = this.#findBuild(name, kind);
-    if (!result.ok) this.reportError(path, `"${name}" ${result.error}`);
-    return result.ok ? result.value : undefined;
-  }
-
-  resolveKeepalivedBuild({ name, driver }: Pick<LabNode, 'name' | 'driver'>, build: string, path: YamlPath) {
+  /** Resolves the keepalived of one director, as in `LabNode.builds`. Reports an error if the node cannot run it. */
+  resolveKeepalivedBuild(node: string, driver: DriverName | undefined, build: string): string | undefined {
     if (driver !== undefined && drivers[driver].customKeepalived)
-      return build === BUNDLED_BUILD ? build : this.resolveBuild(build, 'file or folder', path);
+      return build === BUNDLED_BUILD ? build : this.resolveBuild(build, 'file or folder');
     const reason = driver ? `driver ${driver} only works with the keepalived of its own build` : 'it is not a director';
-    this.reportError(path, `"${name}" cannot run another keepalived: ${reason}`);
-    return undefined;
+    return this.reject(`"${node}" cannot run another keepalived: ${reason}`);
+  }
+
+  /** Returns whether a segment exists. Reports an error if it does not. */
+  validateSegmentName(name: string, anchor: Anchor = 'value'): boolean {
+    if (!this.segments.has(name) && !this.isInvalidEntry('segments', name))
+      this.report(anchor, `there is no segment "${name}"${didYouMean(name, this.segments.keys())}`);
+    return this.segments.has(name);
+  }
+
+  /** Finds a service by name. Reports an error if it does not exist. */
+  resolveServiceName<S extends { readonly name: string }>(services: readonly S[], name: string): S | undefined {
+    const service = services.find((s) => s.name === name);
+    if (service || this.isInvalidEntry('services', name)) return service;
+    const names = services.map((s) => s.name);
+    return this.reject(`there is no service "${name}"${didYouMean(name, names)}`);
   }
 
   /** Finds a node by name. Reports an error if it does not exist or has the wrong kind. */
-  resolveNodeName(
-    nodes: readonly LabNode[],
-    name: string,
-    kind: LabNode['kind'] | undefined,
-    path: YamlPath,
-    target: 'key' | 'value' = 'value',
-  ): LabNode | undefined {
-    if (this.isInvalidEntry(`nodes.${name}`)) return undefined;
-    const node = nodes.find((n) => n.name === name);
-    if (!node) {
-      const candidates = nodes.filter((n) => kind === undefined || n.kind === kind).map((n) => n.name);
-      this.reportError(path, `there is no node "${name}"${didYouMean(name, candidates)}`, target);
-    } else if (kind !== undefined && node.kind !== kind) {
-      this.reportError(path, `"${name}" is a ${node.kind}; expected a ${kind}`, target, {
-        message: `"${name}" is declared here`,
-        path: ['nodes', name],
-      });
-      return undefined;
-    }
-    return node;
+  resolveNodeName(name: string, kind?: LabNode['kind'], anchor: Anchor = 'value'): LabNode | undefined {
+    if (this.isInvalidEntry('nodes', name)) return undefined;
+    const node = this.nodes.find((n) => n.name === name);
+    if (node && node.kind === (kind ?? node.kind)) return node;
+    if (node)
+      return this.report(anchor, [], `"${name}" is a ${node.kind}; expected a ${kind}`, pointToEntry('nodes', name));
+    const candidates = this.nodes.filter((n) => kind === undefined || n.kind === kind).map((n) => n.name);
+    return this.report(anchor, `there is no node "${name}"${didYouMean(name, candidates)}`);
   }
 
   /** Like `resolveNodeName`, for a real server. A director can be one too. */
-  resolveRealServerName(nodes: readonly LabNode[], name: string, path: YamlPath, target?: 'key'): LabNode | undefined {
-    const isDirector = nodes.some((n) => n.name === name && n.kind === 'director');
-    return this.resolveNodeName(nodes, name, isDirector ? 'director' : 'realserver', path, target);
+  resolveRealServerName(name: string, anchor?: Anchor): LabNode | undefined {
+    const isDirector = getDirectors(this).some((n) => n.name === name);
+    return this.resolveNodeName(name, isDirector ? 'director' : 'realserver', anchor);
   }
+
+  /** Returns whether the lab certainly has no node of a kind. */
+  lacks(kind: LabNode['kind']): boolean {
+    return !this.isIncomplete('nodes') && !this.nodes.some((n) => n.kind === kind);
+  }
+}
+
+/** Parses an address that the schema has accepted. */
+export function requireAddress(text: string): Address {
+  return requireDefined(parseAddress(text), `address ${text}`);
+}
+
+function requireSubnet(text: string): Subnet {
+  return requireDefined(parseSubnet(text), `subnet ${text}`);
+}
+
+/** Returns the entries of a section that come before `name`. */
+export function listEarlierEntries<T>(section: Readonly<Record<string, T>> | undefined, name: string): [string, T][] {
+  return Object.entries(section ?? {}).slice(0, Math.max(0, Object.keys(section ?? {}).indexOf(name)));
+}
+
+/** Allocates unique MAC addresses within a lab. */
+class MacAllocator {
+  readonly #allocated = new Set<string>();
+
+  /**
+   * Allocates a MAC address. Where possible it is 02:00 (02:06 for IPv6) plus the last four bytes of the first IP
+   * address, so 192.168.100.11 gets 02:00:c0:a8:64:0b. With no IP address, or on a collision, it is derived from
+   * `seed`, which must be unique among the lab's interfaces and devices.
+   */
+  allocate(addresses: readonly HostAddress[], seed: string): string {
+    let mac = deriveFromAddress(addresses[0]);
+    for (let i = 0; mac === undefined || this.#allocated.has(mac); i++)
+      mac = deriveFromSeed(i === 0 ? seed : `${seed}#${i}`);
+    this.#allocated.add(mac);
+    return mac;
+  }
+}
+
+function deriveFromAddress(host: HostAddress | undefined): string | undefined {
+  const address = host && parseAddress(host.address);
+  return address && formatMac(address.family === 4 ? '00' : '06', (address.value & 0xffffffffn).toString(16));
+}
+
+function deriveFromSeed(seed: string): string {
+  return formatMac('ff', createHash('sha256').update(seed).digest('hex').slice(0, 8));
+}
+
+/** Formats a MAC address: locally administered and unicast (02). */
+function formatMac(kind: string, suffixHex: string): string {
+  return ['02', kind, ...(suffixHex.padStart(8, '0').match(/../g) ?? [])].join(':');
 }

@@ -1,6 +1,7 @@
 import {
   getAddressFamily,
   getLinks,
+  getNode,
   getPreferredMasters,
   getVrrpAddressDevice,
   type Link,
@@ -8,212 +9,179 @@ import {
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import { VRRP_OWNER_PRIORITY, type VrrpInstance, type VrrpMember, type VrrpTrack } from '../../core/model/vrrp.ts';
-import { isLinkLocal, macToLinkLocal, parseAddress, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
+import {
+  getHostPrefix,
+  isInNetwork,
+  isLinkLocal,
+  macToLinkLocal,
+  parseAddress,
+  parseSubnet,
+  subnetContains,
+} from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { TrackerConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import { readCustomConfigs } from '../keepalived/custom-configs.ts';
 import { getTrackerKey } from '../keepalived/read-vrrp.ts';
-import type { RawLab } from '../schema/lab.ts';
-import type { YamlPath } from '../source.ts';
-import { validateAssignableAddress } from './address.ts';
-import type { Resolver } from './resolver.ts';
+import type { RawEntry } from '../schema/lab.ts';
+import { listEarlierEntries, type Resolver, requireAddress } from './resolver.ts';
 
-/** Adds each member's IPvlan address, if the instance uses IPvlan. */
-function resolveIpvlan(
-  resolver: Resolver,
-  instance: string,
-  raw: NonNullable<RawLab['vrrp']>[string],
-  members: readonly VrrpMember[],
-): readonly VrrpMember[] {
-  const { ipvlan } = raw;
-  if (ipvlan === undefined) return members;
-  const path = ['vrrp', instance, 'ipvlan'];
-  if (raw.vmac) resolver.reportError(path, 'ipvlan and vmac are mutually exclusive; remove vmac', 'key');
-  const other = Object.entries(resolver.raw.vrrp ?? {}).find(([, v]) => v.vmac && v.on === raw.on);
-  if (other && other[0] !== instance)
-    resolver.reportError(
-      path,
-      `instance "${other[0]}" uses vmac on this interface, and Linux does not allow both macvlan and IPvlan on one interface`,
-      'key',
-    );
-  if (raw.unicast)
-    resolver.reportError(
-      path,
-      "the other directors expect unicast adverts from the base interface's address; remove unicast",
-      'key',
-    );
-  for (const [name, text] of Object.entries(ipvlan)) {
-    const address = parseAddress(text);
-    if (!address) continue;
-    if (!(name in raw.priorities))
-      resolver.reportError([...path, name], `"${name}" is not a member of "${instance}"`, 'key');
-    if (address.family === 6)
-      resolver.reportError([...path, name], 'expected an IPv4 address: lvslab supports IPvlan only for IPv4 instances');
-    else if (resolver.findSubnet(address)?.segment !== raw.on && resolver.segments.has(raw.on))
-      resolver.reportError([...path, name], `${address.text} is outside segment "${raw.on}"`);
-    resolver.claimAddress(address, [...path, name], `the address of "${name}" on an IPvlan device`);
-  }
-  return members.map((member) => {
-    const memberAddress = Object.hasOwn(ipvlan, member.node) ? ipvlan[member.node] : undefined;
-    if (memberAddress === undefined)
-      resolver.reportError(path, `"${member.node}" has no IPvlan address; each director needs one`, 'key');
-    return memberAddress === undefined ? member : { ...member, ipvlan: memberAddress };
-  });
-}
-
-type RawVrrp = NonNullable<RawLab['vrrp']>[string];
+type RawVrrp = RawEntry<'vrrp'>;
 
 /** The VRRPv3 interval field holds 12 bits of centiseconds (RFC 5798 §5.2.7). */
 const MAX_V3_ADVERT_INTERVAL_MS = 40_950;
 
 /** Resolves one entry of the `vrrp` section. */
-export function resolveVrrp(
-  resolver: Resolver,
-  name: string,
-  nodes: readonly LabNode[],
-  services: readonly Service[],
-): VrrpInstance {
-  const raw = resolver.raw.vrrp?.[name] as RawVrrp;
-  const path = ['vrrp', name];
-  const segmentExists = resolver.segments.has(raw.on);
-  if (!segmentExists && !resolver.isInvalidEntry(`segments.${raw.on}`))
-    resolver.reportError(
-      [...path, 'on'],
-      `there is no segment "${raw.on}"${didYouMean(raw.on, resolver.segments.keys())}`,
-    );
-  const members = resolveMembers(resolver, raw, nodes, path);
-  const { addresses, serviceNames } = resolveAddresses(resolver, name, raw, services, path);
-  const families = new Set(addresses.map((a) => getAddressFamily(a.address)));
+export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp, services: readonly Service[]): VrrpInstance {
+  const instances = Object.entries(scope.raw.vrrp ?? {});
+  const findOther = (matches: (other: RawVrrp) => unknown) => instances.find(([n, v]) => n < name && matches(v));
+  scope.at('on').validateSegmentName(raw.on);
+  const members = resolveMembers(scope, raw);
+  const { addresses, serviceNames } = resolveAddresses(scope, name, raw, services);
   const family = inferAdvertFamily(raw, services);
   const version = raw.version === 3 || (raw.version === undefined && family === 6) ? 3 : 2;
+  const hasOwnDevice = raw.vmac || raw.ipvlan;
   // An IPv4 and an IPv6 instance are two virtual routers, even with the same ID (RFC 5798 §5.2.3).
-  const duplicate = Object.entries(resolver.raw.vrrp ?? {}).find(
-    ([other, v]) => other < name && v.on === raw.on && v.id === raw.id && inferAdvertFamily(v, services) === family,
-  );
-  if (duplicate)
-    resolver.reportError([...path, 'id'], `instance "${duplicate[0]}" already has id ${raw.id} on segment "${raw.on}"`);
-  if (families.size > 1 && (raw.vmac || raw.ipvlan))
-    resolver.reportError(
-      [...path, 'addresses'],
-      'with vmac or ipvlan, IPv4 and IPv6 addresses need separate instances',
-    );
-  if (raw.version === 2 && family === 6)
-    resolver.reportError([...path, 'version'], 'VRRP for IPv6 needs version 3 (RFC 5798)');
-  if (raw.password !== undefined && version === 3)
-    resolver.reportError(
-      [...path, 'password'],
-      'VRRP version 3 has no authentication (RFC 5798 §9); remove the password',
-      'key',
-    );
+  const twin = findOther((v) => v.on === raw.on && v.id === raw.id && inferAdvertFamily(v, services) === family);
+  if (twin) scope.reject('id', `instance "${twin[0]}" already has id ${raw.id} on segment "${raw.on}"`);
+  if (hasOwnDevice && new Set(addresses.map((a) => getAddressFamily(a.address))).size > 1)
+    scope.reject('addresses', 'with vmac or ipvlan, IPv4 and IPv6 addresses need separate instances');
+  if (raw.version === 2 && family === 6) scope.reject('version', 'VRRP for IPv6 needs version 3 (RFC 5798)');
+  if (raw.password && version === 3)
+    scope.rejectKey('password', 'VRRP version 3 has no authentication (RFC 5798 §9); remove the password');
   const advertIntervalMs = durationToMs(raw.advert ?? '1s');
   if (version === 2 && advertIntervalMs % 1000 !== 0)
-    resolver.reportError(
-      [...path, 'advert'],
-      'VRRP version 2 needs whole seconds; add version: 3 for shorter advert intervals',
-    );
+    scope.reject('advert', 'VRRP version 2 needs whole seconds; add version: 3 for shorter advert intervals');
   if (version === 3 && advertIntervalMs > MAX_V3_ADVERT_INTERVAL_MS)
-    resolver.reportError(
-      [...path, 'advert'],
+    scope.reject(
+      'advert',
       `the advert interval of VRRP version 3 is at most ${MAX_V3_ADVERT_INTERVAL_MS / 1000}s (RFC 5798)`,
     );
-  if (raw.syncdaemon) validateSyncDaemon(resolver, name, raw, path);
-  if (raw.promote && (raw.vmac || raw.ipvlan))
-    resolver.reportError(
-      [...path, 'promote'],
-      'keepalived already promotes secondary addresses on vmac and ipvlan devices; remove promote',
-      'key',
+  const synced = raw.syncdaemon && findOther((v) => v.syncdaemon && v.on !== raw.on);
+  if (synced)
+    scope.reject(
+      'syncdaemon',
+      `instance "${synced[0]}" has its sync daemon on segment "${synced[1].on}", and a director has only one sync daemon; put both instances on one segment`,
     );
-  validateAddressOwner(resolver, raw, members, path);
-  for (const member of members) validateAddressFamilies(resolver, member, { family, addresses }, nodes, path);
-  if (raw.group !== undefined) validateMulticastGroup(resolver, name, raw, path);
+  if (raw.promote && hasOwnDevice)
+    scope.rejectKey(
+      'promote',
+      'keepalived already promotes secondary addresses on vmac and ipvlan devices; remove promote',
+    );
+  validateAddressOwner(scope, raw, members);
+  for (const member of members) validateAddressFamilies(scope, member, family, addresses);
+  validateMulticastGroup(scope.at('group'), name, raw);
+  const isExcluded = ({ address }: HostAddress) => Number(getAddressFamily(address) !== family);
   return {
     name,
     segment: raw.on,
     id: raw.id,
     version,
     advertIntervalMs,
-    members: sortByElectionOrder(resolveIpvlan(resolver, name, raw, members), nodes, family),
-    addresses: [...addresses].sort(
-      (a, b) => Number(getAddressFamily(a.address) !== family) - Number(getAddressFamily(b.address) !== family),
-    ),
-    services: serviceNames.filter((service) => !(service in resolver.raw.blackBoxServices)),
+    members: sortByElectionOrder(scope, resolveIpvlan(scope.at('ipvlan'), name, raw, members), family),
+    addresses: addresses.sort((a, b) => isExcluded(a) - isExcluded(b)),
+    services: serviceNames.filter((service) => !(service in scope.raw.blackBoxServices)),
     unicast: raw.unicast ?? false,
     preempt: raw.preempt !== false,
     preemptDelayMs: typeof raw.preempt === 'string' ? durationToMs(raw.preempt) : 0,
     // The startup delay is a global setting in keepalived.
-    startupDelayMs: Math.max(0, ...Object.values(resolver.raw.vrrp ?? {}).map((v) => durationToMs(v.startup ?? '0s'))),
+    startupDelayMs: Math.max(...instances.map(([, v]) => durationToMs(v.startup ?? '0s'))),
     garpRefreshMs: durationToMs(raw.refresh ?? '0s'),
     syncDaemon: raw.syncdaemon ?? false,
-    track: (raw.track ?? []).flatMap(
-      (t, i, all) => resolveTrack(resolver, t, all.slice(0, i), members, nodes, [...path, 'track', i]) ?? [],
-    ),
-    ...(raw.password === undefined ? {} : { password: raw.password }),
-    ...(raw.group === undefined ? {} : { group: raw.group }),
-    ...(raw.sync === undefined ? {} : { sync: raw.sync }),
-    ...(raw.promote ? { promoteSecondaries: true } : {}),
-    ...(raw.vmac ? { vmac: raw.vmac === true ? 'full' : raw.vmac } : {}),
+    track: resolveTracks(scope, raw, members),
+    ...(raw.password && { password: raw.password }),
+    ...(raw.group && { group: raw.group }),
+    ...(raw.sync && { sync: raw.sync }),
+    ...(raw.promote && { promoteSecondaries: true }),
+    ...(raw.vmac && { vmac: raw.vmac === true ? 'full' : raw.vmac }),
   };
+}
+
+/** Returns the address of an item of `addresses`, without its prefix length. */
+function findItemAddress(text: string, services: readonly Service[]): string {
+  return parseAddress(text.split('/')[0] ?? '')?.text ?? services.find((s) => s.name === text)?.vip ?? '';
 }
 
 /** Returns the address family of adverts: IPv6 if all addresses are IPv6, or in version 3 if the first one is. */
 function inferAdvertFamily({ addresses, version }: RawVrrp, services: readonly Service[]): 4 | 6 {
-  const families = addresses.map(
-    (text) =>
-      parseAddress(text.split('/')[0] ?? '')?.family ??
-      getAddressFamily(services.find((s) => s.name === text)?.vip ?? ''),
-  );
+  const families = addresses.map((text) => getAddressFamily(findItemAddress(text, services)));
   return families[0] === 6 && (version === 3 || !families.includes(4)) ? 6 : 4;
 }
 
 /** Track weights cannot raise a priority above this (vrrp_set_effective_priority in keepalived's vrrp_scheduler.c). */
 const MAX_EFFECTIVE_PRIORITY = 254;
 
-function resolveMembers(resolver: Resolver, raw: RawVrrp, nodes: readonly LabNode[], path: YamlPath): VrrpMember[] {
-  const positiveWeights = (raw.track ?? []).reduce((sum, { weight = 0 }) => sum + Math.max(0, weight), 0);
-  const members = Object.entries(raw.priorities).flatMap(([node, priority]): VrrpMember[] => {
-    const director = resolver.resolveNodeName(nodes, node, 'director', [...path, 'priorities', node], 'key');
-    if (!director || !resolver.segments.has(raw.on)) return [];
-    const link = findSegmentLink(resolver, director, raw.on);
-    if (!link) {
-      resolver.reportError(
-        [...path, 'priorities', node],
-        `director "${node}" is not on segment "${raw.on}", and VRRP works only within one segment; use ospf or bgp for directors on different segments`,
-        'key',
-      );
-      return [];
-    }
-    const effectivePriority =
-      priority === VRRP_OWNER_PRIORITY
-        ? VRRP_OWNER_PRIORITY
-        : Math.min(MAX_EFFECTIVE_PRIORITY, priority + positiveWeights);
-    return [{ node, priority: effectivePriority, configuredPriority: priority, device: link.name }];
+/** Returns a priority while all tracked items are healthy. A positive weight applies then (keepalived.conf(5)). */
+export function getEffectivePriority(priority: number, weights: readonly number[]): number {
+  const raised = weights.reduce((sum, weight) => sum + Math.max(0, weight), priority);
+  return priority === VRRP_OWNER_PRIORITY ? priority : Math.min(MAX_EFFECTIVE_PRIORITY, raised);
+}
+
+function resolveMembers(parent: Resolver, { on, priorities, track = [] }: RawVrrp): VrrpMember[] {
+  const weights = track.map(({ weight = 0 }) => weight);
+  return Object.entries(priorities).flatMap(([node, priority]) => {
+    const scope = parent.at('priorities', node);
+    const director = scope.resolveNodeName(node, 'director', 'key');
+    if (!director || !scope.segments.has(on)) return [];
+    const link = findSegmentLink(scope, director, on);
+    if (link)
+      return {
+        node,
+        priority: getEffectivePriority(priority, weights),
+        configuredPriority: priority,
+        device: link.name,
+      };
+    scope.rejectKey(
+      `director "${node}" is not on segment "${on}", and VRRP works only within one segment; use ospf or bgp for directors on different segments`,
+    );
+    return [];
   });
-  return members;
+}
+
+/** Adds each member's IPvlan address, if the instance uses IPvlan. */
+function resolveIpvlan(scope: Resolver, instance: string, raw: RawVrrp, members: VrrpMember[]): VrrpMember[] {
+  const { ipvlan, on } = raw;
+  if (ipvlan === undefined) return members;
+  if (raw.vmac) scope.rejectKey('ipvlan and vmac are mutually exclusive; remove vmac');
+  const [other = instance] = Object.entries(scope.raw.vrrp ?? {}).find(([, v]) => v.vmac && v.on === on) ?? [];
+  if (other !== instance)
+    scope.rejectKey(
+      `instance "${other}" uses vmac on this interface, and Linux does not allow both macvlan and IPvlan on one interface`,
+    );
+  if (raw.unicast)
+    scope.rejectKey("the other directors expect unicast adverts from the base interface's address; remove unicast");
+  for (const [name, text] of Object.entries(ipvlan)) {
+    const address = requireAddress(text);
+    if (!(name in raw.priorities)) scope.rejectKey(name, `"${name}" is not a member of "${instance}"`);
+    if (address.family === 6)
+      scope.reject(name, 'expected an IPv4 address: lvslab supports IPvlan only for IPv4 instances');
+    else if (scope.findSubnet(address)?.segment !== on && scope.segments.has(on))
+      scope.reject(name, `${address.text} is outside segment "${on}"`);
+    scope.at(name).claimAddress(address, `the address of "${name}" on an IPvlan device`);
+  }
+  return members.map((member) => {
+    const address = ipvlan[member.node];
+    if (!address) scope.rejectKey(`"${member.node}" has no IPvlan address; each director needs one`);
+    return { ...member, ...(address && { ipvlan: address }) };
+  });
 }
 
 /** Reports a second address owner, and options that have no effect on an owner (RFC 5798 §5.2.4). */
-function validateAddressOwner(resolver: Resolver, raw: RawVrrp, members: readonly VrrpMember[], path: YamlPath): void {
+function validateAddressOwner(scope: Resolver, raw: RawVrrp, members: readonly VrrpMember[]): void {
   const [owner, second] = members.filter((m) => m.priority === VRRP_OWNER_PRIORITY);
   if (!owner) return;
+  const hint = `use at most ${MAX_EFFECTIVE_PRIORITY}`;
+  const cause = `"${owner.node}" has priority ${VRRP_OWNER_PRIORITY}`;
   if (second)
-    resolver.reportError(
-      [...path, 'priorities', second.node],
-      `"${owner.node}" already has priority ${VRRP_OWNER_PRIORITY}, and there can be only one address owner; use at most ${MAX_EFFECTIVE_PRIORITY}`,
+    scope.reject(
+      ['priorities', second.node],
+      `"${owner.node}" already has priority ${VRRP_OWNER_PRIORITY}, and there can be only one address owner; ${hint}`,
     );
   if (raw.preempt !== undefined && raw.preempt !== true)
-    resolver.reportError(
-      [...path, 'preempt'],
-      `"${owner.node}" has priority ${VRRP_OWNER_PRIORITY}, so it always preempts immediately; use at most ${MAX_EFFECTIVE_PRIORITY}, or remove preempt`,
-      'key',
-    );
+    scope.rejectKey('preempt', `${cause}, so it always preempts immediately; ${hint}, or remove preempt`);
   for (const [i, { weight }] of (raw.track ?? []).entries())
-    if (weight !== undefined)
-      resolver.reportError(
-        [...path, 'track', i, 'weight'],
-        `"${owner.node}" has priority ${VRRP_OWNER_PRIORITY}, which weights do not affect; use at most ${MAX_EFFECTIVE_PRIORITY}, or remove the weight`,
-        'key',
-      );
+    if (weight)
+      scope.rejectKey(['track', i, 'weight'], `${cause}, which weights do not affect; ${hint}, or remove the weight`);
 }
 
 /** Records, for each instance, the other members that are the preferred master elsewhere in its sync group. */
@@ -229,38 +197,29 @@ export function addSyncGroupContenders(instances: readonly VrrpInstance[]): read
   });
 }
 
+function findMemberLink(scope: Resolver, { node, device }: VrrpMember): Link | undefined {
+  return getLinks(getNode(scope, node)).find(({ name }) => name === device);
+}
+
 /**
  * Sorts members by descending priority, then by descending advert source address, which in IPv6 is the link-local
  * address (RFC 5798 §6.4.3).
  */
-function sortByElectionOrder(
-  members: readonly VrrpMember[],
-  nodes: readonly LabNode[],
-  family: 4 | 6,
-): readonly VrrpMember[] {
-  const getSourceAddress = ({ node, device }: VrrpMember) => {
-    const link = getLinks(nodes.find((n) => n.name === node) ?? { interfaces: [], devices: [] }).find(
-      (l) => l.name === device,
-    );
+function sortByElectionOrder(scope: Resolver, members: readonly VrrpMember[], family: 4 | 6): readonly VrrpMember[] {
+  const getSourceAddress = (member: VrrpMember) => {
+    const link = findMemberLink(scope, member);
     const linkAddress = link?.addresses.find((a) => getAddressFamily(a.address) === family)?.address;
     return parseAddress((family === 6 ? link && macToLinkLocal(link.mac) : linkAddress) ?? '')?.value ?? 0n;
   };
-  return [...members].sort((a, b) => b.priority - a.priority || (getSourceAddress(a) < getSourceAddress(b) ? 1 : -1));
+  return members.toSorted((a, b) => b.priority - a.priority || (getSourceAddress(a) < getSourceAddress(b) ? 1 : -1));
 }
 
-/**
- * Returns the link that a node uses on a segment: one with an address of the segment, and a bond rather than its
- * slaves.
- */
-function findSegmentLink(resolver: Resolver, node: LabNode, segment: string): Link | undefined {
-  const subnets = resolver.segments.get(segment) ?? [];
-  const hasSegmentAddress = (link: Link) =>
-    link.addresses.some(({ address }) => {
-      const parsed = parseAddress(address);
-      return parsed !== undefined && subnets.some((s) => subnetContains(s, parsed));
-    });
+/** Returns a node's link to a segment: one with an address of the segment, and a bond rather than its slaves. */
+function findSegmentLink({ segments }: Resolver, node: LabNode, segment: string): Link | undefined {
+  const isOnSegment = ({ address }: HostAddress) =>
+    segments.get(segment)?.some((s) => subnetContains(s, requireAddress(address)));
   return (
-    getLinks(node).find(hasSegmentAddress) ??
+    getLinks(node).find(({ addresses }) => addresses.some(isOnSegment)) ??
     node.interfaces.find((i) => i.segment === segment && i.addresses.length > 0)
   );
 }
@@ -269,163 +228,91 @@ function findSegmentLink(resolver: Resolver, node: LabNode, segment: string): Li
  * Resolves the virtual addresses from service names and literal addresses. A literal that equals a VIP sets that VIP's
  * prefix length.
  */
-function resolveAddresses(
-  resolver: Resolver,
-  name: string,
-  raw: RawVrrp,
-  services: readonly Service[],
-  path: YamlPath,
-): { addresses: readonly HostAddress[]; serviceNames: readonly string[] } {
-  const vips = new Map<string, HostAddress>();
+function resolveAddresses(parent: Resolver, name: string, raw: RawVrrp, services: readonly Service[]) {
+  const prefixes = new Map<string, number>();
   const serviceNames: string[] = [];
-  for (const [i, text] of raw.addresses.entries()) {
-    const addressPath = [...path, 'addresses', i];
+  const earlier = listEarlierEntries(parent.raw.vrrp, name);
+  for (const [text, scope] of parent.at('addresses').listItems(raw.addresses)) {
     const cidr = parseSubnet(text);
     const address = cidr?.address ?? parseAddress(text);
-    if (!address) {
-      const service = services.find((s) => s.name === text);
-      const names = services.map((s) => s.name);
-      if (service) {
-        reportDuplicateVip(resolver, name, service.vip, services, addressPath);
-        if (serviceNames.includes(text)) resolver.reportError(addressPath, `"${text}" is listed twice`);
-        serviceNames.push(text);
-        if (!vips.has(service.vip)) vips.set(service.vip, { address: service.vip, prefix: getHostPrefix(service.vip) });
-      } else if (resolver.isInvalidEntry(`services.${text}`)) serviceNames.push(text);
-      else resolver.reportError(addressPath, `there is no service "${text}"${didYouMean(text, names)}`);
+    const vip = address?.text ?? scope.resolveServiceName(services, text)?.vip;
+    if (!vip) {
+      if (scope.isInvalidEntry('services', text)) serviceNames.push(text);
       continue;
     }
-    const isServiceVip = services.some((s) => s.vip === address.text);
-    validateAssignableAddress(resolver, address, addressPath, cidr);
-    // Every segment has the link-local subnet, and may have the same address in it (RFC 4007 §11).
-    const isLocal = isLinkLocal(address) && !resolver.findSubnet(address);
-    if (isServiceVip) reportDuplicateVip(resolver, name, address.text, services, addressPath);
-    else {
-      const scopedAddress = isLocal ? { ...address, text: `${address.text}%${raw.on}` } : address;
-      resolver.claimAddress(scopedAddress, addressPath, `an address of VRRP instance "${name}"`);
-      if (!isLocal && !resolver.findSubnet(address) && !resolver.isIncomplete('segments'))
-        resolver.reportError(addressPath, `${address.text} is outside every segment; no node can reach it`);
+    if (address) scope.validateAssignable(address, cidr);
+    if (address && !services.some((s) => s.vip === vip)) {
+      // Every segment has the link-local subnet, and may have the same address in it (RFC 4007 §11).
+      const isLocal = isLinkLocal(address) && !scope.findSubnet(address);
+      const scoped = isLocal ? { ...address, text: `${vip}%${raw.on}` } : address;
+      scope.claimAddress(scoped, `an address of VRRP instance "${name}"`);
+      if (!isLocal && !scope.findSubnet(address) && !scope.isIncomplete('segments'))
+        scope.reject(`${vip} is outside every segment; no node can reach it`);
+    } else {
+      // Two instances could put the VIP on two directors at the same time.
+      const other = earlier.find(([, v]) => v.addresses.some((item) => findItemAddress(item, services) === vip));
+      if (other) scope.reject(`instance "${other[0]}" already manages ${vip}`);
     }
-    vips.set(address.text, { address: address.text, prefix: cidr?.prefix ?? getHostPrefix(address.text) });
+    if (serviceNames.includes(text)) scope.reject(`"${text}" is listed twice`);
+    if (!address) serviceNames.push(text);
+    if (address || !prefixes.has(vip)) prefixes.set(vip, cidr?.prefix ?? getHostPrefix(getAddressFamily(vip)));
   }
   // All services on a virtual address fail over with it.
-  const others = services.filter((s) => vips.has(s.vip) && !serviceNames.includes(s.name)).map((s) => s.name);
-  return { addresses: [...vips.values()], serviceNames: [...serviceNames, ...others] };
-}
-
-/** Reports a VIP that an earlier instance also manages, which could put it on two directors at the same time. */
-function reportDuplicateVip(
-  resolver: Resolver,
-  name: string,
-  vip: string,
-  services: readonly Service[],
-  addressPath: YamlPath,
-): void {
-  const entries = Object.entries(resolver.raw.vrrp ?? {});
-  const earlier = entries.slice(
-    0,
-    entries.findIndex(([other]) => other === name),
-  );
-  const refersToVip = (text: string) =>
-    services.some((s) => s.vip === vip && s.name === text) || parseAddress(text.split('/')[0] ?? '')?.text === vip;
-  const other = earlier.find(([, v]) => v.addresses.some(refersToVip));
-  if (other) resolver.reportError(addressPath, `instance "${other[0]}" already manages ${vip}`);
-}
-
-function getHostPrefix(address: string): number {
-  return getAddressFamily(address) === 4 ? 32 : 128;
-}
-
-/** Reports a second pair of sync daemons: the kernel has one pair, on one device. */
-function validateSyncDaemon(resolver: Resolver, name: string, raw: RawVrrp, path: YamlPath): void {
-  const other = Object.entries(resolver.raw.vrrp ?? {}).find(([n, v]) => n < name && v.syncdaemon && v.on !== raw.on);
-  if (other)
-    resolver.reportError(
-      [...path, 'syncdaemon'],
-      `instance "${other[0]}" has its sync daemon on segment "${other[1].on}", and a director has only one sync daemon; put both instances on one segment`,
-    );
+  const others = services.filter((s) => prefixes.has(s.vip) && !serviceNames.includes(s.name)).map((s) => s.name);
+  const addresses = [...prefixes].map(([address, prefix]) => ({ address, prefix }));
+  return { addresses, serviceNames: [...serviceNames, ...others] };
 }
 
 /**
  * Reports a director whose VRRP interface has no address in a required family. Adverts need a source address (IPv4 for
  * a mixed instance). Virtual addresses on another interface's subnet are ignored.
  */
-function validateAddressFamilies(
-  resolver: Resolver,
-  member: VrrpMember,
-  { family, addresses }: { readonly family: 4 | 6; readonly addresses: readonly HostAddress[] },
-  nodes: readonly LabNode[],
-  path: YamlPath,
-): void {
-  const { node: name, device } = member;
-  const node = nodes.find((n) => n.name === name);
-  const linkFamilies =
-    node &&
-    getLinks(node)
-      .find((l) => l.name === device)
-      ?.addresses.map((a) => getAddressFamily(a.address));
-  const deviceAddresses = addresses.filter((a) => node && getVrrpAddressDevice(node, member, a.address) === device);
-  for (const requiredFamily of new Set([family, ...deviceAddresses.map((a) => getAddressFamily(a.address))]))
-    if (linkFamilies && !linkFamilies.includes(requiredFamily))
-      resolver.reportError(
-        [...path, 'priorities', name],
-        `"${name}" has no IPv${requiredFamily} address on this segment${requiredFamily === family ? ' to send adverts from' : `, but this instance has a virtual IPv${requiredFamily} address there`}`,
-        'key',
-      );
+function validateAddressFamilies(scope: Resolver, member: VrrpMember, family: 4 | 6, addresses: HostAddress[]): void {
+  const node = getNode(scope, member.node);
+  const onDevice = addresses.filter((a) => getVrrpAddressDevice(node, member, a.address) === member.device);
+  for (const required of new Set([family, ...onDevice.map((a) => getAddressFamily(a.address))])) {
+    if (findMemberLink(scope, member)?.addresses.some((a) => getAddressFamily(a.address) === required)) continue;
+    const purpose =
+      required === family ? ' to send adverts from' : `, but this instance has a virtual IPv${required} address there`;
+    scope.rejectKey(
+      ['priorities', node.name],
+      `"${node.name}" has no IPv${required} address on this segment${purpose}`,
+    );
+  }
 }
 
-function validateMulticastGroup(resolver: Resolver, name: string, raw: RawVrrp, path: YamlPath): void {
-  const group = parseAddress(raw.group ?? '');
-  if (raw.unicast === true)
-    resolver.reportError(
-      [...path, 'group'],
-      'unicast adverts do not use a multicast group; remove unicast or group',
-      'key',
-    );
-  if (group && (group.family !== 4 || group.value >> 28n !== 0xen))
-    resolver.reportError([...path, 'group'], `${raw.group} is not a multicast address (224.0.0.0/4)`);
-  const other = Object.entries(resolver.raw.vrrp ?? {}).find(
-    ([n, v]) => v.unicast !== true && v.group !== raw.group && (n < name || v.group === undefined),
-  );
+function validateMulticastGroup(scope: Resolver, name: string, { group, unicast }: RawVrrp): void {
+  if (group === undefined) return;
+  if (unicast) scope.rejectKey('unicast adverts do not use a multicast group; remove unicast or group');
+  if (!isInNetwork(group, '224.0.0.0/4')) scope.reject(`${group} is not a multicast address (224.0.0.0/4)`);
+  const instances = Object.entries(scope.raw.vrrp ?? {});
+  const other = instances.find(([n, v]) => !v.unicast && v.group !== group && (n < name || v.group === undefined));
   if (other)
-    resolver.reportError(
-      [...path, 'group'],
+    scope.reject(
       `instance "${other[0]}" uses a different group; keepalived has one multicast group for all instances (vrrp_mcast_group4)`,
     );
 }
 
-function resolveTrack(
-  resolver: Resolver,
-  raw: NonNullable<RawVrrp['track']>[number],
-  earlier: NonNullable<RawVrrp['track']>,
-  members: readonly VrrpMember[],
-  nodes: readonly LabNode[],
-  path: YamlPath,
-): VrrpTrack | undefined {
-  const weight = raw.weight ?? 0;
-  for (const key of ['interval', 'rise', 'fall'] as const)
-    if (raw.segment !== undefined && raw[key] !== undefined)
-      resolver.reportError([...path, key], `a segment is watched continuously; \`${key}\` is for scripts only`, 'key');
-  if (raw.script !== undefined) {
-    const { script, interval, rise = 1, fall = 1 } = raw;
-    return { weight, script, intervalMs: durationToMs(interval ?? '1s'), rise, fall };
-  }
-  const { segment } = raw;
-  if (segment === undefined) return undefined;
-  const duplicate = earlier.findIndex((t) => t.segment === segment);
-  if (duplicate >= 0)
-    resolver.reportError([...path, 'segment'], `"${segment}" is already tracked; keepalived ignores the duplicate`);
-  const devices: { node: string; device: string }[] = [];
-  for (const { node: name } of members) {
-    const node = nodes.find((n) => n.name === name);
-    const link = node && findSegmentLink(resolver, node, segment);
-    if (link) devices.push({ node: name, device: link.name });
-    else if (node && !resolver.isIncomplete('segments'))
-      resolver.reportError(
-        [...path, 'segment'],
-        `director "${name}" is not on segment "${segment}"${didYouMean(segment, resolver.segments.keys())}`,
-      );
-  }
-  return { weight, segment, devices };
+function resolveTracks(parent: Resolver, { track = [] }: RawVrrp, members: readonly VrrpMember[]): VrrpTrack[] {
+  return track.map((raw, i) => {
+    const { script, segment = '', weight = 0, interval = '1s', rise = 1, fall = 1 } = raw;
+    if (script) return { weight, script, intervalMs: durationToMs(interval), rise, fall };
+    const scope = parent.at('track', i);
+    for (const key of ['interval', 'rise', 'fall'] as const)
+      if (raw[key]) scope.rejectKey(key, `a segment is watched continuously; \`${key}\` is for scripts only`);
+    if (track.findIndex((t) => t.segment === segment) < i)
+      scope.reject('segment', `"${segment}" is already tracked; keepalived ignores the duplicate`);
+    const devices = members.flatMap(({ node }) => {
+      const link = findSegmentLink(scope, getNode(scope, node), segment);
+      if (!link && !scope.isIncomplete('segments'))
+        scope.reject(
+          'segment',
+          `director "${node}" is not on segment "${segment}"${didYouMean(segment, scope.segments.keys())}`,
+        );
+      return link ? { node, device: link.name } : [];
+    });
+    return { weight, segment, devices };
+  });
 }
 
 type TrackerTimers = Pick<TrackerConfig, 'intervalMs' | 'rise' | 'fall'> & Partial<Pick<TrackerConfig, 'timeoutMs'>>;

@@ -1,14 +1,6 @@
 import * as z from 'zod';
-import {
-  CLOCK_CHOICES,
-  DRIVERS,
-  KERNEL_CHOICES,
-  LINT_RULE_IDS,
-  STEP_KEYWORDS,
-  type StepKeyword,
-} from '../../core/model/keywords.ts';
+import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../core/model/keywords.ts';
 import { parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
-import { stepDefinitions } from '../steps/index.ts';
 import { kernelRequirementsSchema, nodeSchema } from './node.ts';
 import {
   booleanSchema,
@@ -16,54 +8,22 @@ import {
   enumSchema,
   expecting,
   identifierSchema,
+  listSchema,
   mtuSchema,
   nodeNameSchema,
-  oneOrMore,
   stringSchema,
   subnetSchema,
 } from './primitives.ts';
 import { bgpSchema, ospfSchema } from './routing.ts';
 import { serviceSchema, snatSchema, timeoutsSchema } from './service.ts';
+import { stepSchema } from './step.ts';
 import { vrrpSchema } from './vrrp.ts';
-
-type StepSchemas = { readonly [K in StepKeyword]: z.ZodOptional<(typeof stepDefinitions)[K]['shape']> };
-
-/** A scenario step: exactly one step keyword, plus optional `covers` labels, `probe` and `driver`. */
-const stepSchema = z
-  .strictObject(
-    {
-      ...(Object.fromEntries(
-        STEP_KEYWORDS.map((keyword) => [keyword, stepDefinitions[keyword].shape.optional()]),
-      ) as unknown as StepSchemas),
-      probe: booleanSchema(
-        'Set to false in a `run` or `check` step that interrupts a service on purpose or counts its connections. The probe pauses, and masters, weights and routes may change',
-      ).optional(),
-      driver: enumSchema('Run the step only if a director uses this driver', DRIVERS).optional(),
-      covers: oneOrMore(
-        identifierSchema('An item'),
-        'a name',
-        'Custom labels for what the step demonstrates, such as checklist items',
-      ).optional(),
-    },
-    expecting(`a step: one of ${STEP_KEYWORDS.join(', ')}`),
-  )
-  .refine((s) => STEP_KEYWORDS.filter((keyword) => s[keyword] !== undefined).length === 1, {
-    error: `expected exactly one of ${STEP_KEYWORDS.join(', ')}`,
-  })
-  .meta({
-    description: 'One step; steps run in order',
-    examples: [
-      { contract: 'web' },
-      { fault: { inject: 'kill:lb1', service: 'web' } },
-      { health: { service: 'web', stop: 'rs1' } },
-    ],
-  });
 
 /** The ways to write a segment's subnets, either directly or under `subnet`. */
 const subnetForms = [
   z.literal('none'),
   subnetSchema('Subnet of the segment'),
-  z.array(subnetSchema('A subnet')).min(1, { error: 'expected at least one subnet, or none' }),
+  z.array(subnetSchema('A subnet')).min(1, expecting('at least one subnet, or none')),
 ] as const;
 const SUBNETS_HINT = 'a subnet such as 192.168.100.0/24, a list of subnets, or none for a segment without addresses';
 
@@ -72,15 +32,13 @@ const segmentSchema = z.union(
     ...subnetForms,
     z.strictObject(
       {
-        subnet: z
-          .union(subnetForms, { error: `expected ${SUBNETS_HINT}` })
-          .meta({ description: 'A subnet, a list of subnets, or `none`' }),
+        subnet: z.union(subnetForms, expecting(`${SUBNETS_HINT}`)).describe('A subnet, a list of subnets, or `none`'),
         mtu: mtuSchema('Size of the largest IP packet in bytes (default 1500)').optional(),
       },
       expecting('a segment: { subnet: SUBNET, mtu: 9000 }'),
     ),
   ],
-  { error: `expected ${SUBNETS_HINT}; or a mapping with an MTU: { subnet: 192.168.100.0/24, mtu: 9000 }` },
+  expecting(`${SUBNETS_HINT}; or a mapping with an MTU: { subnet: 192.168.100.0/24, mtu: 9000 }`),
 );
 
 const QEMU_KERNEL_HINT = '6.1, 6.12 or "5.10" (quoted), or a folder containing bzImage and lib/modules';
@@ -91,16 +49,15 @@ const kernelSchema = z
       z.enum(KERNEL_CHOICES),
       z.strictObject({
         qemu: z
-          .union([z.literal(6.1), z.literal(6.12), z.string().min(1)], { error: `expected ${QEMU_KERNEL_HINT}` })
-          .meta({ description: `A Debian kernel version or a custom kernel: ${QEMU_KERNEL_HINT}` }),
+          .union([z.literal(6.1), z.literal(6.12), z.string().min(1)], expecting(`${QEMU_KERNEL_HINT}`))
+          .describe(`A Debian kernel version or a custom kernel: ${QEMU_KERNEL_HINT}`),
       }),
     ],
-    { error: `expected one of ${KERNEL_CHOICES.join(', ')}; or { qemu: VERSION } with ${QEMU_KERNEL_HINT}` },
+    expecting(`one of ${KERNEL_CHOICES.join(', ')}; or { qemu: VERSION } with ${QEMU_KERNEL_HINT}`),
   )
-  .meta({
-    description:
-      'Kernel for nodes that may need a guest kernel (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`, where VERSION is a Debian kernel (6.1, 6.12 or "5.10") or a folder containing bzImage and lib/modules',
-  });
+  .describe(
+    'Kernel for nodes that may need a guest kernel (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`, where VERSION is a Debian kernel (6.1, 6.12 or "5.10") or a folder containing bzImage and lib/modules',
+  );
 
 const reasonSchema = stringSchema(
   'a short explanation',
@@ -111,7 +68,7 @@ const reasonSchema = stringSchema(
 const caveatListSchema = (description: string) =>
   z
     .array(z.string(expecting('a sentence')), expecting('a list of sentences'))
-    .meta({ description })
+    .describe(description)
     .optional();
 
 /** Lint rules that the lab suppresses. */
@@ -133,17 +90,15 @@ export const labFileSchema = z
       lab: stringSchema(
         'a name of at most 41 lower-case letters, digits and hyphens that begins with a letter',
         "The lab's name",
-        () => true,
         /^[a-z][a-z0-9-]{0,40}$/,
       ),
-      source: z.string(expecting('a string')).meta({ description: 'Source of the topology' }).optional(),
+      source: z.string(expecting('a string')).describe('Source of the topology').optional(),
       from_files: booleanSchema(
         "Derive the services, VRRP instances and default scenario from the directors' files, and supply what those need. Values in this file are then assertions (default: true with `haproxy`, `nginx`, `ipvsadm` or `backup_of`, or if every director has `keepalived` and this file has no `vrrp`, `scenario` or service with a mode)",
       ).optional(),
       proxy_process: stringSchema(
         'a process name of up to 15 characters',
         'The name under which HAProxy or nginx runs on your directors, if you have renamed the program',
-        () => true,
         /^\w[\w.-]{0,14}$/,
       ).optional(),
       kernel: kernelSchema.optional(),
@@ -151,7 +106,7 @@ export const labFileSchema = z
         'Clock of `lab test` and `lab measure` (default real). Virtual time skips every wait; `auto` uses it if the lab supports it and gains from it',
         CLOCK_CHOICES,
       ).optional(),
-      builds: buildsSchema.meta({ description: 'Replacements for the programs bundled in the images' }).optional(),
+      builds: buildsSchema.describe('Replacements for the programs bundled in the images').optional(),
       needs: kernelRequirementsSchema(
         'Kernel features that every director requires; see the node key of the same name',
       ).optional(),
@@ -173,42 +128,40 @@ export const labFileSchema = z
       }),
       services: z
         .record(identifierSchema('A service'), serviceSchema, expecting('services by name'))
-        .meta({ description: "The services (default: the ports that the directors' programs serve on each VIP)" })
+        .describe("The services (default: the ports that the directors' programs serve on each VIP)")
         .optional(),
       snat: z
         .record(identifierSchema('A rule'), snatSchema, expecting('SNAT rules by name'))
-        .meta({ description: 'SNAT rules of the directors' })
+        .describe('SNAT rules of the directors')
         .optional(),
       timeouts: timeoutsSchema.optional(),
-      untested: z
-        .array(
-          stringSchema(
-            'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, instance NAME or hung PROGRAM',
-            'A service',
-            (v) => parseTableEntryKey(v) !== undefined || /^(script|instance|snat|hung) \S/.test(v),
-          ),
-          expecting('a list of virtual services: [tcp 10.0.0.100:25, fwm 7]'),
+      untested: listSchema(
+        stringSchema(
+          'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, instance NAME or hung PROGRAM',
+          'A service',
+          (v) => parseTableEntryKey(v) !== undefined || /^(script|instance|snat|hung) \S/.test(v),
+        ),
+        'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
+        'service',
+      )
+        .describe(
+          "What your files have but the lab need not test: virtual services, ports of the directors' programs, and whatever else a result names",
         )
-        .min(1, { error: 'expected at least one service' })
-        .meta({
-          description:
-            "What your files have but the lab need not test: virtual services, ports of the directors' programs, and whatever else a result names",
-        })
         .optional(),
       vrrp: z
         .record(identifierSchema('An instance'), vrrpSchema, expecting('VRRP instances by name'))
-        .meta({ description: 'VRRP instances that fail VIPs over between directors' })
+        .describe('VRRP instances that fail VIPs over between directors')
         .optional(),
       ospf: z
         .record(identifierSchema('A domain'), ospfSchema, expecting('OSPF domains by name'))
-        .meta({ description: 'OSPF domains, in which all directors announce VIPs' })
+        .describe('OSPF domains, in which all directors announce VIPs')
         .optional(),
       bgp: z
         .record(identifierSchema('A domain'), bgpSchema, expecting('BGP domains by name'))
-        .meta({ description: 'BGP domains, in which all directors announce VIPs' })
+        .describe('BGP domains, in which all directors announce VIPs')
         .optional(),
       lint_ignore: lintSuppressionsSchema
-        .meta({ description: 'Lint rules to suppress, each with a reason (docs/generated/lint.md)' })
+        .describe('Lint rules to suppress, each with a reason (docs/generated/lint.md)')
         .optional(),
       caveats: z
         .strictObject(
@@ -219,17 +172,14 @@ export const labFileSchema = z
           },
           expecting('lists of sentences: { assumed: [...], replaced: [...], untested: [...] }'),
         )
-        .meta({ description: 'Printed after every verdict, with the comments that start with `guess:`' })
+        .describe('Printed after every verdict, with the comments that start with `guess:`')
         .optional(),
       unconfigured: booleanSchema(
         'The services do not work until you or the scenario set them up, so `lab up` and `lab test` do not require responses at the start',
       ).optional(),
       scenario: z
         .array(stepSchema, expecting('a list of steps'))
-        .meta({
-          description:
-            'Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance)',
-        })
+        .describe('Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance)')
         .optional(),
     },
     expecting('a lab: lab, segments, nodes'),
@@ -250,16 +200,18 @@ export function buildJsonSchema(): Record<string, unknown> {
 /** Keys that a node can have in addition to its segments. */
 export const NODE_KEYS: readonly string[] = Object.keys(nodeSchema.shape);
 
-type RawEntry = NonNullable<LabFileContent['services']>[string];
-
 /** A service with a forwarding mode. */
-export type RawService = RawEntry & { [Key in 'mode' | 'reals']: NonNullable<RawEntry[Key]> };
-export type RawRealServer = RawService['reals'][string];
+export type RawService = RawEntry<'services'> & { [Key in 'mode' | 'reals']: NonNullable<RawEntry<'services'>[Key]> };
+export type RawNode = LabFileContent['nodes'][string];
+/** An entry of a section with named entries. */
+export type RawEntry<Section extends 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp'> = NonNullable<
+  LabFileContent[Section]
+>[string];
 
 /** A lab file whose `services` are only those with a forwarding mode. */
 export type RawLab = Omit<LabFileContent, 'services'> & {
   readonly services?: Record<string, RawService>;
-  readonly blackBoxServices: Record<string, RawEntry>;
+  readonly blackBoxServices: Record<string, RawEntry<'services'>>;
 };
 
 /** Separates the services that have a mode and real servers from the others. */

@@ -14,10 +14,12 @@ import {
   booleanSchema,
   commandSchema,
   enumSchema,
+  exactlyOneOf,
   expecting,
   HOST_ADDRESS_HINT,
   hostAddressSchema,
   integerSchema,
+  listSchema,
   mtuSchema,
   nodeBuildsSchema,
   nodeNameSchema,
@@ -28,28 +30,26 @@ import {
 import { bfdSchema } from './routing.ts';
 import { dpvsNodeKeys } from './service.ts';
 
-/** Text without control characters: sysctl.conf has one line per setting. */
-const PRINTABLE = /^[^\p{Cc}]*$/u;
+/** A number, or text without control characters: sysctl.conf has one line per setting. */
+const lineSchema = z.union(
+  [z.string().regex(/^[^\p{Cc}]*$/u, expecting('a number, or text on one line')), z.int()],
+  expecting('a number, or text on one line'),
+);
 
 const segmentAddressesSchema = z
   .union(
     [
       z.literal('none'),
       hostAddressSchema('address'),
-      z.array(hostAddressSchema('address')).min(1, { error: 'expected at least one address, or none' }),
+      z.array(hostAddressSchema('address')).min(1, expecting('at least one address, or none')),
     ],
-    {
-      error: `expected ${HOST_ADDRESS_HINT}, a list of these, or none`,
-    },
+    expecting(`${HOST_ADDRESS_HINT}, a list of these, or none`),
   )
-  .meta({
-    description:
-      "The node's address on this segment, a list of addresses, or `none` for an interface without an address",
-  });
+  .describe("The node's address on this segment, a list of addresses, or `none` for an interface without an address");
 
 /** Accepts the interface names found on real machines, such as ens192, enP4p1s0 and bond0.100. */
 const interfaceNameSchema = (description: string) =>
-  stringSchema(INTERFACE_NAME_HINT, description, () => true, /^[A-Za-z][A-Za-z0-9_.-]{0,14}$/);
+  stringSchema(INTERFACE_NAME_HINT, description, /^[A-Za-z][A-Za-z0-9_.-]{0,14}$/);
 const INTERFACE_NAME_HINT = 'a name of at most 15 letters, digits, dots, hyphens and underscores, such as ens192';
 
 const interfaceNamesSchema = z
@@ -58,7 +58,7 @@ const interfaceNamesSchema = z
     interfaceNameSchema('Interface name'),
     expecting('interface names by segment: { lan: ens192 }'),
   )
-  .meta({ description: 'Interface names by segment (default eth0, eth1 and so on)' });
+  .describe('Interface names by segment (default eth0, eth1 and so on)');
 
 const interfacesSchema = z
   .array(
@@ -73,7 +73,7 @@ const interfacesSchema = z
     ),
     expecting('a list of interfaces'),
   )
-  .meta({ description: 'Additional interfaces, for a node with more than one on the same segment' });
+  .describe('Additional interfaces, for a node with more than one on the same segment');
 
 const tunnelSchema = (kind: string) =>
   z
@@ -81,18 +81,18 @@ const tunnelSchema = (kind: string) =>
       { local: addressSchema('Local address of the tunnel'), remote: addressSchema('Remote address of the tunnel') },
       expecting('a tunnel: { local: ADDRESS, remote: ADDRESS }'),
     )
-    .meta({ description: `${kind} tunnel between two addresses` })
+    .describe(`${kind} tunnel between two addresses`)
     .optional();
 
 const deviceSchema = z
   .strictObject(
     {
       bond: z
-        .union([z.literal(0), z.literal(1), z.literal(4)], { error: 'expected a bonding mode: 0, 1 or 4' })
-        .meta({ description: 'A bond in this mode: 0 (round-robin), 1 (active-backup) or 4 (LACP)' })
+        .union([z.literal(0), z.literal(1), z.literal(4)], expecting('a bonding mode: 0, 1 or 4'))
+        .describe('A bond in this mode: 0 (round-robin), 1 (active-backup) or 4 (LACP)')
         .optional(),
       vlan: integerSchema('A VLAN with this id (802.1Q)', 1, 4094).optional(),
-      bridge: z.literal(true, { error: 'expected true' }).meta({ description: 'A bridge' }).optional(),
+      bridge: z.literal(true, expecting('true')).describe('A bridge').optional(),
       gre: tunnelSchema('GRE'),
       ipip: tunnelSchema('IP-in-IP'),
       over: oneOrMore(
@@ -105,9 +105,7 @@ const deviceSchema = z
     },
     expecting('a device: { bond: 4, over: [SEGMENT, SEGMENT], address: ADDRESS }'),
   )
-  .refine((d) => DEVICE_KINDS.filter((kind) => d[kind] !== undefined).length === 1, {
-    error: `expected exactly one of ${DEVICE_KINDS.join(', ')}`,
-  })
+  .refine(...exactlyOneOf(DEVICE_KINDS))
   .meta({
     description: 'A virtual network device',
     examples: [
@@ -116,7 +114,7 @@ const deviceSchema = z
     ],
   });
 
-const pageTextSchema = stringSchema('up to 1000 characters without $', 'The content', () => true, /^[^$\0]{0,1000}$/);
+const pageTextSchema = stringSchema('up to 1000 characters without $', 'The content', /^[^$\0]{0,1000}$/);
 
 const pageSchema = z
   .union(
@@ -125,14 +123,13 @@ const pageSchema = z
       z.strictObject({ status: integerSchema('The status', 200, 599), text: pageTextSchema.optional() }),
       z.strictObject({ file: pathSchema('The file with the content') }),
     ],
-    { error: 'expected text without $, { status: 204 } or { file: ./page.html }' },
+    expecting('text without $, { status: 204 } or { file: ./page.html }'),
   )
-  .meta({ description: 'The content, `{ status, text }` or `{ file }`' });
+  .describe('The content, `{ status, text }` or `{ file }`');
 
-const gatewaysSchema = z
-  .array(addressSchema('A gateway'), expecting('a list of gateways'))
-  .min(1, { error: 'expected at least one gateway' })
-  .meta({ description: 'Gateways, over which connections are spread' });
+const gatewaysSchema = listSchema(addressSchema('A gateway'), 'a list of gateways', 'gateway').describe(
+  'Gateways, over which connections are spread',
+);
 
 const nextHopSchema = z.union(
   [
@@ -151,8 +148,8 @@ const programSchema = z
         stringSchema(
           'tcp:PORT, udp:PORT or an absolute path',
           'A condition',
-          (v) => !(Number(v.slice('tcp:'.length)) > 65535),
           /^((tcp|udp):[1-9]\d{0,4}|\/[!-~]+)$/,
+          (v) => !(Number(v.slice('tcp:'.length)) > 65535),
         ),
         'tcp:PORT, udp:PORT or an absolute path',
         'The program is ready once it listens on this port, or has written this file',
@@ -172,10 +169,11 @@ const programSchema = z
 
 /** A list of required kernel features. */
 export function kernelRequirementsSchema(description: string) {
-  return z
-    .array(enumSchema('A kernel feature', OPTIONAL_KERNEL_FEATURES), expecting('a list such as [netfilter, sctp]'))
-    .min(1, { error: `expected at least one of ${OPTIONAL_KERNEL_FEATURES.join(', ')}` })
-    .meta({ description });
+  return listSchema(
+    enumSchema('A kernel feature', OPTIONAL_KERNEL_FEATURES),
+    'a list such as [netfilter, sctp]',
+    `of ${OPTIONAL_KERNEL_FEATURES.join(', ')}`,
+  ).describe(description);
 }
 
 /** An entry of the `nodes` section. */
@@ -199,13 +197,12 @@ export const nodeSchema = z
           stringSchema(
             'a name of at most 15 lower-case letters, digits, dots and hyphens',
             'A device',
-            () => true,
             /^[a-z][a-z0-9.-]{0,14}$/,
           ),
           deviceSchema,
           expecting('devices by name: { bond1: { bond: 4, over: [...] } }'),
         )
-        .meta({ description: 'Bonds, VLANs, bridges and tunnels of the node' })
+        .describe('Bonds, VLANs, bridges and tunnels of the node')
         .optional(),
       routes: z
         .record(
@@ -217,70 +214,52 @@ export const nodeSchema = z
           nextHopSchema,
           expecting('routes: { default: 192.168.100.1 }'),
         )
-        .meta({
-          description:
-            'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`, or to several gateways (ECMP)',
-        })
-        .optional(),
-      lips: z
-        .array(
-          addressSchema('A local address (LIP) for Full-NAT, on a segment of the director'),
-          expecting('a list of addresses'),
+        .describe(
+          'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`, or to several gateways (ECMP)',
         )
-        .min(1, { error: 'expected at least one address' })
-        .meta({
-          description: 'Local addresses (LIPs): the source addresses of this director towards real servers in Full-NAT',
-        })
+        .optional(),
+      lips: listSchema(
+        addressSchema('A local address (LIP) for Full-NAT, on a segment of the director'),
+        'a list of addresses',
+        'address',
+      )
+        .describe('Local addresses (LIPs): the source addresses of this director towards real servers in Full-NAT')
         .optional(),
       sysctls: z
         .record(
           stringSchema('a sysctl under net., such as net.ipv4.ip_forward', 'A sysctl of the node', (v) =>
             /^net([./][\w-]+)+$/.test(v),
           ),
-          z.union(
-            [z.string().regex(PRINTABLE, expecting('a number, or text on one line')), z.int()],
-            expecting('a number, or text on one line'),
-          ),
+          lineSchema,
           expecting('sysctl names, each with its value'),
         )
-        .meta({ description: 'Network sysctls, applied before services start' })
+        .describe('Network sysctls, applied before services start')
         .optional(),
       serve: z
         .array(
           stringSchema(
             'a port such as 80/tcp, 80/udp, 443/tls, 53/dns or 80/tcp+proxy',
             'A port',
-            (v) => Number.parseInt(v, 10) <= 65535,
             new RegExp(`^[1-9]\\d{0,4}/(${SERVED_PROTOCOLS.join('|')}|(tcp|tls)\\+proxy)$`),
+            (v) => Number.parseInt(v, 10) <= 65535,
           ),
           expecting('a list of ports'),
         )
-        .meta({
-          description:
-            'Ports that the node serves, in addition to those of its services. `+proxy` expects the PROXY protocol',
-        })
+        .describe(
+          'Ports that the node serves, in addition to those of its services. `+proxy` expects the PROXY protocol',
+        )
         .optional(),
       pages: z
         .record(
-          stringSchema(
-            'a path that starts with / and has no spaces, quotes or query',
-            'A path',
-            () => true,
-            /^\/[^\s"'\\?$]*$/,
-          ),
+          stringSchema('a path that starts with / and has no spaces, quotes or query', 'A path', /^\/[^\s"'\\?$]*$/),
           pageSchema,
           expecting('pages by path: { /health: ok }'),
         )
-        .meta({
-          description: 'Pages of the built-in web server, for health checks and scripts that expect a certain response',
-        })
+        .describe('Pages of the built-in web server, for health checks and scripts that expect a certain response')
         .optional(),
       hostnames: z
-        .array(
-          stringSchema('a host name', 'A name', () => true, /^\w[\w.-]{0,252}$/),
-          expecting('a list of host names'),
-        )
-        .meta({ description: "Names that resolve to the node's first address on every node" })
+        .array(stringSchema('a host name', 'A name', /^\w[\w.-]{0,252}$/), expecting('a list of host names'))
+        .describe("Names that resolve to the node's first address on every node")
         .optional(),
       manual: booleanSchema(
         'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script. DPVS gets only its `routes`, and its addresses if the script has no `dpip addr` command',
@@ -308,7 +287,6 @@ export const nodeSchema = z
       config_id: stringSchema(
         'letters, digits, dots, hyphens and underscores',
         "The name that keepalived compares with `@` conditionals (default: the node's name)",
-        () => true,
         /^\w[\w.-]*$/,
       ).optional(),
       config_test: booleanSchema(
@@ -319,44 +297,35 @@ export const nodeSchema = z
       ).optional(),
       environment: z
         .record(
-          stringSchema('a name such as PRIORITY', 'A variable', () => true, /^[A-Za-z_]\w*$/),
-          z.union(
-            [z.string().regex(PRINTABLE, expecting('a number, or text on one line')), z.int()],
-            expecting('a number, or text on one line'),
-          ),
+          stringSchema('a name such as PRIORITY', 'A variable', /^[A-Za-z_]\w*$/),
+          lineSchema,
           expecting('variables with their values: { PRIORITY: 150 }'),
         )
-        .meta({ description: 'Environment variables of keepalived and of `programs`' })
+        .describe('Environment variables of keepalived and of `programs`')
         .optional(),
       image: stringSchema(
         'the name of an image, such as my-app:1',
         'Your image, which the engine must have. Its program replaces the built-in server of a real server, client or host',
-        () => true,
         /^[a-z0-9][\w.:/@-]*$/,
       ).optional(),
-      packages: z
-        .array(
-          stringSchema('a Debian package such as haproxy', 'A package', () => true, /^[a-z0-9][a-z0-9+.-]+$/),
-          expecting('a list of Debian packages'),
-        )
-        .min(1, { error: 'expected at least one package' })
-        .meta({ description: "Debian packages to add to the node's image" })
+      packages: listSchema(
+        stringSchema('a Debian package such as haproxy', 'A package', /^[a-z0-9][a-z0-9+.-]+$/),
+        'a list of Debian packages',
+        'package',
+      )
+        .describe("Debian packages to add to the node's image")
         .optional(),
       programs: z
         .record(
           stringSchema(
             'a name of at most 31 letters, digits, dots, hyphens and underscores',
             'A program',
-            () => true,
             /^\w[\w.-]{0,30}$/,
           ),
           programSchema,
           expecting('programs by name: { haproxy: { command: COMMAND } }'),
         )
-        .meta({
-          description:
-            'Your programs. They start with the node, and faults such as `kill:NODE/PROGRAM` can target them',
-        })
+        .describe('Your programs. They start with the node, and faults such as `kill:NODE/PROGRAM` can target them')
         .optional(),
       files: z
         .record(
@@ -364,7 +333,7 @@ export const nodeSchema = z
           pathSchema('File'),
           expecting('files: { /root/rs.sh: ./rs.sh }'),
         )
-        .meta({ description: 'Files to copy into the node, keyed by target path' })
+        .describe('Files to copy into the node, keyed by target path')
         .optional(),
     },
     expecting('a node: { kind: ..., SEGMENT: ADDRESS }'),

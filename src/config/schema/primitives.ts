@@ -1,40 +1,52 @@
 import * as z from 'zod';
 import { BUNDLED_BUILD } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import { parseDuration } from '../../core/net/duration.ts';
+import { durationToMs, parseDuration } from '../../core/net/duration.ts';
 
-/** A validated string. `expected` describes the valid values in error messages. */
+/**
+ * A validated string. `expected` describes the valid values in error messages. Only a condition that is a pattern
+ * becomes part of the JSON Schema.
+ */
 export function stringSchema(
   expected: string,
   description: string,
-  isValid: (value: string) => boolean,
-  pattern?: RegExp,
+  ...conditions: (RegExp | ((text: string) => boolean))[]
 ) {
-  const base = pattern
-    ? z.string({ error: `expected ${expected}` }).regex(pattern, { error: `expected ${expected}` })
-    : z.string({ error: `expected ${expected}` });
-  return base.refine(isValid, { error: `expected ${expected}` }).meta({ description: `${description}: ${expected}` });
+  const error = expecting(expected);
+  const checks = conditions.map((c) => (c instanceof RegExp ? z.regex(c, error) : z.refine<string>(c, error)));
+  return z
+    .string(error)
+    .check(...checks)
+    .describe(`${description}: ${expected}`);
 }
 
 /** An integer in an inclusive range. */
 export function integerSchema(description: string, min: number, max: number) {
   const expected = `an integer from ${min} to ${max}`;
-  const error = `expected ${expected}`;
-  return z
-    .int({ error })
-    .min(min, { error })
-    .max(max, { error })
-    .meta({ description: `${description}: ${expected}` });
+  const error = expecting(expected);
+  return z.int(error).min(min, error).max(max, error).describe(`${description}: ${expected}`);
+}
+
+/** A list of at least one `noun`. */
+export function listSchema<T extends z.ZodType>(item: T, expected: string, noun: string) {
+  return z.array(item, expecting(expected)).min(1, expecting(`at least one ${noun}`));
+}
+
+/** The arguments of `refine` for a mapping that must have exactly one of some keys. */
+export function exactlyOneOf<Key extends string>(keys: readonly Key[]) {
+  const isValid = (value: { readonly [K in Key]?: unknown }) =>
+    keys.filter((key) => value[key] !== undefined).length === 1;
+  return [isValid, expecting(`exactly one of ${keys.join(', ')}`)] as const;
 }
 
 /** One of a fixed set of keywords. */
 export function enumSchema<const T extends readonly [string, ...string[]]>(description: string, values: T) {
-  return z.enum(values, { error: `expected one of ${values.join(', ')}` }).meta({ description });
+  return z.enum(values, { error: `expected one of ${values.join(', ')}` }).describe(description);
 }
 
 /** A boolean. */
 export function booleanSchema(description: string) {
-  return z.boolean({ error: 'expected true or false' }).meta({ description });
+  return z.boolean({ error: 'expected true or false' }).describe(description);
 }
 
 /** Builds the zod options that report "expected ..." for a value of the wrong type. */
@@ -55,11 +67,7 @@ export const describeDurationRange = (min: string, max: string, unit?: string) =
  * multiples of it.
  */
 export function durationSchema(description: string, min: string, max: string, unit?: string) {
-  const [minMs, maxMs, stepMs] = [min, max, unit ?? '1ms'].map((t) => parseDuration(t) ?? Number.NaN) as [
-    number,
-    number,
-    number,
-  ];
+  const [minMs, maxMs, stepMs] = [durationToMs(min), durationToMs(max), durationToMs(unit ?? '1ms')];
   return stringSchema(describeDurationRange(min, max, unit), description, (v) => {
     const ms = parseDuration(v);
     return ms !== undefined && ms >= minMs && ms <= maxMs && ms % stepMs === 0;
@@ -82,7 +90,6 @@ export const nodeNameSchema = (description: string) =>
   stringSchema(
     'a name of at most 12 lower-case letters, digits and hyphens that begins with a letter',
     description,
-    () => true,
     NODE_NAME,
   );
 /** The name of a real server in its service. */
@@ -90,15 +97,14 @@ export const realServerKeySchema = (description: string) =>
   stringSchema(
     'a node name, with a port if the node runs several real servers: rs1, or rs1:8002',
     description,
-    (key) => Number(key.split(':')[1] ?? 1) <= 65535,
     /^[a-z][a-z0-9-]{0,11}(:[1-9][0-9]{0,4})?$/,
+    (key) => Number(key.split(':')[1] ?? 1) <= 65535,
   );
 /** A name that does not become an interface name. */
 export const identifierSchema = (description: string) =>
   stringSchema(
     'a name of at most 31 letters, digits, hyphens and underscores that begins with a letter',
     description,
-    () => true,
     /^[A-Za-z][A-Za-z0-9_-]{0,30}$/,
   );
 
@@ -117,7 +123,7 @@ export function oneOrMore<T extends z.ZodType>(item: T, expected: string, descri
     .union([item, z.array(item).min(1, { error: 'expected at least one item' })], {
       error: `expected ${expected}, or a list of these`,
     })
-    .meta({ description: `${description}: ${expected}, or a list of these` });
+    .describe(`${description}: ${expected}, or a list of these`);
 }
 
 /** One address or several. */
@@ -162,4 +168,4 @@ export const nodeBuildsSchema = z
     { keepalived: keepalivedBuildSchema("This director's keepalived") },
     expecting('{ keepalived: "2.2.7" }'),
   )
-  .meta({ description: "Overrides the lab's `builds` and `--keepalived` on a kernel LVS director" });
+  .describe("Overrides the lab's `builds` and `--keepalived` on a kernel LVS director");

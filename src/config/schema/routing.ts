@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { parseAddress } from '../../core/net/cidr.ts';
-import { durationSchema, expecting, integerSchema, nodeNameSchema, stringSchema } from './primitives.ts';
+import { durationSchema, expecting, integerSchema, listSchema, nodeNameSchema, stringSchema } from './primitives.ts';
 
 /** Returns whether a string is an OSPF area ID, in decimal or dotted-quad notation. */
 function isArea(value: string): boolean {
@@ -17,30 +17,26 @@ export const bfdSchema = (description: string) =>
       },
       expecting('BFD: { interval: 300ms, multiplier: 3 }'),
     )
-    .meta({ description });
+    .describe(description);
 
 /** The segments of an OSPF or BGP domain. */
-const domainSegmentsSchema = z
-  .array(nodeNameSchema('A segment'), expecting('a list of segments'))
-  .min(1, { error: 'expected at least one segment' })
-  .meta({ description: 'The links between directors and routers (nodes of kind switch)' });
+const domainSegmentsSchema = listSchema(nodeNameSchema('A segment'), 'a list of segments', 'segment').describe(
+  'The links between directors and routers (nodes of kind switch)',
+);
 
 /** The services that an OSPF or BGP domain announces. */
-const announcedServicesSchema = z
-  .array(
-    stringSchema('a service name', 'A service', () => true),
-    expecting('a list of services'),
-  )
-  .min(1, { error: 'expected at least one service' })
-  .meta({
-    description:
-      'The services whose VIPs every director announces as /32 or /128. All must be in the same address family',
-  });
+const announcedServicesSchema = listSchema(
+  stringSchema('a service name', 'A service'),
+  'a list of services',
+  'service',
+).describe('The services whose VIPs every director announces as /32 or /128. All must be in the same address family');
 
 const standbySchema = (metric: string) =>
-  z.array(nodeNameSchema('A director'), expecting('a list of directors')).meta({
-    description: `Directors that announce the VIPs with a higher ${metric}, in order of preference. One gets traffic only when all before it have failed`,
-  });
+  z
+    .array(nodeNameSchema('A director'), expecting('a list of directors'))
+    .describe(
+      `Directors that announce the VIPs with a higher ${metric}, in order of preference. One gets traffic only when all before it have failed`,
+    );
 
 /** An entry of the `ospf` section. */
 export const ospfSchema = z
@@ -61,10 +57,7 @@ export const ospfSchema = z
     },
     expecting('an OSPF domain: { on: [SEGMENT, SEGMENT], addresses: [SERVICE] }'),
   )
-  .meta({
-    description:
-      'All directors announce the VIPs by OSPF (IPv6 by OSPFv3); routers spread connections over them (ECMP)',
-  });
+  .describe('All directors announce the VIPs by OSPF (IPv6 by OSPFv3); routers spread connections over them (ECMP)');
 
 /** The highest usable AS number (RFC 6793). */
 const MAX_AS_NUMBER = 4_294_967_294;
@@ -107,4 +100,4 @@ export const bgpSchema = z
     },
     expecting('a BGP domain: { on: [SEGMENT, SEGMENT], as: 64512, addresses: [SERVICE] }'),
   )
-  .meta({ description: 'All directors announce the VIPs by BGP; routers spread connections over them (ECMP)' });
+  .describe('All directors announce the VIPs by BGP; routers spread connections over them (ECMP)');

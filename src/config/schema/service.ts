@@ -21,10 +21,12 @@ import {
   describeDurationRange,
   durationSchema,
   enumSchema,
+  exactlyOneOf,
   expecting,
   integerSchema,
   isShellCommand,
   LOOPBACK_ADDRESSES,
+  listSchema,
   nodeNameSchema,
   pathSchema,
   portSchema,
@@ -34,17 +36,16 @@ import {
 } from './primitives.ts';
 
 const accessListSchema = (description: string) =>
-  z
-    .array(
-      stringSchema(
-        'an address, or a subnet such as 10.0.0.0/24',
-        'A client address or network',
-        (v) => (parseAddress(v) ?? parseSubnet(v)) !== undefined,
-      ),
-      expecting('a list of addresses and subnets'),
-    )
-    .min(1, { error: 'expected at least one address or subnet' })
-    .meta({ description })
+  listSchema(
+    stringSchema(
+      'an address, or a subnet such as 10.0.0.0/24',
+      'A client address or network',
+      (v) => (parseAddress(v) ?? parseSubnet(v)) !== undefined,
+    ),
+    'a list of addresses and subnets',
+    'address or subnet',
+  )
+    .describe(description)
     .optional();
 
 /** The keys of a service that only DPVS supports. */
@@ -82,21 +83,21 @@ export const dpvsNodeKeys = {
   port_names: z
     .record(
       nodeNameSchema('A segment'),
-      stringSchema('a name such as dpdk1', 'Port name', () => true, /^[A-Za-z][\w.-]{0,10}$/),
+      stringSchema('a name such as dpdk1', 'Port name', /^[A-Za-z][\w.-]{0,10}$/),
       expecting('port names by segment: { lan: dpdk1 }'),
     )
-    .meta({
-      description:
-        'DPVS port names by segment (default: NAME for an interface named NAME.kni, otherwise dpdk0, dpdk1 and so on)',
-    })
+    .describe(
+      'DPVS port names by segment (default: NAME for an interface named NAME.kni, otherwise dpdk0, dpdk1 and so on)',
+    )
     .optional(),
-  kni: z
-    .array(addressSchema("A kernel address on one of the DPVS director's segments"), expecting('a list of addresses'))
-    .min(1, { error: 'expected at least one address' })
-    .meta({
-      description:
-        'Kernel addresses on KNI devices (such as dpdk0.kni), for programs that run alongside DPVS (dpvs only; requires `ports: virtio`, or /dev/vhost-net on the engine host)',
-    })
+  kni: listSchema(
+    addressSchema("A kernel address on one of the DPVS director's segments"),
+    'a list of addresses',
+    'address',
+  )
+    .describe(
+      'Kernel addresses on KNI devices (such as dpdk0.kni), for programs that run alongside DPVS (dpvs only; requires `ports: virtio`, or /dev/vhost-net on the engine host)',
+    )
     .optional(),
   uoa: enumSchema(
     "How DPVS passes the client's address with UDP: as an IPv4 option (`ipo`, the default), or in IP protocol 248 (`opp`), which only real servers with `app: toa` read",
@@ -111,7 +112,7 @@ const URL_PATH_HINT =
   'a path such as /health?deep=1 (percent-encode everything except letters, digits and -._~%:@&=+,;*()?/)';
 /** A path of a URL (RFC 3986), without characters that start a comment or a quote in keepalived.conf. */
 const urlPathSchema = (description: string) =>
-  stringSchema(URL_PATH_HINT, description, () => true, /^\/[A-Za-z0-9\-._~%:@&=+,;*()?/]{0,1000}$/);
+  stringSchema(URL_PATH_HINT, description, /^\/[A-Za-z0-9\-._~%:@&=+,;*()?/]{0,1000}$/);
 
 /** Returns whether a name is valid in a DNS query (RFC 1035, and underscores as in _sip._udp). */
 function isDnsName(name: string): boolean {
@@ -125,14 +126,13 @@ const pageSchema = z.union([
     host: stringSchema(
       'a host name such as shop.example.com',
       "Virtual host to request (default: the real server's address); with ssl, also sent as the SNI name",
-      (v) => v.length <= 253,
       /^[A-Za-z0-9][A-Za-z0-9._-]*(:[1-9]\d{0,4})?$/,
+      (v) => v.length <= 253,
     ).optional(),
     status: integerSchema('Expected status (default 200, unless a digest is given)', 100, 599).optional(),
     digest: stringSchema(
       'an MD5 of 32 hexadecimal digits',
       'Expected MD5 of the response body',
-      () => true,
       /^[0-9a-f]{32}$/,
     ).optional(),
   }),
@@ -146,11 +146,11 @@ const webCheckSchema = (checker: string) =>
   z
     .union(
       [pageSchema, z.array(pageSchema).min(1, { error: pageCountError }).max(MAX_PAGES, { error: pageCountError })],
-      {
-        error: `expected ${URL_PATH_HINT}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MAX_PAGES} of these`,
-      },
+      expecting(
+        `${URL_PATH_HINT}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MAX_PAGES} of these`,
+      ),
     )
-    .meta({ description: `${checker}: a path to request, or \`{ path, host, status, digest }\`, or a list of these` })
+    .describe(`${checker}: a path to request, or \`{ path, host, status, digest }\`, or a list of these`)
     .optional();
 
 const customCheckSchema = z
@@ -162,12 +162,11 @@ const customCheckSchema = z
         pages: integerSchema('Maximum number of pages in any check (`url` in HTTP_GET and SSL_GET)', 1, MAX_PAGES),
       }),
     ],
-    { error: 'expected a duration such as 3s, or { timeout: 3s, pages: 2 }' },
+    expecting('a duration such as 3s, or { timeout: 3s, pages: 2 }'),
   )
-  .meta({
-    description:
-      'Use the checks in a custom keepalived.conf (`keepalived:`), when they differ between real servers or a server has several. Specify the longest timeout, or `{ timeout, pages }`, and set the other timers to those of the slowest check',
-  })
+  .describe(
+    'Use the checks in a custom keepalived.conf (`keepalived:`), when they differ between real servers or a server has several. Specify the longest timeout, or `{ timeout, pages }`, and set the other timers to those of the slowest check',
+  )
   .optional();
 
 const healthSchema = z
@@ -185,12 +184,11 @@ const healthSchema = z
               dynamic: booleanSchema('The exit code sets the weight: 2 to 255 means 0 to 253 (misc_dynamic)'),
             }),
           ],
-          { error: 'expected a command, or { script: COMMAND, dynamic: true }' },
+          expecting('a command, or { script: COMMAND, dynamic: true }'),
         )
-        .meta({
-          description:
-            'MISC_CHECK: a command to run on the director, or `{ script, dynamic }`; {address} and {port} expand to those of the real server',
-        })
+        .describe(
+          'MISC_CHECK: a command to run on the director, or `{ script, dynamic }`; {address} and {port} expand to those of the real server',
+        )
         .optional(),
       dns: z
         .strictObject(
@@ -208,7 +206,7 @@ const healthSchema = z
           },
           expecting('a query: { name: NAME }'),
         )
-        .meta({ description: 'DNS_CHECK: a query that the server must answer' })
+        .describe('DNS_CHECK: a query that the server must answer')
         .optional(),
       udp: durationSchema('UDP_CHECK: no ICMP port unreachable comes back within this time', '10ms', '60m').optional(),
       ping: durationSchema('PING_CHECK: an echo reply must come back within this time', '10ms', '60m').optional(),
@@ -231,9 +229,7 @@ const healthSchema = z
     },
     expecting('a health check: { tcp: 3s, interval: 3s }'),
   )
-  .refine((h) => HEALTH_PROBES.filter((k) => h[k] !== undefined).length === 1, {
-    error: `expected exactly one of ${HEALTH_PROBES.join(', ')}`,
-  })
+  .refine(...exactlyOneOf(HEALTH_PROBES))
   .meta({
     description: 'Health check that keepalived runs against each real server',
     examples: [
@@ -280,7 +276,7 @@ const snatHealthSchema = z
     },
     expecting('a health check: { misc: COMMAND, interval: 3s }'),
   )
-  .meta({ description: 'Health check that keepalived runs for each protocol of the rule: a command (dpvs)' });
+  .describe('Health check that keepalived runs for each protocol of the rule: a command (dpvs)');
 
 /** Minimum, maximum and granularity of IPVS timeouts: whole seconds, up to a month. */
 const IPVS_TIMEOUT_RANGE = ['1s', '44640m', '1s'] as const;
@@ -295,7 +291,7 @@ const limitSchema = z
         lower: integerSchema('New connections resume below this number (lthreshold)', ...THRESHOLD_RANGE),
       }),
     ],
-    { error: 'expected a number of connections, or { upper: 1000, lower: 800 }' },
+    expecting('a number of connections, or { upper: 1000, lower: 800 }'),
   )
   .meta({
     description:
@@ -318,9 +314,7 @@ const realServerSchema = z
         limit: limitSchema.optional(),
       }),
     ],
-    {
-      error: `expected a weight from 0 to ${MAX_WEIGHT}, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }`,
-    },
+    expecting(`a weight from 0 to ${MAX_WEIGHT}, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }`),
   )
   .meta({
     description: 'A weight, or `{ weight, port, address, mode, limit }`',
@@ -336,7 +330,7 @@ const persistenceSchema = z
         mask: integerSchema('Prefix length; clients in the same prefix are treated as one', 1, 128),
       }),
     ],
-    { error: `expected ${describeDurationRange(...IPVS_TIMEOUT_RANGE)}, or { time: 50s, mask: 24 }` },
+    expecting(`${describeDurationRange(...IPVS_TIMEOUT_RANGE)}, or { time: 50s, mask: 24 }`),
   )
   .meta({
     description: 'How long a client stays with the same real server: a duration, or `{ time, mask }`',
@@ -352,11 +346,11 @@ const tunnelSchema = z
         checksum: booleanSchema('Add a checksum of the encapsulated packet').optional(),
       }),
     ],
-    { error: `expected one of ${TUNNEL_KINDS.join(', ')}, or { kind: gre, checksum: true }` },
+    expecting(`one of ${TUNNEL_KINDS.join(', ')}, or { kind: gre, checksum: true }`),
   )
-  .meta({
-    description: `Encapsulation for tun mode: ${TUNNEL_KINDS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
-  });
+  .describe(
+    `Encapsulation for tun mode: ${TUNNEL_KINDS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
+  );
 
 const requestSchema = z
   .strictObject(
@@ -414,13 +408,10 @@ export const serviceSchema = z
       protocol: enumSchema('Transport (default tcp)', PROTOCOLS).optional(),
       request: requestSchema.optional(),
       response: responseSchema.optional(),
-      servers: z
-        .array(nodeNameSchema('A node'), expecting('a list of nodes'))
-        .min(1, { error: 'expected at least one node' })
-        .meta({
-          description:
-            'For a service without `mode`: the nodes that must serve its requests, recognized by the `X-Server` header that `serve` adds (default: those that do at the start)',
-        })
+      servers: listSchema(nodeNameSchema('A node'), 'a list of nodes', 'node')
+        .describe(
+          'For a service without `mode`: the nodes that must serve its requests, recognized by the `X-Server` header that `serve` adds (default: those that do at the start)',
+        )
         .optional(),
       mode: enumSchema(
         'Forwarding mode. Without it, the service is a black box that a proxy, NAT rules or a daemon on the directors serves',
@@ -443,36 +434,27 @@ export const serviceSchema = z
           realServerSchema,
           expecting('real servers with their weights: { rs1: 100 }'),
         )
-        .meta({
-          description:
-            'The real servers and their weights; required with `mode`. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
-        })
+        .describe(
+          'The real servers and their weights; required with `mode`. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
+        )
         .optional(),
-      lips: z
-        .array(addressSchema('A LIP of a director'), expecting('a list of LIPs'))
-        .min(1, { error: 'expected at least one LIP' })
-        .meta({
-          description:
-            "Which of the directors' LIPs the service uses (fnat; default: those on links that face its real servers)",
-        })
+      lips: listSchema(addressSchema('A LIP of a director'), 'a list of LIPs', 'LIP')
+        .describe(
+          "Which of the directors' LIPs the service uses (fnat; default: those on links that face its real servers)",
+        )
         .optional(),
-      masquerade: z
-        .boolean({ error: 'expected true or false' })
-        .meta({
-          description:
-            "For nat: declares that your firewall rules replace the client address with the director's, so real servers need no route to the client (default: true if a director's setup script runs iptables with MASQUERADE or SNAT for the VIP)",
-        })
-        .optional(),
+      masquerade: booleanSchema(
+        "For nat: declares that your firewall rules replace the client address with the director's, so real servers need no route to the client (default: true if a director's setup script runs iptables with MASQUERADE or SNAT for the VIP)",
+      ).optional(),
       persistence: persistenceSchema.optional(),
       health: healthSchema.optional(),
       quorum: quorumSchema.optional(),
       ...alphaOmegaKeys,
       suspend: z
-        .union([z.boolean(), z.literal('table')], { error: 'expected true, false or table' })
-        .meta({
-          description:
-            'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. Use `table` if your notify scripts add the service to the table when the director gets the VIP, and remove it afterwards',
-        })
+        .union([z.boolean(), z.literal('table')], expecting('true, false or table'))
+        .describe(
+          'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. Use `table` if your notify scripts add the service to the table when the director gets the VIP, and remove it afterwards',
+        )
         .optional(),
       sorry: stringSchema(
         `a node name, or ${LOOPBACK_ADDRESSES.join(' or ')} for the director itself`,
@@ -518,10 +500,12 @@ export const snatSchema = z
         (v) => v !== '',
       ).optional(),
       destination: subnetSchema('Translate only packets to this subnet (default: any destination)').optional(),
-      protocols: z
-        .array(enumSchema('A protocol', SNAT_PROTOCOLS), expecting(`a list of ${SNAT_PROTOCOLS.join(', ')}`))
-        .min(1, { error: `expected at least one of ${SNAT_PROTOCOLS.join(', ')}` })
-        .meta({ description: 'Protocols to translate (default: tcp, udp and icmp)' })
+      protocols: listSchema(
+        enumSchema('A protocol', SNAT_PROTOCOLS),
+        `a list of ${SNAT_PROTOCOLS.join(', ')}`,
+        `of ${SNAT_PROTOCOLS.join(', ')}`,
+      )
+        .describe('Protocols to translate (default: tcp, udp and icmp)')
         .optional(),
       health: snatHealthSchema.optional(),
       quorum: quorumSchema.optional(),
@@ -546,4 +530,4 @@ export const timeoutsSchema = z
     },
     expecting('timeouts: { tcp: 900s, fin: 120s, udp: 300s }'),
   )
-  .meta({ description: 'Connection timeouts of the directors (ipvsadm --set)' });
+  .describe('Connection timeouts of the directors (ipvsadm --set)');

@@ -7,6 +7,7 @@ import {
   commandSchema,
   describeDurationRange,
   durationSchema,
+  exactlyOneOf,
   expecting,
   identifierSchema,
   integerSchema,
@@ -30,20 +31,18 @@ const trackSchema = z
       ).optional(),
       fall: integerSchema('Consecutive failures before the script counts as failed (default 1)', 1, 100).optional(),
       weight: z
-        .union([integerSchema('Weight while failing', -253, -1), integerSchema('Weight while healthy', 1, 253)], {
-          error: 'expected an integer from -253 to -1, or from 1 to 253',
-        })
-        .meta({
-          description:
-            'Added to the priority while the item is failing (-253 to -1) or while it is healthy (1 to 253). Without a weight, a failure puts the instance in the FAULT state',
-        })
+        .union(
+          [integerSchema('Weight while failing', -253, -1), integerSchema('Weight while healthy', 1, 253)],
+          expecting('an integer from -253 to -1, or from 1 to 253'),
+        )
+        .describe(
+          'Added to the priority while the item is failing (-253 to -1) or while it is healthy (1 to 253). Without a weight, a failure puts the instance in the FAULT state',
+        )
         .optional(),
     },
     expecting('a tracked item: { segment: lan } or { script: COMMAND, weight: -50 }'),
   )
-  .refine((t) => (t.script === undefined) !== (t.segment === undefined), {
-    error: 'expected exactly one of script, segment',
-  })
+  .refine(...exactlyOneOf(['script', 'segment']))
   .meta({
     description: 'A tracked item: `{ segment }` or `{ script }`, with an optional `weight`',
     examples: [
@@ -63,7 +62,6 @@ export const vrrpSchema = z
       password: stringSchema(
         '1 to 8 letters, digits or . , : @ % & * ? + = / _ -',
         'auth_pass of VRRPv2',
-        () => true,
         VRRP_PASSWORD_PATTERN,
       ).optional(),
       priorities: z
@@ -76,10 +74,11 @@ export const vrrpSchema = z
           ),
           expecting('directors with their priorities: { lb1: 100, lb2: 80 }'),
         )
-        .refine((priorities) => Object.keys(priorities).length > 0, {
-          error: 'expected at least one director with its priority: { lb1: 100, lb2: 80 }',
-        })
-        .meta({ description: 'The directors that share the addresses, each with its priority' }),
+        .refine(
+          (priorities) => Object.keys(priorities).length > 0,
+          expecting('at least one director with its priority: { lb1: 100, lb2: 80 }'),
+        )
+        .describe('The directors that share the addresses, each with its priority'),
       addresses: z
         .array(
           stringSchema(
@@ -89,20 +88,19 @@ export const vrrpSchema = z
           ),
           expecting('a list of services and addresses'),
         )
-        .meta({
-          description:
-            'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded). An instance with an empty list only elects a master, over IPv4 (no_virtual_ipaddress, keepalived 2.2.8 or newer)',
-        }),
+        .describe(
+          'Virtual addresses, given as service names or literal addresses. With mixed families, adverts list only the IPv4 addresses, or with `version: 3` those in the family of the first entry (virtual_ipaddress_excluded). An instance with an empty list only elects a master, over IPv4 (no_virtual_ipaddress, keepalived 2.2.8 or newer)',
+        ),
       unicast: booleanSchema('Adverts are sent by unicast to the other members (unicast_peer)').optional(),
       group: addressSchema('Multicast group of the adverts (vrrp_mcast_group4)').optional(),
       preempt: z
-        .union([z.boolean(), durationSchema('Preempt after this time', ...DELAY_RANGE)], {
-          error: `expected true, false, or ${describeDurationRange(...DELAY_RANGE)}`,
-        })
-        .meta({
-          description:
-            'Whether a higher-priority director takes over from a healthy master (default true), or the delay before it does',
-        })
+        .union(
+          [z.boolean(), durationSchema('Preempt after this time', ...DELAY_RANGE)],
+          expecting(`true, false, or ${describeDurationRange(...DELAY_RANGE)}`),
+        )
+        .describe(
+          'Whether a higher-priority director takes over from a healthy master (default true), or the delay before it does',
+        )
         .optional(),
       startup: durationSchema(
         'Delay before a director joins VRRP after startup (vrrp_startup_delay); the longest value applies to all instances',
@@ -119,11 +117,10 @@ export const vrrpSchema = z
         "Synchronize the master's connection table to the backups (lvs_sync_daemon)",
       ).optional(),
       vmac: z
-        .union([z.boolean(), z.literal('xmit_base')], { error: 'expected true, false or xmit_base' })
-        .meta({
-          description:
-            "Use the instance's virtual MAC address on the master (use_vmac). With `xmit_base`, adverts use the base interface's MAC address (vmac_xmit_base)",
-        })
+        .union([z.boolean(), z.literal('xmit_base')], expecting('true, false or xmit_base'))
+        .describe(
+          "Use the instance's virtual MAC address on the master (use_vmac). With `xmit_base`, adverts use the base interface's MAC address (vmac_xmit_base)",
+        )
         .optional(),
       ipvlan: z
         .record(
@@ -131,17 +128,16 @@ export const vrrpSchema = z
           addressSchema("The director's address on the device, used as the source of adverts"),
           expecting('directors with addresses: { lb1: 10.20.0.21, lb2: 10.20.0.22 }'),
         )
-        .meta({
-          description:
-            'Put the virtual addresses on an IPvlan device (use_ipvlan). Each director needs a separate address on it',
-        })
+        .describe(
+          'Put the virtual addresses on an IPvlan device (use_ipvlan). Each director needs a separate address on it',
+        )
         .optional(),
       promote: booleanSchema(
         'Keep secondary addresses on an interface when the primary address is removed (promote_secondaries)',
       ).optional(),
       track: z
         .array(trackSchema, expecting('a list of tracked items'))
-        .meta({ description: 'Scripts and interfaces that affect the priority' })
+        .describe('Scripts and interfaces that affect the priority')
         .optional(),
     },
     expecting('a VRRP instance: { on: ..., id: ..., priorities: ..., addresses: ... }'),

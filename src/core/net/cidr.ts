@@ -52,6 +52,16 @@ export function toNetwork(subnet: Subnet): Subnet {
   return { address: { value, family, text: formatAddress(value, family) }, prefix: subnet.prefix };
 }
 
+/** Formats `ADDRESS/PREFIX`. */
+export function formatSubnet({ address, prefix }: Subnet): string {
+  return `${address.text}/${prefix}`;
+}
+
+/** Returns the prefix length of a single address. */
+export function getHostPrefix(family: 4 | 6): number {
+  return Number(ADDRESS_BITS[family]);
+}
+
 /** Formats a prefix length as a netmask for IPv4 (`255.255.255.0` for 24), or as a number for IPv6. */
 export function formatNetmask(bits: number, family: 4 | 6): string {
   return family === 6 ? String(bits) : formatAddress((BigInt(2 ** bits) - 1n) << BigInt(32 - bits), 4);

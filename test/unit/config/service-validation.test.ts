@@ -484,3 +484,13 @@ describe('BGP', () => {
     ['o: { on: [wan], as: 64512, dead: 3s, addresses: [web] }', /unknown key "dead"/],
   ])('%s', (domains, expected) => expect(bgpErrors(domains)).toMatch(expected));
 });
+
+describe('a scenario with an invalid step', () => {
+  it.each(['{ idle: { for: soon } }', '{ contract: web, nope: 1 }'])('locates the errors after %s', (step) => {
+    const head = VALID_LAB_YAML.replace(/^scenario:[\s\S]*/m, '').trimEnd();
+    const source = parseLabSource('lab.yaml', Buffer.from(`${head}\nscenario:\n  - ${step}\n  - contract: absent\n`));
+    const lab = source.ok ? resolveLab(source.value, NO_FILES) : source;
+    const error = lab.ok ? undefined : lab.error.find(({ message }) => message.includes('no service "absent"'));
+    expect(error?.source).toBe('  - contract: absent');
+  });
+});
