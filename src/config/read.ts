@@ -10,7 +10,7 @@ import { deriveLab, derivesFromFiles } from './derive/derive.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import { BUNDLED_LABS_FOLDER, getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
-import { IMPORT_LIMITS } from './keepalived/files.ts';
+import { readConfigFile } from './keepalived/files.ts';
 import { type LabOverrides, resolveLab } from './resolve/lab.ts';
 import type { ReferencedFileReader } from './resolve/resolver.ts';
 import { formatFileSize, locateCustomBuild, readFileSafely } from './safe-read.ts';
@@ -116,7 +116,7 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
  * configures a load balancer, and is under the working directory or was given to the import of this lab.
  */
 function locateConfig(path: string, labFile: string, rootDir: string | undefined): Result<string, string> {
-  const read = (root: string | undefined) => readFileSafely(path, { rootDir: root, maxBytes: IMPORT_LIMITS.bytes });
+  const read = (root: string | undefined) => readConfigFile(path, root);
   const inside = read(rootDir);
   if (inside.ok) return ok(path);
   const outside = [realpathSync('.'), ...listImportedFolders(labFile)].map(read).find((result) => result.ok);
@@ -124,11 +124,8 @@ function locateConfig(path: string, labFile: string, rootDir: string | undefined
 }
 
 function getImportRecord(labFile: string): string {
-  return join(
-    getStateFolder(),
-    'imports',
-    createHash('sha256').update(realpathSync(labFile)).digest('hex').slice(0, 32),
-  );
+  const digest = createHash('sha256').update(realpathSync(labFile)).digest('hex');
+  return join(getStateFolder(), 'imports', digest.slice(0, 32));
 }
 
 function listImportedFolders(labFile: string): readonly string[] {
@@ -148,10 +145,8 @@ function createFileReader(folder: string, rootDir: string | undefined): Referenc
   const usedBytes = { embedded: 0, external: 0 };
   return (name, mayBeExternal) => {
     const path = resolvePath(folder, name);
-    const result = readFileSafely(path, {
-      rootDir,
-      maxBytes: USER_FILE_LIMITS[mayBeExternal ? 'external' : 'embedded'].each,
-    });
+    const maxBytes = USER_FILE_LIMITS[mayBeExternal ? 'external' : 'embedded'].each;
+    const result = readFileSafely(path, { rootDir, maxBytes });
     if (!result.ok) return result;
     const { bytes } = result.value;
     const kind = bytes.length > USER_FILE_LIMITS.embedded.each ? 'external' : 'embedded';

@@ -12,7 +12,7 @@ import {
 import type { Page } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { Address } from '../../core/net/cidr.ts';
-import { formatEndpoint, isLoopback, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
+import { formatEndpoint, formatSubnet, isLoopback, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { DPVS_OPTION_KEYS } from '../../nodes/drivers/driver.ts';
 import { formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
@@ -21,7 +21,6 @@ import { describeVirtualServer } from '../import/cluster.ts';
 import type { ImportedDirector } from '../import/directors.ts';
 import { listOwnServers } from '../import/directors.ts';
 import { toUserFile } from '../import/local-files.ts';
-import { formatInferredSubnet } from '../import/segments.ts';
 import { getCoveringSubnet, inferSnatRules } from '../import/snat.ts';
 import type { RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { getPortDevice } from '../keepalived/read-dpvs.ts';
@@ -257,11 +256,11 @@ export function deriveSnatRules(context: DeriveContext): readonly DerivedEntry[]
       if (tree[0] && findNodeByAddress(context, to.text))
         notes.assume(location, `${director} always has ${to.text}, with a port pool (sapool)`);
       const value = {
-        from: formatInferredSubnet(getCoveringSubnet(source)),
+        from: formatSubnet(getCoveringSubnet(source)),
         to: to.text,
         out: findSegment(oif),
         in: findSegment(iif),
-        destination: destination && formatInferredSubnet(getCoveringSubnet(destination)),
+        destination: destination && formatSubnet(getCoveringSubnet(destination)),
         protocols,
         inside: findNodeByAddress(context, inside.text)?.name,
         outside: findNodeByAddress(context, outside.text)?.name,

@@ -1,6 +1,7 @@
 // The directors as their files describe them. `lab import` infers a topology from this, and every run derives the rest.
 
 import { basename, dirname } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint, isLinkLocal } from '../../core/net/cidr.ts';
@@ -9,13 +10,19 @@ import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-m
 import { createNodeFileSource } from '../keepalived/files.ts';
 import { ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
 import { preprocessConfigFrom } from '../keepalived/preprocessor.ts';
-import type { HostContext } from '../keepalived/read-director.ts';
-import { readDirectorConfig } from '../keepalived/read-director.ts';
+import { type HostContext, readDirectorConfig } from '../keepalived/read-director.ts';
 import { readHaproxyConfig } from '../proxy/haproxy.ts';
 import { readNginxConfig } from '../proxy/nginx.ts';
 import type { ProxyConfig, ProxyProgram } from '../proxy/proxy-config.ts';
-import type { DirectorSource, ImportedDirector, SharedVrrpInstance } from './directors.ts';
-import { buildImportedDirectors, groupVrrpInstances, isLocalOnlyService, listTakeoverPrograms } from './directors.ts';
+import {
+  buildImportedDirectors,
+  type DirectorSource,
+  groupVrrpInstances,
+  type ImportedDirector,
+  isLocalOnlyService,
+  listTakeoverPrograms,
+  type SharedVrrpInstance,
+} from './directors.ts';
 import type { MachineFacts } from './facts.ts';
 import { ConfigFolder } from './local-files.ts';
 
@@ -81,24 +88,15 @@ export function readPeer({ config, proxy }: DirectorSource, text: string, contex
   const notes = new ImportNotes();
   const files = createNodeFileSource({ keepalived: createFile(text), files: {} }, '');
   const conf = preprocessConfigFrom(files, config.file, context, notes);
-  return {
-    conf,
-    config: readDirectorConfig(conf, context, notes),
-    proxy,
-    configId: undefined,
-    environment: [],
-    derived: true,
-  };
+  const peer = readDirectorConfig(conf, context, notes);
+  return { conf, config: peer, proxy, configId: undefined, environment: [], derived: true };
 }
 
 /** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
-export function describeVirtualServer({
-  vip,
-  port,
-  protocol,
-}: Pick<VirtualServerConfig, 'vip' | 'port' | 'protocol'>): string {
-  return `service ${protocol} ${formatEndpoint(vip.text, port)}`;
+export function describeVirtualServer(service: Pick<VirtualServerConfig, 'vip' | 'port' | 'protocol'>): string {
+  return `service ${service.protocol} ${formatEndpoint(service.vip.text, service.port)}`;
 }
+
 /** Reports a configuration with nothing to import, and why. A lab without its director could pass. */
 function reportEmpty({ file, services, instances, snat }: DirectorConfig, notes: ImportNotes): void {
   if (services.length + instances.length + snat.length > 0) return;
@@ -159,46 +157,35 @@ function reportSharedLips(sources: readonly DirectorSource[], notes: ImportNotes
 
 /** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */
 function nameServices(directors: readonly DirectorConfig[], notes: ImportNotes): readonly NamedVirtualServer[] {
-  const named: NamedVirtualServer[] = [];
-  const keys = new Map<string, NamedVirtualServer>();
+  const named = new Map<string, NamedVirtualServer>();
   const counts = new Map<string, number>();
-  for (const { services } of directors)
-    for (const config of services) {
-      const key = describeVirtualServer(config);
-      const existing = keys.get(key);
-      if (existing) {
-        const conflict = describeDifference(existing.config, config);
-        if (conflict !== undefined && !isLocalOnlyService(directors, config))
-          notes.remark(
-            config.location,
-            `${key} ${conflict}; using the definition at ${basename(dirname(existing.config.location.file))}/${basename(existing.config.location.file)}:${existing.config.location.line}`,
-          );
-        continue;
-      }
-      const stem = `${config.protocol.replaceAll(/[^a-z]/g, '') || 'service'}${config.port}`;
-      const count = (counts.get(stem) ?? 0) + 1;
-      counts.set(stem, count);
-      const service = { name: count === 1 ? stem : `${stem}-${count}`, config };
-      keys.set(key, service);
-      named.push(service);
+  for (const config of directors.flatMap(({ services }) => services)) {
+    const key = describeVirtualServer(config);
+    const first = named.get(key)?.config;
+    if (first) {
+      const conflict = describeDifference(first, config);
+      const { file, line } = first.location;
+      const text = `${key} ${conflict}; using the definition at ${basename(dirname(file))}/${basename(file)}:${line}`;
+      if (conflict && !isLocalOnlyService(directors, config)) notes.remark(config.location, text);
+      continue;
     }
-  return named;
+    const stem = `${config.protocol.replaceAll(/[^a-z]/g, '') || 'service'}${config.port}`;
+    const count = (counts.get(stem) ?? 0) + 1;
+    counts.set(stem, count);
+    named.set(key, { name: count === 1 ? stem : `${stem}-${count}`, config });
+  }
+  return [...named.values()];
 }
 
 /** Returns what differs between a service's definitions on two directors. */
-function describeDifference(a: NamedVirtualServer['config'], b: NamedVirtualServer['config']): string | undefined {
-  const realServersKey = (v: typeof a) =>
-    v.realServers
-      .map((r) => `${r.address.text}:${r.port} ${r.weight} ${r.mode}`)
-      .sort()
-      .join();
-  const persistenceKey = (v: typeof a) => `${v.persistence?.timeoutMs} ${v.persistence?.mask}`;
-  if (a.scheduler !== b.scheduler) return `has scheduler ${b.scheduler} here and ${a.scheduler} on another director`;
-  if (a.mode !== b.mode) return `has mode ${b.mode} here and ${a.mode} on another director`;
-  if (persistenceKey(a) !== persistenceKey(b)) return 'has different persistence settings on another director';
-  return realServersKey(a) === realServersKey(b)
-    ? undefined
-    : 'has different real servers, weights or forwarding methods on another director';
+function describeDifference(a: VirtualServerConfig, b: VirtualServerConfig): string | undefined {
+  const listServers = ({ realServers }: VirtualServerConfig) =>
+    realServers.map((r) => `${r.address.text}:${r.port} ${r.weight} ${r.mode}`).sort();
+  for (const key of ['scheduler', 'mode'] as const)
+    if (a[key] !== b[key]) return `has ${key} ${b[key]} here and ${a[key]} on another director`;
+  if (!isDeepStrictEqual(a.persistence, b.persistence)) return 'has different persistence settings on another director';
+  if (isDeepStrictEqual(listServers(a), listServers(b))) return undefined;
+  return 'has different real servers, weights or forwarding methods on another director';
 }
 
 /** Rejects an instance without VIPs whose address only some of its directors can take over. */

@@ -29,34 +29,39 @@ export function derivePeerConfigs(
   const addresses = new AddressPlan(tree, machines, config.lips);
   for (const [index, pairs] of counterparts.entries())
     for (const [own, peer] of pairs) addresses.assign(own, index, peer);
-  return Array.from(
-    { length: counterparts.length || unicastCount || Number(instances.length > 0 && !isRouted) },
-    (_, index) =>
-      renderStatements(
-        tree.flatMap((original) => {
-          const statement = replaceSnatAddressesInCommands(original, config, index, addresses);
-          const [keyword, name] = statement.tokens;
-          const instance = keyword === 'vrrp_instance' ? instances.find((i) => i.name === name) : undefined;
-          if (keyword === 'local_address_group') return replaceLips(statement, index, addresses);
-          if (keyword === 'virtual_server') return replaceOwnAddresses(statement, config, index, addresses);
-          if (!instance) return keyword === 'static_ipaddress' ? [] : statement;
-          const priority = Math.max(1, instance.priority - (index + 1) * getPriorityStep(instance, config));
-          // keepalived ignores these two with state MASTER, so they must not take effect on the backup either.
-          const omitted = ['state', 'priority', ...(instance.startsAsMaster ? ['nopreempt', 'preempt_delay'] : [])];
-          const block = (statement.block ?? [])
-            .filter(({ tokens: [first = ''] }) => !omitted.includes(first))
-            .map((line) => swapAddresses(line, instance, index, addresses));
-          return {
-            ...statement,
-            block: [...block, { ...statement, tokens: ['priority', `${priority}`], block: undefined }],
-          };
-        }),
-      ),
+  const length = counterparts.length || unicastCount || Number(instances.length > 0 && !isRouted);
+  return Array.from({ length }, (_, index) =>
+    renderStatements(tree.flatMap((s) => adapt(s, { config, index, addresses }))),
   );
 }
 
+/** A director whose configuration is derived from `config`. */
+interface Peer {
+  readonly config: DirectorConfig;
+  /** Its position among the peers, from 0. */
+  readonly index: number;
+  readonly addresses: AddressPlan;
+}
+
+/** Returns what a peer has in place of a top-level statement. */
+function adapt(original: ConfigStatement, peer: Peer): ConfigStatement | [] {
+  const statement = replaceSnatAddressesInCommands(original, peer);
+  const [keyword, name] = statement.tokens;
+  const instance = keyword === 'vrrp_instance' ? peer.config.instances.find((i) => i.name === name) : undefined;
+  if (keyword === 'local_address_group') return replaceLips(statement, peer);
+  if (keyword === 'virtual_server') return replaceOwnAddresses(statement, peer);
+  if (!instance) return keyword === 'static_ipaddress' ? [] : statement;
+  const priority = Math.max(1, instance.priority - (peer.index + 1) * getPriorityStep(instance, peer.config));
+  // keepalived ignores these two with state MASTER, so they must not take effect on the backup either.
+  const omitted = ['state', 'priority', ...(instance.startsAsMaster ? ['nopreempt', 'preempt_delay'] : [])];
+  const block = (statement.block ?? [])
+    .filter(({ tokens: [first = ''] }) => !omitted.includes(first))
+    .map((line) => swapAddresses(line, instance, peer));
+  return { ...statement, block: [...block, { tokens: ['priority', `${priority}`], location: statement.location }] };
+}
+
 /** Each DPVS director needs LIPs of its own, because a backup answers ARP requests for them too. */
-function replaceLips(group: ConfigStatement, index: number, addresses: AddressPlan): ConfigStatement {
+function replaceLips(group: ConfigStatement, { index, addresses }: Peer): ConfigStatement {
   const block = group.block?.flatMap((entry) =>
     readGroupEntry(entry).map((lip) => ({
       ...entry,
@@ -67,40 +72,29 @@ function replaceLips(group: ConfigStatement, index: number, addresses: AddressPl
 }
 
 /** Replaces the director's own address in a virtual server: as the source of health checks, a real server or an SNAT address. */
-function replaceOwnAddresses(
-  statement: ConfigStatement,
-  config: DirectorConfig,
-  index: number,
-  addresses: AddressPlan,
-): ConfigStatement {
+function replaceOwnAddresses(statement: ConfigStatement, peer: Peer): ConfigStatement {
   const [keyword = '', value = ''] = statement.tokens;
-  const block = statement.block?.map((line) => replaceOwnAddresses(line, config, index, addresses));
-  const servers = keyword === 'real_server' ? listOwnServerAddresses(config) : [];
-  const own = (keyword === 'bindto' ? config.checkSources : servers).find(
-    ({ text }) => text === parseAddress(value)?.text,
-  );
+  const block = statement.block?.map((line) => replaceOwnAddresses(line, peer));
+  const servers = keyword === 'real_server' ? listOwnServerAddresses(peer.config) : [];
+  const candidates = keyword === 'bindto' ? peer.config.checkSources : servers;
+  const own = candidates.find(({ text }) => text === parseAddress(value)?.text);
   if (!own || isLoopback(own)) return { ...statement, block };
-  return { ...statement, tokens: statement.tokens.with(1, findPeerAddress(own, config, index, addresses)), block };
+  return { ...statement, tokens: statement.tokens.with(1, findPeerAddress(own, peer)), block };
 }
 
 /** Replaces the director's own SNAT addresses in the hooks that may add and delete them. */
-function replaceSnatAddressesInCommands(
-  statement: ConfigStatement,
-  config: DirectorConfig,
-  index: number,
-  addresses: AddressPlan,
-): ConfigStatement {
-  const block = statement.block?.map((line) => replaceSnatAddressesInCommands(line, config, index, addresses));
+function replaceSnatAddressesInCommands(statement: ConfigStatement, peer: Peer): ConfigStatement {
+  const block = statement.block?.map((line) => replaceSnatAddressesInCommands(line, peer));
   if (!/^(notify|quorum_)/.test(statement.tokens[0] ?? '')) return { ...statement, block };
   const replace = (word: string) => {
-    const own = listFixedSnatAddresses(config).find(({ text }) => text === parseAddress(word)?.text);
-    return own ? findPeerAddress(own, config, index, addresses) : word;
+    const own = listFixedSnatAddresses(peer.config).find(({ text }) => text === parseAddress(word)?.text);
+    return own ? findPeerAddress(own, peer) : word;
   };
   return { ...statement, tokens: statement.tokens.map((token) => token.replace(/[\w.:]+/g, replace)), block };
 }
 
 /** Returns the address that a peer has in place of one of the given director's. */
-function findPeerAddress(own: Address, config: DirectorConfig, index: number, addresses: AddressPlan): string {
+function findPeerAddress(own: Address, { config, index, addresses }: Peer): string {
   const [peer] = config.instances.flatMap((i) => (i.source?.text === own.text ? (listOtherPeers(i)[index] ?? []) : []));
   return peer?.text ?? addresses.findNeighbour(own, index);
 }
@@ -129,8 +123,7 @@ function getPriorityStep({ tracked, priority }: VrrpInstanceConfig, { trackers }
 function swapAddresses(
   statement: ConfigStatement,
   instance: VrrpInstanceConfig,
-  index: number,
-  addresses: AddressPlan,
+  { index, addresses }: Peer,
 ): ConfigStatement {
   const peer = listOtherPeers(instance)[index];
   const replace = (target: ConfigStatement, getText: (address: Address) => string | undefined) => ({
@@ -158,17 +151,10 @@ class AddressPlan {
 
   constructor(tree: readonly ConfigStatement[], machines: readonly MachineFacts[], lips: readonly Address[]) {
     this.#machines = machines;
-    const known = machines.flatMap((m) => [
-      ...m.addresses.map((a) => a.address.text),
-      ...m.routes.map((r) => r.via.text),
-    ]);
-    this.#used = new Set([
-      ...known,
-      ...lips.map((lip) => lip.text),
-      ...renderStatements(tree)
-        .split(/[\s/]+/)
-        .flatMap((w) => parseAddress(w)?.text ?? []),
-    ]);
+    const known = machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]);
+    const words = renderStatements(tree).split(/[\s/]+/);
+    const mentioned = words.flatMap((word) => parseAddress(word) ?? []);
+    this.#used = new Set([...known, ...lips, ...mentioned].map(({ text }) => text));
   }
 
   /** Returns an unused address in the same /24 as `address`; the same one for the same arguments. */

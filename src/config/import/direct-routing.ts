@@ -1,12 +1,12 @@
 // The lab gives a director any link and address that DR needs. It must not where the facts show that they are missing.
 
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
-import { type Address, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, getHostPrefix, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import type { Cluster } from './cluster.ts';
 import type { ImportedDirector } from './directors.ts';
-import { type MachineFacts, parseRouteDestination } from './facts.ts';
+import type { MachineFacts } from './facts.ts';
 import { listServers } from './infer-servers.ts';
 
 /** Adds an error for each DR service that cannot work on the machine of a director. */
@@ -42,7 +42,7 @@ function explainUnreachable(
   const hasOnlyVip =
     own.length > 0 &&
     // An address without a subnet, as DHCPv6 assigns it, can be the source of any route.
-    own.every(({ address, prefix }) => prefix < (address.family === 4 ? 32 : 128)) &&
+    own.every(({ address, prefix }) => prefix < getHostPrefix(address.family)) &&
     sources.length > 0 &&
     sources.every(({ address }) => address.text === vip.text);
   // A real server that has the VIP ignores packets from it. Neighbor solicitations can use the link-local address instead.
@@ -57,7 +57,7 @@ function findRouter({ routes, onLink }: MachineFacts, address: Address, onLinkPr
   const prefixes = onLink.filter((subnet) => subnetContains(subnet, address)).map(({ prefix }) => prefix);
   const [best] = routes
     .flatMap(({ to, via }) => {
-      const destination = parseRouteDestination(to, via.family);
+      const destination = parseDestination(to, via.family);
       return destination && subnetContains(destination, address) ? { prefix: destination.prefix, via } : [];
     })
     .sort((a, b) => b.prefix - a.prefix);

@@ -1,3 +1,6 @@
+// Database pairs often use a virtual server as a tracker. Its only real server is the director itself, and a notify_down
+// script stops keepalived when that server fails.
+
 import { type Address, isLinkLocal, isLoopback } from '../../core/net/cidr.ts';
 import type {
   DirectorConfig,
@@ -10,9 +13,6 @@ import { findFreeDirectorName, type PreprocessedConfig } from '../keepalived/pre
 import { findLastStatement, getCommandProgram, stripDeviceAlias, stripShell } from '../keepalived/statements.ts';
 import type { ProxyConfig } from '../proxy/proxy-config.ts';
 import type { MachineFacts } from './facts.ts';
-
-// Database pairs often use a virtual server as a tracker. Its only real server is the director itself, and a notify_down
-// script stops keepalived when that server fails.
 
 /** A real server that is presumably the director itself. */
 interface LocalServer {
@@ -29,7 +29,7 @@ interface LocalServer {
 export function findLocalServers({ services, instances }: DirectorConfig): readonly LocalServer[] {
   return services.flatMap((service) => {
     const [server, other] = service.realServers;
-    const instance = instances.find(({ vips }) => vips.some(({ address }) => address.text === service.vip.text));
+    const instance = instances.find(({ vips }) => includesAddress(vips, service.vip));
     if (!server || other || !instance || service.protocol !== 'tcp') return [];
     const command = findLastStatement(server.statement.block ?? [], 'notify_down')?.tokens[1];
     const canPass = server.checkers.every((c) => c.kind === 'tcp' && (c.port ?? server.port) === server.port);
@@ -67,17 +67,17 @@ export interface ImportedDirector extends DirectorSource {
 export interface SharedVrrpInstance {
   readonly name: string;
   readonly instance: VrrpInstanceConfig;
-  readonly members: readonly {
-    readonly director: string;
-    readonly priority: number;
-    readonly instance: VrrpInstanceConfig;
-  }[];
+  readonly members: InstanceMember[];
+}
+
+interface InstanceMember {
+  readonly director: string;
+  readonly priority: number;
+  readonly instance: VrrpInstanceConfig;
 }
 
 /** Returns the member with the highest priority. The first one wins a tie. */
-export function findHighestPriorityMember({
-  members,
-}: SharedVrrpInstance): SharedVrrpInstance['members'][number] | undefined {
+export function findHighestPriorityMember({ members }: SharedVrrpInstance): InstanceMember | undefined {
   return members.toSorted((a, b) => b.priority - a.priority)[0];
 }
 
@@ -148,9 +148,7 @@ export function buildImportedDirectors(
     const knownAddresses = addressesByDirector[i] ?? [];
     const machine =
       unmatchedMachines.find((m) => m.name === config.host) ??
-      unmatchedMachines.find((m) =>
-        m.addresses.some((a) => knownAddresses.some((o) => o.address.text === a.address.text)),
-      ) ??
+      unmatchedMachines.find((m) => m.addresses.some((a) => includesAddress(knownAddresses, a.address))) ??
       unmatchedMachines.find(
         (m) => m.name === name || m.name === configId || (!derived && config.file.includes(m.name)),
       ) ??
@@ -174,10 +172,13 @@ function resolveLoopbackServers(config: DirectorConfig, addresses: readonly Addr
   return { ...config, services };
 }
 
-function isServer(machine: MachineFacts, configs: readonly DirectorConfig[]): boolean {
-  return configs.some((d) =>
-    d.services.some((s) => s.realServers.some((r) => machine.addresses.some((a) => a.address.text === r.address.text))),
-  );
+function isServer({ addresses }: MachineFacts, configs: readonly DirectorConfig[]): boolean {
+  return configs.some((d) => d.services.some((s) => s.realServers.some((r) => includesAddress(addresses, r.address))));
+}
+
+/** Returns whether one of the items has an address. */
+export function includesAddress(items: readonly { readonly address: Address }[], { text }: Address): boolean {
+  return items.some(({ address }) => address.text === text);
 }
 
 /**
@@ -202,12 +203,9 @@ function inferAddresses(
     const others = configs
       .filter((d) => d !== config)
       .flatMap((d) => d.instances.filter((i) => isSameInstance(i, instance)));
-    const candidates = (others[0]?.peers ?? []).filter(
-      ({ address }) =>
-        others.every((o) => o.peers.some((p) => p.address.text === address.text)) &&
-        !instance.peers.some((p) => p.address.text === address.text),
-    );
-    const [only, second] = candidates;
+    const isOnlyTheirs = ({ address }: (typeof instance.peers)[number]) =>
+      others.every((o) => includesAddress(o.peers, address)) && !includesAddress(instance.peers, address);
+    const [only, second] = (others[0]?.peers ?? []).filter(isOnlyTheirs);
     return only && !second ? [{ address: only.address, dev }] : [];
   });
 }
@@ -217,8 +215,7 @@ export function groupVrrpInstances(
   directors: readonly ImportedDirector[],
   notes: ImportNotes,
 ): readonly SharedVrrpInstance[] {
-  const instances: { name: string; instance: VrrpInstanceConfig; members: SharedVrrpInstance['members'][number][] }[] =
-    [];
+  const instances: SharedVrrpInstance[] = [];
   for (const director of directors)
     for (const instance of director.config.instances) {
       const existing = instances.find(
@@ -244,34 +241,32 @@ function makeUniqueName(name: string, instances: readonly { readonly name: strin
 
 /** Warns about instance settings that differ between two directors, because the lab has only one value for each. */
 function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: ImportNotes): void {
-  const compare = (keyword: string, firstValue: unknown, secondValue: unknown) => {
-    if (firstValue !== secondValue)
-      notes.remark(
-        b.location,
-        `instance "${b.name}": ${keyword} differs between the directors (${String(firstValue)} and ${String(secondValue)}); using ${String(firstValue)}`,
-      );
-  };
-  compare('virtual_router_id', a.id, b.id);
-  compare('advert_int', a.advertIntervalMs / 1000, b.advertIntervalMs / 1000);
-  compare('version', a.version ?? 2, b.version ?? 2);
-  compare('authentication', a.authentication, b.authentication);
-  if (a.authentication === b.authentication && a.password !== b.password)
-    notes.remark(
-      b.location,
-      `instance "${b.name}": auth_pass differs between the directors; using the first director's setting`,
-    );
-  compare('nopreempt', !a.preempt, !b.preempt);
-  const formatVips = (i: VrrpInstanceConfig) =>
-    i.vips
-      .map((v) => v.address.text)
+  const getSettings = ({ id, advertIntervalMs, version = 2, authentication, password, preempt, vips }: typeof a) => ({
+    virtual_router_id: id,
+    advert_int: advertIntervalMs / 1000,
+    version,
+    authentication,
+    auth_pass: a.authentication === b.authentication && password,
+    nopreempt: !preempt,
+    virtual_ipaddress: vips
+      .map(({ address }) => address.text)
       .sort()
-      .join(', ');
-  compare('virtual_ipaddress', formatVips(a), formatVips(b));
+      .join(', '),
+  });
+  const others: Record<string, unknown> = getSettings(b);
+  for (const [keyword, value] of Object.entries(getSettings(a))) {
+    const detail =
+      keyword === 'auth_pass'
+        ? "; using the first director's setting"
+        : ` (${value} and ${others[keyword]}); using ${value}`;
+    if (value !== others[keyword])
+      notes.remark(b.location, `instance "${b.name}": ${keyword} differs between the directors${detail}`);
+  }
 }
 
 /** Lists the programs that a director runs when it becomes master of an instance. */
 export function listTakeoverPrograms(
-  { director, instance }: SharedVrrpInstance['members'][number],
+  { director, instance }: InstanceMember,
   { directors }: { readonly directors: readonly ImportedDirector[] },
 ): DirectorConfig['programs'] {
   const owners = [`vrrp_instance ${instance.name}`, `vrrp_sync_group ${instance.sync}`];

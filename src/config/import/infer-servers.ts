@@ -1,6 +1,7 @@
 import type { Mode } from '../../core/model/keywords.ts';
 import { type Address, isLoopback } from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
+import { includesAddress } from './directors.ts';
 import type { MachineFacts } from './facts.ts';
 import { type AddressAssignment, type InferredSegment, locateAddress } from './segments.ts';
 
@@ -23,22 +24,20 @@ export function inferServers(
 ): ReadonlyMap<string, InferredServer> {
   const servers = new Map<string, PartialServer>();
   const nodes: PartialServer[] = [];
-  const includes = (list: readonly { readonly address: Address }[], { text }: Address) =>
-    list.some(({ address }) => address.text === text);
   const createServer = (address: Address, prefix: string): PartialServer => {
-    const [director] = [...directorAddresses].find(([, assignments]) => includes(assignments, address)) ?? [];
+    const [director] = [...directorAddresses].find(([, assignments]) => includesAddress(assignments, address)) ?? [];
     const name = director ?? `${prefix}${nodes.filter((node) => node.name.startsWith(prefix)).length + 1}`;
     const server = { name, assignments: [], modes: new Set<Mode>() };
     if (director === undefined) nodes.push(server);
     return server;
   };
   const add = (address: Address, mode: Mode | undefined, prefix: string) => {
-    const { addresses = [] } = machines.find((machine) => includes(machine.addresses, address)) ?? {};
+    const { addresses = [] } = machines.find((machine) => includesAddress(machine.addresses, address)) ?? {};
     const server =
       servers.get(address.text) ??
-      nodes.find(({ assignments }) => assignments.some((a) => includes(addresses, a.address))) ??
+      nodes.find(({ assignments }) => assignments.some((a) => includesAddress(addresses, a.address))) ??
       createServer(address, prefix);
-    if (!includes(server.assignments, address)) server.assignments.push(...locateAddress(segments, address));
+    if (!includesAddress(server.assignments, address)) server.assignments.push(...locateAddress(segments, address));
     if (mode) server.modes.add(mode);
     servers.set(address.text, server);
   };
@@ -50,10 +49,6 @@ export function inferServers(
 }
 
 /** Lists the addresses that a service forwards to: its real servers, and its sorry server unless that is the director. */
-export function listServers({
-  realServers,
-  sorry,
-  mode,
-}: VirtualServerConfig): readonly { address: Address; mode: Mode }[] {
+export function listServers({ realServers, sorry, mode }: VirtualServerConfig): { address: Address; mode: Mode }[] {
   return [...realServers, ...(sorry && !isLoopback(sorry.address) ? [{ address: sorry.address, mode }] : [])];
 }

@@ -1,12 +1,10 @@
 import { basename, join, posix, resolve } from 'node:path';
-import type { Result } from '../../core/errors/result.ts';
-import { ok } from '../../core/errors/result.ts';
+import { ok, type Result } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
 import { tryStat } from '../discovery.ts';
-import { expandGlob, IMPORT_LIMITS, resolveConfigFolder } from '../keepalived/files.ts';
+import { expandGlob, readConfigFile, resolveConfigFolder } from '../keepalived/files.ts';
 import { toDisplayPath } from '../keepalived/notes.ts';
 import type { FileContent } from '../safe-read.ts';
-import { readFileSafely } from '../safe-read.ts';
 
 /** A file on this machine. */
 export interface LocalFile extends FileContent {
@@ -28,10 +26,7 @@ export class ConfigFolder {
   }
 
   read(path: string): Result<LocalFile, string> {
-    const result = readFileSafely(path, {
-      rootDir: this.#allowOutside ? undefined : this.#folder,
-      maxBytes: IMPORT_LIMITS.bytes,
-    });
+    const result = readConfigFile(path, this.#allowOutside ? undefined : this.#folder);
     return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
   }
 

@@ -14,7 +14,7 @@ import type {
   RealServerConfig,
   VirtualServerConfig,
 } from '../keepalived/config-model.ts';
-import { IMPORT_LIMITS, resolveConfigFolder } from '../keepalived/files.ts';
+import { IMPORT_LIMITS, readConfigFile, resolveConfigFolder } from '../keepalived/files.ts';
 import {
   ALL_PORTS_MARK_REASON,
   type FirewallMark,
@@ -22,6 +22,7 @@ import {
   UNKNOWN_MARK_REASON,
 } from '../keepalived/marks.ts';
 import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
+import { createEmptyConfig } from '../keepalived/read-director.ts';
 import { explainUntestableOptions, toDpvsOptions, toPortAddress, toSnatConfig } from '../keepalived/read-dpvs.ts';
 import {
   LIMIT_TOO_LOW_REASON,
@@ -30,8 +31,8 @@ import {
   toConnectionLimit,
   toPrefixLength,
 } from '../keepalived/read-service.ts';
+import { readOption } from '../keepalived/statements.ts';
 import { stripConfigComment, tokenizeConfigLine } from '../keepalived/tokenizer.ts';
-import { readFileSafely } from '../safe-read.ts';
 
 /** One command of a script or transcript. */
 interface ScriptLine {
@@ -96,10 +97,8 @@ function expandScript(script: readonly ScriptLine[]): readonly ScriptLine[] {
       }
     }
   };
-  expand(
-    script.map(({ line, text }) => ({ line, text: text.replace(/^do\b\s*/, '') })),
-    0,
-  );
+  const withoutDo = script.map(({ line, text }) => ({ line, text: text.replace(/^do\b\s*/, '') }));
+  expand(withoutDo, 0);
   return commands;
 }
 
@@ -144,10 +143,8 @@ function splitCommands(text: string): readonly ScriptLine[] {
   const isScript = SCRIPT_LINE.test(text);
   const commands: ScriptLine[] = [];
   let continued: ScriptLine | undefined;
-  for (const [index, raw] of text
-    .split('\n')
-    .map((line) => line.trim())
-    .entries()) {
+  const lines = text.split('\n').map((line) => line.trim());
+  for (const [index, raw] of lines.entries()) {
     if (isScript && raw.startsWith('#')) continue;
     const { line, text: start } = continued ?? { line: index + 1, text: '' };
     const hasPrompt = !continued && !(isScript && /^\$[\w{]/.test(raw));
@@ -161,15 +158,11 @@ function splitCommands(text: string): readonly ScriptLine[] {
 
 /** Converts the flags at the end of a service row to ipvsadm options. */
 function toServiceOptions(text: string): string {
-  const [, timeoutSeconds] = /\bpersistent (\d+)/.exec(text) ?? [];
+  const [, seconds] = /\bpersistent (\d+)/.exec(text) ?? [];
   const [, mask] = /\bmask (\S+)/.exec(text) ?? [];
   const [, flags] = /\(([\w,-]+)\)/.exec(text) ?? [];
-  return [
-    ...(timeoutSeconds === undefined ? [] : [` -p ${timeoutSeconds}`]),
-    ...(mask === undefined ? [] : [` -M ${mask}`]),
-    ...(flags === undefined ? [] : [` -b ${flags}`]),
-    ...(/\bops\b/.test(text) ? [' -o'] : []),
-  ].join('');
+  const options = [seconds && ` -p ${seconds}`, mask && ` -M ${mask}`, flags && ` -b ${flags}`];
+  return `${options.join('')}${/\bops\b/.test(text) ? ' -o' : ''}`;
 }
 
 const flag = (short: string) => ({ type: 'boolean', short }) as const;
@@ -329,24 +322,19 @@ function parseDpipCommand(command: string): readonly string[] | undefined {
   return /(^|\/)dpip$/.test(program) ? words.filter((word) => !word.startsWith('-')) : undefined;
 }
 
-function readDpipCommands(
-  commands: readonly { readonly text: string; readonly location: ConfigLocation }[],
-): DpipSetup {
+function readDpipCommands(commands: readonly Rule[]): DpipSetup {
   const setup: DpipSetup = { addresses: [], networks: [], gateways: [], ipsets: new Map() };
   for (const { text, location } of commands) {
     const [object, action, target = '', ...words] = parseDpipCommand(text) ?? [];
     if (action !== 'add') continue;
-    const getValue = (keyword: string) => words.find((_, i) => words[i - 1] === keyword) ?? '';
+    const getValue = (keyword: string) => readOption(words, keyword) ?? '';
     const subnet = parseSubnet(target);
     const address = subnet?.address ?? parseAddress(target);
     const gateway = parseAddress(getValue('via'));
     const onPort = (value: Address, prefix?: number) =>
       toPortAddress(value, formatKniName(getValue('dev')), location, prefix);
-    if (object === 'ipset')
-      setup.ipsets.set(target, [
-        ...(setup.ipsets.get(target) ?? []),
-        words.includes('nomatch') ? words.join(' ') : (words[0] ?? ''),
-      ]);
+    const member = words.includes('nomatch') ? words.join(' ') : (words[0] ?? '');
+    if (object === 'ipset') setup.ipsets.set(target, [...(setup.ipsets.get(target) ?? []), member]);
     else if (object === 'addr' && address) setup.addresses.push(onPort(address, subnet?.prefix));
     else if (object === 'route' && gateway) {
       setup.gateways.push(gateway);
@@ -410,14 +398,8 @@ export function containsIpvsadmRules(text: string): boolean {
 }
 
 /** Returns undefined if the file is unreadable. The error is reported later, when the file is parsed. */
-export function tryReadConfigText(
-  file: string,
-  { allowOutside }: { readonly allowOutside: boolean },
-): string | undefined {
-  const result = readFileSafely(file, {
-    rootDir: allowOutside ? undefined : resolveConfigFolder(file),
-    maxBytes: IMPORT_LIMITS.bytes,
-  });
+export function tryReadConfigText(file: string, options: { readonly allowOutside: boolean }): string | undefined {
+  const result = readConfigFile(file, options.allowOutside ? undefined : resolveConfigFolder(file));
   return result.ok ? result.value.bytes.toString('utf8') : undefined;
 }
 
@@ -448,13 +430,9 @@ export function readIpvsadmRules(
     if (error !== undefined) notes.warn(rule.location, `${rule.text}: ${error}`);
   }
   const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isRun);
+  const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
   if (first)
-    notes.warn(
-      first.location,
-      more.length === 0
-        ? `ignored "${first.text.slice(0, 60)}": it does not add a service or real server`
-        : `ignored "${first.text.slice(0, 60)}" and ${pluralize(more.length, 'more line')}: they do not add a service or real server`,
-    );
+    notes.warn(first.location, `ignored "${first.text.slice(0, 60)}"${subject} not add a service or real server`);
   const { addresses, networks, gateways, ipsets } = readDpipCommands(rules);
   const isSnat = ({ rule }: TableEntry) => rule.service?.protocol === 'match';
   const entries = [...table.values()];
@@ -464,23 +442,13 @@ export function readIpvsadmRules(
   const lips = entries.flatMap(readLips);
   const isVip = ({ address }: ConfiguredAddress) => services.some(({ vip }) => vip.text === address.text);
   return {
-    file,
-    tree: [],
-    instances: [],
-    marks: [],
+    ...createEmptyConfig(file),
     services,
-    trackers: new Map(),
     staticAddresses: addresses.filter((address) => !isVip(address)),
-    checkSources: [],
     gateways,
     lips: [...new Map(lips.map(({ address }) => [address.text, address])).values()],
     portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
-    ports: new Map(),
     snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
-    programs: [],
-    users: [],
-    mailServer: undefined,
-    bfdSessions: [],
     script: script || undefined,
     driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };
@@ -529,20 +497,11 @@ function findImportBlocker({ rule, lists }: TableEntry, ipsets: DpipSetup['ipset
     if (name !== undefined && !ipsets.get(name)?.every((entry) => parseSubnet(entry) ?? parseAddress(entry)))
       return { location, text: `this file does not define the ipset ${name} as a list of addresses and subnets` };
   }
-  const {
-    'dest-check': check = 'default',
-    'proxy-protocol': proxyProtocol,
-    'hash-target': hashTarget,
-    scheduler,
-  } = rule.options;
+  const { options, service } = rule;
+  const { 'dest-check': check = 'default', 'proxy-protocol': proxyProtocol, 'hash-target': hashTarget } = options;
+  const stated = { protocol: service?.protocol, scheduler: options.scheduler, proxyProtocol, hashTarget };
   const text = ['default', 'disable'].includes(check)
-    ? explainUntestableOptions({
-        protocol: rule.service?.protocol,
-        scheduler,
-        proxyProtocol,
-        hashTarget,
-        quic: 'quic' in rule.options,
-      })
+    ? explainUntestableOptions({ ...stated, quic: 'quic' in options })
     : `the lab tests --dest-check default, not ${check}`;
   return text === undefined ? undefined : { location: rule.location, text };
 }

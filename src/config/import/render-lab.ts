@@ -6,7 +6,7 @@ import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { addsAddressWithDpip } from '../../core/model/dpvs.ts';
 import { MODES } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
-import { type Address, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, formatSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { findServiceObstacle } from '../derive/context.ts';
 import type { Diagnostic } from '../diagnostic.ts';
@@ -14,12 +14,17 @@ import { ImportNotes, type ImportWarning } from '../keepalived/notes.ts';
 import { listensOn } from '../proxy/proxy-config.ts';
 import { findLimitViolation } from '../source.ts';
 import { describeVirtualServer, type NamedVirtualServer } from './cluster.ts';
-import { findHighestPriorityMember, type ImportedDirector, type SharedVrrpInstance } from './directors.ts';
+import {
+  findHighestPriorityMember,
+  type ImportedDirector,
+  includesAddress,
+  type SharedVrrpInstance,
+} from './directors.ts';
 import type { InferredServer } from './infer-servers.ts';
 import { type ImportInput, type ImportRequest, readImportInput } from './read-input.ts';
-import { type AddressAssignment, formatInferredSubnet, locateAddress } from './segments.ts';
+import { type AddressAssignment, locateAddress } from './segments.ts';
 import type { SnatSide } from './snat.ts';
-import { type InferredTopology, inferTopology } from './topology.ts';
+import { type InferredTopology, TopologyBuilder } from './topology.ts';
 
 interface ImportContext {
   readonly input: ImportInput;
@@ -30,17 +35,19 @@ interface ImportContext {
   readonly refer: (file: string) => string;
 }
 
+const ONE_LINE_STYLE = {
+  collectionStyle: 'flow',
+  lineWidth: 0,
+  blockQuote: false,
+  singleQuote: false,
+  doubleQuotedAsJSON: true,
+} as const;
+
 /** Renders `key: value` on one line, below a comment for each guess. */
 function renderEntry(key: string, value: unknown, guesses: readonly string[] = []): readonly string[] {
-  const options = {
-    collectionStyle: 'flow',
-    lineWidth: 0,
-    blockQuote: false,
-    singleQuote: false,
-    doubleQuotedAsJSON: true,
-  } as const;
-  const text = value === undefined ? undefined : stringify(value, options).trim().replaceAll(' ::/0:', ' "::/0":');
-  return text === undefined ? [] : [...guesses.map(renderGuess), `${key}: ${text}`];
+  if (value === undefined) return [];
+  const text = stringify(value, ONE_LINE_STYLE).trim().replaceAll(' ::/0:', ' "::/0":');
+  return [...guesses.map(renderGuess), `${key}: ${text}`];
 }
 
 function renderGuess(text: string): string {
@@ -58,7 +65,7 @@ function toMapping(entries: readonly (readonly [string, unknown])[]): object | u
 
 function renderImportedLab(input: ImportInput, request: ImportRequest, notes: ImportNotes): string {
   const services = input.services.filter(({ config }) => !findServiceObstacle(config, input));
-  const topology = inferTopology(input, services, notes);
+  const topology = new TopologyBuilder(input, services).build(notes);
   const refer = (file: string) => {
     const path = relative(request.folder ?? '/', resolve(file));
     if (request.folder === undefined) return resolve(file);
@@ -66,7 +73,7 @@ function renderImportedLab(input: ImportInput, request: ImportRequest, notes: Im
   };
   const context = { input, topology, services, instances: input.sharedInstances, refer };
   const segments = topology.segments.flatMap((s) =>
-    renderEntry(s.name, unwrapSingle(s.subnets.map(formatInferredSubnet)), s.guesses),
+    renderEntry(s.name, unwrapSingle(s.subnets.map(formatSubnet)), s.guesses),
   );
   const marked = input.services.flatMap(({ name, config: { vip, port, protocol, mark } }) => {
     const guess = `a firewall rule marks the packets of ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
@@ -74,12 +81,9 @@ function renderImportedLab(input: ImportInput, request: ImportRequest, notes: Im
       ? []
       : renderEntry(name, { vip: vip.text, port, protocol, mark }, input.assumesMarks ? [guess] : []);
   });
+  const source = request.files.map((file) => basename(file)).join(', ');
   const sections = [
-    [
-      ...renderEntry('lab', request.lab),
-      ...renderEntry('source', request.files.map((f) => basename(f)).join(', ')),
-      'from_files: true',
-    ],
+    [...renderEntry('lab', request.lab), ...renderEntry('source', source), 'from_files: true'],
     renderSection('segments', segments),
     renderSection('nodes', renderNodes(context, notes)),
     renderSection('services', marked),
@@ -90,17 +94,12 @@ function renderImportedLab(input: ImportInput, request: ImportRequest, notes: Im
 function renderNodes(context: ImportContext, notes: ImportNotes): readonly string[] {
   const { clients, router, backendRouters, servers, directors } = context.topology;
   const routedFamily = findRoutedFamily(context, notes);
+  const gateway = router[0] && { kind: 'switch', ...buildInterfaces(router) };
   return [
     ...clients.flatMap((client, i) => renderClient(client, routedFamily, i > 0, context)),
-    ...(router[0]
-      ? renderEntry(
-          'gw',
-          { kind: 'switch', ...buildInterfaces(router) },
-          describeGuessedAddresses(router, 'the router'),
-        )
-      : []),
+    ...renderEntry('gw', gateway, describeGuessedAddresses(router, 'the router')),
     ...backendRouters.flatMap(({ front, back, via }, i) => {
-      const subnets = back.map((a) => formatInferredSubnet(a.subnet)).join(' and ');
+      const subnets = back.map((a) => formatSubnet(a.subnet)).join(' and ');
       const node = { kind: 'switch', ...buildInterfaces([front, ...back]), routes: toMapping([toDefaultRoute(via)]) };
       return renderEntry(`inner${i === 0 ? '' : i + 1}`, node, [
         `${subnets} is behind a router whose gateway is ${via.text}: no VRRP instance has an address there`,
@@ -116,6 +115,8 @@ function renderNodes(context: ImportContext, notes: ImportNotes): readonly strin
 }
 
 type Client = InferredTopology['clients'][number];
+/** The address family that the directors route between their segments, if they are routers. */
+type RoutedFamily = 4 | 6 | undefined;
 
 /** Lists the VRRP addresses on a client's subnets. */
 function listNearbyVips({ assignments }: Client, { instances }: ImportContext) {
@@ -127,7 +128,7 @@ function listNearbyVips({ assignments }: Client, { instances }: ImportContext) {
 }
 
 /** Directors without services count as routers if they track no program, and have different instances on different segments. */
-function findRoutedFamily(context: ImportContext, notes: ImportNotes): 4 | 6 | undefined {
+function findRoutedFamily(context: ImportContext, notes: ImportNotes): RoutedFamily {
   const { topology, services, instances, input } = context;
   const [[near] = [], ...others] = topology.clients
     .map((client) => listNearbyVips(client, context))
@@ -147,7 +148,7 @@ function findRoutedFamily(context: ImportContext, notes: ImportNotes): 4 | 6 | u
 
 function renderClient(
   client: Client,
-  routedFamily: 4 | 6 | undefined,
+  routedFamily: RoutedFamily,
   isFar: boolean,
   context: ImportContext,
 ): readonly string[] {
@@ -172,16 +173,13 @@ function renderClient(
     routes: toMapping(gateways.map(toDefaultRoute)),
     serve: isTarget ? ['80/tcp'] : undefined,
   };
-  return renderEntry(
-    name,
-    node,
-    isTarget ? [`the directors are routers, and their VIPs are the gateways of the clients`] : [],
-  );
+  const guess = 'the directors are routers, and their VIPs are the gateways of the clients';
+  return renderEntry(name, node, isTarget ? [guess] : []);
 }
 
 function renderDirector(
   director: ImportedDirector,
-  routedFamily: 4 | 6 | undefined,
+  routedFamily: RoutedFamily,
   context: ImportContext,
 ): readonly string[] {
   const { input, topology, services, instances, refer } = context;
@@ -275,19 +273,13 @@ function renderSnatHosts({ topology: { segments, snat, directors }, instances }:
         routes: gateway && toMapping([toDefaultRoute(gateway.address)]),
       };
     };
-    const isFirst = (side: SnatSide) => snat.find((other) => other[side] === rule[side]) === rule;
+    const ifFirst = (side: SnatSide, host: object) =>
+      snat.find((r) => r[side] === rule[side]) === rule ? host : undefined;
+    const server = { ...buildHost(outside, config.destination !== undefined), serve: ['80/tcp', '80/udp'] };
+    const guess = `the hosts of ${name} are next to the director, which is the gateway of the inside`;
     return [
-      ...(isFirst('inside')
-        ? renderEntry(`${name}-in`, buildHost(inside, true), [
-            `the hosts of ${name} are next to the director, which is the gateway of the inside`,
-          ])
-        : []),
-      ...(isFirst('outside')
-        ? renderEntry(`${name}-out`, {
-            ...buildHost(outside, config.destination !== undefined),
-            serve: ['80/tcp', '80/udp'],
-          })
-        : []),
+      ...renderEntry(`${name}-in`, ifFirst('inside', buildHost(inside, true)), [guess]),
+      ...renderEntry(`${name}-out`, ifFirst('outside', server)),
     ];
   });
 }
@@ -296,6 +288,7 @@ function renderSnatHosts({ topology: { segments, snat, directors }, instances }:
 function unwrapSingle<T>(items: readonly T[]): T | readonly T[] | undefined {
   return items.length === 1 ? items[0] : items;
 }
+
 type RouteEntry = readonly [destination: string, gateway: string];
 
 function listDirectorRoutes(
@@ -312,13 +305,13 @@ function listDirectorRoutes(
       .flatMap((family) => topology.router.find((a) => a.address.family === family && subnets.includes(a.subnet)) ?? [])
       .map((a) => toDefaultRoute(a.address)),
     ...topology.backendRouters.flatMap(({ front, back }) =>
-      back.map((a): RouteEntry => [formatInferredSubnet(a.subnet), front.address.text]),
+      back.map((a): RouteEntry => [formatSubnet(a.subnet), front.address.text]),
     ),
     ...(machine?.routes ?? [])
       .filter((r) => r.to !== 'default' && subnets.some((subnet) => subnetContains(subnet, r.via)))
       .map((r): RouteEntry => [r.to, r.via.text]),
   ];
-  return [...new Map(routes.map((route) => [route.join(), route])).values()];
+  return routes;
 }
 
 /** Chooses a server's default routes from the machine facts, or else from the forwarding modes of its services. */
@@ -326,7 +319,7 @@ function inferReturnRoutes(
   server: InferredServer,
   { input, topology, services, instances }: ImportContext,
 ): { readonly routes: readonly RouteEntry[]; readonly guesses: readonly string[] } {
-  const machine = input.machines.find((m) => m.addresses.some((a) => hasAddress(server, a.address)));
+  const machine = input.machines.find((m) => m.addresses.some((a) => includesAddress(server.assignments, a.address)));
   const masters = instances.flatMap((s) => findHighestPriorityMember(s)?.director ?? []);
   const directorAddresses = [...masters, ...topology.directors.keys()].flatMap((d) => topology.directors.get(d) ?? []);
   const vips = instances.flatMap((s) => s.instance.vips.map((v) => v.address));
@@ -354,28 +347,19 @@ function inferReturnRoutes(
         findOnSubnet(topology.backendRouters.flatMap((r) => r.back));
       gateway = failoverGateway ?? director;
       if (!gateway) continue;
-      if (failoverGateway || input.directors.length === 1)
-        guesses.push(
-          `${server.name}'s default gateway is ${gateway.text}, so that its replies return through the director`,
-        );
-      else {
-        guesses.push(
-          `${server.name}'s gateway is a director's fixed address, which does not fail over: no VRRP instance has an address in ${formatInferredSubnet(subnet)}`,
-        );
-      }
-      if (directReplyMode)
-        guesses.push(
-          `${server.name} serves both NAT and ${directReplyMode.toUpperCase()}, so its replies go through the director`,
-        );
+      const { name } = server;
+      guesses.push(
+        failoverGateway || input.directors.length === 1
+          ? `${name}'s default gateway is ${gateway.text}, so that its replies return through the director`
+          : `${name}'s gateway is a director's fixed address, which does not fail over: no VRRP instance has an address in ${formatSubnet(subnet)}`,
+      );
+      const otherMode = directReplyMode?.toUpperCase();
+      if (otherMode) guesses.push(`${name} serves both NAT and ${otherMode}, so its replies go through the director`);
     }
     if (directReplyMode) gateway ??= router;
     if (gateway) gateways.set(address.family, gateway);
   }
   return { routes: [...gateways.values()].map(toDefaultRoute), guesses };
-}
-
-function hasAddress(server: InferredServer, address: Address): boolean {
-  return server.assignments.some((a) => a.address.text === address.text);
 }
 
 function toDefaultRoute(gateway: Address): RouteEntry {
@@ -397,7 +381,7 @@ function describeGuessedAddresses(assignments: readonly AddressAssignment[], own
     .filter((a) => a.isGuessed)
     .map(({ segment, subnet, address, isAbsentOnMachine }) =>
       isAbsentOnMachine
-        ? `${owner}'s address in ${formatInferredSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`
+        ? `${owner}'s address in ${formatSubnet(subnet)}: ip addr shows none, so the lab assigns ${address.text}; the result does not show that the machine works without it`
         : `${owner}'s address on ${segment.name} is unknown; using the free address ${address.text}`,
     );
 }

@@ -1,6 +1,7 @@
 import {
   type Address,
-  formatAddress,
+  formatSubnet,
+  getHostPrefix,
   getHostRange,
   isInNetwork,
   isLinkLocal,
@@ -11,7 +12,8 @@ import {
   subnetsOverlap,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import type { AddressRange, ConfiguredAddress, VirtualServerConfig } from '../keepalived/config-model.ts';
+import type { AddressRange, VirtualServerConfig } from '../keepalived/config-model.ts';
+import { toAddress } from '../keepalived/read-endpoints.ts';
 import { stripDeviceAlias, TUNNEL_DEVICE } from '../keepalived/statements.ts';
 import { getInstanceDevice, type ImportedDirector, type SharedVrrpInstance } from './directors.ts';
 import { listSnatAddresses } from './snat.ts';
@@ -40,22 +42,9 @@ export interface AddressAssignment {
 const DEFAULT_PREFIX = { 4: 24, 6: 64 } as const;
 const MAX_PREFIX = { 4: 30, 6: 126 } as const;
 
-/** Formats a subnet in CIDR notation. */
-export function formatInferredSubnet({ address, prefix }: Subnet): string {
-  return `${address.text}/${prefix}`;
-}
-
-/** Returns whether an address is in one of a segment's subnets. */
-function inferredSegmentContains(segment: InferredSegment, address: Address): boolean {
-  return segment.subnets.some((s) => subnetContains(s, address));
-}
-
 /** Finds the segment that contains an address. */
-export function findInferredSegment(
-  segments: readonly InferredSegment[],
-  address: Address,
-): InferredSegment | undefined {
-  return segments.find((seg) => inferredSegmentContains(seg, address));
+export function findInferredSegment(segments: readonly InferredSegment[], address: Address) {
+  return segments.find(({ subnets }) => subnets.some((subnet) => subnetContains(subnet, address)));
 }
 
 /** Returns a known address with its segment and subnet, or nothing if no segment has it. */
@@ -71,10 +60,6 @@ export function guessSubnet(address: Address, known: readonly Subnet[]): Subnet 
   const candidate = () => toNetwork({ address, prefix });
   while (prefix < MAX_PREFIX[address.family] && known.some((s) => subnetsOverlap(s, candidate()))) prefix++;
   return candidate();
-}
-
-function isHostAddress({ address, prefix }: ConfiguredAddress): boolean {
-  return prefix === undefined || prefix >= (address.family === 4 ? 31 : 127);
 }
 
 /** One device of a director, and what is known of the subnets on it. */
@@ -97,30 +82,27 @@ export function inferSegments(
 ): InferredSegment[] {
   const attachments = directors.flatMap((director) => collectAttachments(director, sharedInstances, vips));
   const known = attachments.flatMap((e) => e.subnets);
-  const segments: InferredSegment[] = [];
-  const groups = groupBySegment(attachments);
-  for (const group of groups) {
-    const segment: InferredSegment = {
-      name: '',
-      subnets: [],
-      guesses: [],
-      devices: new Map(group.map((e) => [e.director, e.dev])),
-    };
+  const groups = groupBySegment(attachments).map((group) => {
+    const subnets: Subnet[] = [];
     for (const subnet of group.flatMap((e) => e.subnets).sort((a, b) => a.prefix - b.prefix))
-      if (!segment.subnets.some((s) => subnetsOverlap(s, subnet))) segment.subnets.push(subnet);
-    segments.push(segment);
-  }
-  for (const [i, group] of groups.entries()) {
-    const segment = segments[i];
-    for (const { address, label } of group.flatMap((e) => e.hostAddresses)) {
-      if (!segment || findInferredSegment(segments, address)) continue;
-      const subnet = guessSubnet(address, known);
-      segment.subnets.push(subnet);
-      known.push(subnet);
-      segment.guesses.push(`${formatInferredSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
-    }
-  }
+      if (!subnets.some((s) => subnetsOverlap(s, subnet))) subnets.push(subnet);
+    const devices = new Map(group.map((e) => [e.director, e.dev]));
+    const segment: InferredSegment = { name: '', subnets, guesses: [], devices };
+    return { segment, hostAddresses: group.flatMap((e) => e.hostAddresses) };
+  });
+  const segments = groups.map(({ segment }) => segment);
+  for (const { segment, hostAddresses } of groups)
+    for (const { address, label } of hostAddresses)
+      if (!findInferredSegment(segments, address)) known.push(addGuessedSubnet(segment, address, label, known));
   return segments;
+}
+
+/** Gives a segment the subnet that an address suggests, and records the guess. `label` says what the address is. */
+export function addGuessedSubnet(segment: InferredSegment, address: Address, label: string, known: Subnet[]): Subnet {
+  const subnet = guessSubnet(address, known);
+  segment.subnets.push(subnet);
+  segment.guesses.push(`${formatSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
+  return subnet;
 }
 
 function collectAttachments(
@@ -129,47 +111,39 @@ function collectAttachments(
   vips: ReadonlySet<string>,
 ): readonly Attachment[] {
   const attachments = new Map<string, Attachment>();
-  const getAttachment = (dev: string): Attachment => {
-    const device = stripDeviceAlias(dev);
-    const attachment = attachments.get(device) ?? {
-      director: director.name,
-      dev: device,
-      subnets: [],
-      hostAddresses: [],
-      instances: new Set(),
-    };
-    attachments.set(device, attachment);
+  const getAttachment = (alias: string): Attachment => {
+    const dev = stripDeviceAlias(alias);
+    const blank = { director: director.name, dev, subnets: [], hostAddresses: [], instances: new Set<string>() };
+    const attachment = attachments.get(dev) ?? blank;
+    attachments.set(dev, attachment);
     return attachment;
   };
-  const addAddress = (configured: ConfiguredAddress, dev: string, label: string) => {
+  const isHostAddress = (address: Address, prefix: number) => prefix >= getHostPrefix(address.family) - 1;
+  const add = (dev: string, label: string, address: Address, prefix = getHostPrefix(address.family)) => {
+    const { hostAddresses, subnets } = getAttachment(dev);
     // A link-local address does not identify a segment.
-    if (isLinkLocal(configured.address)) getAttachment(dev);
-    else if (isHostAddress(configured)) getAttachment(dev).hostAddresses.push({ address: configured.address, label });
-    else getAttachment(dev).subnets.push(toNetwork({ address: configured.address, prefix: configured.prefix ?? 0 }));
+    if (isLinkLocal(address)) return;
+    if (isHostAddress(address, prefix)) hostAddresses.push({ address, label });
+    else subnets.push(toNetwork({ address, prefix }));
   };
-  for (const { address, prefix, dev } of director.machine?.addresses ?? []) {
-    const isHost = prefix >= (address.family === 4 ? 31 : 127);
-    if (!isHost) getAttachment(dev).subnets.push(toNetwork({ address, prefix }));
-    else if (!vips.has(address.text)) getAttachment(dev).hostAddresses.push({ address, label: 'the address' });
-  }
-  for (const { instance, members, name } of sharedInstances) {
-    const memberConfig = members.find((m) => m.director === director.name)?.instance ?? instance;
-    if (!members.some((m) => m.director === director.name)) continue;
-    const dev = getInstanceDevice(memberConfig);
-    getAttachment(dev).instances.add(name);
+  for (const { address, prefix, dev } of director.machine?.addresses ?? [])
+    if (!isHostAddress(address, prefix) || !vips.has(address.text)) add(dev, 'the address', address, prefix);
+  for (const { members, name } of sharedInstances) {
+    const instance = members.find((m) => m.director === director.name)?.instance;
+    if (!instance) continue;
+    const device = getInstanceDevice(instance);
+    getAttachment(device).instances.add(name);
     // Linux answers ARP requests for a VIP on the tunnel device too, so clients reach it on the instance's link.
-    for (const vip of memberConfig.vips.filter((v) => v.dev !== 'lo'))
-      addAddress(vip, vip.dev === TUNNEL_DEVICE ? dev : (vip.dev ?? dev), 'the VIP');
-    for (const { kind, name: tracked } of memberConfig.tracked)
-      if (kind === 'interface' && tracked !== 'lo') getAttachment(tracked);
-    for (const { address } of memberConfig.peers) getAttachment(dev).hostAddresses.push({ address, label: 'the peer' });
+    for (const { address, prefix, dev = device } of instance.vips.filter((v) => v.dev !== 'lo'))
+      add(dev === TUNNEL_DEVICE ? device : dev, 'the VIP', address, prefix);
+    for (const item of instance.tracked) if (item.kind === 'interface' && item.name !== 'lo') getAttachment(item.name);
+    for (const { address } of instance.peers) getAttachment(device).hostAddresses.push({ address, label: 'the peer' });
   }
   for (const { address, dev } of director.knownAddresses)
     getAttachment(dev).hostAddresses.unshift({ address, label: 'the address' });
-  for (const configured of director.config.staticAddresses)
-    addAddress(configured, configured.dev ?? 'eth0', 'the address');
-  for (const configured of [...director.config.portAddresses, ...listSnatAddresses(director.config)])
-    addAddress(configured, configured.dev ?? 'eth0', 'the address');
+  const { config } = director;
+  const fixed = [...config.staticAddresses, ...config.portAddresses, ...listSnatAddresses(config)];
+  for (const { address, prefix, dev = 'eth0' } of fixed) add(dev, 'the address', address, prefix);
   return [...attachments.values()];
 }
 
@@ -210,7 +184,7 @@ export function nameSegments(segments: readonly InferredSegment[], vips: readonl
   const unnamed = segments.filter(({ name }) => name === '');
   const count = { front: 0, back: 0, far: 0 };
   for (const segment of unnamed) {
-    const side = vips.some((vip) => inferredSegmentContains(segment, vip)) ? 'front' : 'back';
+    const side = vips.some((vip) => findInferredSegment([segment], vip)) ? 'front' : 'back';
     const kind = segment.devices.size === 0 ? 'far' : side;
     count[kind]++;
     segment.name = unnamed.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
@@ -231,21 +205,14 @@ export class AddressAllocator {
 
   /** Allocates the highest free address in a subnet, and in `range` if given. Returns undefined if there is none. */
   allocate(subnet: Subnet, range?: AddressRange): Address | undefined {
-    const { value, family } = toNetwork(subnet).address;
-    const hostBits = BigInt((family === 4 ? 32 : 128) - subnet.prefix);
-    if (hostBits < 2n) return undefined;
-    const highest =
-      family === 4
-        ? value + (1n << hostBits) - 2n
-        : value + (hostBits > 16n ? MAX_IPV6_HOST_ID : (1n << hostBits) - 2n);
-    const first = range && range.first.value > value ? range.first.value : value + 1n;
-    for (
-      let candidate = range && range.last.value < highest ? range.last.value : highest;
-      candidate >= first;
-      candidate--
-    ) {
-      const address = parseAddress(formatAddress(candidate, family));
-      if (!address || !subnetContains(subnet, address) || this.#used.has(address.text)) continue;
+    const network = toNetwork(subnet).address;
+    const hostBits = BigInt(getHostPrefix(network.family) - subnet.prefix);
+    const highest = network.value + (network.family === 6 && hostBits > 16n ? MAX_IPV6_HOST_ID : (1n << hostBits) - 2n);
+    const first = range && range.first.value > network.value ? range.first.value : network.value + 1n;
+    const last = range && range.last.value < highest ? range.last.value : highest;
+    for (let value = last; value >= first; value--) {
+      const address = toAddress(value, network);
+      if (this.#used.has(address.text)) continue;
       this.#used.add(address.text);
       return address;
     }
@@ -266,38 +233,24 @@ export function addClientSegment(
   const families = [...new Set(services.map((s) => s.vip.family))].sort();
   const denied = services.flatMap(({ dpvs }) => dpvs.deny ?? []);
   const countDenied = (cidr: string) => denied.filter((entry) => isInNetwork(entry.replace(/\/.*/, ''), cidr)).length;
+  const guesses = ['the client network is unknown; assuming that clients are behind a router'];
+  const segment: InferredSegment = { name: 'outside', subnets: [], guesses, devices: new Map() };
+  const client: AddressAssignment[] = [];
   const gateway: AddressAssignment[] = [];
-  const segment: InferredSegment = {
-    name: 'outside',
-    subnets: [],
-    guesses: ['the client network is unknown; assuming that clients are behind a router'],
-    devices: new Map(),
-  };
-  const client = families.flatMap((family): AddressAssignment[] => {
+  for (const family of families) {
     // The client must be on the allow list, if there is one.
     const allowed = services
-      .flatMap(
-        ({ dpvs }) =>
-          dpvs.allow?.flatMap((entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? []) ??
-          [],
-      )
+      .flatMap(({ dpvs }) => dpvs.allow ?? [])
+      .flatMap((entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? [])
       .find((address) => address.family === family && !findInferredSegment(segments, address));
     const known = segments.flatMap((seg) => seg.subnets);
     const candidates = CLIENT_SUBNETS[family].toSorted((a, b) => countDenied(a) - countDenied(b));
     const subnet = allowed ? guessSubnet(allowed, known) : findUnusedSubnet(candidates, segments);
+    const getHost = (id: bigint) => toAddress(subnet.address.value + id, subnet.address);
     segment.subnets.push(subnet);
-    const clientAddress = allowed ?? parseAddress(formatHostAddress(subnet, 10n));
-    const gatewayAddress = [1n, 2n]
-      .map((n) => parseAddress(formatHostAddress(subnet, n)))
-      .find((a) => a?.text !== allowed?.text);
-    if (gatewayAddress) gateway.push({ segment, subnet, address: gatewayAddress, isGuessed: false });
-    return clientAddress ? [{ segment, subnet, address: clientAddress, isGuessed: false }] : [];
-  });
+    client.push({ segment, subnet, address: allowed ?? getHost(10n), isGuessed: false });
+    gateway.push({ segment, subnet, address: getHost(allowed?.text === getHost(1n).text ? 2n : 1n), isGuessed: false });
+  }
   segments.push(segment);
   return { client, gateway };
-}
-
-function formatHostAddress(subnet: Subnet, host: bigint): string {
-  const { text } = toNetwork(subnet).address;
-  return text.includes(':') ? `${text}${host.toString(16)}` : text.replace(/\d+$/, String(host));
 }

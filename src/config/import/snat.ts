@@ -1,7 +1,8 @@
-import { type Address, formatAddress, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
+import { type Address, getHostPrefix, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
 import type { AddressRange, ConfiguredAddress, DirectorConfig, SnatConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getPortDevice, toPortAddress } from '../keepalived/read-dpvs.ts';
+import { toAddress } from '../keepalived/read-endpoints.ts';
 
 /** An SNAT rule of the lab, with the two hosts that test it. */
 export interface InferredSnatRule {
@@ -19,26 +20,20 @@ export type SnatSide = 'inside' | 'outside';
 /** Returns the smallest network that contains a range. */
 export function getCoveringSubnet({ first, last }: AddressRange): Subnet {
   const hostBits = first.value === last.value ? 0 : (first.value ^ last.value).toString(2).length;
-  return toNetwork({ address: first, prefix: (first.family === 4 ? 32 : 128) - hostBits });
+  return toNetwork({ address: first, prefix: getHostPrefix(first.family) - hostBits });
 }
 
 /** Returns an address of a range that is not the first of a network. */
 function getSampleAddress({ first, last }: AddressRange): Address {
-  const value = first.value < last.value ? first.value + 1n : first.value;
-  return { ...first, value, text: formatAddress(value, first.family) };
+  return first.value < last.value ? toAddress(first.value + 1n, first) : first;
 }
 
 /**
  * Returns an address on each side of every SNAT rule. The inside port is `iif`, or else the port that has an address
  * on the inside subnet, or else a port other than `oif`.
  */
-export function listSnatAddresses({
-  snat,
-  ports,
-  staticAddresses,
-  portAddresses,
-  instances,
-}: DirectorConfig): readonly ConfiguredAddress[] {
+export function listSnatAddresses(config: DirectorConfig): readonly ConfiguredAddress[] {
+  const { snat, ports, staticAddresses, portAddresses, instances } = config;
   const floating = instances.flatMap(({ vips, device }) => vips.map((vip) => ({ ...vip, dev: vip.dev ?? device })));
   const configured = [...staticAddresses, ...portAddresses, ...floating];
   return snat.flatMap(({ source, destination, iif, oif, to, location }) => {

@@ -1,21 +1,27 @@
 import type { Mode } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway, requiresSharedLink } from '../../core/modes/index.ts';
-import { type Address, isLoopback, parseAddress, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
+import {
+  type Address,
+  formatSubnet,
+  isLoopback,
+  parseAddress,
+  type Subnet,
+  subnetContains,
+  toNetwork,
+} from '../../core/net/cidr.ts';
 import type { VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
-import { stripDeviceAlias } from '../keepalived/statements.ts';
 import type { NamedVirtualServer } from './cluster.ts';
-import type { ImportedDirector } from './directors.ts';
+import { type ImportedDirector, includesAddress } from './directors.ts';
 import { type InferredServer, inferServers, listServers } from './infer-servers.ts';
 import type { ImportInput } from './read-input.ts';
 import {
   AddressAllocator,
   type AddressAssignment,
   addClientSegment,
+  addGuessedSubnet,
   findInferredSegment,
   findUnusedSubnet,
-  formatInferredSubnet,
-  guessSubnet,
   type InferredSegment,
   inferSegments,
   locateAddress,
@@ -51,18 +57,20 @@ export interface InferredTopology {
 
 const FALLBACK_SUBNETS = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
 
-/** Infers the lab's network from all known addresses. */
-export function inferTopology(
-  input: ImportInput,
-  services: readonly NamedVirtualServer[],
-  notes: ImportNotes,
-): InferredTopology {
-  return new TopologyBuilder(input, services).build(notes);
+function isTunnelled(mode: Mode): boolean {
+  return modes[mode].forwardingPath.outer !== 'none';
 }
 
-class TopologyBuilder {
+function needsGateway(mode: Mode): boolean {
+  return requiresDirectorAsGateway(modes[mode].forwardingPath);
+}
+
+/** Infers the lab's network from all known addresses. */
+export class TopologyBuilder {
   readonly #input: ImportInput;
   readonly #services: readonly VirtualServerConfig[];
+  /** The real and sorry servers of those services. */
+  readonly #servers: ReturnType<typeof listServers>;
   readonly #allocator = new AddressAllocator();
   readonly #vips: readonly Address[];
   #segments: InferredSegment[] = [];
@@ -73,6 +81,7 @@ class TopologyBuilder {
   constructor(input: ImportInput, services: readonly NamedVirtualServer[]) {
     this.#input = input;
     this.#services = services.map((s) => s.config);
+    this.#servers = this.#services.flatMap(listServers);
     this.#vips = [
       ...input.sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
       ...input.services.map((s) => s.config.vip),
@@ -108,30 +117,22 @@ class TopologyBuilder {
       ...machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]),
       ...sharedInstances.flatMap((s) => s.instance.peers.map((p) => p.address)),
     ]);
-    const machineAddresses = new Set(machines.flatMap((m) => m.addresses.map((a) => a.address.text)));
-    this.#segments = inferSegments(
-      directors,
-      sharedInstances,
-      new Set(this.#vips.map((v) => v.text).filter((t) => !machineAddresses.has(t) || this.#isFloating(t))),
-    );
+    const vips = new Set(this.#vips.filter((vip) => !this.#findFact(vip) || this.#isFloating(vip)).map((v) => v.text));
+    this.#segments = inferSegments(directors, sharedInstances, vips);
     this.#placeVips();
     const knownSegments = [...this.#segments];
     this.#placeServers();
     for (const segment of this.#segments.filter((s) => !knownSegments.includes(s))) this.#reportAssumedLink(segment);
     for (const address of backends)
-      if (!findInferredSegment(this.#segments, address))
-        this.#guessSubnet(
-          this.#segments.find((s) => s.subnets.length === 0) ?? this.#addSegment(directors),
-          address,
-          'the backend',
-        );
+      if (!this.#findSegment(address))
+        this.#guessSubnet(this.#findEmptySegment() ?? this.#addSegment(directors), address, 'the backend');
     for (const segment of this.#segments.filter((seg) => seg.subnets.length === 0)) {
       const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#segments);
       segment.subnets.push(subnet);
-      segment.guesses.push(`${formatInferredSubnet(subnet)}: no addresses on this segment are known`);
+      segment.guesses.push(`${formatSubnet(subnet)}: no addresses on this segment are known`);
     }
     const directorAddresses = new Map(directors.map((p) => [p.name, this.#assignDirectorAddresses(p)]));
-    const router = this.#assignRouterAddresses(directorAddresses);
+    const router = this.#assignRouterAddresses([...directorAddresses.values()].flat());
     const backendRouters = [...this.#backendGateways].flatMap(([segment, via]) =>
       this.#buildBackendRouter(segment, via),
     );
@@ -146,30 +147,19 @@ class TopologyBuilder {
       .flatMap((host) =>
         (near ? this.#allocate(near.segment, near.subnet) : []).map(({ address }) => ({ host, address })),
       );
-    const servers = inferServers(
-      this.#services,
-      [...backends, ...named.map(({ address }) => address)],
-      machines,
-      this.#segments,
-      directorAddresses,
-    );
-    const others = [
-      ...router,
-      ...gateway,
-      ...backendRouters.map((i) => i.front),
-      ...client,
-      ...[...servers.values()].flatMap((s) => s.assignments),
-    ];
+    const allBackends = [...backends, ...named.map(({ address }) => address)];
+    const servers = inferServers(this.#services, allBackends, machines, this.#segments, directorAddresses);
+    const serverLinks = [...servers.values()].flatMap((s) => s.assignments);
+    const others = [...router, ...gateway, ...backendRouters.map((r) => r.front), ...client, ...serverLinks];
     const extraAddresses = this.#populateSwitchedSegments(new Set(others.map((p) => p.segment)));
+    const [routerExtras, clientExtras] = router[0] ? [extraAddresses, []] : [[], extraAddresses];
     return {
       segments: this.#segments,
       directors: directorAddresses,
-      router: [...router, ...gateway, ...(router.length > 0 ? extraAddresses : [])],
+      router: [...router, ...gateway, ...routerExtras],
       backendRouters,
       clients: this.#segments
-        .map((segment) =>
-          [...client, ...(router.length > 0 ? [] : extraAddresses)].filter((a) => a.segment === segment),
-        )
+        .map((segment) => [...client, ...clientExtras].filter((a) => a.segment === segment))
         .filter((assignments) => assignments.length > 0)
         .map((assignments, i) => ({ name: i === 0 ? 'client' : `client${i + 1}`, assignments })),
       servers,
@@ -184,15 +174,27 @@ class TopologyBuilder {
     };
   }
 
-  #isFloating(vip: string): boolean {
-    return this.#input.sharedInstances.some((s) => s.instance.vips.some((v) => v.address.text === vip));
+  #isFloating(address: Address): boolean {
+    return this.#input.sharedInstances.some(({ instance }) => includesAddress(instance.vips, address));
+  }
+
+  #findFact({ text }: Address) {
+    return this.#input.machines.flatMap((m) => m.addresses).find(({ address }) => address.text === text);
+  }
+
+  #findSegment(address: Address): InferredSegment | undefined {
+    return findInferredSegment(this.#segments, address);
+  }
+
+  #findEmptySegment(): InferredSegment | undefined {
+    return this.#segments.find(({ subnets }) => subnets.length === 0);
   }
 
   /** Puts VIPs with no known device on a new segment. Loopback VIPs, which kube-proxy creates, need no segment. */
   #placeVips(): void {
     let segment: InferredSegment | undefined;
     for (const { vip } of this.#input.services.map((s) => s.config)) {
-      if (findInferredSegment(this.#segments, vip) || isLoopback(vip)) continue;
+      if (this.#findSegment(vip) || isLoopback(vip)) continue;
       segment ??= this.#addSegment(this.#input.directors);
       this.#guessSubnet(segment, vip, 'the VIP');
     }
@@ -200,94 +202,73 @@ class TopologyBuilder {
 
   #addSegment(directors: readonly ImportedDirector[]): InferredSegment {
     const segment: InferredSegment = { name: '', subnets: [], guesses: [], devices: new Map() };
-    for (const director of directors) this.#attachDirector(segment, director);
+    this.#attach(segment, directors);
     this.#segments.push(segment);
     return segment;
   }
 
-  /** Connects a director to a segment using its first unused ethN name. */
-  #attachDirector(segment: InferredSegment, director: ImportedDirector): void {
-    const taken = this.#segments.flatMap((seg) => seg.devices.get(director.name) ?? []);
-    const free = Array.from({ length: taken.length + 1 }, (_, i) => `eth${i}`).find((n) => !taken.includes(n));
-    segment.devices.set(director.name, free ?? 'eth99');
+  /** Connects the directors that are not on a segment yet, each with its first unused ethN name. */
+  #attach(segment: InferredSegment, directors = this.#input.directors): void {
+    for (const { name } of directors.filter((director) => !segment.devices.has(director.name))) {
+      let index = 0;
+      while (this.#segments.some(({ devices }) => devices.get(name) === `eth${index}`)) index++;
+      segment.devices.set(name, `eth${index}`);
+    }
   }
 
   #guessSubnet(segment: InferredSegment, address: Address, label: string): void {
-    const fact = this.#input.machines.flatMap((m) => m.addresses).find((a) => a.address.text === address.text);
+    const fact = this.#findFact(address);
+    const exact = fact && toNetwork(fact);
     const known = this.#segments.flatMap((seg) => seg.subnets);
-    const exact = fact && toNetwork({ address, prefix: fact.prefix });
-    const subnet = exact && !known.some((s) => subnetContains(s, exact.address)) ? exact : guessSubnet(address, known);
-    segment.subnets.push(subnet);
-    if (subnet !== exact)
-      segment.guesses.push(`${formatInferredSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
+    if (exact && !this.#findSegment(exact.address)) segment.subnets.push(exact);
+    else addGuessedSubnet(segment, address, label, known);
   }
 
   /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
   #placeServers(): void {
     for (const service of this.#services)
       for (const { address, mode } of listServers(service)) {
-        if (findInferredSegment(this.#segments, address)) continue;
-        const isTunnelled = modes[mode].forwardingPath.outer !== 'none';
-        const emptySegment = isTunnelled ? undefined : this.#segments.find((seg) => seg.subnets.length === 0);
-        const via = isTunnelled || emptySegment ? undefined : this.#findFloatingGateway(service, address, mode);
-        const segment = emptySegment ?? this.#addSegment(isTunnelled || via ? [] : this.#input.directors);
+        if (this.#findSegment(address)) continue;
+        const emptySegment = isTunnelled(mode) ? undefined : this.#findEmptySegment();
+        const via = !isTunnelled(mode) && !emptySegment && this.#isFloatingGateway(service.vip, address, mode);
+        const segment = emptySegment ?? this.#addSegment(isTunnelled(mode) || via ? [] : this.#input.directors);
         this.#guessSubnet(segment, address, 'the real server');
-        if (isTunnelled) this.#routed.add(segment);
-        if (via) this.#backendGateways.set(segment, via);
+        if (isTunnelled(mode)) this.#routed.add(segment);
+        if (via) this.#backendGateways.set(segment, service.vip);
       }
     // Drop the backend router if another mode needs the directors directly on the segment.
-    for (const { address, mode } of this.#services.flatMap(listServers)) {
-      const segment = findInferredSegment(this.#segments, address);
-      const { outer } = modes[mode].forwardingPath;
-      if (segment && outer === 'none' && !requiresDirectorAsGateway(modes[mode].forwardingPath))
-        this.#backendGateways.delete(segment);
+    for (const { address, mode } of this.#servers) {
+      const segment = this.#findSegment(address);
+      if (segment && !isTunnelled(mode) && !needsGateway(mode)) this.#backendGateways.delete(segment);
     }
     for (const service of this.#services) {
       for (const { address, mode } of listServers(service)) {
-        const segment = findInferredSegment(this.#segments, address);
-        if (!segment) continue;
-        const { outer, replySender } = modes[mode].forwardingPath;
-        if (replySender === 'real-server') this.#routed.add(segment);
-        if (outer !== 'none' || this.#backendGateways.has(segment)) continue;
-        for (const director of this.#input.directors)
-          if (!segment.devices.has(director.name)) this.#attachDirector(segment, director);
+        const segment = this.#findSegment(address);
+        if (segment && modes[mode].forwardingPath.replySender === 'real-server') this.#routed.add(segment);
+        if (segment && !isTunnelled(mode) && !this.#backendGateways.has(segment)) this.#attach(segment);
       }
-      const front = findInferredSegment(this.#segments, service.vip);
+      const front = this.#findSegment(service.vip);
       if (!front) continue;
       this.#routed.add(front);
-      for (const director of this.#input.directors)
-        if (!front.devices.has(director.name)) this.#attachDirector(front, director);
+      this.#attach(front);
     }
   }
 
   #reportAssumedLink(segment: InferredSegment): void {
-    const server = this.#services
-      .flatMap(listServers)
-      .find(
-        ({ address, mode }) =>
-          requiresSharedLink(modes[mode].forwardingPath) && findInferredSegment([segment], address),
-      );
-    if (server)
-      segment.guesses.push(
-        `the directors have another interface, on the link of ${server.address.text}; DR does not work if a router is in between`,
-      );
+    const server = this.#servers.find(
+      ({ address, mode }) => requiresSharedLink(modes[mode].forwardingPath) && findInferredSegment([segment], address),
+    );
+    const guess = `the directors have another interface, on the link of ${server?.address.text}; DR does not work if a router is in between`;
+    if (server) segment.guesses.push(guess);
   }
 
   /**
-   * Returns the VIP as the return-path gateway for a NAT real server that is on no known director segment. Undefined if
-   * there is only one director or the server's actual gateway is known.
+   * Returns whether a VIP is the return-path gateway for a NAT real server that is on no known director segment. It is
+   * not if there is only one director or the server's actual gateway is known.
    */
-  #findFloatingGateway({ vip }: VirtualServerConfig, address: Address, mode: Mode): Address | undefined {
-    const { directors, machines } = this.#input;
-    const known = machines.some((m) => m.addresses.some((a) => a.address.text === address.text));
-    if (
-      directors.length < 2 ||
-      known ||
-      !requiresDirectorAsGateway(modes[mode].forwardingPath) ||
-      vip.family !== address.family
-    )
-      return undefined;
-    return this.#isFloating(vip.text) && findInferredSegment(this.#segments, vip) ? vip : undefined;
+  #isFloatingGateway(vip: Address, server: Address, mode: Mode): boolean {
+    if (this.#input.directors.length < 2 || this.#findFact(server) || !needsGateway(mode)) return false;
+    return vip.family === server.family && this.#isFloating(vip) && this.#findSegment(vip) !== undefined;
   }
 
   #buildBackendRouter(segment: InferredSegment, via: Address): readonly BackendRouter[] {
@@ -296,85 +277,52 @@ class TopologyBuilder {
     return front ? [{ front, back, via }] : [];
   }
 
+  /** Locates the distinct addresses that are on an accepted segment. */
+  #locate(addresses: readonly Address[], accepts: (segment: InferredSegment) => boolean): AddressAssignment[] {
+    const distinct = [...new Map(addresses.map((address) => [address.text, address])).values()];
+    return distinct.flatMap((address) => locateAddress(this.#segments, address)).filter((a) => accepts(a.segment));
+  }
+
   /** Returns a director's known addresses, and allocates any others that it needs. */
-  #assignDirectorAddresses(director: ImportedDirector): readonly AddressAssignment[] {
-    const known = [
-      ...(director.machine?.addresses ?? []).filter((a) => !this.#isFloating(a.address.text)),
-      ...director.knownAddresses,
-      ...director.config.staticAddresses.map((s) => ({ address: s.address, dev: stripDeviceAlias(s.dev ?? 'eth0') })),
-    ]
-      .map((a) => a.address)
-      .concat(
-        director.config.checkSources,
-        director.config.snat.flatMap(({ to }) => (this.#isFloating(to.text) ? [] : to)),
-      );
-    const assignments: AddressAssignment[] = [];
-    for (const address of known)
-      if (!assignments.some((p) => p.address.text === address.text))
-        assignments.push(...locateAddress(this.#segments, address).filter((p) => p.segment.devices.has(director.name)));
-    for (const segment of this.#segments.filter((seg) => seg.devices.has(director.name)))
+  #assignDirectorAddresses({ name, machine, knownAddresses, config, proxy }: ImportedDirector): AddressAssignment[] {
+    const own = (machine?.addresses ?? []).filter(({ address }) => !this.#isFloating(address));
+    const known = [...own, ...knownAddresses, ...config.staticAddresses].map(({ address }) => address);
+    const translated = config.snat.map(({ to }) => to).filter((to) => !this.#isFloating(to));
+    const isAttached = ({ devices }: InferredSegment) => devices.has(name);
+    const assignments = this.#locate([...known, ...config.checkSources, ...translated], isAttached);
+    for (const segment of this.#segments.filter(isAttached))
       for (const subnet of segment.subnets) {
         const { family } = subnet.address;
         if (assignments.some((p) => p.subnet === subnet)) continue;
         const hasAddressOnSegment = assignments.some((p) => p.segment === segment && p.address.family === family);
-        const hasRealServers = this.#services.some((s) =>
-          listServers(s).some(
-            (r) => modes[r.mode].forwardingPath.outer === 'none' && subnetContains(subnet, r.address),
-          ),
-        );
+        const hasRealServers = this.#servers.some((r) => !isTunnelled(r.mode) && subnetContains(subnet, r.address));
         // The director needs an address on this subnet to reach the probing client.
         const hasProbeAddress = this.#services.length === 0 && this.#vips.some((vip) => subnetContains(subnet, vip));
-        if (
-          hasAddressOnSegment &&
-          !hasRealServers &&
-          !hasProbeAddress &&
-          !director.proxy &&
-          director.config.snat.length === 0
-        )
-          continue;
-        const address = this.#allocator.allocate(subnet);
-        const absent = director.machine?.addresses.some((a) => a.address.family === family) === true;
-        if (address) assignments.push({ segment, subnet, address, isGuessed: true, isAbsentOnMachine: absent });
+        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && !proxy && !config.snat[0]) continue;
+        const isAbsentOnMachine = machine?.addresses.some((a) => a.address.family === family) === true;
+        assignments.push(...this.#allocate(segment, subnet).map((a) => ({ ...a, isAbsentOnMachine })));
       }
     return assignments;
   }
 
   /** Assigns addresses to the router that connects clients, directors and real servers that reply directly. */
-  #assignRouterAddresses(
-    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
-  ): readonly AddressAssignment[] {
+  #assignRouterAddresses(directorAddresses: readonly AddressAssignment[]): readonly AddressAssignment[] {
     if (this.#services.length === 0) return [];
-    const taken = new Set(
-      [...this.#vips, ...[...directorAddresses.values()].flat().map((p) => p.address)].map((a) => a.text),
-    );
     const { machines, directors } = this.#input;
     const gateways = [
       ...machines.flatMap((m) => m.routes.map((r) => r.via)),
-      ...directors.flatMap((p) => p.config.gateways),
-    ].filter((a) => !taken.has(a.text));
-    const assignments: AddressAssignment[] = [];
-    for (const address of gateways)
-      if (!assignments.some((p) => p.address.text === address.text))
-        assignments.push(...locateAddress(this.#segments, address).filter((p) => this.#routed.has(p.segment)));
-    for (const segment of this.#routed) {
-      const [first] = [...directorAddresses.values()].flatMap((addresses) =>
-        addresses.filter((p) => p.segment === segment),
-      );
+      ...directors.flatMap((d) => d.config.gateways),
+    ].filter((a) => !includesAddress(directorAddresses, a) && !this.#vips.some((vip) => vip.text === a.text));
+    const assignments = this.#locate(gateways, (segment) => this.#routed.has(segment));
+    const routedServers = this.#servers.filter(({ mode }) => !needsGateway(mode));
+    const neighbours = [...this.#services.map(({ vip }) => vip), ...routedServers.map(({ address }) => address)];
+    for (const segment of this.#routed)
       for (const subnet of segment.subnets) {
-        if (assignments.some((p) => p.subnet === subnet)) continue;
-        const used =
-          subnet === first?.subnet ||
-          this.#services.some(
-            (s) =>
-              subnetContains(subnet, s.vip) ||
-              listServers(s).some(
-                (r) => !requiresDirectorAsGateway(modes[r.mode].forwardingPath) && subnetContains(subnet, r.address),
-              ),
-          );
-        const address = used ? this.#allocator.allocate(subnet) : undefined;
-        if (address) assignments.push({ segment, subnet, address, isGuessed: true });
+        const isFirst = subnet === directorAddresses.find((p) => p.segment === segment)?.subnet;
+        const isUsed = isFirst || neighbours.some((address) => subnetContains(subnet, address));
+        if (isUsed && !assignments.some((p) => p.subnet === subnet))
+          assignments.push(...this.#allocate(segment, subnet));
       }
-    }
     return assignments;
   }
 
@@ -403,31 +351,19 @@ class TopologyBuilder {
   }
 
   /** Returns each director's LIPs if a service needs them, allocating one on any subnet that has none configured. */
-  #assignLips(
-    directorAddresses: ReadonlyMap<string, readonly AddressAssignment[]>,
-  ): ReadonlyMap<string, readonly Address[]> {
-    const fullNatServers = this.#services.flatMap((s) => s.realServers.filter((r) => modes[r.mode].needsLips));
+  #assignLips(directorAddresses: InferredTopology['directors']): InferredTopology['lips'] {
+    const servers = this.#services.flatMap((s) => s.realServers.filter((r) => modes[r.mode].needsLips));
+    const subnets = new Set(servers.flatMap((r) => locateAddress(this.#segments, r.address).map((p) => p.subnet)));
     const used = new Set<string>();
-    return new Map(
-      this.#input.directors.map((director) => {
-        const configuredLips = director.config.lips.filter(
-          (l, i, all) =>
-            !used.has(l.text) &&
-            all.findIndex(({ text }) => text === l.text) === i &&
-            directorAddresses.get(director.name)?.some((p) => subnetContains(p.subnet, l)),
-        );
-        for (const lip of configuredLips) used.add(lip.text);
-        const subnets = new Set(
-          fullNatServers.flatMap((r) => locateAddress(this.#segments, r.address).map((p) => p.subnet)),
-        );
-        const subnetsWithoutLip = [...subnets].filter((s) => !configuredLips.some((l) => subnetContains(s, l)));
-        return [
-          director.name,
-          fullNatServers.length === 0
-            ? []
-            : [...configuredLips, ...subnetsWithoutLip.flatMap((s) => this.#allocator.allocate(s) ?? [])],
-        ];
-      }),
-    );
+    const lips = new Map<string, readonly Address[]>();
+    for (const { name, config } of servers[0] ? this.#input.directors : []) {
+      const isNearby = (lip: Address) => directorAddresses.get(name)?.some((p) => subnetContains(p.subnet, lip));
+      const distinct = [...new Map(config.lips.map((lip) => [lip.text, lip])).values()];
+      const configured = distinct.filter((lip) => !used.has(lip.text) && isNearby(lip));
+      for (const { text } of configured) used.add(text);
+      const withoutLip = [...subnets].filter((s) => !configured.some((lip) => subnetContains(s, lip)));
+      lips.set(name, [...configured, ...withoutLip.flatMap((s) => this.#allocator.allocate(s) ?? [])]);
+    }
+    return lips;
   }
 }

@@ -7,8 +7,11 @@ import type { ConfigLocation } from './notes.ts';
 export interface ConfigStatement {
   readonly tokens: readonly string[];
   readonly location: ConfigLocation;
-  readonly block?: readonly ConfigStatement[] | undefined;
+  readonly block?: Block | undefined;
 }
+
+/** The statements between two braces, or those of a whole file. */
+export type Block = readonly ConfigStatement[];
 
 /** The parts of a director's keepalived.conf that a lab can represent. Times are in milliseconds. */
 export interface DirectorConfig {
@@ -17,7 +20,7 @@ export interface DirectorConfig {
   /** The director's name in `@host` conditionals, if the configuration uses them. */
   readonly host?: string | undefined;
   /** The top-level statements in the order in which keepalived reads them, with includes expanded. */
-  readonly tree: readonly ConfigStatement[];
+  readonly tree: Block;
   readonly instances: readonly VrrpInstanceConfig[];
   readonly services: readonly VirtualServerConfig[];
   /** Firewall marks of services whose addresses and ports are not known. */
@@ -248,7 +251,7 @@ export interface CheckerConfig {
   readonly kind: CheckerKind;
   readonly statement: ConfigStatement;
   readonly timeoutMs: number;
-  readonly intervalMs: number | undefined;
+  readonly intervalMs: number;
   readonly retry: number;
   readonly retryDelayMs: number;
   /** Maximum delay before the first check. Defaults to one interval. */

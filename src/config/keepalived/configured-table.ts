@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto';
 import type { LabNode } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
+import { getHostPrefix } from '../../core/net/cidr.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
 import { formatTunnelColumn, getForwardingMethod } from '../../nodes/drivers/methods.ts';
 import type { TableEntryKey } from '../../nodes/drivers/table-entry.ts';
+import { createFile } from '../../nodes/stand-ins.ts';
 import type { RealServerConfig, VirtualServerConfig } from './config-model.ts';
-import { createNodeFileSource, KEEPALIVED_CONF_DIR } from './files.ts';
+import { readNodeConfig } from './custom-configs.ts';
+import { KEEPALIVED_CONF_DIR } from './files.ts';
 import { type FirewallMark, markAnyAddress } from './marks.ts';
-import { ImportNotes } from './notes.ts';
-import { preprocessConfigFrom } from './preprocessor.ts';
-import { readDirectorConfig } from './read-director.ts';
 import { findLastStatement, readStringArg } from './statements.ts';
 
 /** Values by keepalived.conf keyword. A value is undefined if the configuration does not determine it. */
@@ -44,12 +44,9 @@ export function parseConfiguredTable(
   node: Pick<LabNode, 'name' | 'files' | 'configId' | 'environment' | 'driver'>,
   text: string,
 ): ConfiguredTable {
-  const { name, files, configId: host = name, environment } = node;
-  const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
-  const notes = new ImportNotes();
-  const source = createNodeFileSource({ keepalived, files }, KEEPALIVED_CONF_DIR);
-  const conf = preprocessConfigFrom(source, 'keepalived.conf', { host, environment }, notes);
-  const read = (marks: readonly FirewallMark[]) => readDirectorConfig(conf, { host, marks }, notes);
+  const keepalived = { ...createFile(text), path: 'keepalived.conf' };
+  const read = (marks: readonly FirewallMark[]) =>
+    readNodeConfig({ ...node, keepalived }, KEEPALIVED_CONF_DIR, marks).config;
   // The table does not depend on which packets get a mark, so any destination will do.
   const { services, timeouts } = read(read([]).marks.map((mark) => markAnyAddress(mark, 1)));
   // A timeout of 0 keeps the current value.
@@ -77,7 +74,7 @@ function toConfiguredService(service: VirtualServerConfig, listsHashFlags: boole
     settings: {
       lb_algo: scheduler,
       persistence_timeout: (persistence?.timeoutMs ?? 0) / 1000,
-      persistence_granularity: persistence && (persistence.mask ?? (family === 4 ? 32 : 128)),
+      persistence_granularity: persistence && (persistence.mask ?? getHostPrefix(family)),
       ...(protocol === 'udp' ? { ops: service.ops } : {}),
       ...(hasNamedFlags
         ? { [`${scheduler}-port`]: service.hashesPort, [`${scheduler}-fallback`]: service.fallsBack }
@@ -87,15 +84,9 @@ function toConfiguredService(service: VirtualServerConfig, listsHashFlags: boole
   };
 }
 
-function toConfiguredServer({
-  address,
-  declaredPort = 0,
-  mode,
-  tunnel,
-  weight,
-  checkers,
-  statement: { block = [] },
-}: RealServerConfig): ConfiguredServer {
+function toConfiguredServer(server: RealServerConfig): ConfiguredServer {
+  const { address, declaredPort = 0, mode, tunnel, weight, checkers } = server;
+  const { block = [] } = server.statement;
   const isDynamic = checkers.some((c) => c.dynamic) || findLastStatement(block, 'FILE_CHECK') !== undefined;
   const { forwardingPath } = modes[mode];
   const { column } = getForwardingMethod(forwardingPath);

@@ -3,10 +3,12 @@ import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';
+import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import type { DirectorConfig, VirtualServerConfig } from './config-model.ts';
 import { createNodeFileSource } from './files.ts';
+import type { FirewallMark } from './marks.ts';
 import { ImportNotes } from './notes.ts';
-import { type LoadedConfigFile, preprocessConfigFrom } from './preprocessor.ts';
+import { type LoadedConfigFile, type PreprocessedConfig, preprocessConfigFrom } from './preprocessor.ts';
 import { readDirectorConfig } from './read-director.ts';
 
 /** The directors' parsed custom configurations and their source files. */
@@ -17,6 +19,25 @@ export interface CustomConfigs {
   readonly rejectedKeywords: ImportNotes['rejectedKeywords'];
 }
 
+/** Reads a node's keepalived.conf, following includes into its `files`. `folder` is the base of their local paths. */
+export function readNodeConfig(
+  node: Pick<LabNode, 'name' | 'files' | 'configId' | 'environment'> & { readonly keepalived: UserFile },
+  folder: string,
+  marks: readonly FirewallMark[],
+  notes = new ImportNotes(),
+): { readonly conf: PreprocessedConfig; readonly config: DirectorConfig } {
+  // Without a config-id, keepalived uses the host name.
+  const { configId: host = node.name, environment } = node;
+  const files = createNodeFileSource(node, folder);
+  const conf = preprocessConfigFrom(
+    files,
+    files.find(KEEPALIVED_CONF)[0]?.localPath ?? '',
+    { host, environment },
+    notes,
+  );
+  return { conf, config: readDirectorConfig(conf, { host, marks }, notes) };
+}
+
 /**
  * Parses each director's custom keepalived.conf with its includes, and the files that `reload` faults install.
  * `folder` is the lab file's folder. Invalid content is skipped, because keepalived reports it.
@@ -24,25 +45,18 @@ export interface CustomConfigs {
 export function readCustomConfigs(lab: Pick<Lab, 'nodes' | 'scenario'>, folder: string): CustomConfigs {
   const files: LoadedConfigFile[] = [];
   const rejectedKeywords: ImportNotes['rejectedKeywords'][number][] = [];
-  const read = (node: LabNode, keepalived: UserFile | undefined): DirectorConfig | undefined => {
-    const nodeFiles = createNodeFileSource({ ...node, ...(keepalived ? { keepalived } : {}) }, folder);
-    const [main] = keepalived ? nodeFiles.find('/etc/keepalived/keepalived.conf') : [];
-    if (!main) return undefined;
+  const read = (node: LabNode, keepalived: UserFile) => {
     const notes = new ImportNotes();
-    // Without a config-id, keepalived uses the host name.
-    const { configId: host = node.name, environment } = node;
-    const conf = preprocessConfigFrom(nodeFiles, main.localPath, { host, environment }, notes);
-    const director = readDirectorConfig(conf, { host, marks: [] }, notes);
+    const { conf, config } = readNodeConfig({ ...node, keepalived }, folder, [], notes);
     files.push(...conf.files);
     rejectedKeywords.push(...notes.rejectedKeywords);
-    return director;
+    return config;
   };
-  const directors = lab.nodes.flatMap((node) => {
-    const conf = read(node, node.keepalived);
-    return conf ? [[node.name, conf] as const] : [];
-  });
-  for (const { node, configFile } of lab.scenario.flatMap(listStepFaults)) read(getNode(lab, node), configFile);
-  return { directors: new Map(directors), files, rejectedKeywords };
+  const directors = new Map<string, DirectorConfig>();
+  for (const node of lab.nodes) if (node.keepalived) directors.set(node.name, read(node, node.keepalived));
+  for (const { node, configFile } of lab.scenario.flatMap(listStepFaults))
+    if (configFile) read(getNode(lab, node), configFile);
+  return { directors, files, rejectedKeywords };
 }
 
 /** Returns whether a virtual_server corresponds to a lab service. Firewall-mark services never match. */

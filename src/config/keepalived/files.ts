@@ -1,8 +1,8 @@
-import { readdirSync, realpathSync } from 'node:fs';
+import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { readFileSafely } from '../safe-read.ts';
+import { attempt, type FileContent, readFileSafely } from '../safe-read.ts';
 import { toDisplayPath } from './notes.ts';
 
 /** Input limits for `lab import`. A configuration with 300 services uses about 5% of them. */
@@ -54,29 +54,29 @@ export interface ConfigFileSource {
 }
 
 /** Reads from the folder of the main configuration file, or from anywhere with `allowOutside`. */
-export function createDiskFileSource(
-  main: string,
-  { allowOutside }: { readonly allowOutside: boolean },
-): ConfigFileSource {
+export function createDiskFileSource(main: string, allowOutside: boolean): ConfigFileSource {
   const folder = resolveConfigFolder(main);
+  const toLocalPath = (path: string) =>
+    path.startsWith(`${KEEPALIVED_CONF_DIR}/`) ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1)) : path;
   return {
-    find: (path) => {
-      const hasWildcard = /[*?[{]/.test(basename(path));
-      return expandGlob(toLocalConfigPath(path, folder)).map((local) => ({
-        localPath: local,
-        originalPath: hasWildcard ? join(dirname(path), basename(local)) : path,
-      }));
-    },
+    find: (path) =>
+      expandGlob(toLocalPath(path)).map((localPath) => ({
+        localPath,
+        originalPath: WILDCARD.test(basename(path)) ? join(dirname(path), basename(localPath)) : path,
+      })),
     read: ({ localPath }) => {
-      const result = readFileSafely(localPath, {
-        rootDir: allowOutside ? undefined : folder,
-        maxBytes: IMPORT_LIMITS.bytes,
-      });
-      return result.ok ? ok(result.value.bytes) : fail(rewordOutsideError(result.error));
+      const result = readConfigFile(localPath, allowOutside ? undefined : folder);
+      if (result.ok) return ok(result.value.bytes);
+      const isOutside = result.error.startsWith('is outside the lab');
+      return isOutside ? fail('is outside the configuration folder; use --allow-outside to permit this') : result;
     },
-    describeMissing: (path) =>
-      `file not found at ${toDisplayPath(toLocalConfigPath(path, folder))}; copy it there to import it`,
+    describeMissing: (path) => `file not found at ${toDisplayPath(toLocalPath(path))}; copy it there to import it`,
   };
+}
+
+/** Reads one of the user's configuration files, which must be in `rootDir` if that is given. */
+export function readConfigFile(path: string, rootDir: string | undefined): Result<FileContent, string> {
+  return readFileSafely(path, { rootDir, maxBytes: IMPORT_LIMITS.bytes });
 }
 
 /** Reads from a director's custom keepalived.conf and `files`. `folder` contains the lab file. */
@@ -88,15 +88,11 @@ export function createNodeFileSource(
   return {
     find: (path) => {
       const pattern = compileGlob(basename(path));
-      return Object.entries(nodeFiles)
-        .filter(
-          ([originalPath]) =>
-            originalPath === path || (dirname(originalPath) === dirname(path) && pattern?.test(basename(originalPath))),
-        )
-        .map(([originalPath, file]) => ({
-          originalPath,
-          localPath: isAbsolute(file.path) ? file.path : join(folder, file.path),
-        }));
+      const matches = (other: string) => dirname(other) === dirname(path) && pattern?.test(basename(other));
+      return Object.entries(nodeFiles).flatMap(([originalPath, file]) => {
+        const localPath = isAbsolute(file.path) ? file.path : join(folder, file.path);
+        return originalPath === path || matches(originalPath) ? { originalPath, localPath } : [];
+      });
     },
     read: ({ originalPath }) => {
       const file = Object.hasOwn(nodeFiles, originalPath) ? nodeFiles[originalPath] : undefined;
@@ -107,51 +103,22 @@ export function createNodeFileSource(
   };
 }
 
-/** Maps a path under /etc/keepalived to the local configuration folder. Other paths are unchanged. */
-function toLocalConfigPath(path: string, folder: string): string {
-  return path.startsWith(`${KEEPALIVED_CONF_DIR}/`)
-    ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1))
-    : path;
-}
-
 /** Returns a file's folder with symlinks resolved, or unresolved if it does not exist. */
 export function resolveConfigFolder(file: string): string {
-  try {
-    return realpathSync(dirname(resolve(file)));
-  } catch {
-    return dirname(resolve(file));
-  }
+  const folder = dirname(resolve(file));
+  return attempt(() => realpathSync(folder)) ?? folder;
 }
 
-function rewordOutsideError(reason: string): string {
-  return reason.startsWith('is outside the lab')
-    ? 'is outside the configuration folder; use --allow-outside to permit this'
-    : reason;
-}
+const WILDCARD = /[*?[{]/;
 
 /** Expands wildcards in the last path component, in shell order. */
 export function expandGlob(path: string): readonly string[] {
-  const folder = dirname(path);
-  const name = basename(path);
-  if (!/[*?[{]/.test(name)) return exists(path) ? [path] : [];
-  const pattern = compileGlob(name);
-  const matches = (entry: string) => pattern?.test(entry) === true;
-  try {
-    return readdirSync(folder, { withFileTypes: true })
-      .filter((entry) => !entry.isDirectory() && matches(entry.name) && !entry.name.startsWith('.'))
-      .map((entry) => join(folder, entry.name))
-      .sort();
-  } catch {
-    return [];
-  }
-}
-
-function exists(path: string): boolean {
-  try {
-    return realpathSync(path) !== '';
-  } catch {
-    return false;
-  }
+  if (!WILDCARD.test(basename(path))) return existsSync(path) ? [path] : [];
+  const pattern = compileGlob(basename(path));
+  return (attempt(() => readdirSync(dirname(path), { withFileTypes: true })) ?? [])
+    .filter((entry) => !entry.isDirectory() && pattern?.test(entry.name) && !entry.name.startsWith('.'))
+    .map((entry) => join(dirname(path), entry.name))
+    .sort();
 }
 
 /**

@@ -1,4 +1,4 @@
-import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { type Address, getHostPrefix, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 
 /** A firewall rule that marks packets to an address. */
@@ -29,23 +29,22 @@ export const ALL_PORTS_MARK_REASON =
  * Parses the rules that mark packets by destination address (MARK in iptables-extensions(8), `meta mark set` in
  * nft(8)). Calls `warn` for ports that are skipped.
  */
-export function parseFirewallMarks(
-  text: string,
-  warn: (line: number, reason: string) => void,
-): readonly FirewallMark[] {
-  return text.split('\n').flatMap((line, i): readonly FirewallMark[] => {
+export function parseFirewallMarks(text: string, warn: (line: number, reason: string) => void): FirewallMark[] {
+  return text.split('\n').flatMap((line, i): FirewallMark[] => {
     if (PARTIAL_MATCH.test(line.replace(/ -m comment --comment ("[^"]*"|\S+)/, ''))) return [];
-    const { mark, to, protocol, ports } = / -j MARK /.test(line) ? parseIptablesRule(line) : parseNftRule(line);
-    if (mark === undefined) return [];
-    const vips = splitList(to).flatMap((token) => parseHostAddress(token) ?? []);
-    if (ports === undefined) return vips.map((vip) => ({ mark, vip, port: undefined, protocol }));
-    const portRanges = splitList(ports).map((token) => ({ token, ports: expandPortRange(token) }));
-    for (const { token } of portRanges.filter((n) => n.ports.length === 0))
-      warn(
-        i + 1,
-        `ports ${token} of mark ${mark} were not imported: ${/^\d/.test(token) ? describeImportLimit(IMPORT_LIMITS.range, 'ports in one range') : 'only numeric ports are supported'}`,
-      );
-    return vips.flatMap((vip) => portRanges.flatMap((n) => n.ports).map((port) => ({ mark, vip, port, protocol })));
+    const rule = / -j MARK /.test(line) ? parseIptablesRule(line) : parseNftRule(line);
+    const mark = Number(rule.mark?.replace(/\/.*$/, '')); // without the mask
+    if (!Number.isInteger(mark) || mark <= 0) return [];
+    const readPorts = (token: string) => {
+      const ports = expandPortRange(token);
+      const limit = describeImportLimit(IMPORT_LIMITS.range, 'ports in one range');
+      const reason = /^\d/.test(token) ? limit : 'only numeric ports are supported';
+      if (ports.length === 0) warn(i + 1, `ports ${token} of mark ${mark} were not imported: ${reason}`);
+      return ports;
+    };
+    const ports = rule.ports === undefined ? [undefined] : splitList(rule.ports).flatMap(readPorts);
+    const vips = splitList(rule.to).flatMap((token) => parseHostAddress(token) ?? []);
+    return vips.flatMap((vip) => ports.map((port) => ({ mark, vip, port, protocol: rule.protocol })));
   });
 }
 
@@ -71,17 +70,12 @@ const PARTIAL_MATCH =
   / (-s|--src|--source|--match-set|--sports?|--source-ports?|! --d\S+|--tcp-flags|--probability|--every|--hashlimit\S*|--ctstate) |\bsaddr\b|\bsport\b|\bdport !=|\bnumgen\b|\blimit rate\b/;
 
 /** The fields extracted from a firewall rule. */
-interface MarkRule {
-  readonly mark: number | undefined;
-  readonly to: string | undefined;
-  readonly protocol: string | undefined;
-  readonly ports: string | undefined;
-}
+type MarkRule = Readonly<Record<'mark' | 'to' | 'protocol' | 'ports', string | undefined>>;
 
 function parseIptablesRule(line: string): MarkRule {
   const optionValue = (pattern: string) => new RegExp(`(?<!!) (?:${pattern})[ =](\\S+)`).exec(line)?.[1];
   return {
-    mark: parseMark(optionValue('--set-x?mark')),
+    mark: optionValue('--set-x?mark'),
     to: optionValue('-d|--dst|--destination'),
     protocol: optionValue('-p|--protocol'),
     ports: optionValue('--dports?|--destination-ports?'),
@@ -92,13 +86,7 @@ function parseNftRule(line: string): MarkRule {
   const [, to] = /\bip6? daddr (\{[^}]*\}|[0-9a-f]\S*)/.exec(line) ?? [];
   const [, portProtocol, ports] = /\b(tcp|udp|sctp) dport (\{[^}]*\}|\S+)/.exec(line) ?? [];
   const protocol = portProtocol ?? /\b(?:l4proto|protocol|nexthdr) (tcp|udp|sctp)\b/.exec(line)?.[1];
-  return { mark: parseMark(/\bmark set (\S+)/.exec(line)?.[1]), to, protocol, ports };
-}
-
-/** Parses a mark, ignoring any `/mask` suffix. */
-function parseMark(text: string | undefined): number | undefined {
-  const mark = Number(text?.replace(/\/.*$/, '') ?? 0);
-  return Number.isInteger(mark) && mark > 0 ? mark : undefined;
+  return { mark: /\bmark set (\S+)/.exec(line)?.[1], to, protocol, ports };
 }
 
 function splitList(text: string | undefined): readonly string[] {
@@ -106,9 +94,8 @@ function splitList(text: string | undefined): readonly string[] {
 }
 
 function parseHostAddress(token: string): Address | undefined {
-  const subnet = parseSubnet(token);
-  if (!subnet) return parseAddress(token);
-  return subnet.prefix === (subnet.address.family === 4 ? 32 : 128) ? subnet.address : undefined;
+  const { address = parseAddress(token), prefix } = parseSubnet(token) ?? {};
+  return address && (prefix === undefined || prefix === getHostPrefix(address.family)) ? address : undefined;
 }
 
 /** Reads a port or a range: `8000:8010`, in nft `8000-8010`. */

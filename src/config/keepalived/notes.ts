@@ -27,6 +27,14 @@ export function formatConfigLocation({ file, line }: ConfigLocation): string {
   return `${toDisplayPath(file)}:${line}`;
 }
 
+/** Creates a diagnostic that spans a line of a file, whose text is `source`. */
+export function createLineDiagnostic({ file, line }: ConfigLocation, message: string, source?: string): Diagnostic {
+  const text = source?.trimEnd() ?? '';
+  const indent = text.length - text.trimStart().length;
+  const location = { line, column: indent + 1, length: Math.max(1, text.length - indent) };
+  return { file: toDisplayPath(file), message, location, ...(source !== undefined && { source: text }) };
+}
+
 /**
  * Why keepalived does not accept a keyword: it is the second on its line and silently ignored, or it is unknown in its
  * block.
@@ -37,11 +45,7 @@ export type KeywordRejection = 'multiple' | 'unknown';
 export class ImportNotes {
   readonly diagnostics = new DiagnosticCollector('import');
   /** Keywords that keepalived does not accept. */
-  readonly rejectedKeywords: {
-    readonly reason: KeywordRejection;
-    readonly location: ConfigLocation;
-    readonly text: string;
-  }[] = [];
+  readonly rejectedKeywords: { reason: KeywordRejection; location: ConfigLocation; text: string }[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
   readonly #warnings = new Map<string, ImportWarning>();
@@ -52,14 +56,7 @@ export class ImportNotes {
 
   /** Adds an error at a specific line. */
   addError(location: ConfigLocation, message: string, source?: string): void {
-    const trimmed = source?.trimEnd();
-    const indent = trimmed === undefined ? 0 : trimmed.length - trimmed.trimStart().length;
-    this.diagnostics.add(() => ({
-      file: toDisplayPath(location.file),
-      message,
-      location: { line: location.line, column: indent + 1, length: Math.max(1, (trimmed?.length ?? 1) - indent) },
-      ...(trimmed ? { source: trimmed } : {}),
-    }));
+    this.diagnostics.add(() => createLineDiagnostic(location, message, source));
   }
 
   /** Adds an error about an entire file. */
@@ -113,14 +110,10 @@ export class ImportNotes {
   getWarnings(): readonly ImportWarning[] {
     const redactor = new Redactor().scan([...this.inputs.values()]);
     const files = [...new Set([...this.#warnings.values()].map((l) => l.location?.file))];
-    const rank = ({ location }: ImportWarning) => [files.indexOf(location?.file), location?.line ?? 0] as const;
+    const rank = ({ location }: ImportWarning) => files.indexOf(location?.file);
     return [...this.#warnings.values()]
       .map((note) => ({ ...note, text: redactor.redact(note.text) }))
-      .sort((a, b) => {
-        const [fileA, lineA] = rank(a);
-        const [fileB, lineB] = rank(b);
-        return fileA - fileB || lineA - lineB;
-      });
+      .sort((a, b) => rank(a) - rank(b) || (a.location?.line ?? 0) - (b.location?.line ?? 0));
   }
 }
 

@@ -15,22 +15,12 @@ type ConfigVariables = Map<string, string>;
 
 /** A line `$NAME=VALUE`. */
 const DEFINITION = /^\$([A-Za-z_][A-Za-z0-9_]*)=(.*)$/s;
+/** A line that consists of a single reference. */
+const STANDALONE_REFERENCE = /^\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))$/;
 /** The use of a parameter: `$NAME` before whitespace, `${NAME}` anywhere (keepalived.conf(5)). */
 const REFERENCE = /\$(?:\{(_ENV \w+|[A-Za-z_][A-Za-z0-9_]*)(?: [^{}]*)?\}|([A-Za-z_][A-Za-z0-9_]*)(?=\s|$))/g;
 /** A parameter that is still expanding after this many passes is considered recursive. */
 const MAX_EXPANSION_DEPTH = 32;
-
-/** Returns the name and the value that a line defines; undefined if it defines none. */
-function parseVariableDefinition(line: string): { readonly name: string; readonly value: string } | undefined {
-  const [, name, value] = DEFINITION.exec(line) ?? [];
-  return name === undefined || value === undefined ? undefined : { name, value };
-}
-
-/** Returns the parameter's name if the line consists of a single reference. */
-function parseStandaloneVariable(line: string): string | undefined {
-  const [, braced, plain] = /^\$(?:\{([A-Za-z_]\w*)\}|([A-Za-z_]\w*))$/.exec(line.trim()) ?? [];
-  return braced ?? plain;
-}
 
 /**
  * Expands parameters recursively, leaving undefined ones as they are. Returns undefined if the line becomes too long or
@@ -66,26 +56,15 @@ interface Repetition {
 function parseRepetition(line: string): Repetition | 'invalid' | undefined {
   const [, kind, inner, rest = ''] = /^~(SEQx?|LST)\(((?:[^(){}]|\{[^{}]*\})*)\)\s*(.*)$/s.exec(line) ?? [];
   if (kind === undefined || inner === undefined) return /^~(SEQ|LST)/.test(line) ? 'invalid' : undefined;
-  const parts =
-    inner
-      .match(/\{[^}]*\}|[^,{}]+/g)
-      ?.map((p) => p.trim())
-      .filter((p) => p !== '') ?? [];
+  const parts = (inner.match(/\{[^}]*\}|[^,{}]+/g) ?? []).map((part) => part.trim()).filter(Boolean);
   const rounds = kind === 'LST' ? expandList(parts) : expandSequence(parts, kind === 'SEQx' ? 16 : 10);
   return rounds === undefined ? 'invalid' : { rest, rounds };
 }
 
 function expandList([names = '', ...values]: readonly string[]): Repetition['rounds'] | undefined {
-  const split = (text: string) =>
-    text
-      .replace(/^\{|\}$/g, '')
-      .split(',')
-      .map((p) => p.trim());
-  const keys = split(names);
-  const rounds = values.map((value) => {
-    const args = split(value);
-    return keys.map((key, i) => [key, args[i] ?? ''] as const);
-  });
+  const split = (text: string) => text.replace(/^\{|\}$/g, '').split(',');
+  const keys = split(names).map((key) => key.trim());
+  const rounds = values.map(split).map((args) => keys.map((key, i) => [key, args[i]?.trim() ?? ''] as const));
   return values.length > 0 && keys.every((k) => /^[A-Za-z_]\w*$/.test(k)) ? rounds : undefined;
 }
 
@@ -140,9 +119,15 @@ export interface ConfigContext {
   readonly environment?: readonly string[] | undefined;
 }
 
-type WorkItem =
-  | { readonly text: string; readonly location: ConfigLocation }
-  | { readonly set: readonly (readonly [string, string])[] };
+/** A line to process, or the values that a repetition gives its variables. */
+type WorkItem = string | Repetition['rounds'][number];
+
+/** A line that is being processed, in a file that `includeChain` has led to. */
+interface Position {
+  readonly location: ConfigLocation;
+  readonly originalPath: string;
+  readonly includeChain: readonly ConfigLocation[];
+}
 
 const INCLUDE = /^include[rmwba]?\s+(\S.*)$/;
 
@@ -155,7 +140,7 @@ export function preprocessConfig(
   options: ConfigContext & { readonly allowOutside: boolean },
   notes: ImportNotes,
 ): PreprocessedConfig {
-  return preprocessConfigFrom(createDiskFileSource(file, options), file, options, notes);
+  return preprocessConfigFrom(createDiskFileSource(file, options.allowOutside), file, options, notes);
 }
 
 /** Like `preprocessConfig`, but reads from the given file source. */
@@ -181,6 +166,8 @@ class Preprocessor {
   readonly #host: string | undefined;
   readonly #notes: ImportNotes;
   #aborted = false;
+  #lineCount = 0;
+  #characterCount = 0;
 
   constructor(files: ConfigFileSource, { host, environment = [] }: ConfigContext, notes: ImportNotes) {
     this.#files = files;
@@ -195,25 +182,28 @@ class Preprocessor {
   /** Reads a file. `includeChain` lists the include statements that led to it. */
   readFile({ localPath, originalPath }: ConfigFilePath, includeChain: readonly ConfigLocation[]): void {
     const includedFrom = includeChain.at(-1);
-    const reportError = (message: string) =>
-      includedFrom === undefined
-        ? this.#notes.addFileError(localPath, message)
-        : this.#notes.addError(includedFrom, `${toDisplayPath(localPath)} ${message}`);
-    if (this.files.length >= IMPORT_LIMITS.files) {
-      this.#abort(includedFrom, describeImportLimit(IMPORT_LIMITS.files, 'included files'));
-      return;
-    }
+    if (!this.#checkLimit(includedFrom, this.files.length + 1, IMPORT_LIMITS.files, 'included files')) return;
     const result = this.#files.read({ localPath, originalPath });
-    const text = result.ok ? decodeText(result.value) : undefined;
-    if (!result.ok || text === undefined) {
-      reportError(result.ok ? 'is a binary file, not a configuration' : result.error);
+    if (!result.ok || result.value.includes(0)) {
+      const error = result.ok ? 'is a binary file, not a configuration' : result.error;
+      if (includedFrom) this.#notes.addError(includedFrom, `${toDisplayPath(localPath)} ${error}`);
+      else this.#notes.addFileError(localPath, error);
       return;
     }
     this.files.push({ localPath, originalPath, bytes: result.value });
-    this.#notes.addInput(localPath, text);
+    this.#notes.addInput(localPath, result.value.toString());
     const parentDir = this.#variables.get('_PWD');
     this.#variables.set('_PWD', dirname(originalPath));
-    this.#processText(text, localPath, originalPath, includeChain);
+    const raw = result.value.toString().split(/\r?\n/);
+    for (let n = 0; n < raw.length && !this.#aborted; n++) {
+      const location = { file: localPath, line: n + 1 };
+      let line = trimAsciiWhitespace(stripConfigComment(raw[n] ?? ''));
+      // A trailing backslash continues a definition on the next line.
+      while (line.endsWith('\\') && n + 1 < raw.length && line.length <= IMPORT_LIMITS.line)
+        line = `${line.slice(0, -1).trimEnd()}\n${trimAsciiWhitespace(stripConfigComment(raw[++n] ?? ''))}`;
+      this.#checkLimit(location, line.length, IMPORT_LIMITS.line, 'characters in one line');
+      this.#expandLine(line, { location, originalPath, includeChain });
+    }
     if (parentDir !== undefined) this.#variables.set('_PWD', parentDir);
   }
 
@@ -222,64 +212,42 @@ class Preprocessor {
     this.#aborted = true;
   }
 
-  #processText(text: string, localPath: string, originalPath: string, includeChain: readonly ConfigLocation[]): void {
-    const raw = text.split(/\r?\n/);
-    for (let n = 0; n < raw.length && !this.#aborted; n++) {
-      const location = { file: localPath, line: n + 1 };
-      let line = trimAsciiWhitespace(stripConfigComment(raw[n] ?? ''));
-      // A trailing backslash continues a definition on the next line.
-      while (line.endsWith('\\') && n + 1 < raw.length && line.length <= IMPORT_LIMITS.line)
-        line = `${line.slice(0, -1).trimEnd()}\n${trimAsciiWhitespace(stripConfigComment(raw[++n] ?? ''))}`;
-      if (line.length > IMPORT_LIMITS.line)
-        this.#abort(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
-      else if (line !== '') this.#expandLine(line, location, originalPath, includeChain);
-    }
+  /** Returns whether a count is within its limit. Aborts if it is not. */
+  #checkLimit(location: ConfigLocation | undefined, count: number, max: number, unit: string): boolean {
+    if (count > max) this.#abort(location, describeImportLimit(max, unit));
+    return count <= max;
+  }
+
+  #countLine(location: ConfigLocation, characters = 0): void {
+    this.#characterCount += characters;
+    this.#checkLimit(location, ++this.#lineCount, IMPORT_LIMITS.lines, 'lines');
+    this.#checkLimit(location, this.#characterCount, IMPORT_LIMITS.characters, 'characters after expanding variables');
   }
 
   /** Processes a line and all the lines it expands to. */
-  #expandLine(
-    text: string,
-    location: ConfigLocation,
-    originalPath: string,
-    includeChain: readonly ConfigLocation[],
-  ): void {
-    const queue: WorkItem[] = [{ text, location }];
-    while (queue.length > 0 && !this.#aborted) {
-      const item = queue.pop();
-      if (item === undefined) return;
-      if ('set' in item) for (const [name, value] of item.set) this.#variables.set(name, value);
-      else
-        for (const next of this.#processLine(
-          trimAsciiWhitespace(item.text),
-          location,
-          originalPath,
-          includeChain,
-        ).toReversed())
-          queue.push(next);
-      if (queue.length > IMPORT_LIMITS.lines)
-        this.#abort(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines after expanding repetitions'));
+  #expandLine(text: string, position: Position): void {
+    const stack: WorkItem[] = [text];
+    for (let item = stack.pop(); item !== undefined && !this.#aborted; item = stack.pop()) {
+      if (typeof item !== 'string') for (const [name, value] of item) this.#variables.set(name, value);
+      else for (const next of this.#processLine(trimAsciiWhitespace(item), position).reverse()) stack.push(next);
+      this.#checkLimit(position.location, stack.length, IMPORT_LIMITS.lines, 'lines after expanding repetitions');
     }
   }
 
   /** Processes one line and returns its expansion, if any. */
-  #processLine(
-    text: string,
-    location: ConfigLocation,
-    originalPath: string,
-    includeChain: readonly ConfigLocation[],
-  ): WorkItem[] {
+  #processLine(text: string, position: Position): WorkItem[] {
+    const { location } = position;
     if (text === '') return [];
     const [, negation, host, rest = ''] = /^@(\^?)([^\s]*)\s*(.*)$/s.exec(text) ?? [];
     if (host !== undefined) {
       this.hosts.add(host);
-      const applies = (host === this.#host) !== (negation === '^');
-      return applies ? [{ text: rest, location }] : [];
+      return (host === this.#host) === (negation === '^') ? [] : [rest];
     }
     for (const [, name = ''] of text.matchAll(/\$\{_ENV (\w+)\}/g))
       if (!this.environmentUses.has(name)) this.environmentUses.set(name, location);
-    const definition = parseVariableDefinition(text);
-    if (definition) {
-      this.#variables.set(definition.name, definition.value.trim());
+    const [, name, value = ''] = DEFINITION.exec(text) ?? [];
+    if (name !== undefined) {
+      this.#variables.set(name, value.trim());
       return [];
     }
     const repeated = parseRepetition(text);
@@ -287,25 +255,23 @@ class Preprocessor {
       this.#notes.addError(location, 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)', text);
       return [];
     }
-    if (repeated) return repeated.rounds.flatMap((set) => [{ set }, { text: repeated.rest, location }]);
-    const standaloneValue = this.#variables.get(parseStandaloneVariable(text) ?? '');
+    if (repeated) return repeated.rounds.flatMap((values) => [values, repeated.rest]);
+    const [, braced, plain] = STANDALONE_REFERENCE.exec(text.trim()) ?? [];
+    const standaloneValue = this.#variables.get(braced ?? plain ?? '');
     if (standaloneValue !== undefined) {
-      if (standaloneValue.length > IMPORT_LIMITS.line)
-        this.#abort(location, describeImportLimit(IMPORT_LIMITS.line, 'characters in one line'));
+      this.#checkLimit(location, standaloneValue.length, IMPORT_LIMITS.line, 'characters in one line');
       // Count every expansion as a line so that a self-referencing parameter cannot loop forever.
       this.#countLine(location);
-      return standaloneValue.split('\n').map((line) => ({ text: line, location }));
+      return standaloneValue.split('\n');
     }
     const replaced = expandConfigVariables(text, this.#variables);
     if (replaced === undefined) {
       this.#abort(location, 'a parameter refers to itself, or the expanded line is too long');
       return [];
     }
-    if (replaced !== text && (replaced.includes('\n') || /^[@~$]/.test(replaced)))
-      return replaced.split('\n').map((line) => ({ text: line, location }));
+    if (replaced !== text && /\n|^[@~$]/.test(replaced)) return replaced.split('\n');
     const [, pattern] = INCLUDE.exec(replaced) ?? [];
-    if (pattern !== undefined)
-      this.#include(pattern.replace(/^(["'])(.*)\1$/, '$2'), location, originalPath, includeChain);
+    if (pattern !== undefined) this.#include(pattern.replace(/^(["'])(.*)\1$/, '$2'), position);
     else {
       this.#countLine(location, replaced.length);
       this.lines.push({ text: replaced, location });
@@ -313,48 +279,21 @@ class Preprocessor {
     return [];
   }
 
-  #lineCount = 0;
-  #characterCount = 0;
-  #countLine(location: ConfigLocation, characters = 0): void {
-    this.#characterCount += characters;
-    if (++this.#lineCount > IMPORT_LIMITS.lines)
-      this.#abort(location, describeImportLimit(IMPORT_LIMITS.lines, 'lines'));
-    else if (this.#characterCount > IMPORT_LIMITS.characters)
-      this.#abort(location, describeImportLimit(IMPORT_LIMITS.characters, 'characters after expanding variables'));
-  }
-
-  #include(
-    pattern: string,
-    location: ConfigLocation,
-    originalPath: string,
-    includeChain: readonly ConfigLocation[],
-  ): void {
+  #include(pattern: string, { location, originalPath, includeChain }: Position): void {
     const absolutePattern = isAbsolute(pattern) ? pattern : join(dirname(originalPath), pattern);
     const matches = this.#files.find(absolutePattern);
-    if (matches.length === 0) {
-      this.#notes.warn(location, `include ${pattern}: ${this.#files.describeMissing(absolutePattern)}`);
-      return;
-    }
+    if (!matches[0]) this.#notes.warn(location, `include ${pattern}: ${this.#files.describeMissing(absolutePattern)}`);
+    const chain = [...includeChain, location];
     for (const file of matches) {
-      const ancestors = [...includeChain.map((p) => p.file), location.file];
-      if (ancestors.includes(file.localPath)) {
-        this.#notes.addError(
-          location,
-          `${toDisplayPath(file.localPath)} includes itself: ${[...ancestors, file.localPath].map(toDisplayPath).join(' → ')}`,
-        );
+      if (chain.some((ancestor) => ancestor.file === file.localPath)) {
+        const cycle = [...chain.map((ancestor) => ancestor.file), file.localPath].map(toDisplayPath);
+        this.#notes.addError(location, `${cycle.at(-1)} includes itself: ${cycle.join(' → ')}`);
         return;
       }
-      if (includeChain.length >= IMPORT_LIMITS.includes) {
-        this.#abort(location, describeImportLimit(IMPORT_LIMITS.includes, 'nested includes'));
-        return;
-      }
-      this.readFile(file, [...includeChain, location]);
+      if (this.#checkLimit(location, chain.length, IMPORT_LIMITS.includes, 'nested includes'))
+        this.readFile(file, chain);
     }
   }
-}
-
-function decodeText(bytes: Buffer): string | undefined {
-  return bytes.includes(0) ? undefined : bytes.toString('utf8');
 }
 
 const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;

@@ -1,4 +1,4 @@
-import type { CheckerConfig, CheckerKind, CheckerUrl, ConfigStatement } from './config-model.ts';
+import type { Block, CheckerConfig, CheckerKind, CheckerUrl } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ImportNotes } from './notes.ts';
 import {
@@ -22,10 +22,8 @@ const KINDS: Readonly<Record<string, CheckerKind>> = {
   SMTP_CHECK: 'smtp',
   // Like a ping, it only shows that the host is up.
   BFD_CHECK: 'ping',
-};
-/** Checkers that the lab's servers cannot pass, with the reason. */
-const UNSUPPORTED_CHECKERS: Readonly<Record<string, string>> = {
-  FILE_CHECK: 'a lab file cannot describe the contents of the tracked file',
+  // No lab server can pass it, so its kind does not matter.
+  FILE_CHECK: 'tcp',
 };
 
 /** Default retry counts that differ from 1 (keepalived.conf(5)). */
@@ -45,86 +43,71 @@ export interface CheckerDefaults {
   readonly addresses: readonly string[];
 }
 
+/** Overrides the inherited settings with those of a virtual_server or real_server. */
+export function readCheckerDefaults<T extends Partial<CheckerDefaults>>(
+  block: Block,
+  inherited: T,
+  notes: ImportNotes,
+) {
+  return {
+    ...inherited,
+    intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? inherited.intervalMs ?? DEFAULT_DELAY_LOOP_MS,
+    timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? inherited.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
+    retry: readNumberArg(block, notes, 'retry') ?? inherited.retry,
+    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? inherited.retryDelayMs,
+    warmupMs: readDurationArgMs(block, notes, 'warmup') ?? inherited.warmupMs,
+    host: readStringArg(block, 'virtualhost') ?? inherited.host,
+  };
+}
+
+/** keepalived's default connection timeout. */
+const DEFAULT_CONNECT_TIMEOUT_MS = 5000;
 /** keepalived's default health check interval. */
 export const DEFAULT_DELAY_LOOP_MS = 60_000;
 
 /** Reads the checkers of a real server. */
-export function readCheckers(
-  serverBlock: readonly ConfigStatement[],
-  defaults: CheckerDefaults,
-  notes: ImportNotes,
-): readonly CheckerConfig[] {
-  return serverBlock.flatMap((statement): CheckerConfig[] => {
-    const [keyword = ''] = statement.tokens;
+export function readCheckers(serverBlock: Block, defaults: CheckerDefaults, notes: ImportNotes): CheckerConfig[] {
+  return serverBlock.flatMap((statement) => {
+    const { tokens, location, block = [] } = statement;
+    const [keyword = ''] = tokens;
     const kind = KINDS[keyword];
-    const unsupportedReason = UNSUPPORTED_CHECKERS[keyword];
-    if (kind === undefined && unsupportedReason === undefined) return [];
-    const block = statement.block ?? [];
+    if (kind === undefined) return [];
     reportUnsupportedKeywords(keyword, block, notes);
-    return [
-      readChecker(
-        kind ?? 'tcp',
-        statement,
-        block,
-        defaults,
-        unsupportedReason && `${keyword}: ${unsupportedReason}`,
-        notes,
-      ),
-    ];
+    const isWeb = kind === 'http' || kind === 'ssl';
+    const isScript = kind === 'misc';
+    const readMs = (name: string) => readDurationArgMs(block, notes, name);
+    const intervalMs = readMs('delay_loop') ?? defaults.intervalMs;
+    const retry = readNumberArg(block, notes, 'retry', ...(isWeb ? ['nb_get_retry'] : [])) ?? defaults.retry;
+    const fixedRetryDelayMs = isWeb ? 3000 : 1000;
+    const command = findLastStatement(block, 'misc_path')?.tokens.slice(1).join(' ') ?? '';
+    const urls = findStatements(block, 'url');
+    const blocker = explainUnpassable(keyword, block, defaults.addresses);
+    return {
+      kind,
+      statement,
+      intervalMs,
+      timeoutMs: isScript
+        ? (readMs('misc_timeout') ?? defaults.scriptTimeoutMs)
+        : (readMs('connect_timeout') ?? defaults.timeoutMs),
+      retry: retry ?? DEFAULT_RETRIES[kind] ?? 1,
+      retryDelayMs:
+        readMs('delay_before_retry') ?? defaults.retryDelayMs ?? (kind === 'dns' ? intervalMs : fixedRetryDelayMs),
+      warmupMs: readMs('warmup') ?? defaults.warmupMs,
+      port: readNumberArg(block, notes, 'connect_port'),
+      target: isScript ? command : (readStringArg(block, 'name') ?? '.'),
+      pages: isWeb ? readUrls(urls, readStringArg(block, 'virtualhost') ?? defaults.host) : [],
+      type: (readStringArg(block, 'type') ?? 'SOA').toUpperCase(),
+      dynamic: isKeywordEnabled(block, 'misc_dynamic'),
+      contentRequirements: findStatements(flattenTree(urls), 'digest', 'regex', 'regex_no_match', 'status_code')
+        .filter(({ tokens: [name, ...values] }) => name !== 'status_code' || !values.some(includesOk))
+        .map(({ tokens }) => tokens.join(' ')),
+      importBlocker: blocker === undefined ? undefined : { location, text: blocker },
+    };
   });
 }
 
-function readChecker(
-  kind: CheckerKind,
-  statement: ConfigStatement,
-  block: readonly ConfigStatement[],
-  defaults: CheckerDefaults,
-  unsupportedReason: string | undefined,
-  notes: ImportNotes,
-): CheckerConfig {
-  const intervalMs = readDurationArgMs(block, notes, 'delay_loop') ?? defaults.intervalMs;
-  const fixedRetryDelayMs = isWeb(kind) ? 3000 : 1000;
-  const defaultRetryDelayMs = kind === 'dns' ? intervalMs : fixedRetryDelayMs;
-  const urls = findStatements(block, 'url');
-  const text = unsupportedReason ?? findImportBlocker(block, defaults.addresses);
-  return {
-    kind,
-    statement,
-    intervalMs,
-    timeoutMs:
-      readDurationArgMs(block, notes, kind === 'misc' ? 'misc_timeout' : 'connect_timeout') ??
-      (kind === 'misc' ? defaults.scriptTimeoutMs : defaults.timeoutMs),
-    retry:
-      readNumberArg(block, notes, 'retry', ...(isWeb(kind) ? ['nb_get_retry'] : [])) ??
-      defaults.retry ??
-      DEFAULT_RETRIES[kind] ??
-      1,
-    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.retryDelayMs ?? defaultRetryDelayMs,
-    warmupMs: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmupMs,
-    port: readNumberArg(block, notes, 'connect_port'),
-    target: readTarget(kind, block),
-    pages: isWeb(kind) ? readUrls(urls, readStringArg(block, 'virtualhost') ?? defaults.host) : [],
-    type: (readStringArg(block, 'type') ?? 'SOA').toUpperCase(),
-    dynamic: isKeywordEnabled(block, 'misc_dynamic'),
-    contentRequirements: findStatements(flattenTree(urls), 'digest', 'regex', 'regex_no_match', 'status_code')
-      .filter(({ tokens: [keyword, ...values] }) => keyword !== 'status_code' || !values.some(includesOk))
-      .map(({ tokens }) => tokens.join(' ')),
-    importBlocker: text === undefined ? undefined : { location: statement.location, text },
-  };
-}
-
-function isWeb(kind: CheckerKind): boolean {
-  return kind === 'http' || kind === 'ssl';
-}
-
-function readTarget(kind: CheckerKind, block: readonly ConfigStatement[]): string {
-  return kind === 'misc'
-    ? (findLastStatement(block, 'misc_path')?.tokens.slice(1).join(' ') ?? '')
-    : (readStringArg(block, 'name') ?? '.');
-}
-
 /** Reads the URLs of an HTTP or SSL check. `host` is the default virtual host. */
-function readUrls(urls: readonly ConfigStatement[], host: string | undefined): readonly CheckerUrl[] {
+function readUrls(urls: Block, host: string | undefined): readonly CheckerUrl[] {
   const pages = urls.map(({ block = [] }) => {
     const codes = findStatements(block, 'status_code').flatMap(({ tokens }) => tokens.slice(1));
     return {
@@ -139,7 +122,8 @@ function readUrls(urls: readonly ConfigStatement[], host: string | undefined): r
 }
 
 /** Returns the reason if no lab server can pass the check. */
-function findImportBlocker(block: readonly ConfigStatement[], addresses: readonly string[]): string | undefined {
+function explainUnpassable(keyword: string, block: Block, addresses: readonly string[]): string | undefined {
+  if (keyword === 'FILE_CHECK') return 'FILE_CHECK: a lab file cannot describe the contents of the tracked file';
   const connectIp = readStringArg(block, 'connect_ip');
   if ((connectIp !== undefined && !addresses.includes(connectIp)) || findLastStatement(block, 'host'))
     return "it connects to an address other than the real servers'";

@@ -1,6 +1,6 @@
 import { type Address, parseAddress } from '../../core/net/cidr.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
-import type { ConfigStatement, DirectorConfig, MailServerConfig, ReferencedProgram } from './config-model.ts';
+import type { Block, ConfigStatement, DirectorConfig, MailServerConfig, ReferencedProgram } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { FirewallMark } from './marks.ts';
 import { ImportNotes } from './notes.ts';
@@ -14,7 +14,9 @@ import {
   flattenTree,
   getCommandProgram,
   isKeywordEnabled,
+  listChildren,
   readAddressBlock,
+  readOption,
   readStringArg,
   stripShell,
 } from './statements.ts';
@@ -38,15 +40,15 @@ export function readDirectorConfig(
 ): DirectorConfig {
   const tree = parseConfigTree(conf.lines, notes);
   reportUnsupportedKeywords('the_configuration', tree, notes);
-  const globals = findStatements(tree, 'global_defs').flatMap((s) => s.block ?? []);
+  const globals = listChildren(tree, 'global_defs');
   reportUnsupportedKeywords('global_defs', globals, notes);
   const vrrp = readVrrpGlobals(globals, notes);
   const sync = readSyncGroups(tree, notes);
   const [file] = conf.files;
   const timeouts = findLastStatement(globals, 'lvs_timeouts')?.tokens ?? [];
   const readTimeoutMs = (name: string, defaultSeconds: number) => {
-    const configuredSeconds = Number(timeouts[timeouts.indexOf(name) + 1]);
-    return 1000 * (timeouts.includes(name) && Number.isFinite(configuredSeconds) ? configuredSeconds : defaultSeconds);
+    const seconds = Number(readOption(timeouts, name));
+    return 1000 * (Number.isFinite(seconds) ? seconds : defaultSeconds);
   };
   const instances = findStatements(tree, 'vrrp_instance').flatMap((s) => readVrrpInstance(s, vrrp, sync, notes) ?? []);
   const services = readVirtualServers(tree, marks, notes);
@@ -68,11 +70,11 @@ export function readDirectorConfig(
     services,
     marks: findReferencedMarks(tree).filter((mark) => !services.some((s) => s.mark === mark)),
     trackers: readTrackers(tree, notes),
-    staticAddresses: findStatements(tree, 'static_ipaddress').flatMap((s) => readAddressBlock(s.block ?? [], notes)),
+    staticAddresses: readAddressBlock(listChildren(tree, 'static_ipaddress'), notes),
     checkSources: findStatements(statements, 'bindto')
       .flatMap(({ tokens }) => parseAddress(tokens[1] ?? '') ?? [])
       .filter(({ text }) => !instances.some(({ vips }) => vips.some(({ address }) => address.text === text))),
-    gateways: findGateways([tree, ...findStatements(tree, 'vrrp_instance').map((s) => s.block ?? [])]),
+    gateways: findGateways([...tree, ...listChildren(tree, 'vrrp_instance')]),
     ...readDpvsNetwork(driver ? tree : [], notes),
     timeouts:
       timeouts.length > 0
@@ -94,7 +96,7 @@ export function readDirectorConfig(
   };
 }
 
-function readMailServer(globals: readonly ConfigStatement[]): MailServerConfig | undefined {
+function readMailServer(globals: Block): MailServerConfig | undefined {
   const statement = findLastStatement(globals, 'smtp_server');
   const [, host, port] = statement?.tokens ?? [];
   if (!statement || host === undefined) return undefined;
@@ -103,17 +105,10 @@ function readMailServer(globals: readonly ConfigStatement[]): MailServerConfig |
 }
 
 /** Returns the gateways of routes in blocks: `DESTINATION via [inet] GATEWAY ...`, or `gw` as in keepalived 1. */
-function findGateways(blocks: readonly (readonly ConfigStatement[])[]): readonly Address[] {
-  return blocks
-    .flatMap((block) => findStatements(block, 'static_routes', 'virtual_routes'))
-    .flatMap((routes) => routes.block ?? [])
-    .flatMap(({ tokens }) =>
-      tokens.flatMap((keyword, i) => {
-        const next = tokens[i + 1] ?? '';
-        const gateway = /^inet6?$/.test(next) ? tokens[i + 2] : next;
-        return (keyword === 'via' || keyword === 'gw') && gateway ? (parseAddress(gateway) ?? []) : [];
-      }),
-    );
+function findGateways(block: Block): readonly Address[] {
+  return listChildren(block, 'static_routes', 'virtual_routes')
+    .flatMap(({ tokens }) => [...tokens.join(' ').matchAll(/(?<!\S)(?:via|gw) (?:inet6? )?(\S+)/g)])
+    .flatMap(([, gateway = '']) => parseAddress(gateway) ?? []);
 }
 
 function readReferencedProgram(statement: ConfigStatement, owner: string): readonly ReferencedProgram[] {

@@ -3,9 +3,10 @@
 import { formatKniName } from '../../core/model/dpvs.ts';
 import { PROXY_VERSIONS } from '../../core/model/keywords.ts';
 import type { DpvsServiceOptions } from '../../core/model/service.ts';
-import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { type Address, getHostPrefix, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type {
+  Block,
   ConfigStatement,
   ConfiguredAddress,
   DirectorConfig,
@@ -16,7 +17,14 @@ import type {
 import type { ConfigLocation, ImportNotes } from './notes.ts';
 import { DEFAULT_DELAY_LOOP_MS } from './read-checker.ts';
 import { expandAddressRange, parseAddressRange } from './read-endpoints.ts';
-import { findLastStatement, findStatements, isKeywordEnabled, readDurationArgMs, readStringArg } from './statements.ts';
+import {
+  findLastStatement,
+  findStatements,
+  isKeywordEnabled,
+  listChildren,
+  readDurationArgMs,
+  readStringArg,
+} from './statements.ts';
 
 /** ESTABLISH_TIMEOUT_MIN and ESTABLISH_TIMEOUT_MAX. */
 const MIN_ESTABLISHED_SECONDS = 1;
@@ -37,11 +45,7 @@ export function readGroupEntry({ tokens: [text = ''] }: ConfigStatement): readon
 }
 
 /** Returns the lines of the group that a service refers to. */
-function findGroupEntries(
-  block: readonly ConfigStatement[],
-  tree: readonly ConfigStatement[],
-  [keyword, reference]: readonly [string, string],
-): readonly ConfigStatement[] {
+function findGroupEntries(block: Block, tree: Block, [keyword, reference]: readonly [string, string]): Block {
   return findStatements(tree, keyword)
     .filter(({ tokens }) => tokens[1] === readStringArg(block, reference))
     .flatMap((group) => group.block ?? []);
@@ -63,7 +67,7 @@ export function toPortAddress(
 
 /** Reads the ports, LIPs and SNAT services of a configuration. */
 export function readDpvsNetwork(
-  tree: readonly ConfigStatement[],
+  tree: Block,
   notes: ImportNotes,
 ): Pick<DirectorConfig, 'ports' | 'lips' | 'portAddresses' | 'snat'> {
   const ports = new Map(
@@ -73,13 +77,10 @@ export function readDpvsNetwork(
       return device && port ? [[device, port] as const] : [];
     }),
   );
-  const portAddresses = findStatements(tree, 'local_address_group')
-    .flatMap(({ block = [] }) => block)
-    .flatMap((entry) =>
-      readGroupEntry(entry).map((lip) =>
-        toPortAddress(lip, getPortDevice(ports, entry.tokens[1] ?? 'dpdk0'), entry.location),
-      ),
-    );
+  const portAddresses = listChildren(tree, 'local_address_group').flatMap((entry) => {
+    const device = getPortDevice(ports, entry.tokens[1] ?? 'dpdk0');
+    return readGroupEntry(entry).map((lip) => toPortAddress(lip, device, entry.location));
+  });
   const snat = findStatements(tree, 'virtual_server')
     .filter(({ tokens }) => tokens[1] === 'match')
     .flatMap(({ block = [], location }) => {
@@ -91,7 +92,7 @@ export function readDpvsNetwork(
   return { ports, lips: portAddresses.map(({ address }) => address), portAddresses, snat };
 }
 
-function readAlphaCheck(block: readonly ConfigStatement[], notes: ImportNotes): SnatConfig['alphaCheck'] {
+function readAlphaCheck(block: Block, notes: ImportNotes): SnatConfig['alphaCheck'] {
   const check = findLastStatement(findLastStatement(block, 'real_server')?.block ?? [], 'MISC_CHECK')?.block ?? [];
   const command = readStringArg(check, 'misc_path');
   if (command === undefined || !isKeywordEnabled(block, 'alpha')) return undefined;
@@ -126,8 +127,8 @@ export function toSnatConfig(
 
 /** Reads the DPVS options of a `virtual_server` block, and the LIPs of its group. */
 export function readDpvsOptions(
-  block: readonly ConfigStatement[],
-  tree: readonly ConfigStatement[],
+  block: Block,
+  tree: Block,
   notes: ImportNotes,
 ): Pick<VirtualServerConfig, 'dpvs' | 'lips'> {
   const readGroup = (group: readonly [string, string]) =>
@@ -162,21 +163,20 @@ export function readDpvsOptions(
 
 /** Rejects an access list that DPVS would not apply as written. */
 function reportIneffectiveGroup(
-  block: readonly ConfigStatement[],
-  tree: readonly ConfigStatement[],
+  block: Block,
+  tree: Block,
   [keyword, reference]: readonly [string, string],
   notes: ImportNotes,
 ): void {
   const { tokens: [, name] = [], location } = findLastStatement(block, reference) ?? {};
   const names = findStatements(tree, keyword).flatMap(({ tokens }) => tokens[1] ?? []);
-  if (location && name !== undefined && !names.includes(name))
-    notes.addError(
-      location,
-      `there is no ${keyword} "${name}", so DPVS would admit every client; define it or remove this line${didYouMean(name, names)}`,
-    );
+  if (location && name !== undefined && !names.includes(name)) {
+    const hint = `define it or remove this line${didYouMean(name, names)}`;
+    notes.addError(location, `there is no ${keyword} "${name}", so DPVS would admit every client; ${hint}`);
+  }
   for (const entry of findGroupEntries(block, tree, [keyword, reference])) {
     const { address, prefix = 0 } = parseSubnet(entry.tokens[0] ?? '') ?? {};
-    if (address && prefix < (address.family === 4 ? 32 : 128))
+    if (address && prefix < getHostPrefix(address.family))
       notes.addError(
         entry.location,
         `DPVS's keepalived ignores the prefix length, so this line matches only ${address.text}; use a range or an ipset`,
@@ -226,10 +226,7 @@ export function explainUntestableOptions(options: {
 }
 
 /** Finds an option or access list of a `virtual_server` that a lab file cannot state. */
-export function findDpvsBlocker(
-  { block = [], location }: ConfigStatement,
-  tree: readonly ConfigStatement[],
-): ImportBlocker | undefined {
+export function findDpvsBlocker({ block = [], location }: ConfigStatement, tree: Block): ImportBlocker | undefined {
   const ipset = ACCESS_GROUPS.flatMap((group) => findGroupEntries(block, tree, group)).find(({ tokens }) =>
     tokens[0]?.startsWith('ipset:'),
   );

@@ -7,6 +7,7 @@ import { GUE_PORT, TUNNEL_KINDS } from '../../core/net/packet.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
 import type {
+  Block,
   ConfigStatement,
   ImportBlocker,
   ImportedTunnel,
@@ -17,17 +18,19 @@ import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
-import { type CheckerDefaults, DEFAULT_DELAY_LOOP_MS, readCheckers } from './read-checker.ts';
+import { type CheckerDefaults, readCheckerDefaults, readCheckers } from './read-checker.ts';
 import { findDpvsBlocker, readDpvsOptions } from './read-dpvs.ts';
 import { type EndpointSources, resolveEndpoints } from './read-endpoints.ts';
 import {
   findLastStatement,
   findStatements,
   isKeywordEnabled,
+  listChildren,
   mentionsKeyword,
   readAddressArg,
   readDurationArgMs,
   readNumberArg,
+  readOption,
   readStringArg,
 } from './statements.ts';
 
@@ -50,8 +53,6 @@ export function getCommonTunnel({ realServers }: Pick<VirtualServerConfig, 'real
   return others.every((t) => JSON.stringify(t) === JSON.stringify(first)) ? first : 'unknown';
 }
 
-/** keepalived's default connection timeout. */
-const DEFAULT_CONNECT_TIMEOUT_MS = 5000;
 /** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
 const DEFAULT_PROTOCOL = 'udp';
 /** The keywords that set the forwarding method (keepalived.conf(5)). */
@@ -64,7 +65,7 @@ const DEFAULT_PERSISTENCE_MS = 360_000;
 
 /** Reads all virtual servers, expanding groups and firewall marks into one service per endpoint. */
 export function readVirtualServers(
-  tree: readonly ConfigStatement[],
+  tree: Block,
   marks: readonly FirewallMark[],
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
@@ -108,19 +109,16 @@ function mergeServices(services: readonly VirtualServerConfig[]): readonly Virtu
 }
 
 /** Returns the firewall marks used by virtual servers and their groups. */
-export function findReferencedMarks(tree: readonly ConfigStatement[]): readonly number[] {
-  const groups = findStatements(tree, 'virtual_server_group').flatMap((g) =>
-    findStatements(g.block ?? [], 'fwmark').map((s) => s.tokens[1]),
-  );
-  const directMarks = findStatements(tree, 'virtual_server').flatMap((s) =>
-    s.tokens[1] === 'fwmark' ? [s.tokens[2]] : [],
-  );
-  return [...new Set([...directMarks, ...groups].map(Number))].filter((mark) => mark > 0);
+export function findReferencedMarks(tree: Block): readonly number[] {
+  const direct = findStatements(tree, 'virtual_server').map(({ tokens }) => tokens.slice(1));
+  const grouped = listChildren(tree, 'virtual_server_group').map(({ tokens }) => tokens);
+  const marks = [...direct, ...grouped].map(([keyword, mark]) => (keyword === 'fwmark' ? Number(mark) : 0));
+  return [...new Set(marks)].filter((mark) => mark > 0);
 }
 
 function readVirtualServer(
   statement: ConfigStatement,
-  tree: readonly ConfigStatement[],
+  tree: Block,
   sources: EndpointSources,
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
@@ -141,18 +139,11 @@ function readVirtualServer(
     );
   const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => findLastStatement(block, w)?.tokens[1]);
   const sorry = findLastStatement(block, 'sorry_server');
-  const sorryAddress = sorry && readAddressArg(sorry.tokens[1], sorry, notes);
-  const intervalMs = readDurationArgMs(block, notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS;
-  const defaults: CheckerDefaults = {
-    intervalMs,
-    scriptTimeoutMs: intervalMs,
-    timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? DEFAULT_CONNECT_TIMEOUT_MS,
-    retry: readNumberArg(block, notes, 'retry'),
-    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry'),
-    warmupMs: readDurationArgMs(block, notes, 'warmup'),
-    host: readStringArg(block, 'virtualhost'),
-    addresses: findStatements(block, 'real_server').flatMap(({ tokens }) => tokens[1] ?? []),
-  };
+  const sorryAddress = sorry && readAddressArg(sorry, 1, notes);
+  const addresses = findStatements(block, 'real_server').flatMap(({ tokens }) => tokens[1] ?? []);
+  const timers = readCheckerDefaults(block, { addresses }, notes);
+  const { intervalMs } = timers;
+  const defaults = { ...timers, scriptTimeoutMs: intervalMs };
   // Only in a real_server does this keyword take a value.
   const inhibit = findLastStatement(block, 'inhibit_on_failure') !== undefined;
   const weight = readNumberArg(block, notes, 'weight') || 1;
@@ -170,49 +161,34 @@ function readVirtualServer(
     readPersistence(block, notes) ??
     (coversAllPorts ? { timeoutMs: DEFAULT_PERSISTENCE_MS, mask: undefined } : undefined);
   // In modes that do not map ports, keepalived uses the service port for the sorry server.
-  const preservesPort = !modes[mode].mapsPorts;
-  return endpoints.map(
-    ({ address, port, marked }): VirtualServerConfig => ({
-      location,
-      vip: address,
-      port,
-      mark: marked?.mark,
-      protocol: marked?.protocol ?? protocol ?? DEFAULT_PROTOCOL,
-      mode,
-      scheduler,
-      ...readHashFlags(
-        scheduler,
-        block.flatMap(({ tokens: [keyword = ''] }) => (isKeywordEnabled(block, keyword) ? keyword : [])),
-      ),
-      persistence,
-      persistenceEngine: engine && { name: engine.tokens[1] ?? '', location: engine.location },
-      ops: isKeywordEnabled(block, 'ops'),
-      ...readDpvsOptions(block, tree, notes),
-      realServers: realServers.map((realServer) => applyServicePort(realServer, port)),
-      intervalMs,
-      quorum:
-        quorum > 1 || up !== undefined || down !== undefined
-          ? { weight: quorum, ...(up === undefined ? {} : { up }), ...(down === undefined ? {} : { down }) }
-          : undefined,
-      hysteresis: hysteresis && {
-        weight: readNumberArg(block, notes, 'hysteresis') ?? 0,
-        location: hysteresis.location,
-      },
-      alpha: isKeywordEnabled(block, 'alpha'),
-      omega: isKeywordEnabled(block, 'omega'),
-      // ha_suspend does not apply to fwmark services (validate_check_config in check/check_data.c).
-      haSuspendLocation: endpoints.some((p) => p.marked) ? undefined : findLastStatement(block, 'ha_suspend')?.location,
-      sorry:
-        sorry && sorryAddress
-          ? {
-              address: sorryAddress,
-              port: preservesPort ? port : Number(sorry.tokens[2] ?? port),
-              location: sorry.location,
-            }
-          : undefined,
-      importBlocker: findImportBlocker(block, realServers) ?? findDpvsBlocker(statement, tree),
-    }),
-  );
+  const sorryPort = modes[mode].mapsPorts ? sorry?.tokens[2] : undefined;
+  const flags = block.flatMap(({ tokens: [keyword = ''] }) => (isKeywordEnabled(block, keyword) ? keyword : []));
+  const commands = { ...(up !== undefined && { up }), ...(down !== undefined && { down }) };
+  const margin = readNumberArg(block, notes, 'hysteresis') ?? 0;
+  return endpoints.map(({ address, port, marked }) => ({
+    location,
+    vip: address,
+    port,
+    mark: marked?.mark,
+    protocol: marked?.protocol ?? protocol ?? DEFAULT_PROTOCOL,
+    mode,
+    scheduler,
+    ...readHashFlags(scheduler, flags),
+    persistence,
+    persistenceEngine: engine && { name: engine.tokens[1] ?? '', location: engine.location },
+    ops: flags.includes('ops'),
+    ...readDpvsOptions(block, tree, notes),
+    realServers: realServers.map((realServer) => applyServicePort(realServer, port)),
+    intervalMs,
+    quorum: quorum > 1 || (up ?? down) !== undefined ? { weight: quorum, ...commands } : undefined,
+    hysteresis: hysteresis && { weight: margin, location: hysteresis.location },
+    alpha: flags.includes('alpha'),
+    omega: flags.includes('omega'),
+    // ha_suspend does not apply to fwmark services (validate_check_config in check/check_data.c).
+    haSuspendLocation: endpoints.some((p) => p.marked) ? undefined : findLastStatement(block, 'ha_suspend')?.location,
+    sorry: sorryAddress && { address: sorryAddress, port: Number(sorryPort ?? port), location: sorry.location },
+    importBlocker: findImportBlocker(block, realServers) ?? findDpvsBlocker(statement, tree),
+  }));
 }
 
 /** net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address" */
@@ -226,7 +202,7 @@ function reportLoopbackTranslation({ tokens, location }: ConfigStatement, mode: 
 }
 
 /** Returns a block without the settings that keepalived rejects if they are 0. In a checker, `retry 0` is valid. */
-function omitRejectedZeros({ block = [] }: ConfigStatement, notes: ImportNotes): readonly ConfigStatement[] {
+function omitRejectedZeros({ block = [] }: ConfigStatement, notes: ImportNotes): Block {
   const rejected = findStatements(block, 'retry', 'persistence_timeout').filter(({ tokens }) => tokens[1] === '0');
   for (const { tokens, location } of rejected)
     notes.remark(location, `ignored "${tokens.join(' ')}": expected at least 1 (keepalived also warns about this)`);
@@ -234,15 +210,10 @@ function omitRejectedZeros({ block = [] }: ConfigStatement, notes: ImportNotes):
 }
 
 /** In a mode that does not map ports, the port of a `real_server` is only the default of its health checks. */
-function applyServicePort(realServer: Omit<RealServerConfig, 'port'>, port: number): RealServerConfig {
-  const { declaredPort, mode, checkers } = realServer;
-  if (!declaredPort || declaredPort === port || modes[mode].mapsPorts)
-    return { ...realServer, port: declaredPort || port };
-  return {
-    ...realServer,
-    port,
-    checkers: checkers.map((checker) => ({ ...checker, port: checker.port ?? declaredPort })),
-  };
+function applyServicePort(server: Omit<RealServerConfig, 'port'>, port: number): RealServerConfig {
+  const { declaredPort, mode, checkers } = server;
+  if (!declaredPort || declaredPort === port || modes[mode].mapsPorts) return { ...server, port: declaredPort || port };
+  return { ...server, port, checkers: checkers.map((checker) => ({ ...checker, port: checker.port ?? declaredPort })) };
 }
 
 /** Reads the flags of sh and mh from their names. The numbered names stand for the same bits (linux/ip_vs.h). */
@@ -256,7 +227,7 @@ export function readHashFlags(
 }
 
 /** Either keyword turns persistence on (pto_handler and pgr_handler in keepalived's check/check_parser.c). */
-function readPersistence(block: readonly ConfigStatement[], notes: ImportNotes): VirtualServerConfig['persistence'] {
+function readPersistence(block: Block, notes: ImportNotes): VirtualServerConfig['persistence'] {
   const granularity = readStringArg(block, 'persistence_granularity');
   if (!findLastStatement(block, 'persistence_timeout') && granularity === undefined) return undefined;
   const timeoutMs =
@@ -267,7 +238,7 @@ function readPersistence(block: readonly ConfigStatement[], notes: ImportNotes):
 }
 
 /** Returns the scheduler that keepalived would use. It only recognizes lower-case names. */
-function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): string {
+function readScheduler(block: Block, notes: ImportNotes): string {
   let scheduler: string = DEFAULT_SCHEDULER;
   for (const { tokens, location } of findStatements(block, 'lvs_sched', 'lb_algo')) {
     const [, name = scheduler] = tokens;
@@ -275,11 +246,8 @@ function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): s
     else {
       const suggestion = findClosestMatch(name.toLowerCase(), SCHEDULERS);
       const hint = suggestion === undefined ? '' : `; did you mean "${suggestion}"?`;
-      notes.rejectKeyword(
-        'unknown',
-        location,
-        `unknown scheduler "${name}", so keepalived uses ${scheduler} instead${hint}`,
-      );
+      const text = `unknown scheduler "${name}", so keepalived uses ${scheduler} instead${hint}`;
+      notes.rejectKeyword('unknown', location, text);
     }
   }
   return scheduler;
@@ -287,24 +255,17 @@ function readScheduler(block: readonly ConfigStatement[], notes: ImportNotes): s
 
 /** Finds anything that would make the director's table differ from the imported service. */
 function findImportBlocker(
-  block: readonly ConfigStatement[],
-  realServers: readonly Pick<RealServerConfig, 'address' | 'statement'>[],
-): VirtualServerConfig['importBlocker'] {
-  const unknown = [block, ...realServers.map((r) => r.statement.block ?? [])]
-    .flatMap((b) => findLastStatement(b, ...METHOD_KEYWORDS) ?? [])
-    .find(({ tokens: [, method] }) => method !== undefined && !findModeByMethodName(method.toUpperCase()));
-  if (unknown)
-    return {
-      location: unknown.location,
-      text: `"${unknown.tokens.join(' ')}" does not specify a known forwarding method`,
-    };
-  const loopbackServer = realServers.find((r) => isLoopback(r.address));
-  return (
-    loopbackServer && {
-      location: loopbackServer.statement.location,
-      text: `real_server ${loopbackServer.address.text} is the director itself, whose address is unknown; provide the output of ip addr with --facts`,
-    }
-  );
+  block: Block,
+  realServers: readonly Omit<RealServerConfig, 'port'>[],
+): ImportBlocker | undefined {
+  for (const statements of [block, ...realServers.map((r) => r.statement.block ?? [])]) {
+    const { tokens = [], location } = findLastStatement(statements, ...METHOD_KEYWORDS) ?? {};
+    if (location && tokens[1] !== undefined && !findModeByMethodName(tokens[1].toUpperCase()))
+      return { location, text: `"${tokens.join(' ')}" does not specify a known forwarding method` };
+  }
+  const local = realServers.find((r) => isLoopback(r.address));
+  const text = `real_server ${local?.address.text} is the director itself, whose address is unknown; provide the output of ip addr with --facts`;
+  return local && { location: local.statement.location, text };
 }
 
 /** Tests would hit a lower limit: they open thousands of connections, and closed ones still count for two minutes. */
@@ -325,10 +286,12 @@ export function findTrafficBlocker({ persistenceEngine, realServers }: VirtualSe
       location: persistenceEngine.location,
       text: `persistence_engine ${persistenceEngine.name}: the director would forward only SIP messages, which the lab's clients do not send`,
     };
-  const threshold = realServers
-    .flatMap(({ statement, limit }) => (limit ? [] : (findLastStatement(statement.block ?? [], 'uthreshold') ?? [])))
-    .find(({ tokens: [, upper] }) => Number(upper) > 0);
-  return threshold && { location: threshold.location, text: `uthreshold: ${LIMIT_TOO_LOW_REASON}` };
+  for (const { statement, limit } of realServers) {
+    const threshold = findLastStatement(statement.block ?? [], 'uthreshold');
+    if (threshold && !limit && Number(threshold.tokens[1]) > 0)
+      return { location: threshold.location, text: `uthreshold: ${LIMIT_TOO_LOW_REASON}` };
+  }
+  return undefined;
 }
 
 interface ForwardingSettings {
@@ -347,16 +310,12 @@ interface InheritedSettings extends ForwardingSettings {
  * Returns the forwarding method and tunnel that keepalived would use (keepalived.conf(5), lvs_method). It only
  * recognizes upper-case names.
  */
-function readForwardingMethod(
-  block: readonly ConfigStatement[],
-  inherited: ForwardingSettings,
-  notes: ImportNotes,
-): ForwardingSettings {
+function readForwardingMethod(block: Block, inherited: ForwardingSettings, notes: ImportNotes): ForwardingSettings {
   let settings = inherited;
   for (const { tokens, location } of findStatements(block, ...METHOD_KEYWORDS)) {
     const [, method = '', ...options] = tokens;
     const mode = findModeByMethodName(method);
-    const valueAfter = (word: string) => (options.includes(word) ? options[options.indexOf(word) + 1] : undefined);
+    const valueAfter = (word: string) => readOption(options, word);
     const checksum = options.find((word) => word.endsWith('csum'));
     if (mode) settings = { mode, tunnel: parseTunnelOptions(valueAfter('type'), valueAfter('port'), checksum) };
     else if (findModeByMethodName(method.toUpperCase()))
@@ -376,18 +335,10 @@ function readRealServer(
 ): Omit<RealServerConfig, 'port'> | undefined {
   const { tokens } = statement;
   const block = omitRejectedZeros(statement, notes);
-  const address = readAddressArg(tokens[1], statement, notes);
+  const address = readAddressArg(statement, 1, notes);
   if (!address) return undefined;
   reportUnsupportedKeywords('real_server', block, notes);
-  const checkerDefaults: CheckerDefaults = {
-    ...defaults,
-    intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? defaults.intervalMs,
-    timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? defaults.timeoutMs,
-    retry: readNumberArg(block, notes, 'retry') ?? defaults.retry,
-    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? defaults.retryDelayMs,
-    warmupMs: readDurationArgMs(block, notes, 'warmup') ?? defaults.warmupMs,
-    host: readStringArg(block, 'virtualhost') ?? defaults.host,
-  };
+  const checkerDefaults = readCheckerDefaults(block, defaults, notes);
   return {
     statement,
     address,

@@ -2,6 +2,7 @@ import { basename } from 'node:path';
 import { VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
 import { isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import type {
+  Block,
   ConfigStatement,
   ConfiguredAddress,
   TrackedItemConfig,
@@ -14,10 +15,12 @@ import {
   findLastStatement,
   findStatements,
   isKeywordEnabled,
+  listChildren,
   readAddressArg,
   readAddressBlock,
   readDurationArgMs,
   readNumberArg,
+  readOption,
   readStringArg,
   stripDeviceAlias,
   TUNNEL_DEVICE,
@@ -38,7 +41,7 @@ export function getTrackerKey({ kind, name }: Pick<TrackedItemConfig, 'kind' | '
 }
 
 /** Reads the scripts, processes and files that instances can track. */
-export function readTrackers(tree: readonly ConfigStatement[], notes: ImportNotes): ReadonlyMap<string, TrackerConfig> {
+export function readTrackers(tree: Block, notes: ImportNotes): ReadonlyMap<string, TrackerConfig> {
   const trackers = new Map<string, TrackerConfig>();
   for (const kind of Object.keys(DEFINITIONS) as TrackerConfig['kind'][])
     for (const { tokens, location, block = [] } of findStatements(tree, ...DEFINITIONS[kind].blocks)) {
@@ -68,18 +71,15 @@ export function readTrackers(tree: readonly ConfigStatement[], notes: ImportNote
 }
 
 /** Reads what an instance or a sync group tracks. */
-function readTrackedItems(block: readonly ConfigStatement[], notes: ImportNotes): readonly TrackedItemConfig[] {
+function readTrackedItems(block: Block, notes: ImportNotes): readonly TrackedItemConfig[] {
   return (['script', 'process', 'file', 'interface'] as const).flatMap((kind) =>
-    findStatements(block, `track_${kind}`)
-      .flatMap((s) => s.block ?? [])
-      .flatMap(({ tokens, location }) => {
-        const [name = ''] = tokens;
-        const weight = tokens.includes('weight') ? Number(tokens[tokens.indexOf('weight') + 1]) : Number.NaN;
-        if (!tokens.includes('reverse'))
-          return { kind, name, weight: Number.isFinite(weight) ? weight : undefined, location };
-        notes.warn(location, `${getTrackerKey({ kind, name })} is tracked in reverse, which the lab does not model`);
-        return [];
-      }),
+    listChildren(block, `track_${kind}`).flatMap(({ tokens, location }) => {
+      const weight = Number(readOption(tokens, 'weight'));
+      const item = { kind, name: tokens[0] ?? '', weight: Number.isFinite(weight) ? weight : undefined, location };
+      if (!tokens.includes('reverse')) return item;
+      notes.warn(location, `${getTrackerKey(item)} is tracked in reverse, which the lab does not model`);
+      return [];
+    }),
   );
 }
 
@@ -110,9 +110,8 @@ export interface VrrpGlobals {
 }
 
 /** Reads the VRRP settings in `global_defs`. */
-export function readVrrpGlobals(globals: readonly ConfigStatement[], notes: ImportNotes): VrrpGlobals {
+export function readVrrpGlobals(globals: Block, notes: ImportNotes): VrrpGlobals {
   const [, device, ...daemon] = findLastStatement(globals, 'lvs_sync_daemon')?.tokens ?? [];
-  const instIndex = daemon.indexOf('inst');
   const positionalInstance = SYNC_DAEMON_OPTIONS.includes(daemon[0] ?? '') ? undefined : daemon[0];
   const version = readNumberArg(globals, notes, 'vrrp_version');
   return {
@@ -124,7 +123,7 @@ export function readVrrpGlobals(globals: readonly ConfigStatement[], notes: Impo
       ...['vrrp_startup_delay', 'vrrp_delay_after_boot'].map((k) => readDurationArgMs(globals, notes, k) ?? 0),
     ),
     device: readStringArg(globals, 'default_interface'),
-    daemon: { device, instance: instIndex < 0 ? positionalInstance : daemon[instIndex + 1] },
+    daemon: { device, instance: readOption(daemon, 'inst') ?? positionalInstance },
     sendsMail: isKeywordEnabled(globals, findLastStatement(globals, 'smtp_alert_vrrp')?.tokens[0] ?? 'smtp_alert'),
     strict: findLastStatement(globals, 'vrrp_strict')?.location,
   };
@@ -136,17 +135,12 @@ interface SyncGroupConfig {
 }
 
 /** Returns the sync group of each instance, by the instance's name. */
-export function readSyncGroups(
-  tree: readonly ConfigStatement[],
-  notes: ImportNotes,
-): ReadonlyMap<string, SyncGroupConfig> {
+export function readSyncGroups(tree: Block, notes: ImportNotes): ReadonlyMap<string, SyncGroupConfig> {
   const groups = new Map<string, SyncGroupConfig>();
   for (const { tokens, block = [] } of findStatements(tree, 'vrrp_sync_group')) {
     reportUnsupportedKeywords('vrrp_sync_group', block, notes);
-    const members = findStatements(block, 'group').flatMap((g) => [
-      ...g.tokens.slice(1),
-      ...(g.block ?? []).flatMap((s) => s.tokens),
-    ]);
+    const inline = findStatements(block, 'group').flatMap((group) => group.tokens.slice(1));
+    const members = [...inline, ...listChildren(block, 'group').flatMap((line) => line.tokens)];
     for (const member of members)
       groups.set(member, { name: tokens[1] ?? '', tracked: readTrackedItems(block, notes) });
   }
@@ -171,12 +165,10 @@ export function readVrrpInstance(
   const advertised = readAdvertisedAddresses(block, notes);
   const vips = [...advertised, ...readExcludedAddresses(block, advertised, notes)];
   const source = findLastStatement(block, 'unicast_src_ip', 'mcast_src_ip');
-  const peers = findStatements(block, 'unicast_peer')
-    .flatMap((s) => s.block ?? [])
-    .flatMap((s) => {
-      const address = readAddressArg(s.tokens[0], s, notes);
-      return address ? [{ address, location: s.location }] : [];
-    });
+  const peers = listChildren(block, 'unicast_peer').flatMap((line) => {
+    const address = readAddressArg(line, 0, notes);
+    return address ? { address, location: line.location } : [];
+  });
   // Unlike other settings, the first `version` counts (vrrp_version_handler in keepalived's vrrp/vrrp_parser.c).
   const version = readNumberArg(block.toReversed(), notes, 'version') ?? globals.version;
   const device = readStringArg(block, 'interface') ?? vips.find((v) => v.dev !== undefined)?.dev ?? globals.device;
@@ -187,6 +179,8 @@ export function readVrrpInstance(
   reportUnsupportedKeywords('authentication', auth, notes);
   const startsAsMaster = readStringArg(block, 'state') === 'MASTER';
   const tracked = [...readTrackedItems(block, notes), ...(sync.get(name)?.tracked ?? [])];
+  const vmac = findLastStatement(block, 'use_vmac');
+  const hasCustomMac = vmac?.tokens.some((word) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(word));
   return {
     name,
     location,
@@ -200,7 +194,7 @@ export function readVrrpInstance(
     password: readPassword(auth, notes),
     authentication: findLastStatement(block, 'auth_hmac')?.tokens[0] ?? readStringArg(auth, 'auth_type') ?? 'none',
     vips,
-    source: source && readAddressArg(source.tokens[1], source, notes),
+    source: source && readAddressArg(source, 1, notes),
     peers,
     group: readStringArg(block, 'mcast_dst_ip') ?? globals.group,
     preempt: !isKeywordEnabled(block, 'nopreempt'),
@@ -210,19 +204,22 @@ export function readVrrpInstance(
     sync: sync.get(name)?.name,
     syncDaemon: usesSyncDaemon || findLastStatement(block, 'lvs_sync_daemon_interface') !== undefined,
     tracked: [...tracked, ...listImplicitInterfaces(vips, [device, ...tracked.map((item) => item.name)])],
-    vmac: readVmac(block),
+    vmac: vmac && (isKeywordEnabled(block, 'vmac_xmit_base') ? 'addresses' : 'all'),
     ipvlan: findLastStatement(block, 'use_ipvlan')?.tokens.flatMap(
       (w) => parseSubnet(w)?.address.text ?? parseAddress(w)?.text ?? [],
     )[0],
     promote: isKeywordEnabled(block, 'promote_secondaries'),
     sendsMail: findLastStatement(block, 'smtp_alert') ? isKeywordEnabled(block, 'smtp_alert') : globals.sendsMail,
     noAcceptLocation: findNoAcceptLocation(block, globals.strict),
-    importBlocker: findImportBlocker(block),
+    importBlocker:
+      vmac && hasCustomMac
+        ? { location: vmac.location, text: 'lab files do not support use_vmac with a custom MAC address' }
+        : undefined,
   };
 }
 
 /** Applies keepalived's defaults (vrrp_prio_handler in vrrp/vrrp_parser.c, vrrp_complete_instance in vrrp/vrrp.c). */
-function readPriority(block: readonly ConfigStatement[], startsAsMaster: boolean, notes: ImportNotes): number {
+function readPriority(block: Block, startsAsMaster: boolean, notes: ImportNotes): number {
   const statement = findLastStatement(block, 'priority');
   if (!statement) return startsAsMaster ? VRRP_OWNER_PRIORITY : DEFAULT_PRIORITY;
   const priority = readNumberArg(block, notes, 'priority') ?? DEFAULT_PRIORITY;
@@ -246,7 +243,7 @@ function listImplicitInterfaces(
 }
 
 /** For VRRPv2, keepalived rounds the interval to whole seconds (vrrp_complete_instance). */
-function readAdvertIntervalMs(block: readonly ConfigStatement[], allowsFractions: boolean, notes: ImportNotes): number {
+function readAdvertIntervalMs(block: Block, allowsFractions: boolean, notes: ImportNotes): number {
   const configuredMs = readDurationArgMs(block, notes, 'advert_int') ?? 1000;
   const effectiveMs = allowsFractions ? configuredMs : Math.max(1000, 1000 * Math.round(configuredMs / 1000));
   if (effectiveMs !== configuredMs)
@@ -261,49 +258,30 @@ function readAdvertIntervalMs(block: readonly ConfigStatement[], allowsFractions
  * Reads the addresses listed in adverts. keepalived ignores any whose family differs from the first (alloc_vrrp_vip in
  * vrrp_data.c).
  */
-function readAdvertisedAddresses(block: readonly ConfigStatement[], notes: ImportNotes): readonly ConfiguredAddress[] {
-  const statements = findStatements(block, 'virtual_ipaddress').flatMap((s) => s.block ?? []);
-  let family: 4 | 6 | undefined;
-  return statements.flatMap((statement) => {
-    const addresses = readAddressBlock([statement], notes);
-    family ??= addresses[0]?.address.family;
-    if (addresses.every((h) => h.address.family === family)) return addresses;
-    const text = `keepalived ignores this address because the first one is IPv${family}; move it to virtual_ipaddress_excluded`;
-    notes.remark(statement.location, text);
-    return [];
-  });
+function readAdvertisedAddresses(block: Block, notes: ImportNotes): readonly ConfiguredAddress[] {
+  const vips = readAddressBlock(listChildren(block, 'virtual_ipaddress'), notes);
+  const family = vips[0]?.address.family;
+  const text = `keepalived ignores this address because the first one is IPv${family}; move it to virtual_ipaddress_excluded`;
+  for (const { address, location } of vips) if (address.family !== family) notes.remark(location, text);
+  return vips.filter(({ address }) => address.family === family);
 }
 
 /**
  * Reads the floating addresses that are not listed in adverts. A link-local address is skipped if its interface has no
  * other IPv6 address, because that segment will have no IPv6 in the lab.
  */
-function readExcludedAddresses(
-  block: readonly ConfigStatement[],
-  advertised: readonly ConfiguredAddress[],
-  notes: ImportNotes,
-): readonly ConfiguredAddress[] {
-  const statements = findStatements(block, 'virtual_ipaddress_excluded').flatMap((s) => s.block ?? []);
-  const excluded = statements.flatMap((statement) =>
-    readAddressBlock([statement], notes).map((vip) => ({ statement, vip })),
-  );
-  const allAddresses = [...advertised, ...excluded.map((e) => e.vip)];
-  return excluded.flatMap(({ statement, vip }) => {
-    const hasRoutableIpv6 = allAddresses.some(
-      (o) => o.dev === vip.dev && o.address.family === 6 && !isLinkLocal(o.address),
-    );
-    if (hasRoutableIpv6 || vip.address.family !== 6 || !isLinkLocal(vip.address)) return vip;
-    const text = 'a link-local address on an interface with no other IPv6 address';
-    notes.warn(statement.location, `ignored ${vip.address.text}: ${text}`);
-    return [];
+function readExcludedAddresses(block: Block, advertised: readonly ConfiguredAddress[], notes: ImportNotes) {
+  const excluded = readAddressBlock(listChildren(block, 'virtual_ipaddress_excluded'), notes);
+  const routable = [...advertised, ...excluded].filter(({ address }) => address.family === 6 && !isLinkLocal(address));
+  return excluded.filter(({ address, dev, location }) => {
+    if (!isLinkLocal(address) || routable.some((other) => other.dev === dev)) return true;
+    notes.warn(location, `ignored ${address.text}: a link-local address on an interface with no other IPv6 address`);
+    return false;
   });
 }
 
 /** Finds the statement that makes an instance drop packets to its VIPs. Strict mode does so by default. */
-function findNoAcceptLocation(
-  block: readonly ConfigStatement[],
-  strict: ConfigLocation | undefined,
-): ConfigLocation | undefined {
+function findNoAcceptLocation(block: Block, strict: ConfigLocation | undefined): ConfigLocation | undefined {
   const noAccept = findLastStatement(block, 'no_accept');
   if (noAccept || findLastStatement(block, 'accept')) return noAccept?.location;
   const mode = findLastStatement(block, 'strict_mode');
@@ -311,19 +289,7 @@ function findNoAcceptLocation(
   return isKeywordEnabled(block, 'strict_mode') ? mode.location : undefined;
 }
 
-/** Finds a setting that lab files cannot describe. */
-function findImportBlocker(block: readonly ConfigStatement[]): VrrpInstanceConfig['importBlocker'] {
-  const mac = findLastStatement(block, 'use_vmac');
-  if (!mac?.tokens.some((w) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(w))) return undefined;
-  return { location: mac.location, text: 'lab files do not support use_vmac with a custom MAC address' };
-}
-
-function readVmac(block: readonly ConfigStatement[]): VrrpInstanceConfig['vmac'] {
-  if (!findLastStatement(block, 'use_vmac')) return undefined;
-  return isKeywordEnabled(block, 'vmac_xmit_base') ? 'addresses' : 'all';
-}
-
-function readPassword(auth: readonly ConfigStatement[], notes: ImportNotes): string | undefined {
+function readPassword(auth: Block, notes: ImportNotes): string | undefined {
   const statement = findLastStatement(auth, 'auth_pass');
   const password = statement?.tokens[1];
   if (!statement || password === undefined) return undefined;

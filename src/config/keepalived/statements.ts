@@ -1,21 +1,25 @@
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import type { ConfigStatement, ConfiguredAddress } from './config-model.ts';
+import type { Block, ConfigStatement, ConfiguredAddress } from './config-model.ts';
 import type { ImportNotes } from './notes.ts';
 
 /** Finds the last statement with one of these keywords, which is the one that takes effect. */
-export function findLastStatement(
-  block: readonly ConfigStatement[],
-  ...keywords: readonly string[]
-): ConfigStatement | undefined {
+export function findLastStatement(block: Block, ...keywords: string[]): ConfigStatement | undefined {
   return block.findLast((s) => keywords.includes(s.tokens[0] ?? ''));
 }
 
 /** Finds all statements with one of these keywords. */
-export function findStatements(
-  block: readonly ConfigStatement[],
-  ...keywords: readonly string[]
-): readonly ConfigStatement[] {
+export function findStatements(block: Block, ...keywords: string[]): Block {
   return block.filter((s) => keywords.includes(s.tokens[0] ?? ''));
+}
+
+/** Lists the statements in all blocks with one of these keywords. */
+export function listChildren(block: Block, ...keywords: string[]): Block {
+  return findStatements(block, ...keywords).flatMap((statement) => statement.block ?? []);
+}
+
+/** Returns the word that follows an option, as in `dev eth0`. */
+export function readOption(tokens: readonly string[], name: string): string | undefined {
+  return tokens.includes(name) ? tokens[tokens.indexOf(name) + 1] : undefined;
 }
 
 /** Returns whether a no-break space (U+00A0) has become part of a statement's keyword, which keepalived then rejects. */
@@ -24,21 +28,17 @@ export function hasNoBreakSpace({ tokens: [keyword = ''] }: ConfigStatement): bo
 }
 
 /** Returns whether a block has one of these keywords as a reader sees it, even if a no-break space hides it from keepalived. */
-export function mentionsKeyword(block: readonly ConfigStatement[], ...keywords: readonly string[]): boolean {
+export function mentionsKeyword(block: Block, ...keywords: string[]): boolean {
   return block.some(({ tokens }) => keywords.includes(tokens.join(' ').trim().split(/\s/)[0] ?? ''));
 }
 
 /** Returns a keyword's first argument. */
-export function readStringArg(block: readonly ConfigStatement[], ...keywords: readonly string[]): string | undefined {
+export function readStringArg(block: Block, ...keywords: string[]): string | undefined {
   return findLastStatement(block, ...keywords)?.tokens[1];
 }
 
 /** Returns a keyword's numeric argument, and warns if it is not a number. */
-export function readNumberArg(
-  block: readonly ConfigStatement[],
-  notes: ImportNotes,
-  ...keywords: readonly string[]
-): number | undefined {
+export function readNumberArg(block: Block, notes: ImportNotes, ...keywords: string[]): number | undefined {
   const statement = findLastStatement(block, ...keywords);
   if (!statement) return undefined;
   const [, token = ''] = statement.tokens;
@@ -50,70 +50,47 @@ export function readNumberArg(
 }
 
 /** Reads an argument given in seconds and returns it in milliseconds. */
-export function readDurationArgMs(
-  block: readonly ConfigStatement[],
-  notes: ImportNotes,
-  ...keywords: readonly string[]
-): number | undefined {
+export function readDurationArgMs(block: Block, notes: ImportNotes, ...keywords: string[]): number | undefined {
   const seconds = readNumberArg(block, notes, ...keywords);
   return seconds === undefined ? undefined : Math.round(seconds * 1000);
 }
 
 /** Returns whether a keyword is present and not followed by off, false or no. */
-export function isKeywordEnabled(block: readonly ConfigStatement[], name: string): boolean {
+export function isKeywordEnabled(block: Block, name: string): boolean {
   const statement = findLastStatement(block, name);
   return statement !== undefined && !['off', 'false', 'no'].includes(statement.tokens[1] ?? '');
 }
 
 /** Reads addresses with their devices: `ADDRESS[/PREFIX] [dev DEVICE] ...`, one on a line. */
-export function readAddressBlock(block: readonly ConfigStatement[], notes: ImportNotes): readonly ConfiguredAddress[] {
-  return block.flatMap((statement): ConfiguredAddress[] => {
+export function readAddressBlock(block: Block, notes: ImportNotes): readonly ConfiguredAddress[] {
+  return block.flatMap((statement) => {
     const { tokens, location } = statement;
-    const [first = ''] = tokens;
-    const subnet = parseSubnet(first);
-    const address = subnet?.address ?? readAddressArg(first, statement, notes);
+    const { address = readAddressArg(statement, 0, notes), prefix } = parseSubnet(tokens[0] ?? '') ?? {};
     if (!address) return [];
-    const getOption = (name: string) => (tokens.includes(name) ? tokens[tokens.indexOf(name) + 1] : undefined);
-    const prefix = subnet?.prefix;
     // keepalived marks IPv6 /128 addresses as deprecated by default.
-    const preferred = getOption('preferred_lft') ?? ((prefix ?? 128) === 128 ? '0' : 'forever');
-    return [
-      {
-        address,
-        prefix,
-        dev: getOption('dev'),
-        usableAsSource: address.family === 4 || preferred !== '0',
-        isTracked: !tokens.includes('no_track'),
-        location,
-      },
-    ];
+    const preferred = readOption(tokens, 'preferred_lft') ?? ((prefix ?? 128) === 128 ? '0' : 'forever');
+    const usableAsSource = address.family === 4 || preferred !== '0';
+    const isTracked = !tokens.includes('no_track');
+    return { address, prefix, dev: readOption(tokens, 'dev'), usableAsSource, isTracked, location };
   });
 }
 
 /**
- * Parses an IP address, and warns if it is invalid. keepalived ignores a prefix length, and skips a statement with a
- * host name.
+ * Parses the IP address at an index of a statement, and warns if it is invalid. keepalived ignores a prefix length, and
+ * skips a statement with a host name.
  */
-export function readAddressArg(
-  token: string | undefined,
-  statement: ConfigStatement,
-  notes: ImportNotes,
-): Address | undefined {
-  const address = parseAddress(token?.replace(/\/\d+$/, '') ?? '');
-  if (address) return address;
-  const text = `"${token ?? ''}" is not an address and was ignored (keepalived also warns about this)`;
-  notes.remark(statement.location, text);
-  return undefined;
+export function readAddressArg(statement: ConfigStatement, index: number, notes: ImportNotes): Address | undefined {
+  const token = statement.tokens[index] ?? '';
+  const address = parseAddress(token.replace(/\/\d+$/, ''));
+  const text = `"${token}" is not an address and was ignored (keepalived also warns about this)`;
+  if (!address) notes.remark(statement.location, text);
+  return address;
 }
 
 /** Returns the program name or path at the start of a command line. */
 export function getCommandProgram(command: string): string {
-  return (
-    /^\s*(?:'([^']*)'|(\S+))/
-      .exec(command)
-      ?.slice(1)
-      .find((part) => part !== undefined) ?? ''
-  );
+  const [, quoted, plain] = /^\s*(?:'([^']*)'|(\S+))/.exec(command) ?? [];
+  return quoted ?? plain ?? '';
 }
 
 /** Removes the shell from a command such as `bash /opt/check.sh`, so that it starts with the script. */
@@ -122,7 +99,7 @@ export function stripShell(command: string): string {
 }
 
 /** Lists the statements at every depth. */
-export function flattenTree(tree: readonly ConfigStatement[]): readonly ConfigStatement[] {
+export function flattenTree(tree: Block): Block {
   return tree.flatMap((statement) => [statement, ...flattenTree(statement.block ?? [])]);
 }
 

@@ -1,4 +1,4 @@
-import type { ConfigStatement } from './config-model.ts';
+import type { Block, ConfigStatement } from './config-model.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import type { ImportNotes } from './notes.ts';
 import type { ConfigLine } from './preprocessor.ts';
@@ -25,7 +25,7 @@ function isTemplateTag(token: ConfigToken, next: ConfigToken | undefined): boole
  * Parses lines into nested statements. An unclosed block, an unnamed block and excessive nesting are errors. As in
  * keepalived, an unmatched closing brace is only a warning, and so is the missing opening brace of an implicit block.
  */
-export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes): readonly ConfigStatement[] {
+export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes): Block {
   const top: MutableStatement[] = [];
   const openBlocks: MutableStatement[] = [];
   for (const { text, location } of lines) {
@@ -51,12 +51,8 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
       if ('word' in token) pendingTokens.push(token.word);
       else if (token.brace === '}') {
         finishStatement();
-        if (!openBlocks.pop())
-          notes.rejectKeyword(
-            'unknown',
-            location,
-            'unmatched }: either an earlier { is missing or this brace is extra',
-          );
+        const message = 'unmatched }: either an earlier { is missing or this brace is extra';
+        if (!openBlocks.pop()) notes.rejectKeyword('unknown', location, message);
       } else {
         finishStatement();
         const owner = currentBlock().at(-1);

@@ -7,7 +7,7 @@ import { readFileText } from '../../nodes/base/node-config.ts';
 import { type Diagnostic, redactDiagnostic } from '../diagnostic.ts';
 import { isFile } from '../discovery.ts';
 import { type CustomConfigs, matchesLabService, readCustomConfigs } from '../keepalived/custom-configs.ts';
-import { type ConfigLocation, toDisplayPath } from '../keepalived/notes.ts';
+import { createLineDiagnostic, toDisplayPath } from '../keepalived/notes.ts';
 import { findLastStatement, flattenTree } from '../keepalived/statements.ts';
 import type { LabFile } from '../read.ts';
 import type { LabSource, YamlPath } from '../source.ts';
@@ -52,7 +52,8 @@ export function lintLab({
   folder = dirname(lab.origin?.file ?? ''),
 }: Pick<LabFile, 'lab'> & Partial<LabFile>): readonly LintWarning[] {
   const configs = readCustomConfigs(lab, folder);
-  const subject = { lab, configs: configs.directors, rejectedKeywords: configs.rejectedKeywords };
+  const { directors, rejectedKeywords } = configs;
+  const subject = { lab, configs: directors, elections: getVrrpElections(lab, directors), rejectedKeywords };
   const redactor = collectLabSecrets(lab);
   const describe = ({ location: own, message }: LintFinding): readonly [Diagnostic, readonly string[]] => {
     const location = ('path' in own && !declaresEntry(source, own.path) && locateInConfigs(subject, own.path)) || own;
@@ -60,17 +61,17 @@ export function lintLab({
       return source
         ? [source.createDiagnostic(location.path, message, location.anchor), source.lines]
         : [{ file: toDisplayPath(lab.origin?.file ?? 'lab.yaml'), message }, []];
-    const { file, line } = location.configLine;
+    const { file, line } = location;
     const lines = getConfigLines(configs, file) ?? getUserFileLines(lab, file);
     // A path from the lab file starts at its folder, and one that was derived at the working directory.
     const path = isFile(resolve(folder, file)) ? resolve(folder, file) : file;
-    return [createLineDiagnostic({ file: path, line }, lines, message), lines];
+    return [createLineDiagnostic({ file: path, line }, message, lines[line - 1] ?? ''), lines];
   };
   const usesKernel = getDirectors(lab).some(forwardsInKernel);
   return LINT_RULE_IDS.filter((id) => lab.lintSuppressions?.[id] === undefined).flatMap((id) => {
     const { reason, fix, isKernelOnly, find } = lintRules[id];
     const suppression = `lint_ignore: { ${id}: "the reason" }`;
-    const warnings = (isKernelOnly && !usesKernel ? [] : find(subject))
+    const warnings = (isKernelOnly && !usesKernel ? [] : [...find(subject)])
       .map(describe)
       .filter(([{ location }, lines]) => !isSuppressedInline(lines, location?.line ?? 0, id))
       .map(([diagnostic]) => ({ ...redactDiagnostic(diagnostic, redactor), id, reason, fix, suppression }));
@@ -105,13 +106,13 @@ function locateInConfigs(subject: LintSubject, [section, name, ...keys]: YamlPat
     const server = [...subject.configs.values()]
       .flatMap(({ services }) => services.flatMap((s) => s.realServers))
       .find(({ address }) => node.kind === 'realserver' && hasAddress(node, address.text));
-    return server && { configLine: server.statement.location };
+    return server?.statement.location;
   }
   if (section === 'vrrp')
-    return getVrrpElections(subject)
-      .flatMap((election) => (election.name === name ? election.candidates : []))
-      .map(({ locations }) => locations.instance)
-      .find((location) => 'configLine' in location);
+    return subject.elections
+      .find((e) => e.name === name)
+      ?.candidates.find(({ config }) => config)
+      ?.locate();
   const service = subject.lab.services.find((s) => section === 'services' && s.name === name);
   const mark = service?.entry?.kind === 'mark' ? service.entry.mark : Number.NaN;
   for (const { services, tree } of subject.configs.values()) {
@@ -124,7 +125,7 @@ function locateInConfigs(subject: LintSubject, [section, name, ...keys]: YamlPat
       findLastStatement(flattenTree(block), ...(keys[0] === 'reals' ? [] : (SERVICE_KEYWORDS[key] ?? []))) ??
       configured.realServers.find((r) => r.address.text === address)?.statement ??
       (keys[0] === 'health' ? configured.realServers.flatMap((r) => r.checkers)[0]?.statement : undefined);
-    return { configLine: (statement ?? configured).location };
+    return (statement ?? configured).location;
   }
   return undefined;
 }
@@ -138,27 +139,13 @@ function isSuppressedInline(lines: readonly string[], line: number, id: LintRule
 }
 
 function getConfigLines({ files }: CustomConfigs, file: string): readonly string[] | undefined {
-  return files
-    .find((f) => f.localPath === file)
-    ?.bytes.toString('utf8')
-    .split(/\r?\n/);
+  const loaded = files.find((f) => f.localPath === file);
+  return loaded?.bytes.toString().split(/\r?\n/);
 }
 
 function getUserFileLines({ nodes }: Lab, path: string): readonly string[] {
   const files = nodes.flatMap(({ setup, frr, files }) => [setup, frr?.file, ...Object.values(files)]);
   return readFileText(files.find((file) => file?.path === path)).split(/\r?\n/);
-}
-
-/** Creates a diagnostic that spans one of the lines of a file. */
-function createLineDiagnostic({ file, line }: ConfigLocation, lines: readonly string[], message: string): Diagnostic {
-  const text = lines[line - 1]?.trimEnd() ?? '';
-  const indent = text.length - text.trimStart().length;
-  return {
-    file: toDisplayPath(file),
-    message,
-    location: { line, column: indent + 1, length: Math.max(1, text.length - indent) },
-    source: text,
-  };
 }
 
 /** Generates the Markdown reference of all lint rules. */

@@ -3,28 +3,54 @@ import { getDirectors, getSegmentMtu } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { buildWalkthroughsByMode, type PathLeg } from '../../nodes/paths/packet-path.ts';
-import type { DirectorConfig } from '../keepalived/config-model.ts';
+import type { Block, DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
-import type { YamlPath } from '../source.ts';
+import { findStatements } from '../keepalived/statements.ts';
+import type { Anchor, YamlPath } from '../source.ts';
 
 /** The input of a lint rule. */
 export interface LintSubject {
   readonly lab: Lab;
   /** The parsed custom keepalived.conf of each director that has one. */
   readonly configs: ReadonlyMap<string, DirectorConfig>;
+  /** One for each VRRP instance. */
+  readonly elections: readonly VrrpElection[];
   /** Keywords in those files that keepalived would not accept. */
   readonly rejectedKeywords: ImportNotes['rejectedKeywords'];
 }
 
 /**
  * Where a finding is: in the lab file, or on a line of one of the user's files. For a file other than a
- * keepalived configuration, `configLine.file` is its `UserFile.path`.
+ * keepalived configuration, `file` is its `UserFile.path`.
  */
-export type LintLocation =
-  | { readonly path: YamlPath; readonly anchor: 'key' | 'value' }
-  | { readonly configLine: ConfigLocation };
+export type LintLocation = { readonly path: YamlPath; readonly anchor: Anchor } | ConfigLocation;
+
+/** A director's part in an election, according to its custom keepalived.conf or else to the lab file. */
+export interface ElectionCandidate extends Pick<VrrpInstance, 'advertIntervalMs' | 'version' | 'preempt'> {
+  readonly node: string;
+  /** The effective priority while all tracked items are healthy. */
+  readonly priority: number;
+  /** The tracked items that lower the priority when they fail, and by how much. */
+  readonly weightedTracks: readonly { label: string; priorityDrop: number; location: LintLocation }[];
+  /** What must match for directors to accept each other's adverts. */
+  readonly advertSettings: Readonly<
+    Record<'virtual_router_id' | 'version' | 'authentication' | 'unicast_peer', string>
+  >;
+  /** Its instance in a custom keepalived.conf. */
+  readonly config?: VrrpInstanceConfig;
+  /** Returns where the setting of a keyword is defined, or else the instance. */
+  locate(keyword?: string): LintLocation;
+}
+
+/** The directors of an instance, the highest priority first. */
+export interface VrrpElection {
+  readonly name: string;
+  readonly vrrp: VrrpInstance;
+  readonly candidates: readonly ElectionCandidate[];
+}
 
 /** One violation of a lint rule. */
 export interface LintFinding {
@@ -43,7 +69,7 @@ export interface LintRule {
   readonly fix: string;
   /** Set if it describes the kernel's forwarding, and so does not apply to a lab whose directors all run DPVS. */
   readonly isKernelOnly?: true;
-  find(subject: LintSubject): readonly LintFinding[];
+  find(subject: LintSubject): Iterable<LintFinding>;
 }
 
 /** Returns the location of a key in the lab file. */
@@ -81,9 +107,24 @@ export function listDrainedNodes({ scenario }: Lab): readonly string[] {
   return scenario.flatMap(listStepFaults).flatMap(({ kind, node }) => (kind === 'drain' ? node : []));
 }
 
-/** Creates a finding on a line of one of the user's files. */
-export function reportAt(configLine: ConfigLocation, message: string): LintFinding {
-  return { location: { configLine }, message };
+/** Creates a finding. */
+export function reportAt(location: LintLocation, message: string): LintFinding {
+  return { location, message };
+}
+
+/** Creates a finding at a service of the lab file, or at a key below it. */
+export function reportService({ name }: VirtualService, keys: YamlPath, message: string): LintFinding {
+  return { location: locateKey('services', name, ...keys), message };
+}
+
+/** Lists the virtual servers of the custom configurations, each with the name of its director. */
+export function listVirtualServers({ configs }: LintSubject): readonly (VirtualServerConfig & { node: string })[] {
+  return [...configs].flatMap(([node, { services }]) => services.map((service) => ({ ...service, node })));
+}
+
+/** Lists the top-level blocks with a keyword in the custom configurations that upstream keepalived reads. */
+export function listUpstreamBlocks(subject: LintSubject, keyword: string): Block {
+  return getUpstreamConfigs(subject).flatMap(({ tree }) => findStatements(tree, keyword));
 }
 
 /** Returns the smallest segment MTU along a path, in bytes. */

@@ -19,7 +19,7 @@ import { countDevices, DPVS_CONF, findSetting } from '../../../nodes/drivers/dpv
 import { isVirtio } from '../../../nodes/drivers/dpvs/scope.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
-import { findHiddenPathMtu, type LintRule, listDrainedNodes, locateKey, reportAt } from '../rule.ts';
+import { findHiddenPathMtu, type LintRule, listDrainedNodes, locateKey, reportAt, reportService } from '../rule.ts';
 
 const FORWARDING_SYSCTLS = [...IPV4_FORWARDING_SYSCTLS, 'net.ipv6.conf.all.forwarding'];
 
@@ -32,18 +32,13 @@ const synproxyDirectReplyRule: LintRule = {
   reason:
     'With synproxy, DPVS must see the SYN-ACK of the real server and translate its sequence numbers. In dr and tun modes the real server replies past the director, so no connection is established (iqiyi/dpvs issue 1030).',
   fix: 'Use fnat or nat mode, or turn synproxy off.',
-  find: ({ lab }) =>
-    lab.services
-      .filter(
-        (s) =>
-          s.synproxy &&
-          s.protocol === 'tcp' &&
-          getServiceModes(s).some((m) => modes[m].forwardingPath.replySender !== 'director'),
-      )
-      .map(({ name }) => ({
-        location: locateKey('services', name, 'synproxy'),
-        message: `the replies of ${name} bypass the director, so synproxy cannot complete a connection`,
-      })),
+  *find({ lab }) {
+    for (const service of lab.services.filter((s) => s.synproxy && s.protocol === 'tcp')) {
+      const message = `the replies of ${service.name} bypass the director, so synproxy cannot complete a connection`;
+      if (getServiceModes(service).some((m) => modes[m].forwardingPath.replySender !== 'director'))
+        yield reportService(service, ['synproxy'], message);
+    }
+  },
 };
 
 const proxyServerFirstRule: LintRule = {
@@ -79,15 +74,13 @@ const dpvsForwardingRule: LintRule = {
   reason:
     "A packet socket only gets a copy of each packet. A kernel that forwards would route DPVS's packets a second time and send ICMP redirects (observed with DPVS 1.10.2). The lab therefore turns IPv4 forwarding off on each of these interfaces, which Linux does not allow for IPv6.",
   fix: 'Remove the sysctl, which DPVS does not need, or use `ports: virtio`.',
-  find: ({ lab }) =>
-    lab.nodes
-      .filter((node) => runsDpvs(node) && !isVirtio(node))
-      .flatMap(({ name, sysctls }) =>
-        FORWARDING_SYSCTLS.filter((key) => sysctls[key] === '1').map((key) => ({
-          location: locateKey('nodes', name, 'sysctls', key),
-          message: `the kernel of ${name} receives DPVS's packets too and must not forward them`,
-        })),
-      ),
+  *find({ lab }) {
+    for (const { name, sysctls } of lab.nodes.filter((node) => runsDpvs(node) && !isVirtio(node))) {
+      const message = `the kernel of ${name} receives DPVS's packets too and must not forward them`;
+      for (const key of FORWARDING_SYSCTLS)
+        if (sysctls[key] === '1') yield reportAt(locateKey('nodes', name, 'sysctls', key), message);
+    }
+  },
 };
 
 const dpvsFlowRulesRule: LintRule = {
@@ -95,15 +88,14 @@ const dpvsFlowRulesRule: LintRule = {
   reason:
     'Unless dpvs.conf has `flow_enable off`, DPVS installs a flow rule in the NIC for each LIP. Packet sockets and virtio have no flow rules, so the LIP does not respond (observed with DPVS 1.10.2).',
   fix: 'Name the file with `dpvs_conf:` instead of `files:`, which overrides such settings.',
-  find: ({ lab }) =>
-    lab.nodes.filter(runsDpvs).flatMap(({ name, files: { [DPVS_CONF]: conf } }) =>
-      conf && findSetting(conf, 'sa_pool flow_enable') !== 'off'
-        ? {
-            location: locateKey('nodes', name, 'files', DPVS_CONF),
-            message: `${conf.path} does not turn flow_enable off, so the LIPs of ${name} will not respond`,
-          }
-        : [],
-    ),
+  *find({ lab }) {
+    for (const { name, files } of lab.nodes.filter(runsDpvs)) {
+      const conf = files[DPVS_CONF];
+      if (!conf || findSetting(conf, 'sa_pool flow_enable') === 'off') continue;
+      const message = `${conf.path} does not turn flow_enable off, so the LIPs of ${name} will not respond`;
+      yield reportAt(locateKey('nodes', name, 'files', DPVS_CONF), message);
+    }
+  },
 };
 
 const dpvsMissingPortRule: LintRule = {
@@ -111,16 +103,13 @@ const dpvsMissingPortRule: LintRule = {
   reason:
     'DPVS exits if dpvs.conf does not have a `device` for each of its ports (netif_port_init in netif.c). The lab replaces `netif_defs` with its own ports, so a test does not show this.',
   fix: 'Add the missing devices to `netif_defs` and `worker_defs`, or remove the links that the real director lacks.',
-  find: ({ lab }) =>
-    lab.nodes.flatMap(({ name, dpvsConf, interfaces }) => {
+  *find({ lab }) {
+    for (const { name, dpvsConf, interfaces } of lab.nodes) {
       const count = dpvsConf ? countDevices(dpvsConf) : 0;
-      return count > 0 && count < interfaces.length
-        ? {
-            location: locateKey('nodes', name, 'dpvs_conf'),
-            message: `${name} has ${interfaces.length} ports, but ${dpvsConf?.path} defines only ${count}`,
-          }
-        : [];
-    }),
+      const message = `${name} has ${interfaces.length} ports, but ${dpvsConf?.path} defines only ${count}`;
+      if (count > 0 && count < interfaces.length) yield reportAt(locateKey('nodes', name, 'dpvs_conf'), message);
+    }
+  },
 };
 
 /** Says what sets the weight of one of a service's real servers to 0, if the lab shows that anything does. */
@@ -144,10 +133,8 @@ const dpvsPersistentDrainRule: LintRule = {
     return lab.services.flatMap((service) => {
       const cause = directors[0] && service.persistence && describeDrain(service, listDrainedNodes(lab));
       if (!cause) return [];
-      return {
-        location: locateKey('services', service.name, 'persistence'),
-        message: `${service.name} is persistent, so when ${cause}, DPVS on ${directors.map((d) => d.name).join(' and ')} resets that server's connections${locksOut ? ' and locks out its clients' : ''}`,
-      };
+      const message = `${service.name} is persistent, so when ${cause}, DPVS on ${directors.map((d) => d.name).join(' and ')} resets that server's connections${locksOut ? ' and locks out its clients' : ''}`;
+      return reportService(service, ['persistence'], message);
     });
   },
 };
@@ -157,21 +144,17 @@ const conhashWeightsRule: LintRule = {
   reason:
     "A server's share of the conhash ring is its weight divided by the greatest common divisor of all weights. When that divisor changes, DPVS 1.10.2 rebuilds all shares (dp_vs_conhash_edit_dest in ip_vs_conhash.c). *Evidence:* with weights 100, 100, 100 and 30, draining the last server moved 563 of the other servers' 906 clients.",
   fix: 'Use equal weights, or scheduler mh.',
-  find: ({ lab }) =>
-    lab.services
-      // With two servers, the clients of the remaining one have nowhere to move.
-      .filter((s) => s.scheduler === 'conhash' && getSchedulableServers(s).length > 2)
-      .flatMap((service) => {
-        const servers = getSchedulableServers(service);
-        const getDivisor = (without?: RealServer) =>
-          servers.reduce((divisor, r) => (r === without ? divisor : gcd(divisor, r.weight)), 0);
-        return servers
-          .filter((server) => getDivisor(server) !== getDivisor())
-          .map((server) => ({
-            location: locateKey('services', service.name, 'reals', getRealServerName(server)),
-            message: `if ${getRealServerName(server)} gets weight 0, the common divisor of the weights changes from ${getDivisor()} to ${getDivisor(server)}: conhash moves clients of the other servers too`,
-          }));
-      }),
+  *find({ lab }) {
+    // With two servers, the clients of the remaining one have nowhere to move.
+    for (const service of lab.services.filter((s) => s.scheduler === 'conhash' && getSchedulableServers(s)[2])) {
+      const servers = getSchedulableServers(service);
+      const getDivisor = (without?: RealServer) => servers.reduce((d, r) => (r === without ? d : gcd(d, r.weight)), 0);
+      for (const server of servers.filter((r) => getDivisor(r) !== getDivisor())) {
+        const message = `if ${getRealServerName(server)} gets weight 0, the common divisor of the weights changes from ${getDivisor()} to ${getDivisor(server)}: conhash moves clients of the other servers too`;
+        yield reportService(service, ['reals', getRealServerName(server)], message);
+      }
+    }
+  },
 };
 
 /** How much longer the IPv6 header is than that of IPv4. */
@@ -182,22 +165,18 @@ const nat64PathMtuRule: LintRule = {
   reason:
     'DPVS 1.10.2 does not translate ICMPv6 "packet too big" for an IPv4 real server (xmit_inbound_icmp in ip_vs_core.c; iqiyi/dpvs pull request 608). The server keeps sending packets that do not fit, so small responses arrive and large ones never do.',
   fix: "Use IPv6 real servers, or give the real servers' segment an MTU that is 20 bytes below the smallest one on the path to a client.",
-  find: ({ lab }) =>
-    lab.services
-      .filter((s) => getAddressFamily(s.vip) === 6 && getRealServerFamily(s) === 4)
-      .flatMap((service) => {
-        const mtu = findHiddenPathMtu(lab, service);
-        const serverMtus = service.realServers.map(({ node, address }) => {
-          const link = getNode(lab, node).interfaces.find((i) => i.addresses.some((a) => a.address === address));
-          return link?.mtu ?? DEFAULT_MTU;
-        });
-        if (mtu === undefined || Math.max(...serverMtus) + NAT64_OVERHEAD_BYTES <= mtu) return [];
-        const directors = getDirectors(lab).map(({ name }) => name);
-        return {
-          location: locateKey('services', service.name),
-          message: `the path to the clients of ${service.name} has an MTU of ${mtu}, but DPVS on ${directors.join(' and ')} does not pass "packet too big" on to IPv4 real servers: large responses will hang`,
-        };
-      }),
+  *find({ lab }) {
+    for (const service of lab.services.filter((s) => getAddressFamily(s.vip) === 6 && getRealServerFamily(s) === 4)) {
+      const mtu = findHiddenPathMtu(lab, service);
+      const links = service.realServers.map(({ node, address }) =>
+        getNode(lab, node).interfaces.find((i) => i.addresses.some((a) => a.address === address)),
+      );
+      if (!mtu || links.every((link) => (link?.mtu ?? DEFAULT_MTU) + NAT64_OVERHEAD_BYTES <= mtu)) continue;
+      const directors = getDirectors(lab).map(({ name }) => name);
+      const message = `the path to the clients of ${service.name} has an MTU of ${mtu}, but DPVS on ${directors.join(' and ')} does not pass "packet too big" on to IPv4 real servers: large responses will hang`;
+      yield reportService(service, [], message);
+    }
+  },
 };
 
 /** Matches the argument of ipvsadm's `-r` if it is an address without a port. It may end in a loop's variable. */
@@ -209,21 +188,16 @@ const realServerPortRule: LintRule = {
   reason:
     "In Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c). Older versions used the service's port, which is why some guides omit it.",
   fix: 'Write `-r ADDRESS:PORT`.',
-  find: ({ lab }) =>
-    lab.nodes
-      .flatMap((node) => (runsDpvs(node) && node.setup) || [])
-      .flatMap((script) =>
-        readFileText(script)
-          .split('\n')
-          .map(stripShellComments)
-          .flatMap((command, i) => {
-            const [, address] = SERVER_WITHOUT_PORT.exec(command) ?? [];
-            if (!address || !/ipvsadm\s+(-a|--add-server)\s.*(?<=\s)(-b|--fullnat)\b/.test(command)) return [];
-            const [, port = 'PORT'] = /\s(?:-[tu]|--\w+-service)[\s=]+\S+:(\d+)/.exec(command) ?? [];
-            const message = `in Full-NAT, ipvsadm gives ${address} port 0, which refuses every connection; write -r ${address}:${port}`;
-            return reportAt({ file: script.path, line: i + 1 }, message);
-          }),
-      ),
+  *find({ lab }) {
+    for (const script of lab.nodes.filter(runsDpvs).flatMap(({ setup }) => setup ?? []))
+      for (const [i, command] of readFileText(script).split('\n').map(stripShellComments).entries()) {
+        const [, address] = SERVER_WITHOUT_PORT.exec(command) ?? [];
+        if (!address || !/ipvsadm\s+(-a|--add-server)\s.*(?<=\s)(-b|--fullnat)\b/.test(command)) continue;
+        const [, port = 'PORT'] = /\s(?:-[tu]|--\w+-service)[\s=]+\S+:(\d+)/.exec(command) ?? [];
+        const message = `in Full-NAT, ipvsadm gives ${address} port 0, which refuses every connection; write -r ${address}:${port}`;
+        yield reportAt({ file: script.path, line: i + 1 }, message);
+      }
+  },
 };
 
 export const dpvsRules = {

@@ -4,27 +4,27 @@ import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
-  getHealthCheckPort,
   getNode,
   getRealServerName,
   getRealServerPorts,
 } from '../../../core/model/lookup.ts';
-import type { HealthTimers, RealServer, VirtualService } from '../../../core/model/service.ts';
+import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { describeMasterDownInterval, masterDownIntervalMs } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { getSilentServerBudget, pinsClientsToDeadServers } from '../../../nodes/faults/server-effects.ts';
-import type { CheckerKind, ConfigStatement, VirtualServerConfig } from '../../keepalived/config-model.ts';
+import type { CheckerKind } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import { findLastStatement, findStatements, readStringArg } from '../../keepalived/statements.ts';
 import {
   getUpstreamConfigs,
   hasGeneratedConfig,
   type LintFinding,
-  type LintLocation,
   type LintRule,
   type LintSubject,
+  listUpstreamBlocks,
+  listVirtualServers,
   locateKey,
   locateValue,
   reportAt,
@@ -37,48 +37,29 @@ const slowHealthRule: LintRule = {
   title: 'a health check slower than the failover',
   reason: `An unresponsive real server stays in the table for the check interval, plus the retries and the timeout of each attempt. If that exceeds the VRRP failover time, losing one server disrupts its clients for longer than losing a director. The rule accepts up to ${formatMs(MAX_ORDINARY_DETECTION_MS)} in any case.`,
   fix: 'Use a shorter interval, a shorter timeout or fewer retries, or accept the delay if servers rarely stop responding.',
-  find: ({ lab, configs }) =>
-    lab.services.flatMap((service) => {
-      const vrrp = findVrrpInstanceByAddress(lab, service.vip);
+  *find(subject) {
+    for (const { name, health, vip, port, protocol } of subject.lab.services) {
+      const vrrp = findVrrpInstanceByAddress(subject.lab, vip);
       const [, next] = vrrp?.members ?? [];
-      if (!vrrp || !next) return [];
+      // A UDP check never detects an unresponsive server; see `deadHostUndetectedRule`.
+      if (!vrrp || !next || health?.probe.kind === 'udp') continue;
       const failoverMs = masterDownIntervalMs(vrrp, next.priority);
-      return getCheckTimers(service, configs).flatMap(({ location, timers }) => {
-        const detection = getSilentServerBudget(timers);
-        if (detection.ms <= Math.max(failoverMs, MAX_ORDINARY_DETECTION_MS)) return [];
-        return [
-          {
-            location,
-            message: `${service.name} takes up to ${formatMs(detection.ms)} to detect an unresponsive real server (${detection.description}), while a failover takes ${formatMs(failoverMs)} (${describeMasterDownInterval(vrrp, next.priority)})`,
-          },
-        ];
-      });
-    }),
+      // Without a check in the lab file, the first one of each custom configuration counts.
+      const custom = listVirtualServers(subject)
+        .filter((s) => s.vip.text === vip && s.port === port && s.protocol === protocol)
+        .flatMap((s) => s.realServers.flatMap((r) => r.checkers).slice(0, 1));
+      for (const check of health ? [health] : custom) {
+        const detection = getSilentServerBudget(check);
+        if (detection.ms <= Math.max(failoverMs, MAX_ORDINARY_DETECTION_MS)) continue;
+        const message = `${name} takes up to ${formatMs(detection.ms)} to detect an unresponsive real server (${detection.description}), while a failover takes ${formatMs(failoverMs)} (${describeMasterDownInterval(vrrp, next.priority)})`;
+        yield reportAt(
+          'statement' in check ? check.statement.location : locateKey('services', name, 'health'),
+          message,
+        );
+      }
+    }
+  },
 };
-
-/**
- * Returns a service's health check timers from the lab file, or else from the first check in each custom configuration.
- */
-function getCheckTimers(
-  { name, health, vip, port, protocol }: VirtualService,
-  configs: LintSubject['configs'],
-): readonly { readonly location: LintLocation; readonly timers: HealthTimers }[] {
-  // A UDP check never detects an unresponsive server; see `deadHostUndetectedRule`.
-  if (health?.probe.kind === 'udp') return [];
-  if (health) return [{ location: locateKey('services', name, 'health'), timers: health }];
-  return [...configs.values()].flatMap(({ services }) => {
-    const configured = services.find((s) => s.vip.text === vip && s.port === port && s.protocol === protocol);
-    const [first] = configured?.realServers.flatMap((r) => r.checkers) ?? [];
-    return configured && first
-      ? [
-          {
-            location: { configLine: first.statement.location },
-            timers: { ...first, intervalMs: first.intervalMs ?? configured.intervalMs },
-          },
-        ]
-      : [];
-  });
-}
 
 const deadHostUndetectedRule: LintRule = {
   title: 'a health check that passes when the host is down',
@@ -120,21 +101,14 @@ const healthPortZeroRule: LintRule = {
   reason:
     'A check without connect_port uses the port on the real_server line. If that is missing or 0, it connects to port 0, where nothing listens. The real server is removed even though it would receive traffic on the service port. *Evidence:* keepalived 2.3.3 lists such a check with `Dest = [10.20.0.2]:0`.',
   fix: 'Add the port to the real_server line, or set connect_port on a separate line in the check.',
-  find: ({ configs }) =>
-    [...configs].flatMap(([node, { services }]) =>
-      services.flatMap(({ realServers }) =>
-        realServers.flatMap(({ address, declaredPort = 0, checkers }) =>
-          checkers
-            .filter(({ kind, port = declaredPort }) => PORT_CHECKERS.includes(kind) && port === 0)
-            .map(({ statement: { location } }) =>
-              reportAt(
-                location,
-                `${node} checks ${address.text} on port 0, where nothing listens, and removes it from the table: neither real_server nor the check specifies a port`,
-              ),
-            ),
-        ),
-      ),
-    ),
+  *find(subject) {
+    for (const { node, realServers } of listVirtualServers(subject))
+      for (const { address, declaredPort = 0, checkers } of realServers) {
+        const message = `${node} checks ${address.text} on port 0, where nothing listens, and removes it from the table: neither real_server nor the check specifies a port`;
+        for (const { kind, port = declaredPort, statement } of checkers)
+          if (PORT_CHECKERS.includes(kind) && port === 0) yield reportAt(statement.location, message);
+      }
+  },
 };
 
 const suspendedChecksRule: LintRule = {
@@ -142,22 +116,15 @@ const suspendedChecksRule: LintRule = {
   reason:
     'With `ha_suspend`, a director checks real servers only while it has their VIP (keepalived.conf(5)), so its table is stale after a takeover. A server that failed in the meantime receives traffic until its checks fail, and with `alpha` no server is available until the checks pass. A `contract` step expects health checks from every director unless the service has `suspend: true`.',
   fix: 'Remove ha_suspend, since a check every few seconds is cheap. If it is intentional, set `suspend: true` in the lab file.',
-  find: ({ lab, configs }) =>
-    [...configs].flatMap(([node, { services, instances }]) =>
-      instances.length === 0
-        ? []
-        : services.flatMap((service) =>
-            service.haSuspendLocation === undefined ||
-            lab.services.some((s) => s.suspends === 'checks' && matchesLabService(service, s))
-              ? []
-              : [
-                  reportAt(
-                    service.haSuspendLocation,
-                    `${node} does not check the real servers of ${formatEndpoint(service.vip.text, service.port)} while it is a backup`,
-                  ),
-                ],
-          ),
-    ),
+  *find(subject) {
+    for (const service of listVirtualServers(subject)) {
+      const { node, vip, port, haSuspendLocation } = service;
+      const isDeclared = subject.lab.services.some((s) => s.suspends === 'checks' && matchesLabService(service, s));
+      const message = `${node} does not check the real servers of ${formatEndpoint(vip.text, port)} while it is a backup`;
+      if (haSuspendLocation && !isDeclared && subject.configs.get(node)?.instances[0])
+        yield reportAt(haSuspendLocation, message);
+    }
+  },
 };
 
 const inhibitPersistentRule: LintRule = {
@@ -180,84 +147,47 @@ const notServedRule: LintRule = {
   reason:
     "The built-in servers listen on service ports and on the ports in a node's `serve` list; `app: banner` requires a custom server. Connections to any other port are refused, so a health check on that port removes every real server and the service stops responding. The built-in web servers return status 200 for every path, so a check that expects another status, such as a redirect, also fails.",
   fix: "Add the port to the node's `serve` list, or start a server in its `setup` script. Expect status 200, or provide custom pages with an nginx.conf in `files`.",
-  find: ({ lab, configs }) =>
-    lab.services.flatMap((service) => {
-      const builtInServers = service.realServers.filter((realServer) => runsOnlyBuiltInServers(lab, realServer));
-      return [
-        ...findUnservedCheckPort(lab, service, builtInServers),
-        ...findUnservedConnectPorts({ lab, configs }, service, builtInServers),
-        ...findStatusMismatch(lab, service, builtInServers),
-        ...findUnstartedServer(service, builtInServers),
-      ];
-    }),
+  find: (subject) => subject.lab.services.flatMap((service) => [...findUnserved(subject, service)]),
 };
 
-function runsOnlyBuiltInServers(lab: Lab, { node }: RealServer): boolean {
-  const labNode = getNode(lab, node);
-  return labNode.container === undefined && isUnmodifiedNode(labNode, lab.scenario);
-}
-
-/** Finds a health check on a port that no built-in server listens on. */
-function findUnservedCheckPort(
-  lab: Lab,
-  { name, health }: VirtualService,
-  builtInServers: readonly RealServer[],
-): readonly LintFinding[] {
-  const { port } = health ?? {};
-  if (!health || port === undefined) return [];
-  const notListening = builtInServers.filter(
-    (realServer) => !listensOn(lab, realServer, getHealthCheckPort(health, realServer)),
+/** Finds what a service expects of the real servers that run nothing but the built-in servers, and does not get. */
+function* findUnserved(subject: LintSubject, service: VirtualService): Iterable<LintFinding> {
+  const { lab } = subject;
+  const { name, health, app } = service;
+  const builtIn = service.realServers.filter(
+    ({ node }) => !getNode(lab, node).container && isUnmodifiedNode(getNode(lab, node), lab.scenario),
   );
-  if (notListening.length === 0) return [];
-  return [
-    {
-      location: locateValue('services', name, 'health', 'port'),
-      message: `nothing serves port ${port} on ${notListening.map(getRealServerName).join(' and ')}, so the health check removes ${notListening.length === 1 ? 'it' : 'them'}`,
-    },
-  ];
-}
-
-/** Finds each connect_port in a custom keepalived.conf that no built-in server listens on. */
-function findUnservedConnectPorts(
-  { lab, configs }: Pick<LintSubject, 'lab' | 'configs'>,
-  service: VirtualService,
-  builtInServers: readonly RealServer[],
-): readonly LintFinding[] {
-  const configured = [...configs.values()].flatMap(({ services }) =>
-    services.filter((s) => matchesLabService(s, service)),
-  );
-  return configured
-    .flatMap((s) => s.realServers)
-    .flatMap(({ address, checkers }) => {
-      const server = builtInServers.find((realServer) => realServer.address === address.text);
-      return checkers.flatMap(({ port, statement, importBlocker }) => {
-        const connectPort = findLastStatement(statement.block ?? [], 'connect_port');
-        // The port in the lab file has its own warning.
-        if (!server || !port || !connectPort || importBlocker || port === service.health?.port) return [];
-        const message = `nothing serves port ${port} on ${getRealServerName(server)}, so the health check removes it`;
-        return listensOn(lab, server, port) ? [] : [reportAt(connectPort.location, message)];
-      });
-    });
-}
-
-/** Finds a health check that expects a status the built-in web servers never return. */
-function findStatusMismatch(
-  lab: Lab,
-  { name, health }: VirtualService,
-  builtInServers: readonly RealServer[],
-): readonly LintFinding[] {
-  const probe = health?.probe;
-  if (probe?.kind !== 'http' && probe?.kind !== 'ssl') return [];
-  const mismatchedPage = probe.pages.find((page) => page.status !== undefined && page.status !== 200);
+  const formatNames = (servers: readonly RealServer[]) => servers.map(getRealServerName).join(' and ');
+  const describeEffect = (servers: readonly RealServer[]) =>
+    `on ${formatNames(servers)}, so the health check removes ${servers.length === 1 ? 'it' : 'them'}`;
+  const notListening = builtIn.filter((server) => health?.port && !listensOn(lab, server, health.port));
+  if (notListening[0])
+    yield reportAt(
+      locateValue('services', name, 'health', 'port'),
+      `nothing serves port ${health?.port} ${describeEffect(notListening)}`,
+    );
+  const configured = listVirtualServers(subject).filter((s) => matchesLabService(s, service));
+  for (const { address, checkers } of configured.flatMap((s) => s.realServers))
+    for (const { port, statement, importBlocker } of checkers) {
+      const server = builtIn.find((realServer) => realServer.address === address.text);
+      const connectPort = findLastStatement(statement.block ?? [], 'connect_port');
+      // The port in the lab file has its own warning.
+      if (server && port && connectPort && !importBlocker && port !== health?.port && !listensOn(lab, server, port))
+        yield reportAt(connectPort.location, `nothing serves port ${port} ${describeEffect([server])}`);
+    }
   // Custom files may provide the page.
-  const withoutFiles = builtInServers.filter(({ node }) => Object.keys(getNode(lab, node).files).length === 0);
-  if (!mismatchedPage || withoutFiles.length === 0) return [];
-  return [
-    {
-      location: locateValue('services', name, 'health', probe.kind),
-      message: `${mismatchedPage.path} returns status 200, not ${mismatchedPage.status}, on ${withoutFiles.map(getRealServerName).join(' and ')}, so the health check removes ${withoutFiles.length === 1 ? 'it' : 'them'}`,
-    },
-  ];
+  const withoutFiles = builtIn.filter(({ node }) => Object.keys(getNode(lab, node).files).length === 0);
+  const probe = health?.probe;
+  const page =
+    (probe?.kind === 'http' || probe?.kind === 'ssl') && probe.pages.find(({ status = 200 }) => status !== 200);
+  if (page && withoutFiles[0]) {
+    const message = `${page.path} returns status 200, not ${page.status}, ${describeEffect(withoutFiles)}`;
+    yield reportAt(locateValue('services', name, 'health', probe.kind), message);
+  }
+  if (getServiceApp(service).program === undefined && builtIn[0]) {
+    const message = `${app} requires a custom server, but nothing starts one on ${formatNames(builtIn)}; remove \`app\` to use the built-in server`;
+    yield reportAt(locateValue('services', name, 'app'), message);
+  }
 }
 
 function listensOn(lab: Lab, { node }: RealServer, port: number): boolean {
@@ -271,83 +201,51 @@ function listensOn(lab: Lab, { node }: RealServer, port: number): boolean {
   );
 }
 
-/** Finds an app that needs a custom server which no script starts. */
-function findUnstartedServer(service: VirtualService, builtInServers: readonly RealServer[]): readonly LintFinding[] {
-  if (getServiceApp(service).program !== undefined || builtInServers.length === 0) return [];
-  return [
-    {
-      location: locateValue('services', service.name, 'app'),
-      message: `${service.app} requires a custom server, but nothing starts one on ${builtInServers.map(getRealServerName).join(' and ')}; remove \`app\` to use the built-in server`,
-    },
-  ];
-}
-
 const quorumUnreachableRule: LintRule = {
   title: 'a quorum that real servers cannot reach',
   reason:
     'A service gains quorum once the total weight of its healthy real servers reaches `quorum` plus `hysteresis` (keepalived.conf(5)). If all servers together weigh less, quorum_up never runs, and a sorry server never gives way to them. *Evidence:* with two servers of weight 1, `quorum 2` and `hysteresis 1`, keepalived 2.3.3 lists only the sorry server.',
   fix: 'Keep quorum plus hysteresis at or below the total weight of the real servers.',
-  find: ({ configs }) =>
-    [...configs].flatMap(([node, { services }]) =>
-      services.flatMap((service) => {
-        const { vip, port, hysteresis, realServers } = service;
-        const totalWeight = realServers.reduce((sum, r) => sum + r.weight, 0);
-        const requiredWeight = getRequiredWeight(service, totalWeight);
-        // A script may set other weights.
-        if (!hysteresis || requiredWeight <= totalWeight || realServers.some((r) => r.checkers.some((c) => c.dynamic)))
-          return [];
-        return [
-          reportAt(
-            hysteresis.location,
-            `${formatEndpoint(vip.text, port)} on ${node} needs a weight of ${requiredWeight} to gain quorum, but its real servers add up to ${totalWeight}`,
-          ),
-        ];
-      }),
-    ),
+  *find(subject) {
+    for (const { node, vip, port, quorum, hysteresis, realServers } of listVirtualServers(subject)) {
+      // A script may set other weights.
+      if (!hysteresis || realServers.some((r) => r.checkers.some((c) => c.dynamic))) continue;
+      const totalWeight = realServers.reduce((sum, r) => sum + r.weight, 0);
+      // keepalived caps the quorum at the total weight, and the hysteresis below the quorum (check/check_data.c).
+      const weight = Math.min(quorum?.weight ?? 1, totalWeight);
+      const required = weight + Math.min(hysteresis.weight, weight - 1);
+      const message = `${formatEndpoint(vip.text, port)} on ${node} needs a weight of ${required} to gain quorum, but its real servers add up to ${totalWeight}`;
+      if (required > totalWeight) yield reportAt(hysteresis.location, message);
+    }
+  },
 };
 
-/**
- * Returns the weight needed to gain quorum. keepalived caps the quorum at the total weight, and the hysteresis below
- * the quorum (validate_check_config in check/check_data.c).
- */
-function getRequiredWeight({ quorum, hysteresis }: VirtualServerConfig, totalWeight: number): number {
-  const weight = Math.min(quorum?.weight ?? 1, totalWeight);
-  return weight + Math.min(hysteresis?.weight ?? 0, weight - 1);
-}
-
 const KEEPS_SERVING = 'without a sorry server or a quorum_down command, real servers keep serving below the quorum';
-
-function findIneffectiveQuorum({ block = [] }: ConfigStatement): readonly LintFinding[] {
-  const statement = findLastStatement(block, 'quorum');
-  const quorum = Number(statement?.tokens[1]);
-  if (!statement || !(quorum > 1)) return [];
-  if (!findLastStatement(block, 'sorry_server', 'quorum_down')) return [reportAt(statement.location, KEEPS_SERVING)];
-  const totalWeight = findStatements(block, 'real_server')
-    .map((server) => Number(readStringArg(server.block ?? [], 'weight') ?? readStringArg(block, 'weight') ?? 1))
-    .reduce((sum, weight) => sum + weight, 0);
-  return quorum > totalWeight
-    ? [
-        reportAt(
-          statement.location,
-          `keepalived lowers quorum ${quorum} to ${totalWeight}, the weight of all real servers`,
-        ),
-      ]
-    : [];
-}
 
 const quorumIneffectiveRule: LintRule = {
   title: 'a quorum that does not stop the service',
   reason:
     'When quorum is lost, keepalived removes the remaining real servers only to replace them with a sorry server (update_quorum_state in ipwrapper.c). Without one they keep serving. A quorum above the total weight is lowered to that weight (validate_check_config in check_data.c).',
   fix: 'Add a sorry server, or a quorum_down command that withdraws the VIP. Keep the quorum at or below the total weight.',
-  find: (subject) => [
-    ...(hasGeneratedConfig(subject) ? subject.lab.services : [])
-      .filter(({ quorum, sorry }) => quorum && quorum.weight > 1 && quorum.down === undefined && !sorry)
-      .map(({ name }) => ({ location: locateKey('services', name, 'quorum'), message: KEEPS_SERVING })),
-    ...getUpstreamConfigs(subject).flatMap(({ tree }) =>
-      findStatements(tree, 'virtual_server').flatMap(findIneffectiveQuorum),
-    ),
-  ],
+  *find(subject) {
+    for (const { name, quorum, sorry } of hasGeneratedConfig(subject) ? subject.lab.services : [])
+      if (quorum && quorum.weight > 1 && !quorum.down && !sorry)
+        yield reportAt(locateKey('services', name, 'quorum'), KEEPS_SERVING);
+    for (const { block = [] } of listUpstreamBlocks(subject, 'virtual_server')) {
+      const { tokens, location } = findLastStatement(block, 'quorum') ?? {};
+      const quorum = Number(tokens?.[1]);
+      if (!location || !(quorum > 1)) continue;
+      const totalWeight = findStatements(block, 'real_server')
+        .map((server) => Number(readStringArg(server.block ?? [], 'weight') ?? readStringArg(block, 'weight') ?? 1))
+        .reduce((sum, weight) => sum + weight, 0);
+      if (!findLastStatement(block, 'sorry_server', 'quorum_down')) yield reportAt(location, KEEPS_SERVING);
+      else if (quorum > totalWeight)
+        yield reportAt(
+          location,
+          `keepalived lowers quorum ${quorum} to ${totalWeight}, the weight of all real servers`,
+        );
+    }
+  },
 };
 
 /** Returns whether a command contains an address as a complete token. */

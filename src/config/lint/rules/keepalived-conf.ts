@@ -1,13 +1,13 @@
 // Rules about a keepalived.conf that differs from the lab file, or that keepalived reads otherwise than it appears.
 
-import { getForwardingMode, getPreferredMasters } from '../../../core/model/lookup.ts';
-import type { RealServer, VirtualService } from '../../../core/model/service.ts';
+import { getForwardingMode, getPreferredMasters, getVrrpMember } from '../../../core/model/lookup.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
-import type { ConfigStatement, RealServerConfig, VirtualServerConfig } from '../../keepalived/config-model.ts';
+import type { ConfigStatement, VirtualServerConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import type { KeywordRejection } from '../../keepalived/notes.ts';
 import {
@@ -16,240 +16,173 @@ import {
   flattenTree,
   formatLabDuration,
   hasNoBreakSpace,
+  listChildren,
   mentionsKeyword,
   readStringArg,
 } from '../../keepalived/statements.ts';
-import { buildCandidateFromLab, getVrrpElections, type VrrpElection } from '../elections.ts';
-import { getUpstreamConfigs, type LintFinding, type LintRule, type LintSubject, reportAt } from '../rule.ts';
+import { compareAdverts, readLabCandidate } from '../elections.ts';
+import {
+  type ElectionCandidate,
+  getUpstreamConfigs,
+  type LintFinding,
+  type LintLocation,
+  type LintRule,
+  reportAt,
+  type VrrpElection,
+} from '../rule.ts';
 
 const configMismatchRule: LintRule = {
   title: 'keepalived.conf does not match the lab file',
   reason:
     'A director with a custom keepalived.conf runs the services and instances defined there, but `contract` steps verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
   fix: "Keep the lab file and every director's keepalived.conf consistent.",
-  find: (subject) => {
-    const elections = getVrrpElections(subject);
-    return [
-      ...elections.flatMap(compareInstance),
-      ...elections.flatMap(compareAddresses),
-      ...elections.flatMap(({ name, candidates }) =>
-        candidates
-          .filter((c) => c.missingKeywords.length > 0)
-          .map(({ node, missingKeywords, locations }) => ({
-            location: locations.instance,
-            message: `${name} on ${node}: it is missing ${missingKeywords.join(' and ')}`,
-          })),
-      ),
-      ...compareStartupDelay(subject),
-      ...compareServices(subject),
-    ];
+  *find({ lab, configs, elections }) {
+    for (const compare of [compareInstance, compareAddresses, compareKeywords])
+      for (const election of elections)
+        for (const [{ node }, location, text] of compare(election))
+          yield reportAt(location, `${election.name} on ${node}: ${text}`);
+    // All instances share one startup delay. With a longer one, a contract would find no master.
+    for (const [node, { instances }] of configs) {
+      const [{ startupDelayMs = 0, location } = {}] = instances;
+      if (!location || !lab.vrrp[0] || startupDelayMs <= lab.vrrp[0].startupDelayMs) continue;
+      const delay = `${node} waits ${formatMs(startupDelayMs)} after startup (vrrp_startup_delay or vrrp_delay_after_boot)`;
+      yield reportAt(location, `${delay}; set startup: ${formatLabDuration(startupDelayMs)}`);
+    }
+    for (const [node, { services }] of configs)
+      for (const service of lab.services) {
+        const config = services.find((s) => matchesLabService(s, service));
+        const texts = config && !config.importBlocker ? [...compareService(config, service)] : [];
+        if (config && texts[0]) yield reportAt(config.location, `${service.name} on ${node}: ${texts.join('; ')}`);
+      }
   },
 };
 
-/**
- * Compares the highest-priority director's settings with the lab file. Other rules cover differences between directors.
- */
-function compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): readonly LintFinding[] {
-  const member = vrrp.members.find((m) => m.node === best?.node);
-  if (!best || !member) return [];
-  const expected = buildCandidateFromLab(vrrp, member);
-  const expectedMasters = getPreferredMasters(vrrp).map((m) => m.node);
-  const mismatches = best.advertSettings.flatMap(({ label, value, secret, location }, i) => {
-    const expectedValue = expected.advertSettings[i]?.value;
-    if (value === expectedValue) return [];
-    return [
-      {
-        location,
-        text: secret
-          ? `the ${label} does not match the lab file`
-          : `the ${label} is ${value}, but ${expectedValue} in the lab file`,
-      },
+/** How a director's instance differs from the lab file, and where. */
+type InstanceDifferences = Iterable<readonly [ElectionCandidate, LintLocation, text: string]>;
+
+/** Compares the highest-priority director with the lab file. Other rules cover differences between directors. */
+function* compareInstance({ vrrp, candidates: [best] }: VrrpElection): InstanceDifferences {
+  if (!best) return;
+  const expected = readLabCandidate(vrrp, getVrrpMember(vrrp, best.node));
+  for (const { label, location, values } of compareAdverts(best, expected)) {
+    const text = values ? `is ${values.actual}, but ${values.expected} in` : 'does not match';
+    yield [best, location, `the ${label} ${text} the lab file`];
+  }
+  const masters = getPreferredMasters(vrrp).map((m) => m.node);
+  if (!masters.includes(best.node))
+    yield [
+      best,
+      best.locate('priority'),
+      `it has the highest priority, but the lab file gives that to ${masters.join(' and ')}`,
     ];
-  });
+  const intervals = `${formatMs(best.advertIntervalMs)}, but ${formatMs(vrrp.advertIntervalMs)} in the lab file`;
+  if (best.advertIntervalMs !== vrrp.advertIntervalMs)
+    yield [best, best.locate('advert_int'), `the advert interval is ${intervals}`];
   // keepalived ignores nopreempt on a director that starts as master.
-  const preempts = best.preempt || best.startsAsMaster;
-  return [
-    ...mismatches,
-    ...(expectedMasters.includes(best.node)
-      ? []
-      : [
-          {
-            location: best.locations.priority,
-            text: `it has the highest priority, but the lab file gives that to ${expectedMasters.join(' and ')}`,
-          },
-        ]),
-    ...(best.advertIntervalMs === expected.advertIntervalMs
-      ? []
-      : [
-          {
-            location: best.locations.advert,
-            text: `the advert interval is ${formatMs(best.advertIntervalMs)}, but ${formatMs(expected.advertIntervalMs)} in the lab file`,
-          },
-        ]),
-    ...(preempts === expected.preempt
-      ? []
-      : [
-          {
-            location: best.locations.preempt,
-            text: preempts
-              ? 'preemption is enabled, but the lab file disables it'
-              : 'preemption is disabled, but the lab file enables it',
-          },
-        ]),
-  ].map(({ location, text }) => ({ location, message: `${name} on ${best.node}: ${text}` }));
+  const preempts = best.preempt || best.config?.startsAsMaster === true;
+  const preemption = preempts ? 'enabled, but the lab file disables it' : 'disabled, but the lab file enables it';
+  if (preempts !== vrrp.preempt) yield [best, best.locate('nopreempt'), `preemption is ${preemption}`];
 }
 
 /** Finds virtual addresses that appear only in keepalived.conf or only in the lab file. */
-function compareAddresses({ name, vrrp, candidates }: VrrpElection): readonly LintFinding[] {
+function* compareAddresses({ vrrp, candidates }: VrrpElection): InstanceDifferences {
   const expected = vrrp.addresses.map((a) => a.address);
-  return candidates.flatMap(({ node, addresses, locations }) => {
-    const extra = [...new Set(addresses)].filter((a) => !expected.includes(a));
-    const missing = expected.filter((a) => !addresses.includes(a));
-    const text = [
-      ...(missing.length > 0 ? [`it does not manage ${missing.join(' and ')}`] : []),
-      ...(extra.length > 0
-        ? [`it manages ${extra.join(' and ')}, which the lab file does not list for this instance`]
-        : []),
-    ].join('; ');
-    return text === '' ? [] : [{ location: locations.addresses, message: `${name} on ${node}: ${text}` }];
-  });
-}
-
-/** Finds directors with a longer startup delay than the lab file declares. A contract would then find no master. */
-function compareStartupDelay({ lab, configs }: LintSubject): readonly LintFinding[] {
-  // All instances share the same startup delay.
-  const [vrrp] = lab.vrrp;
-  return [...configs].flatMap(([node, { instances }]) => {
-    const [configured] = instances;
-    if (!vrrp || !configured || configured.startupDelayMs <= vrrp.startupDelayMs) return [];
-    const description = `${node} waits ${formatMs(configured.startupDelayMs)} after startup (vrrp_startup_delay or vrrp_delay_after_boot)`;
-    return [
-      reportAt(configured.location, `${description}; set startup: ${formatLabDuration(configured.startupDelayMs)}`),
+  for (const candidate of candidates) {
+    const actual = candidate.config?.vips.map((v) => v.address.text) ?? expected;
+    const [missing, extra] = [listOthers(expected, actual), listOthers(actual, expected)];
+    const texts = [
+      missing && `it does not manage ${missing}`,
+      extra && `it manages ${extra}, which the lab file does not list for this instance`,
     ];
-  });
+    if (missing || extra) yield [candidate, candidate.locate('virtual_ipaddress'), texts.filter(Boolean).join('; ')];
+  }
 }
 
-function compareServices({ lab, configs }: LintSubject): readonly LintFinding[] {
-  return [...configs].flatMap(([node, { services }]) =>
-    lab.services.flatMap((service) => {
-      const configured = services.find((s) => matchesLabService(s, service));
-      const differences =
-        configured && !configured.importBlocker ? describeServiceDifferences(configured, service) : [];
-      return configured && differences.length > 0
-        ? [reportAt(configured.location, `${service.name} on ${node}: ${differences.join('; ')}`)]
-        : [];
-    }),
-  );
+/** Lists the items that are not known, as in "a and b". Empty if all are. */
+function listOthers(items: Iterable<string>, known: Iterable<string>): string {
+  const knownSet = new Set(known);
+  return [...new Set(items)].filter((item) => !knownSet.has(item)).join(' and ');
+}
+
+/** Lists the keywords whose setting the lab file has and the configuration lacks, as in "a and b". */
+function listMissing(settings: readonly (readonly [keyword: string, expected: unknown, actual: unknown])[]): string {
+  return settings.flatMap(([keyword, expected, actual]) => (expected && !actual ? keyword : [])).join(' and ');
+}
+
+function* compareKeywords({ vrrp, candidates }: VrrpElection): InstanceDifferences {
+  for (const candidate of candidates) {
+    const { config } = candidate;
+    if (!config) continue;
+    const missing = listMissing([
+      ['use_vmac', vrrp.vmac, config.vmac],
+      ['lvs_sync_daemon', vrrp.syncDaemon, config.syncDaemon],
+      ['a vrrp_sync_group', vrrp.sync, config.sync],
+      ['preempt_delay', vrrp.preemptDelayMs > 0, config.preemptDelayMs > 0],
+      ['track_script', vrrp.track.some((t) => 'script' in t), config.tracked.some((t) => t.kind === 'script')],
+      ['track_interface', vrrp.track.some((t) => 'segment' in t), config.tracked.some((t) => t.kind === 'interface')],
+      ['promote_secondaries', vrrp.promoteSecondaries, config.promote],
+      ['garp_master_refresh', vrrp.garpRefreshMs > 0, config.garpRefreshMs > 0],
+    ]);
+    if (missing) yield [candidate, config.location, `it is missing ${missing}`];
+  }
 }
 
 /** Describes how a virtual_server differs from the service in the lab file. */
-function describeServiceDifferences(configured: VirtualServerConfig, service: VirtualService): readonly string[] {
-  const { scheduler, persistence } = service;
+function* compareService(config: VirtualServerConfig, service: VirtualService): Iterable<string> {
+  const { scheduler } = service;
   // Real server ports matter only if the director rewrites ports.
   const byPort = service.entry === undefined && modes[service.mode].mapsPorts;
   const toKey = (address: string, port: number) => (byPort ? formatEndpoint(address, port) : address);
-  const actual = new Map(configured.realServers.map((r) => [toKey(r.address.text, r.port), r]));
+  const actual = new Map(config.realServers.map((r) => [toKey(r.address.text, r.port), r]));
   const expected = new Map(service.realServers.map((r) => [toKey(r.address, r.port), r]));
-  const extra = [...actual.keys()].filter((key) => !expected.has(key));
-  const missing = [...expected.keys()].filter((key) => !actual.has(key));
-  const persistenceTimeouts = [configured.persistence, persistence].map((p) => (p ? formatMs(p.timeoutMs) : 'none'));
-  return [
-    ...(missing.length > 0 ? [`it is missing real server ${missing.join(' and ')}`] : []),
-    ...(extra.length > 0 ? [`it has real server ${extra.join(' and ')}, which the lab file does not list`] : []),
-    ...[...expected].flatMap(([key, realServer]) => compareRealServer(key, actual.get(key), realServer, service)),
-    ...compareDetectionTime(configured, service),
-    ...compareWarmup(configured, service),
-    ...compareHealthOptions(configured, service),
-    ...compareFlags(configured, service),
-    ...(configured.scheduler === scheduler ? [] : [`its scheduler is ${configured.scheduler}, not ${scheduler}`]),
-    ...(persistenceTimeouts[0] === persistenceTimeouts[1]
-      ? []
-      : [`its persistence is ${persistenceTimeouts[0]}, not ${persistenceTimeouts[1]}`]),
-    ...(configured.persistenceEngine ? [`it has persistence_engine ${configured.persistenceEngine.name}`] : []),
-  ];
+  const [missing, extra] = [listOthers(expected.keys(), actual.keys()), listOthers(actual.keys(), expected.keys())];
+  if (missing) yield `it is missing real server ${missing}`;
+  if (extra) yield `it has real server ${extra}, which the lab file does not list`;
+  for (const [key, server] of expected) {
+    const expectedMode = getForwardingMode(service, server);
+    const { mode = expectedMode, weight } = actual.get(key) ?? server;
+    if (mode !== expectedMode) yield `it forwards to ${key} in ${mode} mode, not ${expectedMode}`;
+    if (weight !== server.weight) yield `${key} has weight ${weight}, not ${server.weight}`;
+  }
+  yield* compareHealth(config, service);
+  const flags = { hashesPort: `${scheduler}-port`, fallsBack: `${scheduler}-fallback`, ops: 'ops' };
+  for (const flag of ['hashesPort', 'fallsBack', 'ops'] as const)
+    if (config[flag] !== Boolean(service[flag])) yield `it ${config[flag] ? 'has' : 'is missing'} ${flags[flag]}`;
+  if (config.scheduler !== scheduler) yield `its scheduler is ${config.scheduler}, not ${scheduler}`;
+  const timeouts = [config, service].map(({ persistence }) => (persistence ? formatMs(persistence.timeoutMs) : 'none'));
+  if (timeouts[0] !== timeouts[1]) yield `its persistence is ${timeouts[0]}, not ${timeouts[1]}`;
+  if (config.persistenceEngine) yield `it has persistence_engine ${config.persistenceEngine.name}`;
 }
 
-/** Finds health and quorum options in the lab file that the configuration does not match. */
-function compareHealthOptions(
-  configured: VirtualServerConfig,
+/** Describes checks that start or detect a failure later than the lab file declares, and missing health options. */
+function* compareHealth(
+  config: VirtualServerConfig,
   { health, quorum, alpha, omega, sorry }: VirtualService,
-): readonly string[] {
-  if (!health) return [];
-  const weight = configured.quorum?.weight ?? 1;
-  const settings: readonly (readonly [string, unknown, unknown])[] = [
-    ['alpha', alpha, configured.alpha],
-    ['omega', omega, configured.omega],
-    ['quorum_up', quorum?.up, configured.quorum?.up],
-    ['quorum_down', quorum?.down, configured.quorum?.down],
-    ['inhibit_on_failure', health.inhibit, configured.realServers.every((r) => r.inhibit)],
-    [`sorry_server ${sorry?.address}`, sorry, configured.sorry?.address.text === sorry?.address],
-  ];
-  const missing = settings.flatMap(([keyword, expected, actual]) => (expected && !actual ? [keyword] : []));
-  return [
-    ...(missing.length > 0 ? [`it is missing ${missing.join(' and ')}`] : []),
-    ...(quorum && quorum.weight !== weight ? [`its quorum is ${weight}, not ${quorum.weight}`] : []),
-  ];
-}
-
-/** Returns how the flags of a service differ. */
-function compareFlags(configured: VirtualServerConfig, service: VirtualService): readonly string[] {
-  const settings = [
-    [`${service.scheduler}-port`, service.hashesPort, configured.hashesPort],
-    [`${service.scheduler}-fallback`, service.fallsBack === true, configured.fallsBack],
-    ['ops', service.ops === true, configured.ops],
-  ] as const;
-  return settings.flatMap(([keyword, expected, actual]) =>
-    expected === actual ? [] : [`it ${actual ? 'has' : 'is missing'} ${keyword}`],
+): Iterable<string> {
+  if (!health) return;
+  const { realServers } = config;
+  const allowedMs = getSilentServerBudget(health).ms;
+  const slowestMs = Math.max(
+    ...realServers.map((r) => Math.min(...r.checkers.map((c) => getSilentServerBudget(c).ms))),
   );
-}
-
-/** Reports a configuration whose first checks start later than the lab file declares. */
-function compareWarmup(
-  { realServers, intervalMs }: VirtualServerConfig,
-  { health }: VirtualService,
-): readonly string[] {
-  if (!health) return [];
-  const warmupMs = Math.max(
-    0,
-    ...realServers.flatMap((r) => r.checkers.map((c) => c.warmupMs ?? c.intervalMs ?? intervalMs)),
-  );
-  if (warmupMs <= Math.max(health.intervalMs, health.warmupMs ?? 0)) return [];
-  return [
-    `its first checks are delayed by up to ${formatMs(warmupMs)} (warmup); set warmup: ${formatLabDuration(warmupMs)} under health`,
-  ];
-}
-
-/** Reports a configuration that detects a failed real server later than the lab file declares, or never. */
-function compareDetectionTime(
-  { realServers, intervalMs }: VirtualServerConfig,
-  { health }: VirtualService,
-): readonly string[] {
-  if (!health) return [];
-  const expectedMs = getSilentServerBudget(health).ms;
-  const detectionTimesMs = realServers.map(({ checkers }) =>
-    Math.min(...checkers.map((c) => getSilentServerBudget({ ...c, intervalMs: c.intervalMs ?? intervalMs }).ms)),
-  );
-  const slowestMs = Math.max(0, ...detectionTimesMs);
-  if (slowestMs <= expectedMs) return [];
-  const detection =
-    slowestMs === Number.POSITIVE_INFINITY ? 'never detects' : `takes up to ${formatMs(slowestMs)} to detect`;
-  return [`it ${detection} an unresponsive real server, but the lab file allows ${formatMs(expectedMs)}`];
-}
-
-function compareRealServer(
-  name: string,
-  configured: RealServerConfig | undefined,
-  realServer: RealServer,
-  service: VirtualService,
-): readonly string[] {
-  if (!configured) return [];
-  const mode = getForwardingMode(service, realServer);
-  return [
-    ...(configured.mode === mode ? [] : [`it forwards to ${name} in ${configured.mode} mode, not ${mode}`]),
-    ...(configured.weight === realServer.weight
-      ? []
-      : [`${name} has weight ${configured.weight}, not ${realServer.weight}`]),
-  ];
+  if (slowestMs > allowedMs) {
+    const detection = Number.isFinite(slowestMs) ? `takes up to ${formatMs(slowestMs)} to detect` : 'never detects';
+    yield `it ${detection} an unresponsive real server, but the lab file allows ${formatMs(allowedMs)}`;
+  }
+  const warmupMs = Math.max(...realServers.flatMap((r) => r.checkers.map((c) => c.warmupMs ?? c.intervalMs)));
+  if (warmupMs > Math.max(health.intervalMs, health.warmupMs ?? 0))
+    yield `its first checks are delayed by up to ${formatMs(warmupMs)} (warmup); set warmup: ${formatLabDuration(warmupMs)} under health`;
+  const missing = listMissing([
+    ['alpha', alpha, config.alpha],
+    ['omega', omega, config.omega],
+    ['quorum_up', quorum?.up, config.quorum?.up],
+    ['quorum_down', quorum?.down, config.quorum?.down],
+    ['inhibit_on_failure', health.inhibit, realServers.every((r) => r.inhibit)],
+    [`sorry_server ${sorry?.address}`, sorry, config.sorry?.address.text === sorry?.address],
+  ]);
+  if (missing) yield `it is missing ${missing}`;
+  const weight = config.quorum?.weight ?? 1;
+  if (quorum && quorum.weight !== weight) yield `its quorum is ${weight}, not ${quorum.weight}`;
 }
 
 /** Creates a `find` function for the keywords that keepalived rejects for a given reason. */
@@ -276,42 +209,19 @@ const unknownKeywordRule: LintRule = {
 
 const HASH_FLAGS = ['sh-port', 'sh-fallback', 'mh-port', 'mh-fallback'];
 
-function findIgnoredSettings({ tokens, block = [] }: ConfigStatement): readonly LintFinding[] {
+function* findIgnoredSettings({ tokens, block = [] }: ConfigStatement): Iterable<LintFinding> {
   const schedulerIndex = block.findIndex(({ tokens: [keyword] }) => keyword === 'lvs_sched' || keyword === 'lb_algo');
-  const earlyFlags = findStatements(block.slice(0, Math.max(0, schedulerIndex)), ...HASH_FLAGS);
-  const granularities = tokens[1] === 'group' ? findStatements(block, 'persistence_granularity') : [];
-  const zeroRetries = [block, ...findStatements(block, 'real_server').map((server) => server.block ?? [])]
-    .flatMap((statements) => findStatements(statements, 'retry'))
-    .filter((retry) => retry.tokens[1] === '0');
-  const replyLengths = findStatements(block, 'real_server')
-    .flatMap((server) => findStatements(server.block ?? [], 'UDP_CHECK'))
-    .filter((checker) => readStringArg(checker.block ?? [], 'require_reply') === undefined)
-    .flatMap((checker) => findStatements(checker.block ?? [], 'min_reply_length', 'max_reply_length'));
-  return [
-    ...earlyFlags.map((flag) =>
-      reportAt(flag.location, `${flag.tokens[0]} is ignored because it comes before the scheduler`),
-    ),
-    ...granularities.map((granularity) =>
-      reportAt(
-        granularity.location,
-        'persistence_granularity is ignored with a group: clients persist by single address',
-      ),
-    ),
-    ...zeroRetries.map((retry) => reportAt(retry.location, 'retry 0 is ignored outside a checker')),
-    ...replyLengths.map((limit) =>
-      reportAt(limit.location, `${limit.tokens[0]} is ignored unless require_reply has a pattern`),
-    ),
-  ];
-}
-
-function findIgnoredInitialState({ block = [] }: ConfigStatement): readonly LintFinding[] {
-  const isNegative = Number(readStringArg(block, 'weight')) < 0;
-  return (isNegative ? findStatements(block, 'init_fail') : []).map((statement) =>
-    reportAt(
-      statement.location,
-      'init_fail is ignored with a negative weight: the priority drops only after the first run',
-    ),
-  );
+  for (const flag of findStatements(block.slice(0, Math.max(0, schedulerIndex)), ...HASH_FLAGS))
+    yield reportAt(flag.location, `${flag.tokens[0]} is ignored because it comes before the scheduler`);
+  for (const { location } of tokens[1] === 'group' ? findStatements(block, 'persistence_granularity') : [])
+    yield reportAt(location, 'persistence_granularity is ignored with a group: clients persist by single address');
+  const serverStatements = listChildren(block, 'real_server');
+  for (const retry of findStatements([...block, ...serverStatements], 'retry'))
+    if (retry.tokens[1] === '0') yield reportAt(retry.location, 'retry 0 is ignored outside a checker');
+  for (const { block: checker = [] } of findStatements(serverStatements, 'UDP_CHECK'))
+    for (const limit of findStatements(checker, 'min_reply_length', 'max_reply_length'))
+      if (readStringArg(checker, 'require_reply') === undefined)
+        yield reportAt(limit.location, `${limit.tokens[0]} is ignored unless require_reply has a pattern`);
 }
 
 const ignoredSettingRule: LintRule = {
@@ -319,46 +229,42 @@ const ignoredSettingRule: LintRule = {
   reason:
     'keepalived 2.3.3 ignores the flags of sh and mh above `lvs_sched`, `retry 0` in a virtual_server or real_server, `persistence_granularity` in a virtual_server that uses a group, the reply lengths of a UDP_CHECK without a reply pattern, and `init_fail` with a negative weight. keepalived.conf(5) mentions none of these restrictions.',
   fix: 'Move the flags below the scheduler and `retry 0` into the checker. To use a granularity, write one virtual_server for each address. Give `require_reply` the pattern `XX`, which matches any byte. Use `init_fail` with a positive weight.',
-  find: (subject) =>
-    getUpstreamConfigs(subject).flatMap(({ tree }) => [
-      ...findStatements(tree, 'virtual_server').flatMap(findIgnoredSettings),
-      ...findStatements(tree, 'vrrp_script').flatMap(findIgnoredInitialState),
-    ]),
+  *find(subject) {
+    for (const { tree } of getUpstreamConfigs(subject)) {
+      for (const service of findStatements(tree, 'virtual_server')) yield* findIgnoredSettings(service);
+      for (const { block = [] } of findStatements(tree, 'vrrp_script'))
+        for (const { location } of Number(readStringArg(block, 'weight')) < 0 ? findStatements(block, 'init_fail') : [])
+          yield reportAt(
+            location,
+            'init_fail is ignored with a negative weight: the priority drops only after the first run',
+          );
+    }
+  },
 };
-
-function findImpliedServiceSettings(service: ConfigStatement): readonly LintFinding[] {
-  const { block = [] } = service;
-  const granularities = mentionsKeyword(block, 'persistence_timeout')
-    ? []
-    : findStatements(block, 'persistence_granularity');
-  const hasMethod = (s: ConfigStatement) => mentionsKeyword(s.block ?? [], 'lvs_method', 'lb_kind');
-  const lacksMethod = !hasMethod(service) && !findStatements(block, 'real_server').every(hasMethod);
-  return [
-    ...granularities.map((granularity) =>
-      reportAt(granularity.location, 'persistence_granularity alone makes the service persistent for 360 s'),
-    ),
-    ...(lacksMethod
-      ? [reportAt(service.location, 'without lvs_method, keepalived uses NAT and its --config-test fails')]
-      : []),
-  ];
-}
-
-function findImpliedPriority({ tokens, block = [] }: ConfigStatement): readonly LintFinding[] {
-  const state = findLastStatement(block, 'state');
-  if (state?.tokens[1] !== 'MASTER' || mentionsKeyword(block, 'priority')) return [];
-  return [reportAt(state.location, `without a priority, state MASTER gives ${tokens[1]} priority 255, not 100`)];
-}
 
 const impliedSettingRule: LintRule = {
   title: 'an omitted setting with a surprising default',
   reason:
     'In keepalived 2.3.3, `state MASTER` without `priority` makes the director the address owner, which ignores weights and nopreempt. `persistence_granularity` without `persistence_timeout` turns persistence on. A real server without `lvs_method` uses NAT, and fails `keepalived --config-test`.',
   fix: 'Set `priority`, `persistence_timeout` or `lvs_method` explicitly. To end persistence, remove the granularity too.',
-  find: (subject) =>
-    getUpstreamConfigs(subject).flatMap(({ tree }) => [
-      ...findStatements(tree, 'vrrp_instance').flatMap(findImpliedPriority),
-      ...findStatements(tree, 'virtual_server').flatMap(findImpliedServiceSettings),
-    ]),
+  *find(subject) {
+    const hasMethod = ({ block = [] }: ConfigStatement) => mentionsKeyword(block, 'lvs_method', 'lb_kind');
+    for (const { tree } of getUpstreamConfigs(subject)) {
+      for (const { tokens, block = [] } of findStatements(tree, 'vrrp_instance')) {
+        const state = findLastStatement(block, 'state');
+        if (state?.tokens[1] === 'MASTER' && !mentionsKeyword(block, 'priority'))
+          yield reportAt(state.location, `without a priority, state MASTER gives ${tokens[1]} priority 255, not 100`);
+      }
+      for (const service of findStatements(tree, 'virtual_server')) {
+        const { block = [] } = service;
+        for (const { location } of findStatements(block, 'persistence_granularity'))
+          if (!mentionsKeyword(block, 'persistence_timeout'))
+            yield reportAt(location, 'persistence_granularity alone makes the service persistent for 360 s');
+        if (!hasMethod(service) && !findStatements(block, 'real_server').every(hasMethod))
+          yield reportAt(service.location, 'without lvs_method, keepalived uses NAT and its --config-test fails');
+      }
+    }
+  },
 };
 
 const noBreakSpaceRule: LintRule = {

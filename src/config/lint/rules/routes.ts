@@ -12,30 +12,32 @@ import {
   getNode,
   getNodeAddresses,
   getRoutingDomains,
-  getSegmentMtu,
   getServiceClients,
+  getVrrpMemberNames,
   isIpvsSysctlEnabled,
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
 import { announcesVip, listNextHops } from '../../../core/model/routing-protocols.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
 import { getForwardingPath, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
+import { getHostPrefix } from '../../../core/net/cidr.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
 import { buildWalkthroughsByMode } from '../../../nodes/paths/packet-path.ts';
 import { buildNodeConfig } from '../../../nodes/provision/build-node-config.ts';
 import { parseStatements } from '../../frr/read-frr-conf.ts';
-import { findStatements, flattenTree } from '../../keepalived/statements.ts';
+import { flattenTree, listChildren } from '../../keepalived/statements.ts';
 import {
   findHiddenPathMtu,
   findSysctls,
   getPathMtu,
-  type LintFinding,
+  type LintLocation,
   type LintRule,
+  type LintSubject,
   locateKey,
   locateValue,
   reportAt,
+  reportService,
 } from '../rule.ts';
 
 /**
@@ -54,46 +56,34 @@ function hasOnlyDeclaredRoutes(lab: Lab, name: string): boolean {
   );
 }
 
-/** Finds the clients that cannot reach any VIP, each paired with a VIP of its address family. */
-function findUnroutedClients(lab: Lab): readonly { readonly node: string; readonly to: string }[] {
-  return findUnusedClients(lab).flatMap((n) => {
-    const families = getNodeAddresses(n).map(getAddressFamily);
-    const service = lab.services.find((s) => families.includes(getAddressFamily(s.vip)));
-    return service ? [{ node: n.name, to: service.vip }] : [];
-  });
-}
-
 const noRouteRule: LintRule = {
   title: 'a node without a route',
   reason:
     'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
   fix: "Use the segment's prefix length for the address, or add a route.",
-  find: ({ lab }) => {
-    const unrouted = lab.services
-      .flatMap((service) => buildWalkthroughsByMode(lab, service, []).flat())
-      .flatMap(({ legs }) => legs.flatMap((leg) => leg.unrouted ?? []));
-    const missingRoutes = [...unrouted, ...findUnroutedClients(lab)].filter(({ node }) =>
-      hasOnlyDeclaredRoutes(lab, node),
-    );
-    return missingRoutes
-      .filter(({ node }, i) => missingRoutes.findIndex((other) => other.node === node) === i)
-      .map(({ node, to }) => ({ location: locateKey('nodes', node), message: `${node} has no route to ${to}` }));
-  },
+  find: oncePerNode(function* ({ lab }) {
+    const paths = lab.services.flatMap((service) => buildWalkthroughsByMode(lab, service, []).flat());
+    // A client that reaches no VIP is on no path, so it is paired with a VIP of its address family.
+    const unusedClients = findUnusedClients(lab).flatMap((client) => {
+      const families = getNodeAddresses(client).map(getAddressFamily);
+      const service = lab.services.find((s) => families.includes(getAddressFamily(s.vip)));
+      return service ? { node: client.name, to: service.vip } : [];
+    });
+    for (const { node, to } of [
+      ...paths.flatMap(({ legs }) => legs.flatMap((leg) => leg.unrouted ?? [])),
+      ...unusedClients,
+    ])
+      if (hasOnlyDeclaredRoutes(lab, node)) yield { node, message: `${node} has no route to ${to}` };
+  }),
 };
 
-/** The path from a real server to a client's source address, on which a director must translate replies. */
-interface ReturnPath {
-  readonly service: VirtualService;
-  readonly realServer: LabNode;
-  readonly client: string;
-  readonly to: string;
-}
-
-/** Returns the return paths that need translation. Skips real servers with a setup script, which may add routes. */
-function getNatReturnPaths(lab: Lab): readonly ReturnPath[] {
+/**
+ * Returns the paths from a real server to a client's source address (`to`) on which a director must translate replies.
+ * Skips real servers with a setup script, which may add routes.
+ */
+function getNatReturnPaths(lab: Lab) {
   return lab.services.flatMap(splitServiceByMode).flatMap((service) => {
-    const forwardingPath = getForwardingPath(service);
-    if (!requiresDirectorAsGateway(forwardingPath)) return [];
+    if (!requiresDirectorAsGateway(getForwardingPath(service))) return [];
     // A single director translates its own replies.
     const hasSingleDirector = getDirectors(lab).length === 1;
     const servers = service.realServers
@@ -106,9 +96,14 @@ function getNatReturnPaths(lab: Lab): readonly ReturnPath[] {
   });
 }
 
-/** Keeps the first finding for each real server. */
-function dedupeByNode(findings: readonly (LintFinding & { readonly node: string })[]): readonly LintFinding[] {
-  return findings.filter((f, i) => findings.findIndex((other) => other.node === f.node) === i);
+/** Creates a `find` function that keeps the first finding about each node. Its default location is the node. */
+function oncePerNode(
+  find: (subject: LintSubject) => Iterable<{ node: string; message: string; location?: LintLocation | undefined }>,
+): LintRule['find'] {
+  return (subject) =>
+    [...find(subject)]
+      .filter(({ node }, i, all) => all.findIndex((other) => other.node === node) === i)
+      .map(({ node, message, location = locateKey('nodes', node) }) => ({ location, message }));
 }
 
 /** Returns whether a non-default gateway route matches an address, and so may override the connected subnet. */
@@ -122,19 +117,13 @@ const natClientSegmentRule: LintRule = {
   reason:
     "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
   fix: 'Put the real servers on a separate subnet behind the director, or use Full-NAT or `masquerade`.',
-  find: ({ lab }) =>
-    dedupeByNode(
-      getNatReturnPaths(lab)
-        .filter(
-          ({ realServer, to }) =>
-            findSubnetLink(realServer, to) !== undefined && !hasSpecificGatewayRoute(realServer, to),
-        )
-        .map(({ service, realServer, client, to }) => ({
-          node: realServer.name,
-          location: locateKey('nodes', realServer.name),
-          message: `${realServer.name} is on the subnet of ${client} (${to}) and replies directly, bypassing the director that must translate replies for ${service.name} (NAT)`,
-        })),
-    ),
+  find: oncePerNode(function* ({ lab }) {
+    for (const { service, realServer, client, to } of getNatReturnPaths(lab)) {
+      if (!findSubnetLink(realServer, to) || hasSpecificGatewayRoute(realServer, to)) continue;
+      const message = `${realServer.name} is on the subnet of ${client} (${to}) and replies directly, bypassing the director that must translate replies for ${service.name} (NAT)`;
+      yield { node: realServer.name, message };
+    }
+  }),
 };
 
 const asymmetricRouteRule: LintRule = {
@@ -142,44 +131,34 @@ const asymmetricRouteRule: LintRule = {
   reason:
     "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
   fix: "Use the director, or a VRRP address that fails over with it, as the real servers' gateway. Behind ECMP routers, use Full-NAT or `masquerade`.",
-  find: ({ lab }) =>
-    dedupeByNode([
-      ...getNatReturnPaths(lab)
-        .filter(
-          ({ realServer, to }) =>
-            findSubnetLink(realServer, to) === undefined && findDirectorsOnPath(lab, realServer, to).length === 0,
-        )
-        .map(({ service, realServer, client, to }) => {
-          const route = findRoute(realServer, to);
-          const key = route?.to === 'default' || route === undefined ? getDefaultRouteKey(to) : route.to;
-          return {
-            node: realServer.name,
-            location: route
-              ? locateValue('nodes', realServer.name, 'routes', key)
-              : locateKey('nodes', realServer.name),
-            message: `${realServer.name} ${route ? `routes traffic for ${client} (${to}) via ${route.via ?? route.dev ?? 'a blackhole'}` : `has no route to ${client} (${to})`}: replies for ${service.name} (NAT) do not pass through the director that must translate them`,
-          };
-        }),
-      ...getNatReturnPaths(lab).flatMap(({ service, realServer, to }) => {
-        const onPath = findDirectorsOnPath(lab, realServer, to);
-        const members = findRoutingDomain(lab, service.name)?.members ?? [];
-        // Routers pick a director per connection, but all replies go through one director, even with a VRRP gateway.
-        const usesEcmp = members.length > 1 || members.some((name) => !onPath.includes(name));
-        // The VIP may fail over without the gateway.
-        const bypassed = (findVrrpInstanceByAddress(lab, service.vip)?.members ?? [])
-          .map((m) => m.node)
-          .filter((n) => !onPath.includes(n));
-        if (onPath.length === 0 || !(usesEcmp || (bypassed.length > 0 && realServer.kind !== 'director'))) return [];
-        const consequence = usesEcmp
-          ? `which has no entry for ${service.name} (NAT) connections that the routers send to another director: those get no response`
-          : `even when ${bypassed.join(' or ')} has the VIP of ${service.name} (NAT): after a failover, clients get no response`;
-        return {
-          node: realServer.name,
-          location: locateKey('nodes', realServer.name),
-          message: `${realServer.name} replies through one director (${onPath.join(' or ')}), ${consequence}`,
-        };
-      }),
-    ]),
+  find: oncePerNode(function* ({ lab }) {
+    const paths = getNatReturnPaths(lab).map((path) => ({
+      ...path,
+      onPath: findDirectorsOnPath(lab, path.realServer, path.to),
+    }));
+    for (const { service, realServer, client, to, onPath } of paths) {
+      if (onPath[0] || findSubnetLink(realServer, to)) continue;
+      const { name: node } = realServer;
+      const route = findRoute(realServer, to);
+      const key = route?.to === 'default' && getAddressFamily(to) === 6 ? '::/0' : route?.to;
+      const message = `${node} ${route ? `routes traffic for ${client} (${to}) via ${route.via ?? route.dev ?? 'a blackhole'}` : `has no route to ${client} (${to})`}: replies for ${service.name} (NAT) do not pass through the director that must translate them`;
+      yield { node, message, location: key ? locateValue('nodes', node, 'routes', key) : undefined };
+    }
+    for (const { service, realServer, onPath } of paths.filter((path) => path.onPath[0])) {
+      const { name: node } = realServer;
+      const members = findRoutingDomain(lab, service.name)?.members ?? [];
+      // Routers pick a director per connection, but all replies go through one director, even with a VRRP gateway.
+      const usesEcmp = members.length > 1 || members.some((name) => !onPath.includes(name));
+      // The VIP may fail over without the gateway.
+      const vrrp = findVrrpInstanceByAddress(lab, service.vip);
+      const bypassed = (vrrp ? getVrrpMemberNames(vrrp) : []).filter((name) => !onPath.includes(name));
+      const consequence = usesEcmp
+        ? `which has no entry for ${service.name} (NAT) connections that the routers send to another director: those get no response`
+        : `even when ${bypassed.join(' or ')} has the VIP of ${service.name} (NAT): after a failover, clients get no response`;
+      if (usesEcmp || (bypassed[0] && realServer.kind !== 'director'))
+        yield { node, message: `${node} replies through one director (${onPath.join(' or ')}), ${consequence}` };
+    }
+  }),
 };
 
 /** Sysctls that a director needs to forward a packet whose source is one of its own addresses (ip-sysctl). */
@@ -208,34 +187,16 @@ const replyDroppedRule: LintRule = {
     'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
   fix: "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
   isKernelOnly: true,
-  find: ({ lab }) =>
-    dedupeByNode(
-      lab.services
-        .flatMap(splitServiceByMode)
-        .filter((s) => getForwardingPath(s).replySender === 'real-server')
-        .flatMap((service) =>
-          service.realServers.flatMap(({ node }) =>
-            findReturnPathDirectors(lab, service, node)
-              .filter((name) => name !== node)
-              .flatMap((name) => {
-                const missing = findMissingSysctls(lab, getNode(lab, name), getAddressFamily(service.vip));
-                const description = `${node} replies from ${service.vip} (${service.name}, ${service.mode.toUpperCase()}) through ${name}`;
-                return missing.length === 0
-                  ? []
-                  : {
-                      node,
-                      location: locateKey('nodes', node),
-                      message: `${description}, which also has that address and drops the packets without ${missing.join(' and ')}`,
-                    };
-              }),
-          ),
-        ),
-    ),
+  find: oncePerNode(function* ({ lab }) {
+    for (const service of lab.services.flatMap(splitServiceByMode))
+      for (const { node } of getForwardingPath(service).replySender === 'real-server' ? service.realServers : [])
+        for (const director of findReturnPathDirectors(lab, service, node).filter((name) => name !== node)) {
+          const missing = findMissingSysctls(lab, getNode(lab, director), getAddressFamily(service.vip));
+          const message = `${node} replies from ${service.vip} (${service.name}, ${service.mode.toUpperCase()}) through ${director}, which also has that address and drops the packets without ${missing.join(' and ')}`;
+          if (missing[0]) yield { node, message };
+        }
+  }),
 };
-
-function getDefaultRouteKey(to: string): string {
-  return getAddressFamily(to) === 4 ? 'default' : '::/0';
-}
 
 /** The minimum overhead of a tunnel over IPv6. */
 const IPV6_HEADER_BYTES = 40;
@@ -246,35 +207,22 @@ const tunnelMtuRule: LintRule = {
     'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
   fix: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
   isKernelOnly: true,
-  find: ({ lab }) =>
-    lab.services
-      .filter((s) => getAddressFamily(s.vip) === 6 && splitServiceByMode(s).some(isTunnelled))
-      .flatMap((service) => {
-        const parts = splitServiceByMode(service);
-        const paths = buildWalkthroughsByMode(lab, service, []).flatMap((modePaths, i) =>
-          isTunnelled(parts[i] ?? service) ? modePaths : [],
-        );
-        const blocked = paths.find(({ legs }) => {
-          const [requestLeg, tunnelLeg] = legs.filter((leg) => leg.direction === 'request');
-          const [firstHop, ...laterHops] = tunnelLeg?.hops ?? [];
-          if (!requestLeg || !firstHop || laterHops.length === 0) return false;
-          const pathMtu = getPathMtu(lab, laterHops);
-          return (
-            pathMtu < getSegmentMtu(lab, firstHop.segment) &&
-            getPathMtu(lab, requestLeg.hops) + IPV6_HEADER_BYTES > pathMtu
-          );
-        });
-        if (!blocked) return [];
-        return {
-          location: locateKey('services', service.name),
-          message: `the path to ${blocked.realServer.node} has a smaller MTU than the director's segment: large requests to ${service.name} will hang`,
-        };
-      }),
+  *find({ lab }) {
+    for (const service of lab.services.filter((s) => getAddressFamily(s.vip) === 6)) {
+      const isTunnelled = splitServiceByMode(service).map(({ mode }) => modes[mode].forwardingPath.outer !== 'none');
+      const paths = buildWalkthroughsByMode(lab, service, []).filter((_, i) => isTunnelled[i]);
+      const blocked = paths.flat().find(({ legs }) => {
+        const [requestLeg, tunnelLeg] = legs.filter((leg) => leg.direction === 'request');
+        const [firstHop, ...laterHops] = tunnelLeg?.hops ?? [];
+        if (!requestLeg || !firstHop) return false;
+        const requiredMtu = Math.min(getPathMtu(lab, [firstHop]), getPathMtu(lab, requestLeg.hops) + IPV6_HEADER_BYTES);
+        return getPathMtu(lab, laterHops) < requiredMtu;
+      });
+      const message = `the path to ${blocked?.realServer.node} has a smaller MTU than the director's segment: large requests to ${service.name} will hang`;
+      if (blocked) yield reportService(service, [], message);
+    }
+  },
 };
-
-function isTunnelled({ mode }: Pick<VirtualService, 'mode'>): boolean {
-  return modes[mode].forwardingPath.outer !== 'none';
-}
 
 const ecmpSocketHashRule: LintRule = {
   title: "an ECMP router that reuses the hash of the client's socket",
@@ -310,10 +258,8 @@ const ecmpIcmpRule: LintRule = {
         .filter((node) => !node.setup && !node.manual && !isIpvsSysctlEnabled(node, 'schedule_icmp'));
       const mtu = dropping[0] && findHiddenPathMtu(lab, service);
       if (mtu === undefined) return [];
-      return {
-        location: locateKey('services', service.name),
-        message: `the path to the clients of ${service.name} has an MTU of ${mtu}, and ECMP can send the ICMP error to a director that does not know the connection: without net.ipv4.vs.schedule_icmp on ${dropping.map((node) => node.name).join(' and ')}, large responses can hang`,
-      };
+      const message = `the path to the clients of ${service.name} has an MTU of ${mtu}, and ECMP can send the ICMP error to a director that does not know the connection: without net.ipv4.vs.schedule_icmp on ${dropping.map((node) => node.name).join(' and ')}, large responses can hang`;
+      return reportService(service, [], message);
     }),
 };
 
@@ -322,20 +268,18 @@ const vipNotRedistributedRule: LintRule = {
   reason:
     'FRR 10.3 and 10.7.1 have no connected route for a /32 or /128 address with `noprefixroute`, so `redistribute connected` does not announce it.',
   fix: 'Remove `noprefixroute`, or announce the VIP with a `network` statement.',
-  find: ({ lab, configs }) =>
-    [...configs].flatMap(([name, { tree }]) =>
-      findStatements(flattenTree(tree), 'virtual_ipaddress', 'virtual_ipaddress_excluded', 'static_ipaddress')
-        .flatMap(({ block = [] }) => block.filter(({ tokens }) => tokens.includes('noprefixroute')))
-        .flatMap(({ tokens: [text = ''], location }) => {
-          const [vip = '', prefix] = text.split('/');
-          const isHostAddress = prefix === undefined || prefix === (getAddressFamily(vip) === 4 ? '32' : '128');
-          const announcements = getNode(lab, name).frr?.announcements.filter((a) => announcesVip(a, vip)) ?? [];
-          const isSkipped = announcements[0] && announcements.every((a) => a.line.startsWith('redistribute connected'));
-          return isHostAddress && isSkipped
-            ? reportAt(location, `FRR on ${name} does not redistribute ${vip}, because it has noprefixroute`)
-            : [];
-        }),
-    ),
+  *find({ lab, configs }) {
+    const keywords = ['virtual_ipaddress', 'virtual_ipaddress_excluded', 'static_ipaddress'];
+    for (const [name, { tree }] of configs)
+      for (const { tokens, location } of listChildren(flattenTree(tree), ...keywords)) {
+        const [vip = '', prefix] = tokens[0]?.split('/') ?? [];
+        const isHostAddress = prefix === undefined || Number(prefix) === getHostPrefix(getAddressFamily(vip));
+        if (!isHostAddress || !tokens.includes('noprefixroute')) continue;
+        const announcements = getNode(lab, name).frr?.announcements.filter((a) => announcesVip(a, vip)) ?? [];
+        if (announcements[0] && announcements.every((a) => a.line.startsWith('redistribute connected')))
+          yield reportAt(location, `FRR on ${name} does not redistribute ${vip}, because it has noprefixroute`);
+      }
+  },
 };
 
 /** The largest bandwidth that fits into 32 bits as bytes per second. */
@@ -345,19 +289,13 @@ const bgpBandwidthRule: LintRule = {
   title: 'a BGP link bandwidth that wraps',
   reason: `In FRR 10.3, a link bandwidth above ${MAX_LINK_BANDWIDTH_MBPS} Mbit/s wraps around, so a director with 40 Gbit/s gets fewer clients than one with 10 Gbit/s. FRR 10.7.1 is not affected.`,
   fix: 'Divide the bandwidths of all directors by the same number, since only their ratio matters.',
-  find: ({ lab }) =>
-    lab.nodes
-      .flatMap(({ frr }) => frr?.file ?? [])
-      .flatMap((file) =>
-        parseStatements(readFileText(file))
-          .filter(({ text }) => Number(/^set extcommunity bandwidth (\d+)/.exec(text)?.[1]) > MAX_LINK_BANDWIDTH_MBPS)
-          .map(({ lineNumber }) =>
-            reportAt(
-              { file: file.path, line: lineNumber },
-              'this bandwidth wraps around in FRR 10.3, so the route gets too small a share of the clients',
-            ),
-          ),
-      ),
+  *find({ lab }) {
+    const message = 'this bandwidth wraps around in FRR 10.3, so the route gets too small a share of the clients';
+    for (const file of lab.nodes.flatMap(({ frr }) => frr?.file ?? []))
+      for (const { text, lineNumber } of parseStatements(readFileText(file)))
+        if (Number(/^set extcommunity bandwidth (\d+)/.exec(text)?.[1]) > MAX_LINK_BANDWIDTH_MBPS)
+          yield reportAt({ file: file.path, line: lineNumber }, message);
+  },
 };
 
 export const routeRules = {

@@ -4,6 +4,7 @@ import type { Lab } from '../../../core/model/lab.ts';
 import {
   findRoutingDomain,
   getDirectors,
+  getForwardingMode,
   getNode,
   getRealServerName,
   getService,
@@ -37,8 +38,10 @@ import {
   type LintRule,
   type LintSubject,
   listDrainedNodes,
+  listVirtualServers,
   locateKey,
   reportAt,
+  reportService,
 } from '../rule.ts';
 
 const mappedPortRule: LintRule = {
@@ -46,22 +49,14 @@ const mappedPortRule: LintRule = {
   reason:
     'In DR and TUN modes the director does not modify the packet, so it arrives with its original destination port. A real_server port that differs from the virtual_server port affects only health checks (ipvsadm(8), -r).',
   fix: 'Make the real server listen on the service port, or use NAT, which maps ports.',
-  find: ({ configs }) =>
-    [...configs].flatMap(([node, { services }]) =>
-      services.flatMap(({ vip, port, realServers }) =>
-        realServers
-          .filter(
-            (realServer) =>
-              port !== 0 && (realServer.declaredPort || port) !== port && !modes[realServer.mode].mapsPorts,
-          )
-          .map((realServer) =>
-            reportAt(
-              realServer.statement.location,
-              `${node} forwards ${formatEndpoint(vip.text, port)} to port ${realServer.declaredPort} of ${realServer.address.text} in ${realServer.mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`,
-            ),
-          ),
-      ),
-    ),
+  *find(subject) {
+    for (const { node, vip, port, realServers } of listVirtualServers(subject))
+      for (const { address, declaredPort, mode, statement } of realServers) {
+        if (port === 0 || !declaredPort || declaredPort === port || modes[mode].mapsPorts) continue;
+        const message = `${node} forwards ${formatEndpoint(vip.text, port)} to port ${declaredPort} of ${address.text} in ${mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`;
+        yield reportAt(statement.location, message);
+      }
+  },
 };
 
 const opsRepliesRule: LintRule = {
@@ -69,19 +64,14 @@ const opsRepliesRule: LintRule = {
   reason:
     'With one-packet scheduling (`ops`, `ipvsadm -o`), the director keeps no connection entry. It needs that entry to give a reply the VIP as its source address, so the client never accepts a reply.',
   fix: `Remove \`ops\`, or use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'real-server', 'or')}. If the service sends no replies, set \`app: syslog\`.`,
-  find: ({ lab }) =>
-    lab.services
-      .filter((service) => service.ops && !getServiceApp(service).oneWay)
-      .flatMap(({ name, mode, realServers }) => {
-        const translating = realServers
-          .map((realServer) => realServer.mode ?? mode)
-          .find((used) => modes[used].forwardingPath.replySender === 'director');
-        if (!translating) return [];
-        return {
-          location: locateKey('services', name, 'ops'),
-          message: `clients of ${name} get no replies: one-packet scheduling keeps no connection entry, which ${translating} needs to translate them`,
-        };
-      }),
+  *find({ lab }) {
+    for (const service of lab.services.filter((s) => s.ops && !getServiceApp(s).oneWay)) {
+      const usedModes = service.realServers.map((server) => getForwardingMode(service, server));
+      const translating = usedModes.find((mode) => modes[mode].forwardingPath.replySender === 'director');
+      const message = `clients of ${service.name} get no replies: one-packet scheduling keeps no connection entry, which ${translating} needs to translate them`;
+      if (translating) yield reportService(service, ['ops'], message);
+    }
+  },
 };
 
 /** Returns whether keepalived runs a script on state changes, which might disable balancing on a backup. */
@@ -94,20 +84,18 @@ const balancedTwiceRule: LintRule = {
   reason:
     'In DR and TUN modes, packets reach a real server still addressed to the VIP. A backup director has the same service in its table, so it balances them a second time. A packet can bounce between master and backup until its hop limit expires (ipvs-sysctl.rst, backup_only). *Evidence:* in lab dr-localnode with a keepalived.conf that does not prevent this, `dr.localnode` shows a connection bouncing 60 times.',
   fix: 'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
-  find: ({ lab, configs }) =>
-    [...configs].flatMap(([name, conf]) => {
+  *find({ lab, configs }) {
+    for (const [name, config] of configs) {
       const node = getNode(lab, name);
-      if (hasNotifyScript(conf) || node.setup !== undefined) return [];
+      if (hasNotifyScript(config) || node.setup) continue;
       const instances = findDoubleBalancedInstances(lab, node).filter((v) => v.members.length > 1);
-      const services = new Set(instances.flatMap((v) => v.services));
-      return [...services]
-        .map((service) => getService(lab, service))
-        .filter((s) => s.entry?.kind !== 'mark' && s.realServers.some((r) => r.node === name))
-        .map((s) => ({
-          location: locateKey('services', s.name, 'reals', name),
-          message: `${name} is both a director and a real server of ${s.name}: as a backup, it may forward packets back to the master`,
-        }));
-    }),
+      for (const service of instances.flatMap((v) => v.services).map((s) => getService(lab, s))) {
+        const message = `${name} is both a director and a real server of ${service.name}: as a backup, it may forward packets back to the master`;
+        if (service.entry?.kind !== 'mark' && service.realServers.some((r) => r.node === name))
+          yield reportService(service, ['reals', name], message);
+      }
+    }
+  },
 };
 
 const ftpAddressRule: LintRule = {
@@ -133,27 +121,25 @@ const hashDrainedRule: LintRule = {
     'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c). It makes no difference whether an operator or inhibit_on_failure sets the weight.',
   fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining or inhibiting it.',
   isKernelOnly: true,
-  find: ({ lab }) => {
+  *find({ lab }) {
     const drained = listDrainedNodes(lab);
-    return lab.services
-      .filter((s) => dropsClientsWhenDrained(s) && getSchedulableServers(s).length > 0)
-      .flatMap((s) => {
-        const affected = s.scheduler === 'dh' ? `if ${s.vip} hashes to it, clients get` : 'its clients get';
-        if (s.health?.inhibit) {
-          const message = `a failed real server stays in the ${s.scheduler} hash table with weight 0: ${affected} no response`;
-          return [{ location: locateKey('services', s.name, 'health', 'inhibit'), message }];
-        }
-        return s.realServers.flatMap((r) => {
-          const isLeftOut = s.scheduler === 'mh' && r.weight === 0;
-          if (isLeftOut || (r.weight > 0 && !drained.includes(r.node))) return [];
-          const state = r.weight === 0 ? 'has weight 0' : 'is drained in the scenario';
-          const location = locateKey('services', s.name, 'reals', getRealServerName(r));
-          return {
-            location,
-            message: `${r.node} ${state} but stays in the ${s.scheduler} hash table: ${affected} no response`,
-          };
-        });
-      });
+    for (const service of lab.services.filter((s) => dropsClientsWhenDrained(s) && getSchedulableServers(s)[0])) {
+      const { scheduler, vip, health, realServers } = service;
+      const table = `stays in the ${scheduler} hash table`;
+      const effect = `${scheduler === 'dh' ? `if ${vip} hashes to it, clients get` : 'its clients get'} no response`;
+      if (health?.inhibit)
+        yield reportService(service, ['health', 'inhibit'], `a failed real server ${table} with weight 0: ${effect}`);
+      for (const server of health?.inhibit ? [] : realServers) {
+        const { node, weight } = server;
+        const state = weight === 0 ? 'has weight 0' : 'is drained in the scenario';
+        if (weight === 0 ? scheduler !== 'mh' : drained.includes(node))
+          yield reportService(
+            service,
+            ['reals', getRealServerName(server)],
+            `${node} ${state} but ${table}: ${effect}`,
+          );
+      }
+    }
   },
 };
 
@@ -161,21 +147,16 @@ const hashWeightsRule: LintRule = {
   title: 'weights too large for the sh hash table',
   reason: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,
   fix: 'Divide the weights by their greatest common divisor: use 1 and 2 instead of 100 and 200.',
-  find: ({ lab }) =>
-    lab.services
-      .filter((s) => s.scheduler === 'sh')
-      .flatMap((s) => {
-        const totalWeight = s.realServers.reduce((sum, r) => sum + r.weight, 0);
-        const shares = minSourceHashShares(s);
-        const underserved = s.realServers.filter(
-          (r, i) => (shares[i] ?? 0) < (MIN_SHARE_RATIO * r.weight) / totalWeight,
-        );
-        if (underserved.length === 0) return [];
-        return {
-          location: locateKey('services', s.name, 'reals'),
-          message: `the weights of ${s.name} add up to ${totalWeight}, but the sh table has ${HASH_ENTRIES} buckets: ${underserved.map((r) => r.node).join(' or ')} may get few clients or none`,
-        };
-      }),
+  *find({ lab }) {
+    for (const service of lab.services.filter((s) => s.scheduler === 'sh')) {
+      const { name, realServers } = service;
+      const totalWeight = realServers.reduce((sum, r) => sum + r.weight, 0);
+      const shares = minSourceHashShares(service);
+      const underserved = realServers.filter((r, i) => (shares[i] ?? 0) < (MIN_SHARE_RATIO * r.weight) / totalWeight);
+      const message = `the weights of ${name} add up to ${totalWeight}, but the sh table has ${HASH_ENTRIES} buckets: ${underserved.map((r) => r.node).join(' or ')} may get few clients or none`;
+      if (underserved[0]) yield reportService(service, ['reals'], message);
+    }
+  },
 };
 
 const hashRemapRule: LintRule = {
@@ -183,18 +164,14 @@ const hashRemapRule: LintRule = {
   reason:
     'The sh scheduler gives each real server in turn as many buckets as its weight, and a drained server one. Draining a server with a weight above 1 therefore shifts the table, and clients of the other servers move too (ip_vs_sh_reassign in ip_vs_sh.c).',
   fix: 'Use weights of 1, or scheduler mh, whose table does not change when a server is drained.',
-  find: ({ lab }) =>
-    lab.services
-      // With two servers, the clients of the remaining one have nowhere to move.
-      .filter((s) => s.fallsBack && !s.hashesPort && getSchedulableServers(s).length > 2)
-      .flatMap((s) => {
-        const names = s.realServers.filter((r) => remapsOthersWhenDrained(s, r)).map(getRealServerName);
-        if (names.length === 0) return [];
-        return {
-          location: locateKey('services', s.name, 'reals'),
-          message: `${s.name} uses sh with weights above 1 (${names.join(', ')}): draining such a server also moves clients of the other servers`,
-        };
-      }),
+  *find({ lab }) {
+    // With two servers, the clients of the remaining one have nowhere to move.
+    for (const service of lab.services.filter((s) => s.fallsBack && !s.hashesPort && getSchedulableServers(s)[2])) {
+      const names = service.realServers.filter((r) => remapsOthersWhenDrained(service, r)).map(getRealServerName);
+      const message = `${service.name} uses sh with weights above 1 (${names.join(', ')}): draining such a server also moves clients of the other servers`;
+      if (names[0]) yield reportService(service, ['reals'], message);
+    }
+  },
 };
 
 /** Warn if a server's share of clients differs by this factor from the one that its weight implies. */
@@ -210,35 +187,28 @@ const mhWeightsRule: LintRule = {
   reason: `The mh scheduler keeps the ${MAGLEV_WEIGHT_BITS} highest bits of the largest weight, scales the others to match, and rounds none down to 0 (ip_vs_mh_shift_weight in ip_vs_mh.c). Beside a weight of 10000, weight 1 gets 2.5% of the clients instead of 0.01%.`,
   fix: `Use weights from 1 to ${2 ** MAGLEV_WEIGHT_BITS - 1}.`,
   isKernelOnly: true,
-  find: ({ lab }) =>
-    lab.services
-      .filter((s) => s.scheduler === 'mh')
-      .flatMap((s) => {
-        const servers = getSchedulableServers(s);
-        const weights = servers.map((r) => r.weight);
-        const [expectedShares, actualShares] = [toShares(weights), toShares(getMaglevWeights(weights))];
-        return servers.flatMap((server, i) => {
-          const [expected = 0, actual = 0] = [expectedShares[i], actualShares[i]];
-          if (Math.max(actual / expected, expected / actual) < MAX_MAGLEV_SHARE_ERROR) return [];
-          const name = getRealServerName(server);
-          const format = (share: number) => `${Number((100 * share).toPrecision(2))}%`;
-          return {
-            location: locateKey('services', s.name, 'reals', name),
-            message: `mh gives ${name} about ${format(actual)} of the clients, although its weight implies ${format(expected)}`,
-          };
-        });
-      }),
+  *find({ lab }) {
+    const format = (share: number) => `${Number((100 * share).toPrecision(2))}%`;
+    for (const service of lab.services.filter((s) => s.scheduler === 'mh')) {
+      const servers = getSchedulableServers(service);
+      const weights = servers.map((r) => r.weight);
+      const [expectedShares, actualShares] = [toShares(weights), toShares(getMaglevWeights(weights))];
+      for (const [i, name] of servers.map(getRealServerName).entries()) {
+        const [expected = 0, actual = 0] = [expectedShares[i], actualShares[i]];
+        if (Math.max(actual / expected, expected / actual) < MAX_MAGLEV_SHARE_ERROR) continue;
+        const message = `mh gives ${name} about ${format(actual)} of the clients, although its weight implies ${format(expected)}`;
+        yield reportService(service, ['reals', name], message);
+      }
+    }
+  },
 };
 
 /** Explains why the directors of an sh service may have added its real servers in different orders. */
 function explainOrderMismatch({ lab, configs }: LintSubject, service: VirtualService): string | undefined {
-  const directors = getUpstreamDirectors(lab);
-  const orders = directors.flatMap(({ name }) => {
+  const orders = getUpstreamDirectors(lab).flatMap(({ name }) => {
+    const configured = configs.get(name)?.services.find((s) => matchesLabService(s, service));
     const servers = configs.has(name)
-      ? configs
-          .get(name)
-          ?.services.find((s) => matchesLabService(s, service))
-          ?.realServers.map((r) => r.address.text)
+      ? configured?.realServers.map((r) => r.address.text)
       : service.realServers.map((r) => r.address);
     return servers ? { name, order: servers.join(), members: servers.toSorted().join() } : [];
   });
@@ -257,15 +227,13 @@ const hashOrderRule: LintRule = {
   reason:
     'The sh scheduler fills its table in the order in which real servers were added (ip_vs_sh_reassign in ip_vs_sh.c). Directors with different orders send most clients to different servers, so clients move whenever they reach another director. A server that a health check removes and adds again changes its place. The mh table hardly depends on the order.',
   fix: 'Use scheduler mh. Alternatively, list the servers in the same order everywhere, and keep them in the table with `inhibit` and `fallback`.',
-  find: (subject) =>
-    subject.lab.services
-      .filter((s) => s.scheduler === 'sh')
-      .flatMap((s) => {
-        const cause = explainOrderMismatch(subject, s);
-        if (cause === undefined) return [];
-        const message = `${cause}, so sh can send the same client to different servers`;
-        return { location: locateKey('services', s.name, 'scheduler'), message };
-      }),
+  *find(subject) {
+    for (const service of subject.lab.services.filter((s) => s.scheduler === 'sh')) {
+      const cause = explainOrderMismatch(subject, service);
+      if (cause)
+        yield reportService(service, ['scheduler'], `${cause}, so sh can send the same client to different servers`);
+    }
+  },
 };
 
 /** Warn below this capacity, which a single busy client can exhaust. */
@@ -276,17 +244,13 @@ const ovfLowWeightsRule: LintRule = {
   reason:
     'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',
   fix: 'Set each weight to the number of connections that the real server can handle, or use wlc.',
-  find: ({ lab }) =>
-    lab.services
-      .filter((s) => s.scheduler === 'ovf' && getSchedulableServers(s).length > 0)
-      .flatMap((s) => {
-        const capacity = getSchedulableServers(s).reduce((sum, r) => sum + r.weight + 1, 0);
-        if (capacity >= MIN_CONCURRENT_CONNECTIONS) return [];
-        return {
-          location: locateKey('services', s.name, 'reals'),
-          message: `with ovf, the weights of ${s.name} allow only ${capacity} concurrent connections; further clients get no response`,
-        };
-      }),
+  *find({ lab }) {
+    for (const service of lab.services.filter((s) => s.scheduler === 'ovf')) {
+      const capacity = getSchedulableServers(service).reduce((sum, r) => sum + r.weight + 1, 0);
+      const message = `with ovf, the weights of ${service.name} allow only ${capacity} concurrent connections; further clients get no response`;
+      if (capacity > 0 && capacity < MIN_CONCURRENT_CONNECTIONS) yield reportService(service, ['reals'], message);
+    }
+  },
 };
 
 /** Warn if the limit allows a lower rate of new connections than this. */
@@ -297,18 +261,15 @@ const limitCountsInactiveRule: LintRule = {
   reason:
     "Closed connections count towards a real server's limit until they expire (ip_vs_conn.c): after two minutes in nat mode, otherwise after `timeouts.fin`. A connection limit is therefore also a rate limit.",
   fix: 'Size the limit for all connections in that period, or shorten the period in dr or tun mode: `timeouts: { fin: 5s, ... }`.',
-  find: ({ lab }) =>
-    lab.services.flatMap((s) => {
-      const lingerMs = maxConnectionLingerMs(lab, s);
-      return s.realServers.flatMap((r) => {
-        const { limit } = r;
-        if (limit === undefined || limit.upper >= (MIN_CONNECTIONS_PER_SECOND * lingerMs) / 1000) return [];
-        return {
-          location: locateKey('services', s.name, 'reals', getRealServerName(r)),
-          message: `closed connections count towards the limit for ${formatMs(lingerMs)}: ${getRealServerName(r)} gets at most ${limit.upper} connections in that period`,
-        };
-      });
-    }),
+  *find({ lab }) {
+    for (const service of lab.services)
+      for (const server of service.realServers) {
+        const lingerMs = maxConnectionLingerMs(lab, service);
+        if (!server.limit || server.limit.upper >= (MIN_CONNECTIONS_PER_SECOND * lingerMs) / 1000) continue;
+        const message = `closed connections count towards the limit for ${formatMs(lingerMs)}: ${getRealServerName(server)} gets at most ${server.limit.upper} connections in that period`;
+        yield reportService(service, ['reals', getRealServerName(server)], message);
+      }
+  },
 };
 
 const connMaxZeroRule: LintRule = {

@@ -8,7 +8,6 @@ import {
   getAddressFamily,
   getForwardingMode,
   getNode,
-  getNodeAddresses,
   getNodeVrrpInstances,
   getVrrpMember,
   hasAddress,
@@ -16,27 +15,27 @@ import {
   isPointToPoint,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service, VirtualService } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { isSelected } from '../../../core/model/step.ts';
 import { masterDownIntervalMs, VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getPossibleSuccessors, predictFailovers } from '../../../nodes/faults/failovers.ts';
-import type { ConfiguredAddress, VrrpInstanceConfig } from '../../keepalived/config-model.ts';
 import { findLastStatement, findStatements, isKeywordEnabled, readStringArg } from '../../keepalived/statements.ts';
 import { isVipUnmanaged } from '../../keepalived/unmanaged-vip.ts';
-import { type ElectionCandidate, getVrrpElections } from '../elections.ts';
+import { compareAdverts } from '../elections.ts';
 import {
+  type ElectionCandidate,
   forwardsInKernel,
-  getUpstreamConfigs,
   getUpstreamDirectors,
   type LintFinding,
   type LintRule,
-  type LintSubject,
+  listUpstreamBlocks,
   locateKey,
   locateValue,
   reportAt,
+  type VrrpElection,
 } from '../rule.ts';
 
 const equalPrioritiesRule: LintRule = {
@@ -44,21 +43,19 @@ const equalPrioritiesRule: LintRule = {
   reason:
     'A backup preempts a running master only if its priority is higher. With equal priorities, the first master keeps the role; the higher address breaks the tie only between two masters (RFC 5798 §6.4.3). Backups with equal priorities take over simultaneously, and both announce the addresses.',
   fix: 'Give each director a different priority, unless it does not matter which one is master.',
-  find: (subject) =>
-    getVrrpElections(subject).flatMap(({ name, candidates }) =>
-      candidates.flatMap(({ node, priority, locations }, i) => {
+  *find({ elections }) {
+    for (const { name, candidates } of elections)
+      for (const [i, { node, priority, locate }] of candidates.entries()) {
         const previous = candidates[i - 1];
-        if (previous?.priority !== priority) return [];
-        const consequence =
-          candidates[0]?.priority === priority
-            ? 'whichever becomes master first keeps the role'
-            : 'both take over at the same time';
-        return {
-          location: locations.priority,
-          message: `${previous.node} and ${node} have priority ${priority} in ${name}: ${consequence}`,
-        };
-      }),
-    ),
+        if (previous?.priority !== priority) continue;
+        const isHighest = candidates[0]?.priority === priority;
+        const effect = isHighest ? 'whichever becomes master first keeps the role' : 'both take over at the same time';
+        yield reportAt(
+          locate('priority'),
+          `${previous.node} and ${node} have priority ${priority} in ${name}: ${effect}`,
+        );
+      }
+  },
 };
 
 const trackWeightRule: LintRule = {
@@ -66,17 +63,16 @@ const trackWeightRule: LintRule = {
   reason:
     "When a tracked item fails, the master's priority drops by its weight. A backup takes over only if the result is below its own priority (keepalived.conf(5), vrrp_script and track_interface).",
   fix: 'Make the weight larger than the difference between the priorities, or remove it so that the instance enters the FAULT state.',
-  find: (subject) =>
-    getVrrpElections(subject).flatMap(({ name, candidates: [best, next] }) =>
-      !best || !next
-        ? []
-        : best.weightedTracks
-            .filter(({ priorityDrop }) => best.priority - priorityDrop >= next.priority)
-            .map(({ label, priorityDrop, location }) => ({
-              location,
-              message: `a failure of ${label} lowers ${best.node}'s priority in ${name} by ${priorityDrop}, from ${best.priority} to ${best.priority - priorityDrop}, which is not below ${next.node}'s ${next.priority}: there is no failover`,
-            })),
-    ),
+  *find({ elections }) {
+    for (const { name, candidates } of elections) {
+      const [best, next] = candidates;
+      for (const { label, priorityDrop, location } of best?.weightedTracks ?? []) {
+        if (!best || !next || best.priority - priorityDrop < next.priority) continue;
+        const message = `a failure of ${label} lowers ${best.node}'s priority in ${name} by ${priorityDrop}, from ${best.priority} to ${best.priority - priorityDrop}, which is not below ${next.node}'s ${next.priority}: there is no failover`;
+        yield { location, message };
+      }
+    }
+  },
 };
 
 const trackedPeerLinkRule: LintRule = {
@@ -84,25 +80,17 @@ const trackedPeerLinkRule: LintRule = {
   reason:
     'When two directors are connected back to back, both lose carrier if either loses power or the link breaks. An instance that runs on that link, or tracks it without a weight, enters the FAULT state on both (keepalived.conf(5), track_interface), so neither has the addresses. *Evidence:* keepalived 2.3.3 tracking such a segment has no master until the link is restored.',
   fix: "Put a switch between the directors, or run the instance on the clients' segment. Track the link with a weight, or not at all.",
-  find: ({ lab }) =>
-    lab.vrrp.flatMap((vrrp) => {
-      const { name, segment, members, track } = vrrp;
-      const dependencies = [
-        { segment, location: locateValue('vrrp', name, 'on') },
-        ...track.flatMap((t, i) =>
-          'segment' in t && t.weight === 0
-            ? [{ segment: t.segment, location: locateValue('vrrp', name, 'track', i) }]
-            : [],
-        ),
-      ];
+  *find({ lab }) {
+    for (const { name, segment, members, track } of lab.vrrp) {
       const names = members.map((m) => m.node);
-      return dependencies
-        .filter((d) => isPointToPoint(lab, d.segment, names))
-        .map((d) => ({
-          location: d.location,
-          message: `only ${names.join(' and ')} are on ${d.segment}: if one goes down, the other loses carrier and ${name} has no master`,
-        }));
-    }),
+      const describe = (link: string) =>
+        `only ${names.join(' and ')} are on ${link}: if one goes down, the other loses carrier and ${name} has no master`;
+      if (isPointToPoint(lab, segment, names)) yield reportAt(locateValue('vrrp', name, 'on'), describe(segment));
+      for (const [i, item] of track.entries())
+        if ('segment' in item && item.weight === 0 && isPointToPoint(lab, item.segment, names))
+          yield reportAt(locateValue('vrrp', name, 'track', i), describe(item.segment));
+    }
+  },
 };
 
 const nopreemptWeightRule: LintRule = {
@@ -110,15 +98,15 @@ const nopreemptWeightRule: LintRule = {
   reason:
     "With nopreempt (`preempt: false`), a backup never takes over from a running master, however low the master's priority falls. A weight therefore has no effect (keepalived.conf(5), nopreempt).",
   fix: 'Remove the weight so that the master enters the FAULT state and steps down, or enable preemption.',
-  find: (subject) =>
-    getVrrpElections(subject).flatMap(({ name, candidates: [best, ...others] }) =>
-      !best || others.length === 0 || others.some((o) => o.preempt)
-        ? []
-        : best.weightedTracks.map(({ label, location }) => ({
-            location,
-            message: `${others.map((o) => o.node).join(' and ')} cannot preempt in ${name}: ${best.node} stays master when ${label} fails`,
-          })),
-    ),
+  *find({ elections }) {
+    for (const { name, candidates } of elections) {
+      const [best, ...others] = candidates;
+      if (!best || others.length === 0 || others.some((o) => o.preempt)) continue;
+      const backups = others.map((o) => o.node).join(' and ');
+      for (const { label, location } of best.weightedTracks)
+        yield reportAt(location, `${backups} cannot preempt in ${name}: ${best.node} stays master when ${label} fails`);
+    }
+  },
 };
 
 const nopreemptMasterRule: LintRule = {
@@ -126,15 +114,13 @@ const nopreemptMasterRule: LintRule = {
   reason:
     'keepalived logs a message and ignores nopreempt if the instance starts with state MASTER. The director takes the addresses back as soon as it recovers (keepalived.conf(5), nopreempt).',
   fix: 'Use state BACKUP on every director; the priority determines the initial master.',
-  find: (subject) =>
-    getVrrpElections(subject).flatMap(({ name, candidates }) =>
-      candidates
-        .filter((c) => c.startsAsMaster && !c.preempt)
-        .map(({ node, locations }) => ({
-          location: locations.preempt,
-          message: `${node} starts ${name} with state MASTER, so nopreempt has no effect: it preempts when it returns`,
-        })),
-    ),
+  *find({ elections }) {
+    for (const { name, candidates } of elections)
+      for (const { node, locate } of candidates.filter((c) => c.config?.startsAsMaster && !c.preempt)) {
+        const message = `${node} starts ${name} with state MASTER, so nopreempt has no effect: it preempts when it returns`;
+        yield reportAt(locate('nopreempt'), message);
+      }
+  },
 };
 
 const preemptDelayRule: LintRule = {
@@ -142,19 +128,15 @@ const preemptDelayRule: LintRule = {
   reason:
     "preempt_delay (`preempt: 30s`) delays every preemption, even when the master's priority has dropped because a tracked item failed. Clients stay on the unhealthy master until the delay expires. *Evidence:* with a delay of 10 seconds, keepalived 2.3.3 takes over 10 seconds after a track script fails.",
   fix: 'Remove the weight so that the master enters the FAULT state and steps down. Alternatively, delay failback with `startup` for a restarted director and `rise` for a track script.',
-  find: ({ lab }) =>
-    lab.vrrp
-      .filter((v) => v.preemptDelayMs > 0 && v.members.length > 1)
-      .flatMap(({ name, preemptDelayMs, track }) =>
-        track.flatMap(({ weight }, i) =>
-          weight === 0
-            ? []
-            : {
-                location: locateValue('vrrp', name, 'track', i),
-                message: `when this tracked item fails, the next director of ${name} still waits ${formatMs(preemptDelayMs)} before it takes over`,
-              },
-        ),
-      ),
+  *find({ lab }) {
+    for (const { name, preemptDelayMs, track } of lab.vrrp.filter(
+      (v) => v.preemptDelayMs > 0 && v.members.length > 1,
+    )) {
+      const message = `when this tracked item fails, the next director of ${name} still waits ${formatMs(preemptDelayMs)} before it takes over`;
+      for (const [i, { weight }] of track.entries())
+        if (weight !== 0) yield reportAt(locateValue('vrrp', name, 'track', i), message);
+    }
+  },
 };
 
 const advertIntervalMismatchRule: LintRule = {
@@ -162,15 +144,13 @@ const advertIntervalMismatchRule: LintRule = {
   reason:
     "In VRRP version 2, a director discards adverts whose interval differs from its own (RFC 3768 §7.1), so both become master. In version 3, a backup adopts the master's interval (RFC 5798 §6.4.2), so the failover time depends on which director is master. Until it receives an advert, it uses its own interval, so a much faster backup can take the VIP whenever it starts or reloads.",
   fix: 'Use the same advert_int on every director of an instance.',
-  find: (subject) =>
-    getVrrpElections(subject).flatMap(({ name, candidates: [best, ...others] }) =>
-      others
-        .filter((o) => best !== undefined && o.advertIntervalMs !== best.advertIntervalMs)
-        .map((backup) => ({
-          location: backup.locations.advert,
-          message: `${backup.node} sends ${name} adverts every ${formatMs(backup.advertIntervalMs)}, but ${best?.node} every ${formatMs(best?.advertIntervalMs ?? 0)}: ${describeEffect(backup, best?.advertIntervalMs ?? 0)}`,
-        })),
-    ),
+  find: ({ elections }) =>
+    listBackups(elections)
+      .filter(({ best, backup }) => backup.advertIntervalMs !== best.advertIntervalMs)
+      .map(({ name, best, backup }) => ({
+        location: backup.locate('advert_int'),
+        message: `${backup.node} sends ${name} adverts every ${formatMs(backup.advertIntervalMs)}, but ${best.node} every ${formatMs(best.advertIntervalMs)}: ${describeEffect(backup, best.advertIntervalMs)}`,
+      })),
 };
 
 function describeEffect(backup: ElectionCandidate, masterIntervalMs: number): string {
@@ -185,64 +165,46 @@ const advertsRejectedRule: LintRule = {
   reason:
     "keepalived accepts adverts only from a director with the same virtual_router_id, version and (in version 2) auth_pass, and only if all directors use unicast or all use the same multicast group (vrrp_check_packet in keepalived's vrrp.c). Otherwise each director assumes it is alone, becomes master and claims the addresses.",
   fix: "Use the same settings on every director of an instance, and list the other directors' addresses in unicast_peer.",
-  find: (subject) =>
-    getVrrpElections(subject).flatMap(({ name, candidates: [best, ...others] }) =>
-      !best
-        ? []
-        : others.flatMap((other) => {
-            const finding =
-              findAuthenticationMismatch(name, best, other) ??
-              findSettingMismatch(name, best, other) ??
-              findMissingUnicastPeer(subject, name, best, other);
-            return finding ? [finding] : [];
-          }),
-    ),
+  find: ({ lab, elections }) => listBackups(elections).flatMap((pair) => findAdvertMismatch(lab, pair) ?? []),
 };
 
-/** Finds the first setting that must match between two directors but does not. */
-function findSettingMismatch(name: string, best: ElectionCandidate, other: ElectionCandidate): LintFinding | undefined {
-  for (const [i, { label, value, secret, location }] of other.advertSettings.entries()) {
-    const expected = best.advertSettings[i]?.value;
-    if (value === expected) continue;
-    const values = secret ? '' : ` (${value}, not ${expected})`;
-    return {
-      location,
-      message: `${other.node} has a different ${label} in ${name} than ${best.node}${values}: they reject each other's adverts, and both become master`,
-    };
-  }
-  return undefined;
+/** Pairs each backup with the highest-priority director of its instance. */
+function listBackups(elections: readonly VrrpElection[]) {
+  return elections.flatMap(({ name, candidates: [best, ...others] }) =>
+    best ? others.map((backup) => ({ name, best, backup })) : [],
+  );
 }
 
-/** Finds auth_hmac or auth_type AH on only one of two directors. A password is among the advert settings. */
-function findAuthenticationMismatch(name: string, a: ElectionCandidate, b: ElectionCandidate): LintFinding | undefined {
-  const signer = [a, b].find(({ authentication }) => authentication === 'auth_hmac' || authentication === 'AH');
-  if (!signer || a.authentication === b.authentication) return undefined;
-  return {
-    location: signer.locations.instance,
-    message: `${signer.node} uses ${signer.authentication} in ${name}, but ${(signer === a ? b : a).node} does not: they reject each other's adverts, and both become master`,
-  };
-}
-
-/** Finds a director whose unicast peers do not include the other director. */
-function findMissingUnicastPeer(
-  { lab }: LintSubject,
-  name: string,
-  first: ElectionCandidate,
-  second: ElectionCandidate,
+/** Finds the first reason why one of two directors does not accept or receive the other's adverts. */
+function findAdvertMismatch(
+  lab: Lab,
+  { name, best, backup }: ReturnType<typeof listBackups>[number],
 ): LintFinding | undefined {
-  for (const [from, to] of [
-    [first, second],
-    [second, first],
-  ] as const) {
+  const effect = "they reject each other's adverts, and both become master";
+  const directions = [
+    [best, backup],
+    [backup, best],
+  ] as const;
+  for (const [from, to] of directions) {
+    // A password is among the advert settings.
+    const method = from.config?.authentication;
+    if ((method === 'auth_hmac' || method === 'AH') && method !== to.config?.authentication)
+      return reportAt(from.locate(), `${from.node} uses ${method} in ${name}, but ${to.node} does not: ${effect}`);
+  }
+  for (const { label, location, values } of compareAdverts(backup, best)) {
+    const detail = values ? ` (${values.actual}, not ${values.expected})` : '';
+    return reportAt(
+      location,
+      `${backup.node} has a different ${label} in ${name} than ${best.node}${detail}: ${effect}`,
+    );
+  }
+  for (const [from, to] of directions) {
     const receiver = getNode(lab, to.node);
-    // A setup script may add more addresses.
-    const addressesAreKnown = receiver.setup === undefined && !receiver.manual;
-    if (from.peers.length === 0 || !addressesAreKnown || from.peers.some((p) => getNodeAddresses(receiver).includes(p)))
-      continue;
-    return {
-      location: from.locations.peers,
-      message: `${from.node} sends ${name} adverts to ${from.peers.join(' and ')}, not to an address of ${to.node}: ${to.node} receives none and also becomes master`,
-    };
+    // Generated configurations always list the correct peers, and a setup script may add more addresses.
+    const peers = from.config?.peers.map(({ address }) => address.text) ?? [];
+    if (!peers[0] || receiver.setup || receiver.manual || peers.some((peer) => hasAddress(receiver, peer))) continue;
+    const message = `${from.node} sends ${name} adverts to ${peers.join(' and ')}, not to an address of ${to.node}: ${to.node} receives none and also becomes master`;
+    return reportAt(from.locate('unicast_peer'), message);
   }
   return undefined;
 }
@@ -253,15 +215,13 @@ const vipDroppedRule: LintRule = {
     'With `vrrp_strict` or `no_accept`, the master installs nftables or iptables rules that drop packets to the virtual addresses. It does not respond to pings or clients, and forwards nothing (keepalived.conf(5), accept). *Evidence:* on a kernel with netfilter, no request gets a response.',
   fix: 'Remove vrrp_strict, or add accept to the instance.',
   isKernelOnly: true,
-  find: ({ configs }) =>
-    [...configs].flatMap(([node, { instances }]) =>
-      instances.flatMap(({ name, noAcceptLocation, priority }) =>
-        // The address owner always accepts packets for its addresses (RFC 5798 §5.2.4).
-        noAcceptLocation === undefined || priority === VRRP_OWNER_PRIORITY
-          ? []
-          : reportAt(noAcceptLocation, `${node} drops packets to the addresses of ${name} while it is master`),
-      ),
-    ),
+  *find({ configs }) {
+    // The address owner always accepts packets for its addresses (RFC 5798 §5.2.4).
+    for (const [node, { instances }] of configs)
+      for (const { name, noAcceptLocation, priority } of instances)
+        if (noAcceptLocation && priority !== VRRP_OWNER_PRIORITY)
+          yield reportAt(noAcceptLocation, `${node} drops packets to the addresses of ${name} while it is master`);
+  },
 };
 
 const vipUnmanagedRule: LintRule = {
@@ -269,14 +229,12 @@ const vipUnmanagedRule: LintRule = {
   reason:
     'A virtual_server only fills the IPVS table. Unless the director also has its address, nothing replies to ARP for it, and it does not move in a failover (keepalived.conf(5), virtual_ipaddress).',
   fix: 'Add the address to the virtual_ipaddress block of an instance, or move the service to one of its addresses.',
-  find: ({ lab, configs }) =>
-    [...configs].flatMap(([node, config]) =>
-      config.services
-        .filter((service) => isVipUnmanaged(config, service) && !hasAddress(getNode(lab, node), service.vip.text))
-        .map(({ vip, location }) =>
-          reportAt(location, `no instance of ${node} manages ${vip.text}, the address of this service`),
-        ),
-    ),
+  *find({ lab, configs }) {
+    for (const [node, config] of configs)
+      for (const { vip, location } of config.services.filter((service) => isVipUnmanaged(config, service)))
+        if (!hasAddress(getNode(lab, node), vip.text))
+          yield reportAt(location, `no instance of ${node} manages ${vip.text}, the address of this service`);
+  },
 };
 
 const vipAsSourceRule: LintRule = {
@@ -285,37 +243,23 @@ const vipAsSourceRule: LintRule = {
     'A node uses its most recently added IPv6 address as the source for that subnet, unless the address is deprecated. keepalived automatically deprecates only /128 VIPs (keepalived.conf(5), preferred_lft), so the master sends health checks from the VIP. In dr and tun modes the real servers also have that address and reply to themselves, so the master removes them all. *Evidence:* with `2001:db8:10::80/64`, keepalived 2.3.3 sends its checks from the VIP and gets no response.',
   fix: 'Omit the prefix length from the VIP, or add `preferred_lft 0` after it.',
   isKernelOnly: true,
-  find: ({ lab, configs }) =>
-    [...configs].flatMap(([name, { instances }]) =>
-      instances.flatMap((instance) =>
-        instance.vips.flatMap((vip) => {
-          const server = findServerCheckedFromVip(lab, getNode(lab, name), instance, vip);
-          if (server === undefined) return [];
-          const message = `as master, ${name} checks ${server} from ${vip.address.text}, which ${server} also has: the replies never reach the director`;
-          return [reportAt(vip.location, message)];
-        }),
-      ),
-    ),
+  *find({ lab, configs }) {
+    // Health checks do not leave through a vmac or IPvlan device.
+    for (const [name, { instances }] of configs)
+      for (const { vips, device } of instances.filter(({ vmac, ipvlan }) => !vmac && !ipvlan))
+        for (const { address, dev = device, location } of vips.filter(
+          (v) => v.address.family === 6 && v.usableAsSource,
+        )) {
+          const server = lab.services
+            .filter((s) => s.vip === address.text && s.health)
+            .flatMap((s) => s.realServers.filter((r) => modes[getForwardingMode(s, r)].forwardingPath.target === 'vip'))
+            .filter((r) => r.node !== name && getAddressFamily(r.address) === 6)
+            .find((r) => findEgressLink(getNode(lab, name), r.address)?.name === dev)?.node;
+          const message = `as master, ${name} checks ${server} from ${address.text}, which ${server} also has: the replies never reach the director`;
+          if (server) yield { location, message };
+        }
+  },
 };
-
-/** Finds a real server that has the VIP and that the master would check from that same address. */
-function findServerCheckedFromVip(
-  lab: Lab,
-  node: LabNode,
-  instance: VrrpInstanceConfig,
-  { address, dev, usableAsSource }: ConfiguredAddress,
-): string | undefined {
-  // Health checks do not leave through a vmac or IPvlan device.
-  if (address.family === 4 || !usableAsSource || instance.vmac || instance.ipvlan) return undefined;
-  const device = dev ?? instance.device;
-  return lab.services
-    .filter((s) => s.vip === address.text && s.health)
-    .flatMap((s) => s.realServers.filter((r) => modes[getForwardingMode(s, r)].forwardingPath.target === 'vip'))
-    .find(
-      (r) =>
-        r.node !== node.name && getAddressFamily(r.address) === 6 && findEgressLink(node, r.address)?.name === device,
-    )?.node;
-}
 
 /** Schedulers with which every director picks the same real server for a connection. */
 const DETERMINISTIC_SCHEDULERS = ['sh', 'mh'];
@@ -333,28 +277,22 @@ const unsyncedRule: LintRule = {
   reason:
     'A director knows only the connections it scheduled. Unless the sync daemon replicates them (ipvsadm(8), --start-daemon), the new master resets established connections after a failover, and persistent clients may reach a different real server. Without the daemon, connections survive only with a hashing scheduler and `net.ipv4.vs.sloppy_tcp: 1` (ipvs-sysctl.rst).',
   fix: 'Set `syncdaemon: true` on the VRRP instance (supported by IPVS but not DPVS), or expect connections to break.',
-  find: ({ lab }) =>
-    lab.vrrp.some((v) => v.syncDaemon)
-      ? []
-      : lab.scenario.flatMap((step, i) => {
-          if (step.kind !== 'fault') return [];
-          const service = lab.services.find((s) => isSelected(step, s));
-          const [fault] = step.faults;
-          const expectsPersistence = step.expectsSameServer && service?.persistence !== undefined;
-          if (!service || (step.flow !== 'survives' && !expectsPersistence)) return [];
-          const expectationKey = step.flow === 'survives' ? 'flow' : 'sticky';
-          const successors = predictFailovers(lab, fault)
-            .filter((m) => m.vrrp.addresses.some((a) => a.address === service.vip))
-            .flatMap(getPossibleSuccessors)
-            .filter((d) => !canAdoptConnections(d, service));
-          if (successors.length === 0) return [];
-          const expectation =
-            expectationKey === 'flow' ? 'established connections survive' : 'clients keep their real servers after';
-          return {
-            location: locateKey('scenario', i, 'fault', expectationKey),
-            message: `${expectation} ${fault.text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but ${successors.some(forwardsInKernel) ? 'no sync daemon runs' : 'DPVS cannot do that'}`,
-          };
-        }),
+  *find({ lab }) {
+    if (lab.vrrp.some((v) => v.syncDaemon)) return;
+    for (const [i, step] of lab.scenario.entries()) {
+      if (step.kind !== 'fault') continue;
+      const service = lab.services.find((s) => isSelected(step, s));
+      const survives = step.flow === 'survives';
+      if (!service || !(survives || (step.expectsSameServer && service.persistence))) continue;
+      const successors = predictFailovers(lab, step.faults[0])
+        .filter((m) => m.vrrp.addresses.some((a) => a.address === service.vip))
+        .flatMap(getPossibleSuccessors)
+        .filter((d) => !canAdoptConnections(d, service));
+      const expectation = survives ? 'established connections survive' : 'clients keep their real servers after';
+      const message = `${expectation} ${step.faults[0].text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but ${successors.some(forwardsInKernel) ? 'no sync daemon runs' : 'DPVS cannot do that'}`;
+      if (successors[0]) yield reportAt(locateKey('scenario', i, 'fault', survives ? 'flow' : 'sticky'), message);
+    }
+  },
 };
 
 const ownerStartupDelayRule: LintRule = {
@@ -362,24 +300,20 @@ const ownerStartupDelayRule: LintRule = {
   reason:
     'In keepalived 2.3.3, an instance with priority 255 that tracks a script becomes master as soon as the script succeeds, without waiting for vrrp_startup_delay (`startup`). Version 2.4.3 waits.',
   fix: 'Use a priority of 254 or less, or upgrade keepalived.',
-  find: ({ lab, configs }) =>
-    getUpstreamDirectors(lab).flatMap((node) => {
+  *find({ lab, configs }) {
+    for (const node of getUpstreamDirectors(lab)) {
       const describe = (name: string) =>
         `${node.name} has priority 255 in ${name} and tracks a script, so keepalived 2.3.3 skips the startup delay`;
-      const custom = configs.get(node.name)?.instances;
-      if (custom)
-        return custom
-          .filter((i) => i.priority === VRRP_OWNER_PRIORITY && i.startupDelayMs > 0)
-          .filter((i) => i.tracked.some(({ kind }) => kind === 'script'))
-          .map((i) => reportAt(i.location, describe(i.name)));
-      const instances = getNodeVrrpInstances(lab, node);
-      // The longest delay applies to all instances of a director.
-      if (instances.every((v) => v.startupDelayMs === 0)) return [];
-      return instances
-        .filter((v) => getVrrpMember(v, node.name).priority === VRRP_OWNER_PRIORITY)
-        .filter((v) => v.track.some((t) => 'script' in t))
-        .map((v) => ({ location: locateKey('vrrp', v.name, 'priorities', node.name), message: describe(v.name) }));
-    }),
+      for (const { name, priority, startupDelayMs, tracked, location } of configs.get(node.name)?.instances ?? [])
+        if (priority === VRRP_OWNER_PRIORITY && startupDelayMs > 0 && tracked.some(({ kind }) => kind === 'script'))
+          yield reportAt(location, describe(name));
+      for (const vrrp of configs.has(node.name) ? [] : getNodeVrrpInstances(lab, node)) {
+        const isOwner = getVrrpMember(vrrp, node.name).priority === VRRP_OWNER_PRIORITY;
+        if (isOwner && vrrp.startupDelayMs > 0 && vrrp.track.some((t) => 'script' in t))
+          yield reportAt(locateKey('vrrp', vrrp.name, 'priorities', node.name), describe(vrrp.name));
+      }
+    }
+  },
 };
 
 const proxyFlowSurvivesRule: LintRule = {
@@ -387,47 +321,32 @@ const proxyFlowSurvivesRule: LintRule = {
   reason:
     'A connection to HAProxy, nginx or any other program ends in a socket on that director. The new master has no such socket and resets it. The sync daemon does not help, because it copies only the entries of IPVS (ipvsadm(8), --start-daemon).',
   fix: 'Expect `flow: breaks`, and make the clients reconnect.',
-  find: ({ lab }) =>
-    lab.scenario.flatMap((step, i) => {
-      if (step.kind !== 'fault' || step.flow !== 'survives') return [];
+  *find({ lab }) {
+    for (const [i, step] of lab.scenario.entries()) {
+      if (step.kind !== 'fault' || step.flow !== 'survives') continue;
       const [fault] = step.faults;
-      const isProxied = ({ vip, port, protocol }: Service) =>
-        protocol === 'tcp' && listDeclaredPorts(lab, vip).some((own) => own.port === port && own.protocol === protocol);
       const movedVips = predictFailovers(lab, fault).flatMap(({ vrrp }) => vrrp.addresses.map((a) => a.address));
-      const service = lab.blackBoxServices?.find(
-        (s) => isSelected(step, s) && movedVips.includes(s.vip) && isProxied(s),
-      );
-      if (!service) return [];
-      return {
-        location: locateKey('scenario', i, 'fault', 'flow'),
-        message: `the connections of ${service.name} end in a program on ${fault.node}, so they cannot survive ${fault.text}: clients must reconnect`,
-      };
-    }),
+      const service = lab.blackBoxServices
+        ?.filter((s) => isSelected(step, s) && movedVips.includes(s.vip) && s.protocol === 'tcp')
+        .find((s) => listDeclaredPorts(lab, s.vip).some((own) => own.port === s.port && own.protocol === 'tcp'));
+      const message = `the connections of ${service?.name} end in a program on ${fault.node}, so they cannot survive ${fault.text}: clients must reconnect`;
+      if (service) yield reportAt(locateKey('scenario', i, 'fault', 'flow'), message);
+    }
+  },
 };
-
-/** Lists the bfd_instance blocks of the custom configurations. */
-function listBfdInstances(subject: LintSubject) {
-  return getUpstreamConfigs(subject)
-    .flatMap(({ tree }) => findStatements(tree, 'bfd_instance'))
-    .map(({ tokens: [, name], block = [] }) => ({ name, block, isMultihop: isKeywordEnabled(block, 'multihop') }));
-}
 
 const bfdMultihopRule: LintRule = {
   title: 'multihop BFD that accepts no hops',
   reason:
     'keepalived discards a BFD packet whose TTL has dropped by more than `max_hops`, which defaults to 0 (keepalived.conf(5)). In version 2.3.3, `multihop` does not change that, so a session across a router never comes up.',
   fix: 'Set `max_hops` to the number of routers between the two ends.',
-  find: (subject) =>
-    listBfdInstances(subject)
-      .filter(({ block, isMultihop }) => isMultihop && (readStringArg(block, 'max_hops') ?? '0') === '0')
-      .flatMap(({ name, block }) =>
-        findStatements(block, 'multihop').map(({ location }) =>
-          reportAt(
-            location,
-            `without max_hops, ${name} discards every packet that has passed a router, and stays down`,
-          ),
-        ),
-      ),
+  *find(subject) {
+    for (const { tokens, block = [] } of listUpstreamBlocks(subject, 'bfd_instance')) {
+      if (!isKeywordEnabled(block, 'multihop') || (readStringArg(block, 'max_hops') ?? '0') !== '0') continue;
+      const message = `without max_hops, ${tokens[1]} discards every packet that has passed a router, and stays down`;
+      for (const { location } of findStatements(block, 'multihop')) yield { location, message };
+    }
+  },
 };
 
 const bfdHopLimitRule: LintRule = {
@@ -436,11 +355,11 @@ const bfdHopLimitRule: LintRule = {
     'Single-hop BFD requires a hop limit of 255 (RFC 5881 §5). Over IPv6, keepalived 2.3.3 sends 64 by default, and the session stays down with FRR and BIRD.',
   fix: 'Add `hoplimit 255` to the bfd_instance. If the neighbour is keepalived too, change both ends or neither.',
   find: (subject) =>
-    listBfdInstances(subject).flatMap(({ name, block, isMultihop }) => {
+    listUpstreamBlocks(subject, 'bfd_instance').flatMap(({ tokens: [, name], block = [] }) => {
       const neighbour = findLastStatement(block, 'neighbor_ip', 'neighbour_ip');
       const address = parseAddress(neighbour?.tokens[1] ?? '');
       const hopLimit = readStringArg(block, 'hoplimit', 'ttl') ?? '64';
-      if (!neighbour || address?.family !== 6 || isMultihop || hopLimit === '255') return [];
+      if (!neighbour || address?.family !== 6 || isKeywordEnabled(block, 'multihop') || hopLimit === '255') return [];
       // The keepalived of another director accepts the hop limit that it sends itself.
       if (findNodeByAddress(subject.lab, address.text)?.kind === 'director') return [];
       return reportAt(neighbour.location, `${name} sends hop limit ${hopLimit}, but FRR and BIRD accept only 255`);
