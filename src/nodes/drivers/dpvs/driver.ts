@@ -34,6 +34,7 @@ import {
   MARKER,
   mergeTableDetails,
   parseConnections,
+  parseCounterColumns,
   parseIpvsadmTable,
   parseRealServerRows,
   parseTableListings,
