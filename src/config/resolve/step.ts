@@ -54,6 +54,7 @@ type StepResolver<K extends StepKeyword> = (scope: Resolver, lab: StepContext, r
 const stepResolvers: { readonly [K in StepKeyword]: StepResolver<K> } = {
   contract: resolveContractStep,
   health: resolveHealthStep,
+  sorry: resolveSorryStep,
   failover: resolveFailoverStep,
   fault: resolveFaultStep,
   check: resolveCheckStep,
@@ -349,7 +350,7 @@ function resolveFailoverStep(scope: Resolver, lab: StepContext, raw: RawStep<'fa
   return resolveFaultStep(scope, lab, { inject: `kill:${kill}`, service: raw.service });
 }
 
-function resolveHealthStep(scope: Resolver, lab: StepContext, raw: RawStep<'health'>): Step | undefined {
+function resolveHealthStep(scope: Resolver, lab: StepContext, raw: RawStep<'health'>): FaultStep | undefined {
   const { stop } = raw;
   const service = resolveVirtualServiceName(scope.at('service'), lab, raw.service);
   const server = scope.at('stop').resolveRealServerName(stop);
@@ -379,6 +380,16 @@ function resolveHealthStep(scope: Resolver, lab: StepContext, raw: RawStep<'heal
   if (program === undefined || server.container)
     return scope.reject('stop', `lvslab does not run the server of "${name}" on ${stop}; ${hint}`);
   return resolveFaultStep(scope, lab, { inject: `stop:${stop}/${program}`, service: name });
+}
+
+function resolveSorryStep(scope: Resolver, lab: StepContext, name: string): Step | undefined {
+  const service = resolveVirtualServiceName(scope, lab, name);
+  if (!service) return undefined;
+  if (!service.sorry) return scope.reject(`service "${name}" has no sorry server; add sorry:`);
+  const inject = [...new Set(service.realServers.map(({ node }) => node))].flatMap(
+    (stop) => resolveHealthStep(scope, lab, { service: name, stop })?.faults[0].text ?? [],
+  );
+  return resolveFaultStep(scope, lab, { inject, service: name });
 }
 
 /** An upgrade is a fault that stops keepalived, and is healed with another version. */

@@ -342,6 +342,10 @@ const healthStepSchema = z
     "Shorthand for a fault that stops a real server's application. The health check must remove the server within the time that its timers allow, then add it again",
   );
 
+const sorryStepSchema = serviceNameSchema(
+  'Shorthand for a fault that stops the application on every real server of a service. Its sorry server must take over',
+);
+
 const upgradeStepSchema = z
   .strictObject(
     {
@@ -367,6 +371,7 @@ const upgradeStepSchema = z
 const stepKindsSchema = z.object({
   contract: contractStepSchema,
   health: healthStepSchema,
+  sorry: sorryStepSchema,
   failover: failoverStepSchema,
   fault: faultStepSchema,
   check: expectationSchema,

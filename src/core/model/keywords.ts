@@ -222,6 +222,7 @@ export type VmacMode = (typeof VMAC_MODES)[number];
 export const STEP_KEYWORDS = [
   'contract',
   'health',
+  'sorry',
   'failover',
   'fault',
   'check',

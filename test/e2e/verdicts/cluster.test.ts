@@ -50,6 +50,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'remote-client-after-failover': [1, /^failed failover.outage web, remote: the service did not recover/m],
   'restart-changes-scheduler': [1, /^failed table.scheduler api: lb1: lc; lb2: wrr/m],
   'server-fault-other-service': [1, /^failed fault.impact api: .*lb still sends connections to rs1/m],
+  'sorry-server-takes-over': [0, /^passed service.responds web: .*spare ×20/m],
   'split-brain-other-service': [1, /^failed fault.impact api: .* while the VIP did not move/m, /ip_forward/],
   'starved-director-inconclusive': [0, /^measured fault.impact web/m],
   'status-with-other-page': [1, /^failed failover.outage web: .*status 200 with other content/m],

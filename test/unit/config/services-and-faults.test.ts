@@ -95,6 +95,17 @@ describe('a step', () => {
     expect(resolve(shorthand)).toEqual(resolve(`fault: { inject: ${fault}, service: web }`)),
   );
 
+  it('sorry stops every real server, and needs a sorry server', () => {
+    const withSorry = (step: string) =>
+      render({ step })
+        .replace('services:', '  spare: { kind: realserver, lan: 10.0.0.5, serve: [80/tcp] }\nservices:')
+        .replace('mode: dr,', 'mode: dr, sorry: spare,');
+    expect(labFromYaml(withSorry('sorry: web')).scenario).toEqual(
+      labFromYaml(withSorry('fault: { inject: [stop:rs1/nginx, stop:rs2/nginx], service: web }')).scenario,
+    );
+    expect(collectLabErrors(render({ step: 'sorry: web' }))).toEqual([expect.stringContaining('has no sorry server')]);
+  });
+
   it.each([
     ['fault: { inject: [kill:rs1, kill:lb1] }', { faults: [{ text: 'kill:rs1' }, { text: 'kill:lb1' }] }],
     ['fault: { inject: kill:lb1, outage: { web: 1s, proxy: partial } }', { outage: { web: 1000, proxy: 'partial' } }],
