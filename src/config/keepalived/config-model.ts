@@ -55,6 +55,8 @@ export interface DirectorConfig {
     readonly peer: Address;
     readonly source: Address | undefined;
     readonly isMultihop: boolean;
+    /** The shortest interval at which it accepts packets. */
+    readonly minRxMs: number;
   }[];
   /** The commands that configure DPVS, if the file is a script or a transcript. */
   readonly script?: string | undefined;

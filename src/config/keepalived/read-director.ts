@@ -90,7 +90,8 @@ export function readDirectorConfig(
       const [peer, source] = [['neighbor_ip', 'neighbour_ip'], ['source_ip']].map((k) =>
         parseAddress(readStringArg(block, ...k) ?? ''),
       );
-      return peer ? { name, peer, source, isMultihop: isKeywordEnabled(block, 'multihop') } : [];
+      const minRxMs = Number(readStringArg(block, 'min_rx')) || 10;
+      return peer ? { name, peer, source, minRxMs, isMultihop: isKeywordEnabled(block, 'multihop') } : [];
     }),
     driver,
   };

@@ -317,8 +317,13 @@ function resolveTracks(parent: Resolver, { track = [] }: RawVrrp, members: reado
 
 type TrackerTimers = Pick<TrackerConfig, 'intervalMs' | 'rise' | 'fall'> & Partial<Pick<TrackerConfig, 'timeoutMs'>>;
 
-/** A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). */
-const BFD_STARTUP_MS = 3000;
+/**
+ * A BFD session comes up with three packets, and sends one a second until then (RFC 5880 §6.2, §6.8.3). It goes down after
+ * three missed ones, which is the usual multiplier and that of the lab's peers.
+ */
+function maxBfdDelayMs({ minRxMs }: { readonly minRxMs: number }): number {
+  return 3 * Math.max(1000, minRxMs);
+}
 
 /**
  * The wait for the next run, then `rise` or `fall` runs that may each time out (vrrp_script in keepalived.conf(5)).
@@ -355,8 +360,9 @@ export function addCustomSettings(
       ),
     );
     const configs = vrrp.members.flatMap(({ node }) => findCustom(vrrp, node) ?? []);
+    const sessions = vrrp.members.flatMap(({ node }) => directors.get(node)?.bfdSessions ?? []);
     return [
-      ...configs.flatMap(({ keywordLocations }) => (keywordLocations.has('track_bfd') ? BFD_STARTUP_MS : [])),
+      ...(configs.some(({ keywordLocations }) => keywordLocations.has('track_bfd')) ? sessions.map(maxBfdDelayMs) : []),
       ...configs.flatMap(({ tracked }) => (tracked.some((t) => t.kind === 'interface' && t.weight) ? 0 : [])),
       ...scripts.map(maxScriptDelayMs),
       ...vrrp.track.flatMap((t) => ('segment' in t && t.weight !== 0 ? 0 : [])),

@@ -4,10 +4,8 @@ import type {
   VirtualServerConfig,
   VrrpInstanceConfig,
 } from '../../config/keepalived/config-model.ts';
-import { createNodeFileSource, KEEPALIVED_CONF_DIR } from '../../config/keepalived/files.ts';
-import { ImportNotes } from '../../config/keepalived/notes.ts';
-import { preprocessConfigFrom } from '../../config/keepalived/preprocessor.ts';
-import { readDirectorConfig } from '../../config/keepalived/read-director.ts';
+import { readNodeConfig } from '../../config/keepalived/custom-configs.ts';
+import { KEEPALIVED_CONF_DIR } from '../../config/keepalived/files.ts';
 import { getTrackerKey } from '../../config/keepalived/read-vrrp.ts';
 import { findLastStatement, findStatements, flattenTree, readStringArg } from '../../config/keepalived/statements.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -122,15 +120,11 @@ function readSyncDaemonOptions({ tree, instances }: DirectorConfig): Readonly<Re
 
 function readConfig(lab: Lab, node: LabNode, text: string): DirectorConfig {
   const keepalived = { path: 'keepalived.conf', base64: Buffer.from(text).toString('base64'), mode: 0o644 };
-  const files = createNodeFileSource({ keepalived, files: node.files }, KEEPALIVED_CONF_DIR);
   const marks = lab.services.flatMap(({ entry, port, protocol, ...service }) => {
     const vip = parseAddress(service.vip);
     return entry?.kind === 'mark' && vip ? [{ mark: entry.mark, vip, port, protocol }] : [];
   });
-  const notes = new ImportNotes();
-  const { configId: host = node.name, environment } = node;
-  const lines = preprocessConfigFrom(files, keepalived.path, { host, environment }, notes);
-  return readDirectorConfig(lines, { host, marks }, notes);
+  return readNodeConfig({ ...node, keepalived }, KEEPALIVED_CONF_DIR, marks).config;
 }
 
 function toBlocks(lab: Lab, config: DirectorConfig): readonly SettingsBlock[] {

@@ -240,6 +240,13 @@ it('makes only its own stand-in fail on each master, if the trackers have differ
   ]);
 });
 
+it('cuts the master off from its BFD peer, and allows three of its intervals', () => {
+  const bfd = 'bfd_instance UPLINK {\n  neighbor_ip 10.40.0.1\n  min_rx 2000\n}\n';
+  const fixture = importFixture(renderPair((p) => bfd + renderInstance(p, 'track_bfd {\n    UPLINK\n  }')));
+  expect(listImportedSteps(fixture).at(-1)).toMatch(/^partition:lb1\+/);
+  expect(fixture.lab.vrrp[0]?.trackerDelayMs).toBe(6000);
+});
+
 it('rejects separate files for the VRRP and the LVS process of a director', () =>
   expect(JSON.stringify(tryImportFixture({ 'vrrp.conf': renderInstance(100), 'lvs.conf': SERVICE }))).toMatch(
     /virtual servers for a VIP of .*vrrp\.conf.*only one keepalived/,
