@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { type CommandEntry, cliCommands } from '../src/app/cli/commands.ts';
 import { joinBlocks, renderCode, toSentence } from './markdown.ts';
 
@@ -57,9 +57,6 @@ export function renderLibraryReference(): string {
   const findFileText = (name: string) => files.find((file) => file.startsWith(name)) ?? '';
   const exported = findFileText(ENTRY_POINTS.lvslab).match(/\{[^}]*\}/g) ?? [];
   const publicNames = new Set(exported.flatMap((names) => names.match(/\w+/g) ?? []));
-  const reasons = [...findFileText('core/errors/failure-messages.d.ts').matchAll(/^ {4}'?([a-z-]+)'?: \(/gm)].map(
-    ([, reason]) => reason,
-  );
   const body = Object.entries(ENTRY_POINTS).flatMap(([entry, file]) => {
     const texts =
       file === ENTRY_POINTS.lvslab
@@ -81,7 +78,22 @@ export function renderLibraryReference(): string {
     'See [Use lvslab as a library](/library.md) for examples.',
     ...body,
     '## Failure reasons',
-    'Each reason has its own typed details, a message and a hint.',
-    reasons.map((reason) => `\`${reason}\``).join(', '),
+    'The values of `Failure.reason`:',
+    listFailureReasons()
+      .map((reason) => `\`${reason}\``)
+      .join(', '),
   );
+}
+
+/** Matches the creation of a Failure, up to its reason. */
+const FAILURE_CREATION =
+  /(?:(?:usageError|environmentError|new UnsupportedLabError)\(|(?:new Failure|super)\([^,;]+,)\s*'([a-z-]+)'/g;
+
+/** Lists the reasons of the failures that code outside the CLI creates. */
+export function listFailureReasons(): readonly string[] {
+  const reasons = readdirSync('src', { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.ts') && !/^app\/(cli|fleet|live)\//.test(file))
+    .flatMap((file) => [...readFileSync(`src/${file}`, 'utf8').matchAll(FAILURE_CREATION)])
+    .flatMap(([, reason]) => reason ?? []);
+  return [...new Set(reasons)].sort();
 }

@@ -1,6 +1,7 @@
-import { Failure } from '../core/errors/failure.ts';
+import { usageError } from '../core/errors/failure.ts';
 import { hasOwnServer } from '../core/model/derived-services.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { createNoNodeFailure } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { VirtualService } from '../core/model/service.ts';
 import { httpApp, NGINX_CONF } from '../nodes/apps/http.ts';
@@ -21,9 +22,14 @@ export function withContainers(lab: Lab, containers: ContainersByNode): Lab {
   if (names.length === 0) return lab;
   for (const name of names) {
     const node = lab.nodes.find((n) => n.name === name);
-    if (!node) throw new Failure('no-node', { lab: lab.name, node: name, nodes: lab.nodes.map((n) => n.name) });
+    if (!node) throw createNoNodeFailure(lab, name);
     const reason = explainIrreplaceableNode(lab, node);
-    if (reason !== undefined) throw new Failure('node-not-replaceable', { lab: lab.name, node: name, reason });
+    if (reason !== undefined)
+      throw usageError(
+        'node-not-replaceable',
+        `cannot replace ${name} of lab "${lab.name}" with a container: ${reason}`,
+        'a container can only replace a real server or client that has nothing but interfaces, addresses and routes',
+      );
   }
   const nodes = lab.nodes.map((n) => {
     const id = Object.hasOwn(containers, n.name) ? containers[n.name] : undefined;

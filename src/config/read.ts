@@ -1,9 +1,10 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
-import { Failure } from '../core/errors/failure.ts';
+import { usageError } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { didYouMean } from '../core/text/suggest.ts';
 import { getStateFolder } from '../core/util/folders.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import { deriveLab, derivesFromFiles } from './derive/derive.ts';
@@ -30,17 +31,27 @@ export function findLabFile(argument: string): string {
     const stats = tryStat(argument);
     if (stats && !stats.isDirectory()) return argument; // A non-regular file is reported when it is read.
     if (isFile(join(argument, 'lab.yaml'))) return join(argument, 'lab.yaml');
-    throw new Failure('no-lab-file', { path: argument });
+    throw usageError(
+      'no-lab-file',
+      `no lab file found at ${argument}`,
+      'specify a lab.yaml file, a folder that contains one, or the name of a lab in labs/',
+    );
   }
   for (const folder of getLabFolders()) {
     const file = join(folder, argument, 'lab.yaml');
     if (isFile(file)) return file;
   }
-  throw new Failure('no-such-lab', {
-    name: argument,
-    labs: listLabNames(),
-    ...(isFile(join(argument, 'lab.yaml')) ? { localPath: `./${argument}` } : {}),
-  });
+  if (isFile(join(argument, 'lab.yaml')))
+    throw usageError(
+      'no-such-lab',
+      `lab "${argument}" not found in labs/; did you mean ./${argument}?`,
+      'an argument is only treated as a path if it contains a slash',
+    );
+  throw usageError(
+    'no-such-lab',
+    `unknown lab "${argument}"${didYouMean(argument, listLabNames())}`,
+    'specify a lab in labs/, a lab file or existing configuration files; `lab ls --bundled` lists the bundled labs',
+  );
 }
 
 /** Returns whether an argument is the name of a bundled lab that no lab in the working directory's labs/ hides. */

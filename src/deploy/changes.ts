@@ -98,13 +98,13 @@ export interface UndoableChange<Runner> {
  * preserved.
  */
 export function createUndoFailure(lab: string, remaining: readonly string[], cause?: unknown): Failure {
-  if (cause === undefined) return new Failure('undo-failed', { lab, remaining });
-  const message = cause instanceof Error ? cause.message : String(cause);
-  return new Failure('undo-failed', {
-    lab,
-    remaining,
-    cause: { message, kind: cause instanceof Failure ? cause.kind : 'environment' },
-  });
+  const prefix = cause === undefined ? '' : `${cause instanceof Error ? cause.message : String(cause)}; `;
+  return new Failure(
+    cause instanceof Failure ? cause.kind : 'environment',
+    'undo-failed',
+    `${prefix}could not undo changes in ${lab}: ${remaining.join('; ')}`,
+    `run \`lab heal ${lab}\` to undo them, or \`lab fault ${lab}\` to list them`,
+  );
 }
 
 /** Creates a change that is undone by running a command in a node. */

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { Failure } from '../core/errors/failure.ts';
+import { environmentError, Failure } from '../core/errors/failure.ts';
 import { unreachable } from '../core/errors/result.ts';
 import type { EventSink } from '../core/events.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
@@ -17,7 +17,7 @@ import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { buildNodeFiles } from '../nodes/provision/files.ts';
 import { getMissingFeatureHint } from '../nodes/provision/kernel-requirements.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
-import { EngineError } from '../runtime/engine/engine-error.ts';
+import { DOCTOR_HINT, EngineError } from '../runtime/engine/engine-error.ts';
 import { APPLICATION_KIND, getApplicationName, getContainerName, packLab } from '../runtime/engine/labels.ts';
 import {
   buildWiringInput,
@@ -225,7 +225,7 @@ export class PlanRunner {
     if (!container || 'id' in container || (await this.#engine.isRunning(id))) return;
     const output = formatLogTail(name, await this.#readLogTail(id));
     const nodes = [`${name}: the program of image ${container.image} exited`];
-    throw new Failure('nodes-not-up', { nodes, output, reason: undefined });
+    throw createNodesFailure({ nodes, output });
   }
 
   async #create(
@@ -271,13 +271,18 @@ export class PlanRunner {
       }),
     );
     if (result.code !== 0)
-      throw new Failure('link-setup-failed', { output: result.stderr.trim() || result.stdout.trim() });
+      throw environmentError(
+        'link-setup-failed',
+        `cannot create the lab's links: ${result.stderr.trim() || result.stdout.trim()}`,
+        DOCTOR_HINT,
+      );
     if (failed.length > 0) throw await this.#createStartupFailure(failed);
     const problems = verifyWiring(
       targets.map((t) => t.node),
       links.join('\n'),
     );
-    if (problems.length > 0) throw new Failure('link-mismatch', { problems });
+    if (problems.length > 0)
+      throw environmentError('link-mismatch', `the links do not match the lab definition: ${problems.join('; ')}`);
   }
 
   /** Runs `work`, but throws as soon as a node's container exits, because the other nodes cannot detect that. */
@@ -323,7 +328,7 @@ export class PlanRunner {
     const programLog = log.split('\n').filter((line) => program !== undefined && line.startsWith(`${program}: `));
     const output = formatLogTail(failedNode.name, programLog.join('\n') || log);
     const { redact } = collectLabSecrets(this.#lab);
-    return new Failure('nodes-not-up', mapStrings({ nodes: failed, output, reason }, redact));
+    return createNodesFailure(mapStrings({ nodes: failed, output, reason }, redact));
   }
 
   #getWiringTarget(name: string): WiringTarget {
@@ -360,4 +365,18 @@ function formatLogTail(node: string, log: string): string {
     .slice(-LOG_LINES_SHOWN)
     .map((line) => `    ${node}| ${line}`)
     .join('\n');
+}
+
+/** Creates the error for nodes that did not start. `reason` explains their output, if that is possible. */
+function createNodesFailure({
+  nodes,
+  output,
+  reason,
+}: {
+  nodes: readonly string[];
+  output: string;
+  reason?: string | undefined;
+}): Failure {
+  const hint = reason ?? "see the output above, fix the node's setup script or configuration, and try again";
+  return new Failure('failed', 'nodes-not-up', `nodes failed to start: ${nodes.join('; ')}\n${output}`, hint);
 }

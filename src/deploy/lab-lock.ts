@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { createInterface } from 'node:readline';
-import { Failure } from '../core/errors/failure.ts';
+import { environmentError } from '../core/errors/failure.ts';
 import type { EventSink } from '../core/events.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import type { Engine, ExecStream } from '../runtime/engine/engine.ts';
@@ -16,7 +16,11 @@ import { inspectDeployment } from './observe.ts';
 const ABANDONED_AFTER_MS = { running: Number.POSITIVE_INFINITY, exited: 3000, unknown: 20_000 };
 const POLL_INTERVAL_MS = 100;
 
-const FABRIC_EXITED = new Failure('fabric-exited', {});
+const FABRIC_EXITED = environmentError(
+  'fabric-exited',
+  "the lab's fabric container exited",
+  '`lab inspect` shows what is left of the lab',
+);
 
 /** Identifies this process to other processes by PID, host and time. */
 export function describeCurrentProcess(): string {
@@ -116,7 +120,12 @@ export async function acquireLabLock(engine: Engine, name: string, options: LabL
   const deadlineMs = engine.clock.nowMs() + options.timeoutMs;
   const reported = new Set<string>();
   const onWait = (holder: string) => {
-    if (engine.clock.nowMs() >= deadlineMs) throw new Failure('lab-starting', { lab: name, holder });
+    if (engine.clock.nowMs() >= deadlineMs)
+      throw environmentError(
+        'lab-starting',
+        `lab "${name}" is being started by ${holder}`,
+        `wait for it, or stop it with \`lab down ${name}\``,
+      );
     const [identity = holder] = holder.split(', since '); // the fabric label and the lock carry different times for the same process
     if (!reported.has(identity)) options.emit({ type: 'note', text: `${name} is being started by ${holder}; waiting` });
     reported.add(identity);

@@ -1,4 +1,4 @@
-import { Failure } from '../core/errors/failure.ts';
+import { environmentError, Failure, usageError } from '../core/errors/failure.ts';
 import type { EventSink } from '../core/events.ts';
 import { getFabricPortName } from '../core/model/dpvs.ts';
 import type { KernelName } from '../core/model/keywords.ts';
@@ -43,17 +43,22 @@ export async function prepareLab(engine: Engine, lab: Lab, emit: EventSink): Pro
 export async function ensureLabImages(engine: Engine, lab: Lab, emit: EventSink): Promise<void> {
   for (const { name, container } of lab.nodes)
     if (container && 'image' in container && !(await engine.inspectImage(container.image)))
-      throw new Failure('no-user-image', {
-        position: formatPosition(lab, `nodes.${name}.image`),
-        image: container.image,
-      });
+      throw usageError(
+        'no-user-image',
+        `${formatPosition(lab, `nodes.${name}.image`)}: the container engine has no image "${container.image}"`,
+        `build it, or run \`docker pull ${container.image}\``,
+      );
   try {
     await ensureImages(engine, getLabImages(lab), (text) => emit({ type: 'note', text }));
   } catch (error) {
     const name = error instanceof Failure ? findUnknownPackage(error.message) : undefined;
     const node = lab.nodes.find(({ packages }) => name !== undefined && packages?.includes(name));
     if (name === undefined || !node) throw error;
-    throw new Failure('no-user-package', { position: formatPosition(lab, `nodes.${node.name}.packages`), name });
+    throw usageError(
+      'no-user-package',
+      `${formatPosition(lab, `nodes.${node.name}.packages`)}: Debian has no package "${name}"`,
+      'use the exact name of a package of Debian 13 (trixie)',
+    );
   }
 }
 
@@ -81,7 +86,11 @@ function buildPlan(
   if (running.lab && running.fabric?.running && running.nodes.size > 0 && unfinished !== 'all' && !recreate) {
     const changed = diffLabs(running.lab, lab);
     if (changed.length > 0) {
-      throw new Failure('lab-changed', { lab: lab.name, changed, upCommand: formatUpCommand({ name: lab.name, lab }) });
+      throw usageError(
+        'lab-changed',
+        `the lab file of "${lab.name}" has changed since the lab was started: ${changed.join(', ')}`,
+        `nothing was changed; run \`${formatUpCommand({ name: lab.name, lab })}\` to apply the changes`,
+      );
     }
   }
   return reconcile(lab, kernels, running, { recreate, unfinished });
@@ -190,7 +199,11 @@ function getRetainedContainers(running: LabDeployment, plan: DeploymentPlan): re
 
 /** Returns the failure for a lab that was taken down while it was `started`, or `tested`. */
 export function createTakenDownFailure(name: string, activity: 'started' | 'tested'): Failure {
-  return new Failure('taken-down', { lab: name, activity });
+  return environmentError(
+    'taken-down',
+    `${name} was taken down while it was being ${activity}`,
+    'try again; use a unique `--name` to avoid conflicts with other runs',
+  );
 }
 
 /** Maximum time between the removal of a lab's first node and the removal of its fabric. */
@@ -266,7 +279,12 @@ export async function takeDown(engine: Engine, name: string, emit: EventSink, fa
     intervalMs: 20,
   });
   // A busy engine can use up the timeout in one sweep, so check once more whether containers really reappear.
-  if (!empty && !(await sweep())) throw new Failure('removal-failed', { lab: name });
+  if (!empty && !(await sweep()))
+    throw environmentError(
+      'removal-failed',
+      `cannot remove lab "${name}": its containers keep reappearing`,
+      'another `lab up` may be running',
+    );
   if (isIncomplete) {
     for (const deadlineMs = engine.clock.nowMs() + LATE_CONTAINER_WINDOW_MS; engine.clock.nowMs() < deadlineMs; ) {
       await engine.clock.pollUntil(async () => ((await sweep()) ? undefined : true), {

@@ -1,7 +1,9 @@
-import { Failure } from '../core/errors/failure.ts';
+import { usageError } from '../core/errors/failure.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { createNoNodeFailure } from '../core/model/lookup.ts';
 import { pluralize } from '../core/text/format.ts';
+import { didYouMean } from '../core/text/suggest.ts';
 import type { Container, Engine } from '../runtime/engine/engine.ts';
 import { APPLICATION_KIND, getFabricId, HELPER_KIND, isFabric, unpackLab } from '../runtime/engine/labels.ts';
 import type { LabDeployment, RunningLab, UnfinishedNodes } from './lab-state.ts';
@@ -122,9 +124,14 @@ export async function requireRunningLab(engine: Engine, name: string): Promise<R
   if (lab && fabric) return { ...running, lab, fabric };
   if (running.containers.length > 0) {
     const [worst] = findDeploymentProblems(running);
-    throw new Failure('lab-broken', { name, description: worst?.problem, hint: worst?.fix });
+    throw usageError('lab-broken', `lab "${name}" is broken: ${worst?.problem}`, worst?.fix);
   }
-  throw new Failure('lab-not-running', { name, running: (await listDeployments(engine)).map((r) => r.name) });
+  const names = (await listDeployments(engine)).map((r) => r.name);
+  throw usageError(
+    'lab-not-running',
+    `lab "${name}" is not running${didYouMean(name, names)}`,
+    names.length > 0 ? `running: ${names.join(', ')}` : `run \`lab up ${name}\` to start it`,
+  );
 }
 
 /**
@@ -135,6 +142,25 @@ export async function requireNodeContainer(running: RunningLab, node: string): P
   const container = running.nodes.get(node);
   if (container) return container;
   const names = running.lab.nodes.map((n) => n.name);
-  if (names.includes(node)) throw new Failure('node-gone', { lab: running.name, node });
-  throw new Failure('no-node', { lab: running.name, node, nodes: names });
+  if (names.includes(node))
+    throw usageError(
+      'node-gone',
+      `node "${node}" of lab "${running.name}" has no container: it was removed or has not been created yet`,
+      `\`lab inspect ${running.name}\` shows what is broken, and how to repair it`,
+    );
+  throw createNoNodeFailure(running.lab, node);
+}
+
+/**
+ * Like `requireNodeContainer`, for a node that must be running.
+ * @throws Failure also if it has exited.
+ */
+export async function requireRunningNode(running: RunningLab, node: string): Promise<Container> {
+  const container = await requireNodeContainer(running, node);
+  if (container.running) return container;
+  throw usageError(
+    'node-exited',
+    `node "${node}" of lab "${running.name}" has exited`,
+    `run \`${formatUpCommand(running)}\` to restart it`,
+  );
 }

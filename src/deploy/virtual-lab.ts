@@ -72,7 +72,12 @@ export async function startLabGuest(
   options: Pick<GuestOptions, 'seed' | 'timeoutMs'>,
 ): Promise<VirtualEngine> {
   const reason = explainRealTimeNeed(lab) ?? (await explainEngineLimit(engine));
-  if (reason) throw new UnsupportedLabError('needs-real-time', { lab: lab.name, reason });
+  if (reason)
+    throw new UnsupportedLabError(
+      'needs-real-time',
+      `${lab.name} needs real time: ${reason}`,
+      'use `--clock real`, or `--clock auto` to choose for each lab',
+    );
   await ensureLabImages(engine, lab, emit);
   const base = getImageTag(NODE_IMAGE);
   const others = new Set(

@@ -1,12 +1,12 @@
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
-import { Failure } from '../core/errors/failure.ts';
+import { usageError } from '../core/errors/failure.ts';
 import { countResults } from '../core/events.ts';
 import { toPrintableJson } from '../core/text/escape.ts';
 import { copyRestricted, ensureFolder, getDerivedModes, listRegularFiles } from '../core/util/safe-files.ts';
 import { buildRunHistory, groupReportsByLab, type Report } from '../verify/results/history.ts';
 import { formatJunit } from '../verify/results/report.ts';
-import { MAX_REPORT_DEPTH, readReportFile } from './read.ts';
+import { createNoReportFailure, MAX_REPORT_DEPTH, readReportFile } from './read.ts';
 import { DURATIONS_FILE, formatDurations, getLabDurationsMs, readShardManifest, type ShardManifest } from './shards.ts';
 
 /** A report, and the folder with its evidence. */
@@ -185,10 +185,10 @@ export function mergeReportFolders(folders: readonly string[]): MergedReports {
   const scans = folders.map((folder) => {
     const path = resolve(folder);
     if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
-      throw new Failure('no-report', { path: folder, reason: 'no such folder' });
+      throw createNoReportFailure(folder, 'no such folder');
     const found = scanFolder(path, MAX_REPORT_DEPTH);
     if (found.stored.length === 0 && found.shards.length === 0)
-      throw new Failure('no-report', { path: folder, reason: 'the folder has no results.json' });
+      throw createNoReportFailure(folder, 'the folder has no results.json');
     return found;
   });
   // Deduplicate: a folder may be listed twice, or together with its parent.
@@ -199,7 +199,12 @@ export function mergeReportFolders(folders: readonly string[]): MergedReports {
   const reason =
     findShardMismatch(shards) ??
     findInvalidLabNames(stored.map((k) => k.report)).map((name) => `"${name}" is not a valid lab name`)[0];
-  if (reason !== undefined) throw new Failure('reports-differ', { reason });
+  if (reason !== undefined)
+    throw usageError(
+      'reports-differ',
+      `these reports are not from the same run: ${reason}`,
+      'every machine must use the same labs, the same N in --shard I/N, and the same --durations',
+    );
   return mergeStoredReports(stored, shards);
 }
 
@@ -228,10 +233,19 @@ function getEvidenceFolder(folder: string, report: Report, isMerged: boolean): s
   return isMerged ? join(folder, getReportSubfolder(report)) : folder;
 }
 
+/** @throws Failure if a folder for a merged report is given and has entries. */
+export function assertEmptyFolder(folder: string | undefined): void {
+  if (folder !== undefined && existsSync(folder) && readdirSync(folder).length > 0)
+    throw usageError(
+      'folder-not-empty',
+      `${folder} is not empty`,
+      'nothing was written; specify a new folder with --out',
+    );
+}
+
 /** Writes a merged report to a new or empty folder. Returns the reports it contains. */
 export function writeMergedFolder(out: string, { stored, missing }: MergedReports): readonly Report[] {
-  const entries = existsSync(out) ? readdirSync(out) : [];
-  if (entries.length > 0) throw new Failure('folder-not-empty', { folder: out });
+  assertEmptyFolder(out);
   const reports = [...stored.map((k) => k.report), ...missing].sort((a, b) => compareStrings(a.lab, b.lab));
   // A merged report that was saved without evidence has its results in the parent folder.
   const sources = stored.flatMap(({ folder }) => listRegularFiles(existsSync(folder) ? folder : dirname(folder)));

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { EXIT_CODES, Failure } from '../core/errors/failure.ts';
+import { EXIT_CODES, type Failure, usageError } from '../core/errors/failure.ts';
 import { countResults } from '../core/events.ts';
 import { getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import type { Trial } from '../verify/results/statistics.ts';
@@ -110,10 +110,10 @@ const reportFileSchema = z.union([REPORT_SCHEMA.transform((report) => [report]),
  */
 export function readReports(path: string): readonly Report[] {
   const stat = statSync(path, { throwIfNoEntry: false });
-  if (!stat) throw new Failure('no-report', { path, reason: 'no such file or folder' });
+  if (!stat) throw createNoReportFailure(path, 'no such file or folder');
   if (!stat.isDirectory()) return readReportFile(path);
   const found = findResultsFiles(path);
-  if (found.length === 0) throw new Failure('no-report', { path, reason: 'the folder has no results.json' });
+  if (found.length === 0) throw createNoReportFailure(path, 'the folder has no results.json');
   return found.flatMap(readReportFile);
 }
 
@@ -134,18 +134,17 @@ export function findResultsFiles(folder: string, depth = MAX_REPORT_DEPTH): read
 export function readReportFile(path: string): readonly Report[] {
   const parsed = reportFileSchema.safeParse(readJson(path));
   if (parsed.success) return parsed.data;
-  throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --json` or `--report`' });
+  throw createNoReportFailure(path, 'not in the format written by `lab test --json` or `--report`');
 }
 
 function readJson(path: string): unknown {
   const stat = statSync(path);
-  if (!stat.isFile()) throw new Failure('no-report', { path, reason: 'not a regular file' });
-  if (stat.size > MAX_FILE_BYTES)
-    throw new Failure('no-report', { path, reason: `the file is larger than ${MAX_FILE_BYTES} bytes` });
+  if (!stat.isFile()) throw createNoReportFailure(path, 'not a regular file');
+  if (stat.size > MAX_FILE_BYTES) throw createNoReportFailure(path, `the file is larger than ${MAX_FILE_BYTES} bytes`);
   try {
     return JSON.parse(readFileSync(path, 'utf8'));
   } catch {
-    throw new Failure('no-report', { path, reason: 'not valid JSON' });
+    throw createNoReportFailure(path, 'not valid JSON');
   }
 }
 
@@ -170,7 +169,7 @@ export function readTrials(folder: string): readonly Trial[] | undefined {
   if (!existsSync(path)) return undefined;
   const parsed = trialsSchema.safeParse(readJson(path));
   if (parsed.success) return parsed.data;
-  throw new Failure('no-report', { path, reason: 'not in the format written by `lab explore`' });
+  throw createNoReportFailure(path, 'not in the format written by `lab explore`');
 }
 
 /**
@@ -183,4 +182,13 @@ export function getReportsExitCode(reports: readonly Report[]): number {
   if (verdict === 'untested') return EXIT_CODES.usage;
   if (verdict === 'failed' || reports.some((r) => r.errorKind === 'failed')) return EXIT_CODES.failed;
   return reports.some((r) => r.interrupted) ? EXIT_CODES.interrupted : EXIT_CODES.environment;
+}
+
+/** Creates the error for a file or folder that cannot be read as a report. */
+export function createNoReportFailure(path: string, reason: string): Failure {
+  return usageError(
+    'no-report',
+    `${path} is not a report: ${reason}`,
+    'specify a folder created by `lab test --report` or `lab measure --report`, or a file with --json output',
+  );
 }

@@ -1,9 +1,8 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Failure } from '../core/errors/failure.ts';
 import { type CheckResult, countResults } from '../core/events.ts';
 import { diagnoseRun } from '../verify/diagnosis/diagnose-run.ts';
-import { loadSavedRun } from '../verify/recording/saved-run.ts';
+import { createReplayFailure, loadSavedRun } from '../verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../verify/results/evidence.ts';
 import type { Report } from '../verify/results/history.ts';
 import { getRunVerdict } from '../verify/results/history.ts';
@@ -36,7 +35,7 @@ export function replayReports(path: string): readonly ReplayedReport[] {
     // A lab that did not start has no recording.
     if (saved.results.every((r) => r.verdict === 'skipped')) return { report: saved, differences: [] };
     const folder = folders.get(identify(saved));
-    if (!folder) throw new Failure('cannot-replay', { folder: path, reason: `${saved.lab} has no ${SAVED_LAB_FILE}` });
+    if (!folder) throw createReplayFailure(path, `${saved.lab} has no ${SAVED_LAB_FILE}`);
     const report = replayReport(folder, saved);
     return { report, differences: describeDifferences(saved.results, report.results) };
   });
@@ -57,7 +56,7 @@ function replayReport(folder: string, saved: Report): Report {
   } catch (error) {
     // The lab and the results of actions are too varied to validate in advance.
     const reason = `the recording does not match the lab or this version of lvslab (${(error as Error).message})`;
-    throw new Failure('cannot-replay', { folder, reason });
+    throw createReplayFailure(folder, reason);
   }
 }
 

@@ -1,10 +1,10 @@
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { Failure } from '../core/errors/failure.ts';
+import { usageError } from '../core/errors/failure.ts';
 import { ensureFolder, prepareOutputPath } from '../core/util/safe-files.ts';
 import type { Report } from '../verify/results/history.ts';
-import { readReports } from './read.ts';
+import { createNoReportFailure, readReports } from './read.ts';
 
 /** One of several parts of a set of labs. */
 export interface Shard {
@@ -75,7 +75,7 @@ export function readShardManifest(folder: string): ShardManifest | undefined {
   try {
     return manifestSchema.parse(JSON.parse(readFileSync(path, 'utf8')));
   } catch {
-    throw new Failure('no-report', { path, reason: 'not in the format written by `lab test --shard`' });
+    throw createNoReportFailure(path, 'not in the format written by `lab test --shard`');
   }
 }
 
@@ -104,14 +104,19 @@ export function formatDurations(durations: ReadonlyMap<string, number>): string 
 export function readDurations(path: string): ReadonlyMap<string, number> {
   const stat = statSync(path, { throwIfNoEntry: false });
   if (!stat?.isFile()) return getLabDurationsMs(readReports(path));
+  const reject = (reason: string) =>
+    usageError(
+      'no-durations',
+      `${path} has no durations: ${reason}`,
+      'specify a report folder, or a durations.json written by `lab report merge`',
+    );
   let value: unknown;
   try {
     value = JSON.parse(readFileSync(path, 'utf8'));
   } catch (error) {
-    throw new Failure('no-durations', { path, reason: (error as Error).message });
+    throw reject((error as Error).message);
   }
   const parsed = durationsSchema.safeParse(value);
-  if (!parsed.success)
-    throw new Failure('no-durations', { path, reason: 'expected an object that maps lab names to seconds' });
+  if (!parsed.success) throw reject('expected an object that maps lab names to seconds');
   return new Map(Object.entries(parsed.data).map(([lab, seconds]) => [lab, seconds * 1000]));
 }

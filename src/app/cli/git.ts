@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { Failure } from '../../core/errors/failure.ts';
+import { commandError } from '../../core/errors/failure.ts';
 
 /** A git repository to bisect. */
 export class GitRepository {
@@ -9,9 +9,22 @@ export class GitRepository {
   constructor(folder: string) {
     this.folder = folder;
     const { status, stdout, stderr, error } = this.#git(['status', '--porcelain', '--untracked-files=no']);
-    if (error || status !== 0) throw new Failure('no-repository', { folder, output: error?.message ?? stderr.trim() });
-    if (stdout !== '') throw new Failure('uncommitted-changes', { folder, files: stdout.trimEnd().split('\n') });
-    if (this.#git(['bisect', 'log']).status === 0) throw new Failure('bisect-in-progress', { folder });
+    if (error || status !== 0)
+      throw commandError(
+        `${folder} is not a git repository: ${error?.message ?? stderr.trim()}`,
+        "specify the program's repository with --repo",
+      );
+    if (stdout !== '')
+      throw commandError(
+        `${folder} has uncommitted changes: ${stdout
+          .trimEnd()
+          .split('\n')
+          .map((file) => file.trim())
+          .join(', ')}`,
+        'commit or stash them first, because bisecting checks out other commits',
+      );
+    if (this.#git(['bisect', 'log']).status === 0)
+      throw commandError(`a git bisect is already in progress in ${folder}`, 'run `git bisect reset` to end it');
   }
 
   /**
@@ -61,7 +74,7 @@ export class GitRepository {
     const { status, stdout, stderr } = this.#git(['bisect', ...args]);
     // git exits with 2 when only skipped commits are left.
     if (status !== 0 && !stdout.includes(ONLY_SKIPPED))
-      throw new Failure('bisect-failed', { folder: this.folder, output: `${stderr}${stdout}`.trim() });
+      throw commandError(`git cannot bisect ${this.folder}: ${`${stderr}${stdout}`.trim()}`);
     return stdout;
   }
 

@@ -1,4 +1,4 @@
-import { Failure } from '../../core/errors/failure.ts';
+import { commandError } from '../../core/errors/failure.ts';
 import { DRIVERS, KERNELS, STOCK_KERNELS } from '../../core/model/keywords.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
@@ -76,7 +76,10 @@ export function expandMatrix(
     [[]],
   );
   if (combinations.some((pairs) => pairs.some(isKernelVersion) && pairs.some(([name]) => name === CUSTOMIZABLE_KERNEL)))
-    throw new Failure('conflicting-kernel-versions', {});
+    throw commandError(
+      '--matrix kernel=VERSION and --matrix qemu both specify kernel versions',
+      'use only one of them',
+    );
   return combinations.map((pairs, i) => {
     const options = Object.fromEntries(
       pairs.map((pair): readonly [string, string] => {

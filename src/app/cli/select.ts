@@ -2,7 +2,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { BUNDLED_LABS_FOLDER, isFile, listLabsInFolder } from '../../config/discovery.ts';
 import { isBundledLabName } from '../../config/read.ts';
-import { Failure } from '../../core/errors/failure.ts';
+import { commandError, Failure } from '../../core/errors/failure.ts';
 import { readReports } from '../../report/read.ts';
 import { type LastRun, readLastRuns, toLastRuns } from '../../report/saved-reports.ts';
 import { DURATIONS_FILE, readDurations, type Shard, type ShardManifest, splitIntoShards } from '../../report/shards.ts';
@@ -42,7 +42,11 @@ export function listAllLabs({ bundled, on }: TestSelection): readonly string[] {
     const folder = resolve('labs');
     const names = listLabsInFolder(folder);
     if (names.length > 0) return names;
-    if (!runsInLabImage(on) && !process.env['LAB_IMAGE']) throw new Failure('no-project-labs', { folder });
+    if (!runsInLabImage(on) && !process.env['LAB_IMAGE'])
+      throw commandError(
+        `--all found no labs in ${folder}`,
+        'create labs/NAME/lab.yaml with `lab init`, name a lab elsewhere as in `lab test ./mine`, or test the bundled labs with `lab test --bundled`',
+      );
     printError(`no labs in ${folder}; testing the bundled labs`);
   }
   return listLabsInFolder(BUNDLED_LABS_FOLDER).map((name) =>
@@ -70,14 +74,14 @@ export function selectTestTargets(
 ): { readonly targets: readonly TestTarget[]; readonly sharding?: ShardManifest } {
   const { grep, shard } = selection;
   if (selection.durations !== undefined && !shard && selection.on === undefined)
-    throw new Failure('durations-without-shard', {});
+    throw commandError('--durations requires --shard', 'lab test --all --shard 1/4 --durations FOLDER');
   if (!grep && !shard && !failed) return { targets };
   const candidates = targets.map((w) => ({ target: w, ...resolveTarget(w) }));
   const matching = candidates
     .filter(({ name }) => !failed || failed.some((run) => run.lab === name))
     .filter(({ lab }) => !grep || !lab || grepLab(lab, grep));
   if (grep && matching.length === 0 && candidates.length > 0)
-    throw new Failure('nothing-matches', { pattern: grep.source, labs: candidates.length });
+    throw createNoMatchFailure(grep.source, candidates.length);
   if (!shard) return { targets: matching.map(({ target }) => target) };
   const allNames = matching.map(({ name }) => name).sort();
   const labs = splitIntoShards(allNames, shard.of, loadLabDurations(selection.durations))[shard.index - 1] ?? [];
@@ -113,7 +117,7 @@ export function loadLabDurations(path: string | undefined): ReadonlyMap<string, 
  * @throws Failure if there is none.
  */
 export function getCurrentLab(): string {
-  if (!isFile('lab.yaml')) throw new Failure('no-lab-specified', {});
+  if (!isFile('lab.yaml')) throw createNoLabFailure();
   return '.';
 }
 
@@ -125,6 +129,21 @@ export function getCurrentLab(): string {
 export function getCurrentLabName(): string {
   const text = readFileSync(join(getCurrentLab(), 'lab.yaml'), 'utf8');
   const name = /^lab:[ \t]*["']?([a-z][a-z0-9-]*)["']?[ \t]*(#.*)?\r?$/m.exec(text)?.[1];
-  if (name === undefined) throw new Failure('no-lab-specified', {});
+  if (name === undefined) throw createNoLabFailure();
   return name;
+}
+
+/** Creates the error for a `--grep` that selects nothing. */
+export function createNoMatchFailure(pattern: string, labs: number): Failure {
+  return commandError(
+    `--grep ${pattern} matches no step of ${labs === 1 ? 'the lab' : `the ${labs} labs`}`,
+    'the pattern is matched case-insensitively against LAB STEP and LAB STEP ID SUBJECT, as printed by `lab test`',
+  );
+}
+
+function createNoLabFailure(): Failure {
+  return commandError(
+    'no lab specified, and the current folder has no lab.yaml that names one',
+    '`lab ls` lists running labs, `lab ls --bundled` those that come with lvslab, and `lab init NAME` creates one',
+  );
 }

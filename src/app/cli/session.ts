@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { Failure } from '../../core/errors/failure.ts';
+import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
 import { type Display, openDisplay, silentDisplay } from '../../report/terminal/display.ts';
@@ -14,9 +14,6 @@ export interface CommandSession {
   readonly emit: EventSink;
   readonly signal: AbortSignal;
 }
-
-/** The abort reason after Ctrl-C or a termination signal. */
-export const INTERRUPTED = new Failure('interrupted', {});
 
 /**
  * Runs a command with an engine and a display. The first SIGINT, SIGTERM or SIGHUP aborts it so that it can clean up.

@@ -1,6 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError, Failure } from '../../core/errors/failure.ts';
 import { encodePcap, PcapReader } from '../../core/net/pcap.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { copyRestricted } from '../../core/util/safe-files.ts';
@@ -71,7 +71,11 @@ export function getCaptureDestination(taskEnv: EnvironmentVariables, machine: st
         mkdirSync(join(target, lab), { recursive: true });
         copyRestricted(join(folder, name), join(target, lab, name));
       } catch (error) {
-        throw new Failure('captures-folder', { reason: (error as Error).message });
+        throw environmentError(
+          'captures-folder',
+          `cannot use the capture folder: ${(error as Error).message}`,
+          'check LAB_CAPTURES',
+        );
       }
     },
   };

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import type { INode } from 'kubernetes-models/v1';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError, type Failure } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
 
 /**
@@ -38,8 +38,12 @@ export function toClusterFailure(error: unknown): unknown {
   const { status, message: detail } = error;
   // The proxy returns 502 when the cluster does not respond.
   return status === 0 || status >= 500
-    ? new Failure('no-cluster', { output: detail })
-    : new Failure('cluster-access-denied', { output: detail });
+    ? createNoClusterFailure(detail)
+    : environmentError(
+        'cluster-access-denied',
+        `the cluster denied the request: ${detail}`,
+        'check your permissions with `kubectl auth can-i --list`',
+      );
 }
 
 /**
@@ -66,7 +70,12 @@ export class KubernetesClient {
   static async open(): Promise<KubernetesClient> {
     const view = ['config', 'view', '--minify', '--output', 'jsonpath={..namespace}'];
     const { error, stdout } = spawnSync('kubectl', view, { encoding: 'utf8' });
-    if (error) throw new Failure('no-kubectl', { output: error.message });
+    if (error)
+      throw environmentError(
+        'no-kubectl',
+        `cannot run \`kubectl\`: ${error.message}`,
+        'install kubectl, which is used to reach the cluster; `--dry-run` works without it',
+      );
     const cluster = new KubernetesClient(stdout.trim() || 'default');
     try {
       await cluster.#waitForProxy();
@@ -74,7 +83,7 @@ export class KubernetesClient {
       return cluster;
     } catch (failure) {
       cluster.close();
-      throw new Failure('no-cluster', { output: (failure as Error).message });
+      throw createNoClusterFailure((failure as Error).message);
     }
   }
 
@@ -193,4 +202,12 @@ function parseErrorMessage(body: string): string {
   } catch {
     return body.trim();
   }
+}
+
+function createNoClusterFailure(output: string): Failure {
+  return environmentError(
+    'no-cluster',
+    `\`kubectl\` cannot reach the cluster: ${output}`,
+    'check the current context with `kubectl config get-contexts`',
+  );
 }

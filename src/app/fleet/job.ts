@@ -2,10 +2,11 @@ import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
-import { Failure } from '../../core/errors/failure.ts';
+import { commandError, type Failure } from '../../core/errors/failure.ts';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
 import { createPlaceholderReport, type MergedReports } from '../../report/merge.ts';
+import { createNoReportFailure } from '../../report/read.ts';
 import { findPushedImages, type PushedImage } from '../../runtime/images/registry.ts';
 import { TaskResultCollector } from './collector.ts';
 import { parseJobIdFromLine } from './protocol.ts';
@@ -114,12 +115,12 @@ export function parseJob(text: string): FleetJob {
       : text;
     value = JSON.parse(json);
   } catch (error) {
-    throw new Failure('no-job', { reason: (error as Error).message });
+    throw createInvalidJobFailure((error as Error).message);
   }
   const parsed = jobSchema.safeParse(value);
   if (parsed.success) return parsed.data;
   const [issue] = parsed.error.issues;
-  throw new Failure('no-job', { reason: `${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}` });
+  throw createInvalidJobFailure(`${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}`);
 }
 
 /** Variables in which schedulers pass a zero-based task index, in order of precedence. */
@@ -139,13 +140,20 @@ export function getAssignedTasks(env: Readonly<Record<string, string | undefined
   if (name !== undefined) return validateTaskIndex(name, listed[Number(env[name])], env[name] ?? '', count);
   const index = Number(env['CI_NODE_INDEX']);
   const total = Number(env['CI_NODE_TOTAL']);
-  if (!(index >= 1 && total >= index)) throw new Failure('no-task-index', { names: TASK_INDEX_VARIABLES });
+  if (!(index >= 1 && total >= index))
+    throw commandError(
+      'the task index is not set',
+      `the scheduler must set ${TASK_INDEX_VARIABLES.join(', ')} (from 0), or CI_NODE_INDEX and CI_NODE_TOTAL (from 1)`,
+    );
   return listed.filter((_, i) => i % total === index - 1);
 }
 
 function validateTaskIndex(name: string, index: number | undefined, given: string, count: number): readonly number[] {
   if (index !== undefined && Number.isInteger(index) && index >= 0 && index < count) return [index];
-  throw new Failure('no-such-task', { name, given, count });
+  throw commandError(
+    `${name}=${given} is not a valid task index`,
+    `this job's task indexes range from 0 to ${count - 1}`,
+  );
 }
 
 const MAX_LAB_NAME_LENGTH = 41;
@@ -190,11 +198,11 @@ export async function readTaskOutputs(files: readonly string[], folder: string):
         hasJobOutput ||= collector.job !== undefined && parseJobIdFromLine(line) === collector.job;
       }
     } catch (error) {
-      throw new Failure('no-report', { path: file, reason: (error as Error).message });
+      throw createNoReportFailure(file, (error as Error).message);
     }
     if (!hasJobOutput) {
       const jobDescription = collector.job === undefined ? 'any job' : `job ${collector.job}`;
-      throw new Failure('no-report', { path: file, reason: `it contains no task output from ${jobDescription}` });
+      throw createNoReportFailure(file, `it contains no task output from ${jobDescription}`);
     }
   }
   for (const task of collector.names.keys()) collector.skip(task);
@@ -208,4 +216,12 @@ export async function readTaskOutputs(files: readonly string[], folder: string):
     ];
   });
   return { stored: [...collector.completed.values()], missing, notes: collector.notes };
+}
+
+/** Creates the error for a LAB_JOB that cannot be used. */
+export function createInvalidJobFailure(reason: string): Failure {
+  return commandError(
+    `LAB_JOB is not a valid job: ${reason}`,
+    'set it to the output of `lab test --all --on array`, or to the path of a file with that output',
+  );
 }

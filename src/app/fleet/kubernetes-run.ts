@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { IPod } from 'kubernetes-models/v1';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError, Failure } from '../../core/errors/failure.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { KubernetesApiError, type KubernetesClient } from './cluster.ts';
@@ -163,7 +163,11 @@ export class KubernetesRun implements FleetRun {
       if (store) await this.#createStoreSecret(uid, store);
     } catch (error) {
       if (error instanceof KubernetesApiError && error.status > 0)
-        throw new Failure('cluster-rejected-job', { output: error.message });
+        throw environmentError(
+          'cluster-rejected-job',
+          `the cluster rejected the job, so nothing was started: ${error.message}`,
+          "each pod runs its own container engine and must be privileged; `--engine socket` uses the host's engine instead",
+        );
       throw error;
     }
   }
@@ -235,7 +239,8 @@ export class KubernetesRun implements FleetRun {
   /** Polls once, starting log readers for new pods and handling tasks that ended without a verdict. */
   async #poll(context: FollowContext): Promise<void> {
     const jobs = await this.#cluster.list<JobWithStatus>('jobs', this.#label);
-    if (jobs.length === 0) throw new Failure('job-gone', { job: this.#job.id });
+    if (jobs.length === 0)
+      throw environmentError('job-gone', `job ${this.#job.id} was removed from the cluster while it was running`);
     const pods = await this.#cluster.list<Pod>('pods', this.#label);
     for (const pod of pods) {
       const { name } = pod.metadata;

@@ -1,6 +1,6 @@
 import { openAsBlob } from 'node:fs';
 import { AwsClient } from 'aws4fetch';
-import { Failure } from '../../core/errors/failure.ts';
+import { commandError, environmentError, Failure } from '../../core/errors/failure.ts';
 
 /** Environment variables by name. */
 export type EnvironmentVariables = Readonly<Record<string, string | undefined>>;
@@ -17,6 +17,16 @@ const AWS_VARIABLES = [
 
 /** Captures a valid S3 bucket name and an optional key prefix. */
 const S3_URI = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/(.*))?$/;
+
+/** Hints for S3 error codes. */
+const STORE_HINTS: readonly (readonly [RegExp, string])[] = [
+  [/^NoSuchBucket$/, 'create the bucket, or specify another one'],
+  [/Redirect|^AuthorizationHeaderMalformed$/, 'AWS_REGION must be the region of the bucket'],
+  [/^RequestTimeTooSkewed$/, 'correct the system clock'],
+  [/^AccessDenied$/, 'grant write access to the owner of AWS_ACCESS_KEY_ID'],
+  [/Key|Signature|Token/, 'check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN'],
+  [/./, "check AWS_ENDPOINT_URL and the object store's logs"],
+];
 
 /**
  * Builds the environment that tasks need to upload captures under the job's prefix. It contains credentials and must
@@ -80,12 +90,15 @@ export class S3Store {
     const [, bucket, prefix = ''] = S3_URI.exec(uri) ?? [];
     const folders = prefix.split('/').filter((name) => name !== '');
     if (bucket === undefined || folders.some((name) => name === '.' || name === '..'))
-      throw new Failure('no-store-address', {});
+      throw commandError(
+        'invalid object store URL for captures',
+        'use s3://BUCKET/PREFIX; a bucket name has 3 to 63 lower-case letters, digits, dots and hyphens',
+      );
     // Header values must be printable ASCII.
     const invalid = AWS_VARIABLES.filter((name) =>
       env[name] ? !/^[!-~]+$/.test(env[name]) : REQUIRED_VARIABLES.includes(name),
     );
-    if (invalid.length > 0) throw new Failure('no-store-variables', { names: invalid });
+    if (invalid.length > 0) throw createVariablesFailure(invalid);
     return new S3Store(bucket, folders, env);
   }
 
@@ -109,19 +122,21 @@ export class S3Store {
     try {
       const response = await this.#client.fetch(url, { method: 'PUT', body, signal, redirect: 'manual' });
       // Report only the error code, because the body may echo the request.
-      const [, code] = /<Code>(\w+)<\/Code>/.exec(await response.text()) ?? [];
+      const [, code = `status ${response.status}`] = /<Code>(\w+)<\/Code>/.exec(await response.text()) ?? [];
       if (!response.ok)
-        throw new Failure('store-request-failed', {
-          address: this.getUri(...names),
-          code: code ?? `status ${response.status}`,
-        });
+        throw environmentError(
+          'store-request-failed',
+          `the object store rejected ${this.getUri(...names)}: ${code}`,
+          STORE_HINTS.find(([codes]) => codes.test(code))?.[1],
+        );
     } catch (error) {
       if (error instanceof Failure) throw error;
       const { message, cause } = error as Error & { readonly cause?: NodeJS.ErrnoException };
-      throw new Failure('store-unreachable', {
-        endpoint: new URL(url).origin,
-        reason: cause?.message || cause?.code || message,
-      });
+      throw environmentError(
+        'store-unreachable',
+        `the object store at ${new URL(url).origin} did not respond: ${cause?.message || cause?.code || message}`,
+        'check AWS_ENDPOINT_URL; it must be reachable from every machine that runs labs',
+      );
     }
   }
 }
@@ -133,6 +148,13 @@ function getCustomEndpoint(env: EnvironmentVariables): string | undefined {
   if (!value) return undefined;
   const url = URL.canParse(value) ? new URL(value) : undefined;
   if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash)
-    throw new Failure('no-store-variables', { names: [name] });
+    throw createVariablesFailure([name]);
   return url.href.replace(/\/+$/, '');
+}
+
+function createVariablesFailure(names: readonly string[]): Failure {
+  return commandError(
+    `uploading captures requires ${names.join(' and ')}, which ${names.length === 1 ? 'is' : 'are'} missing or invalid`,
+    'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL to http(s)://HOST:PORT',
+  );
 }

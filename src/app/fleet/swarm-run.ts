@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError } from '../../core/errors/failure.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
@@ -111,7 +111,12 @@ export class SwarmRun implements FleetRun {
     const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
     const activeJobs = [...new Set((await this.#swarm.listJobs(JOB_LABEL)).map((j) => j.labels[JOB_LABEL] ?? ''))];
     const problems = await this.#runOnEachNode('preflight', { LAB_ALIVE: activeJobs.join(',') }, ready, signal);
-    if (problems.length > 0) throw new Failure('preflight-failed', { problems, image: this.#image });
+    if (problems.length > 0)
+      throw environmentError(
+        'preflight-failed',
+        `some machines cannot run tasks, so nothing was started\n${problems.join('\n')}`,
+        `set LAB_REGISTRY and run \`lab images push\`, or copy ${this.#image} and the other images to each machine with \`lab images save\` and \`load\`; to exclude a machine, run \`docker node update --availability drain NODE\``,
+      );
     return ready;
   }
 

@@ -1,7 +1,8 @@
 import { once } from 'node:events';
-import { Failure } from '../../core/errors/failure.ts';
+import { type Failure, usageError } from '../../core/errors/failure.ts';
 import { getFabricPortName } from '../../core/model/dpvs.ts';
 import { getLinks, getNode } from '../../core/model/lookup.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { requireNodeContainer } from '../../deploy/observe.ts';
 import { DECAPSULATION_DEVICES } from '../../nodes/base/realserver.ts';
@@ -18,8 +19,7 @@ export async function waitForCaptureStart(tcpdump: ExecStream, interrupt: () => 
     stderr += text;
   });
   while (tcpdump.stdout.readableLength < PCAP_HEADER_BYTES) {
-    if (tcpdump.stdout.readableEnded || tcpdump.stdout.destroyed)
-      throw new Failure('capture-refused', { output: stderr.trim() });
+    if (tcpdump.stdout.readableEnded || tcpdump.stdout.destroyed) throw createCaptureFailure(stderr.trim());
     await Promise.race([once(tcpdump.stdout, 'readable'), once(tcpdump.stdout, 'end')]);
   }
   const stop = async () => {
@@ -77,12 +77,17 @@ async function findCapturePoint(running: RunningLab, location: string): Promise<
   const links = getLinks(node).map((l) => l.name);
   const nodeDevices = ['any', 'lo', ...DECAPSULATION_DEVICES, ...links];
   if (device !== undefined && !nodeDevices.includes(device)) {
-    throw new Failure('no-device', {
-      node: name,
-      device,
-      devices: links,
-      segments: node.interfaces.map((i) => i.segment),
-    });
+    const segments = node.interfaces.map((i) => i.segment);
+    throw usageError(
+      'no-device',
+      `node "${name}" has no device "${device}"${didYouMean(device, [...links, ...segments])}`,
+      `available devices: ${links.join(', ')}; segments: ${segments.join(', ')}`,
+    );
   }
   return { container: container.id, device: device ?? 'any', inGuest: true };
+}
+
+/** Creates the error for a capture that tcpdump refuses. */
+export function createCaptureFailure(output: string): Failure {
+  return usageError('capture-refused', `cannot start the capture: ${output}`, 'see pcap-filter(7) for filters');
 }

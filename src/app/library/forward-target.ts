@@ -1,4 +1,4 @@
-import { Failure } from '../../core/errors/failure.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getServiceClients, listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -30,7 +30,13 @@ export function listForwardTargets(lab: Lab): readonly string[] {
  * @throws Failure if the text is invalid, the service does not use TCP, or no client can reach it.
  */
 export function parseForwardTarget(lab: Lab, spec: string): ForwardTarget {
-  const fail = (reason: string) => new Failure('invalid-forward', { spec, reason, targets: listForwardTargets(lab) });
+  const targets = listForwardTargets(lab);
+  const fail = (reason: string) =>
+    usageError(
+      'invalid-forward',
+      `cannot forward "${spec}": ${reason}`,
+      `use [LOCAL_PORT:]SERVICE or [LOCAL_PORT:]ADDRESS:PORT${targets[0] ? `; the lab has ${targets.join(', ')}` : ''}`,
+    );
   const [, localPort = '0', name = ''] = /^(?:(\d+):)?(.*)$/s.exec(spec) ?? [];
   const service = listServices(lab).find((s) => s.name === name) ?? parseEndpoint(name);
   if (!service) throw fail(`lab "${lab.name}" has no service "${name}"`);

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { constants } from 'node:os';
 import { withContainers } from '../../config/containers.ts';
-import { Failure } from '../../core/errors/failure.ts';
+import { INTERRUPTED, usageError } from '../../core/errors/failure.ts';
 import type { Event } from '../../core/events.ts';
 import type { Lab as LabModel } from '../../core/model/lab.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
@@ -10,7 +10,7 @@ import { injectPersistentFault } from '../../deploy/faults/active.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { takeDown } from '../../deploy/lifecycle.ts';
-import { formatUpCommand, requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
+import { requireRunningLab, requireRunningNode } from '../../deploy/observe.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
@@ -124,11 +124,10 @@ export class Lab implements AsyncDisposable {
 
   /** Runs a command in a node (in its guest kernel, if any). Does not throw on a non-zero exit code. */
   async exec(node: string, ...command: readonly string[]): Promise<ExecResult> {
-    if (command.length === 0) throw new Failure('no-command', { node });
+    if (command.length === 0)
+      throw usageError('no-command', `no command specified for node "${node}"`, "lab.exec('client', 'ip', 'addr')");
     const executor = await this.#createExecutor();
-    const { running } = await requireNodeContainer(executor.running, node);
-    if (!running)
-      throw new Failure('node-exited', { lab: this.name, node, upCommand: formatUpCommand(executor.running) });
+    await requireRunningNode(executor.running, node);
     return executor.tryRun(node, command);
   }
 
@@ -216,7 +215,12 @@ export class Lab implements AsyncDisposable {
   };
 
   async #getRunningLab(): Promise<RunningLab> {
-    if (this.#disposed) throw new Failure('disposed', { lab: this.name });
+    if (this.#disposed)
+      throw usageError(
+        'disposed',
+        `the Lab object for "${this.name}" has been disposed`,
+        'get a new one with Lab.up or Lab.running',
+      );
     return requireRunningLab(this.#engine, this.name);
   }
 
@@ -260,7 +264,7 @@ function loadLabModel(argument: string, options: UpOptions): LabModel {
 function createInterruptController(): { readonly signal: AbortSignal; readonly abort: () => void } {
   const controller = new AbortController();
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
-  return { signal: controller.signal, abort: () => controller.abort(new Failure('interrupted', {})) };
+  return { signal: controller.signal, abort: () => controller.abort(INTERRUPTED) };
 }
 
 async function createContext({ signal, startTimeoutMs, onEvent }: HandleOptions): Promise<LabContext> {

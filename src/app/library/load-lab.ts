@@ -1,10 +1,10 @@
 import { resolve } from 'node:path';
-import { formatDiagnostic } from '../../config/diagnostic.ts';
+import { type Diagnostic, formatDiagnostic } from '../../config/diagnostic.ts';
 import { listLabNames } from '../../config/discovery.ts';
 import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import type { LabSource } from '../../config/source.ts';
-import { Failure } from '../../core/errors/failure.ts';
+import { type Failure, usageError } from '../../core/errors/failure.ts';
 import type { DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { pluralize } from '../../core/text/format.ts';
@@ -46,11 +46,20 @@ export function applyBuildOverrides({
   if (frr !== undefined) process.env['LAB_FRR'] = frr;
 }
 
-/** The name becomes part of container names. The lab file schema has the same rule. */
-function validateLabName(name: string): void {
-  if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) {
-    throw new Failure('invalid-lab-name', { name });
-  }
+/** @throws Failure if the name cannot be part of container names. The lab file schema has the same rule. */
+export function validateLabName(name: string): void {
+  if (!/^[a-z][a-z0-9-]{0,40}$/.test(name))
+    throw usageError(
+      'invalid-lab-name',
+      `invalid lab name "${name}"`,
+      'use up to 41 lower-case letters, digits and hyphens, starting with a letter',
+    );
+}
+
+/** Creates the error that lists the problems of a lab's files. */
+export function createInvalidLabFailure(errors: readonly Diagnostic[], files: string): Failure {
+  const summary = `${pluralize(errors.length, 'error')} in ${files}`;
+  return usageError('invalid-lab-file', errors.map(formatDiagnostic).join('\n'), summary);
 }
 
 function findSoftwareLines({ nodes }: Lab, source: LabSource): Readonly<Record<string, number | undefined>> {
@@ -70,11 +79,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   if (options.name !== undefined) validateLabName(options.name);
   const file = findLabFile(argument);
   const result = readLabFile(file, options);
-  if (!result.ok)
-    throw new Failure('invalid-lab-file', {
-      diagnostics: result.error.map(formatDiagnostic).join('\n'),
-      summary: `${pluralize(result.error.length, 'error')} in ${file}`,
-    });
+  if (!result.ok) throw createInvalidLabFailure(result.error, file);
   const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
   if (warnings !== '') printError(warnings);
   // `--qemu` implies `--kernel qemu`.

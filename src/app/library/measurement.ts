@@ -1,8 +1,9 @@
-import { Failure } from '../../core/errors/failure.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPrimaryClient, listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type FaultStep, MAX_FLOWS } from '../../core/model/step.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { describeSeries } from '../../verify/analysis/samples.ts';
 import type { Report } from '../../verify/results/history.ts';
@@ -34,8 +35,9 @@ export function summarizeMeasurement(
 
 /** @throws Failure if `runs` or `flows` is out of range. */
 export function validateMeasurement({ runs, flows }: MeasurementSpec): void {
-  if (runs < 1 || !Number.isInteger(runs)) throw new Failure('too-few-runs', {});
-  if (flows < 1 || flows > MAX_FLOWS) throw new Failure('flows-out-of-range', { flows, max: MAX_FLOWS });
+  if (runs < 1 || !Number.isInteger(runs)) throw usageError('too-few-runs', '--runs must be at least 1');
+  if (flows < 1 || flows > MAX_FLOWS)
+    throw usageError('flows-out-of-range', `--flows must be between 1 and ${MAX_FLOWS}, got ${flows}`);
 }
 
 /** @throws Failure if the service or a client does not exist. */
@@ -63,7 +65,13 @@ export function selectService(lab: Lab, requested: string | undefined): Service 
   const services = listServices(lab);
   const service = services.find(({ name, vip }) => [name, vip].includes(requested ?? name));
   if (!service)
-    throw new Failure('no-service', { lab: lab.name, service: requested, names: services.map((s) => s.name) });
+    throw usageError(
+      'no-service',
+      requested === undefined ? `lab "${lab.name}" has no service` : `lab "${lab.name}" has no service "${requested}"`,
+      services.length > 0
+        ? `choose one of ${services.map((s) => s.name).join(', ')}`
+        : 'add a service, or a fault step with `vip` for an address on which the directors respond',
+    );
   return service;
 }
 
@@ -71,6 +79,11 @@ export function selectService(lab: Lab, requested: string | undefined): Service 
 function selectClients(lab: Lab, service: Service, requested: readonly string[] | undefined): readonly string[] {
   const clients = lab.nodes.filter((n) => n.kind === 'client').map((n) => n.name);
   const unknownClient = requested?.find((name) => !clients.includes(name));
-  if (unknownClient !== undefined) throw new Failure('no-client', { lab: lab.name, client: unknownClient, clients });
+  if (unknownClient !== undefined)
+    throw usageError(
+      'no-client',
+      `lab "${lab.name}" has no client "${unknownClient}"${didYouMean(unknownClient, clients)}`,
+      `available clients: ${clients.join(', ')}`,
+    );
   return requested === undefined ? [getPrimaryClient(lab, service).name] : [...new Set(requested)];
 }

@@ -1,6 +1,6 @@
 /** Puts Testcontainers containers behind a VIP: `import { TestLab } from 'lvslab/testcontainers'`. */
 
-import { Failure } from '../../core/errors/failure.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import type { Lab as LabModel } from '../../core/model/lab.ts';
 import { getRealServerPorts } from '../../core/model/lookup.ts';
 import { Lab } from './lab.ts';
@@ -86,7 +86,12 @@ function assignContainers(lab: LabModel, attachments: readonly Attachment[]): Re
     if (node !== undefined) continue;
     const nodes = lab.nodes.filter((n) => n.kind === kind).map((n) => n.name);
     const free = nodes.find((n) => !containersByNode.has(n));
-    if (free === undefined) throw new Failure('too-many-containers', { lab: lab.name, kind, nodes });
+    if (free === undefined)
+      throw usageError(
+        'too-many-containers',
+        `lab "${lab.name}" has no ${kind === 'client' ? 'client' : 'real server'} left for another container`,
+        `it has ${nodes.join(', ') || 'none'}; use \`lab init\` to create a lab with as many as you need`,
+      );
     containersByNode.set(free, container);
   }
   return containersByNode;
@@ -99,6 +104,10 @@ async function assertListening(lab: Lab, { services }: LabModel, nodes: readonly
       for (const port of getRealServerPorts(service, realServer).map((p) => `${service.protocol}:${p}`)) {
         const { code } = await lab.exec(realServer.node, 'timeout', LISTEN_TIMEOUT_SECONDS, 'nodectl', 'await', port);
         if (code !== 0)
-          throw new Failure('container-not-listening', { node: realServer.node, port, service: service.name });
+          throw usageError(
+            'container-not-listening',
+            `the container for ${realServer.node} is not listening on port ${port}, which service ${service.name} forwards to`,
+            "make it listen on that port on 0.0.0.0, or change the real server's port in the lab file",
+          );
       }
 }

@@ -5,7 +5,7 @@ import { withContainers } from '../../config/containers.ts';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
 import { listLabNames } from '../../config/discovery.ts';
 import { findLabFile } from '../../config/read.ts';
-import { Failure } from '../../core/errors/failure.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
@@ -50,7 +50,11 @@ export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadO
 
   const changed = [...diffLabs(running, { ...lab, scenario: running.scenario }), ...diffFaultFiles(running, lab)];
   if (changed.length > 0)
-    throw new Failure('stale-lab', { lab: name, file, changed, upCommand: formatUpCommand({ name, lab }) });
+    throw usageError(
+      'stale-lab',
+      `the running lab "${name}" differs from ${file}: ${changed.join(', ')}`,
+      `nothing was tested; run \`${formatUpCommand({ name, lab })}\` to apply the changes, then test again`,
+    );
   noteMissingCapabilities(running, lab, emit);
   return lab;
 }
@@ -137,7 +141,12 @@ export async function findEdit(engine: Engine, lab: Lab, options: DeployOptions)
   const running = options.recreate ? undefined : toEditableLab(await inspectDeployment(engine, lab.name));
   if (!running) return undefined;
   const flags = (running.lab.origin?.buildFlags ?? []).filter((flag) => !lab.origin?.buildFlags?.includes(flag));
-  if (flags.length > 0) throw new Failure('build-flag-omitted', { lab: lab.name, flags });
+  if (flags.length > 0)
+    throw usageError(
+      'build-flag-omitted',
+      `"${lab.name}" was started with ${flags.join(' and ')}`,
+      'nothing was changed; pass the same again, or add --recreate to go back to the bundled software',
+    );
   const desired = withAttachments(lab, running.lab);
   const plan = planEdit(running, desired, await prepareLab(engine, desired, options.emit));
   return plan && { running, plan };
@@ -185,7 +194,11 @@ async function updateLab(
   if (!plan) return undefined;
   // Healing restores the state from before the fault, which would undo a part of the edit.
   if (plan.nodes.length > 0 && journal.length > 0)
-    throw new Failure('edit-during-fault', { lab: lab.name, changes: journal.map(describeJournalEntry) });
+    throw usageError(
+      'edit-during-fault',
+      `cannot change the nodes of "${lab.name}" while it has active faults or changes: ${(journal.map(describeJournalEntry)).join(', ')}`,
+      `nothing was changed; run \`lab heal ${lab.name}\` first`,
+    );
   const oldFile = running.lab.origin?.file;
   if (oldFile !== lab.origin?.file)
     emit({ type: 'note', text: `${lab.name} was started from ${oldFile ?? 'another file'}` });

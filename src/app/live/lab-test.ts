@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { pack } from 'tar-stream';
-import { Failure } from '../../core/errors/failure.ts';
+import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { CheckResult, Event } from '../../core/events.ts';
 import { getCopyMode } from '../../core/util/safe-files.ts';
 import { requireRunningLab } from '../../deploy/observe.ts';
@@ -87,7 +87,7 @@ export class LabTest {
 
   /** Aborts the test and undoes its changes. */
   stop(): void {
-    this.#abortController.abort(new Failure('interrupted', {}));
+    this.#abortController.abort(INTERRUPTED);
   }
 
   #handleEvent(event: Event): void {

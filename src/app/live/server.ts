@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { WebSocketServer } from 'ws';
 import { LAB_FILE_LIMITS } from '../../config/source.ts';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError } from '../../core/errors/failure.ts';
 import { checkRequestAccess, WEBSOCKET_PROTOCOL } from './guard.ts';
 import type { UiHub } from './hub.ts';
 
@@ -90,7 +90,13 @@ export async function startUiServer(hub: UiHub, html: string, port: number): Pro
   await new Promise<void>((resolve, reject) => {
     // The listener stays: a later error, such as a failed accept, affects only one connection.
     server.on('error', (error: NodeJS.ErrnoException) =>
-      reject(new Failure('no-port', { port, code: error.code ?? error.message })),
+      reject(
+        environmentError(
+          'no-port',
+          `cannot listen on port ${port} (${error.code ?? error.message})`,
+          'choose another --port, or omit it to use a free one',
+        ),
+      ),
     );
     server.listen(port, '127.0.0.1', resolve);
   });

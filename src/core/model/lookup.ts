@@ -1,4 +1,6 @@
+import { type Failure, usageError } from '../errors/failure.ts';
 import { macToLinkLocal, parseAddress, parseDestination, parseSubnet, subnetContains } from '../net/cidr.ts';
+import { didYouMean } from '../text/suggest.ts';
 import type { Mode } from './keywords.ts';
 import type { Lab } from './lab.ts';
 import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
@@ -417,4 +419,14 @@ export function parseRealServerKey(key: string): { readonly node: string; readon
 /** Returns whether any real server key refers to the node. */
 export function includesRealServerNode(realServers: Readonly<Record<string, unknown>>, node: string): boolean {
   return Object.keys(realServers).some((key) => parseRealServerKey(key).node === node);
+}
+
+/** Creates the error for a node name that the user has mistyped. */
+export function createNoNodeFailure(lab: Lab, node: string): Failure {
+  const nodes = lab.nodes.map((n) => n.name);
+  return usageError(
+    'no-node',
+    `lab "${lab.name}" has no node "${node}"${didYouMean(node, nodes)}`,
+    `available nodes: ${nodes.join(', ')}`,
+  );
 }

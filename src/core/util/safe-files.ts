@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, resolve, sep } from 'node:path';
-import { Failure } from '../errors/failure.ts';
+import { environmentError, type Failure, usageError } from '../errors/failure.ts';
 
 /**
  * Makes a path in an untrusted folder safe to write to, and returns it. Removes a symlink, which would redirect the
@@ -32,13 +32,19 @@ export function prepareOutputPath(path: string): string {
  */
 export function toFileAccessFailure({ code, syscall, path, message }: NodeJS.ErrnoException): Failure | undefined {
   if (code === undefined || syscall === undefined || typeof path !== 'string') return undefined;
-  return new Failure('no-access', { path, output: message.replace(/^[A-Z]+: /, '').replace(/, [^,]*$/, '') });
+  return createNoAccessFailure(path, message.replace(/^[A-Z]+: /, '').replace(/, [^,]*$/, ''));
 }
 
 /** Converts an error about a full disk or an exhausted quota to a Failure that names a report's folder. Returns others unchanged. */
 export function toReportWriteError(error: unknown, folder: string): unknown {
   const { code = '' } = (error ?? {}) as Partial<NodeJS.ErrnoException>;
-  return ['ENOSPC', 'EDQUOT'].includes(code) ? new Failure('report-folder-full', { folder }) : error;
+  return ['ENOSPC', 'EDQUOT'].includes(code)
+    ? environmentError(
+        'report-folder-full',
+        `the report folder ${folder} is full, so its report is incomplete`,
+        'free some space, or choose another folder with --report',
+      )
+    : error;
 }
 
 /**
@@ -157,4 +163,18 @@ function copyContent(source: string, destination: string, mode: number): void {
     closeSync(input);
     if (output !== undefined) closeSync(output);
   }
+}
+
+/** Creates the error for a file that cannot be read or written. */
+export function createNoAccessFailure(path: string, output: string): Failure {
+  return environmentError(
+    'no-access',
+    `${path}: ${output}`,
+    'check the permissions and free disk space, or choose another location',
+  );
+}
+
+/** Creates the error for a file that a command must not overwrite. */
+export function createFileExistsFailure(file: string): Failure {
+  return usageError('file-exists', `${file} already exists`, 'nothing was changed; choose another name or --dir');
 }

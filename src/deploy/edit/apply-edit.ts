@@ -1,4 +1,4 @@
-import { Failure } from '../../core/errors/failure.ts';
+import { type Failure, usageError } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -70,11 +70,11 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
     options.emit({ type: 'note', text: `restoring ${oldLab.name} as it was` });
     await rollBack(executor, plan.lab, { updates, modified }, options).catch((cause: Error) => {
       if (executor.signal.aborted) throw cause;
-      throw new Failure('edit-not-restored', {
-        lab: oldLab.name,
-        error: (error as Error).message,
-        cause: cause.message,
-      });
+      throw usageError(
+        'edit-not-restored',
+        `${(error as Error).message}\ncannot restore "${oldLab.name}": ${cause.message}`,
+        'some nodes are down; fix the file and run `lab up` again',
+      );
     });
     await lock.begin(options.unfinished.filter((node) => !modified.includes(node)));
     throw error;
@@ -106,7 +106,11 @@ async function stageUpdate(executor: LabExecutor, lab: Lab, update: NodeUpdate):
 
 function createRejection(lab: Lab, node: string, reason: string): Failure {
   const output = collectLabSecrets(lab).redact(restoreSourcePaths(getNode(lab, node), reason.trim()));
-  return new Failure('edit-rejected', { lab: lab.name, node, output });
+  return usageError(
+    'edit-rejected',
+    `${node} rejected its new configuration:\n${output.replaceAll(/^/gm, '    ')}`,
+    `"${lab.name}" runs as before; fix the file and try again`,
+  );
 }
 
 /** Returns the error for a node that did not reload. It quotes the node's log, which the rollback deletes. */

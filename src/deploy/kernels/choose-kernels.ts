@@ -117,14 +117,11 @@ export async function probeKernel(
 }
 
 /** Thrown when this engine has no kernel or driver that can run a lab, so the lab cannot be tested. */
-export class UnsupportedLabError extends Failure<
-  | 'kernel-not-usable'
-  | 'no-usable-kernel'
-  | 'no-driver'
-  | 'custom-build-unavailable'
-  | 'kernel-feature-unavailable'
-  | 'needs-real-time'
-> {}
+export class UnsupportedLabError extends Failure {
+  constructor(reason: string, message: string, hint: string) {
+    super('environment', reason, message, hint);
+  }
+}
 
 /** Builds an image if the engine does not have it. */
 export type ImageProvider = (image: Image) => Promise<void>;
@@ -152,7 +149,12 @@ export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map((driver) => getDriverImage(driver, lab.builds));
   const usesRouting = lab.nodes.some((n) => runsFrr(lab, n));
   const reason = usesRouting ? validateCustomFrr(lab.builds) : undefined;
-  if (reason !== undefined) throw new UnsupportedLabError('custom-build-unavailable', { program: 'FRR', reason });
+  if (reason !== undefined)
+    throw new UnsupportedLabError(
+      'custom-build-unavailable',
+      `the custom build of FRR is not available: ${reason}`,
+      'omit it to use the FRR bundled in the node image',
+    );
   return [
     NODE_IMAGE,
     ...images,
@@ -176,7 +178,11 @@ export function getKeepalivedImage(node: LabNode, build: string): Image {
   const { findProblem, getImage } = requireDefined(getDriver(node).customKeepalived, `keepalived of ${node.name}`);
   const reason = findProblem(build);
   if (reason !== undefined)
-    throw new UnsupportedLabError('custom-build-unavailable', { program: 'keepalived', reason });
+    throw new UnsupportedLabError(
+      'custom-build-unavailable',
+      `the custom build of keepalived is not available: ${reason}`,
+      'omit it to use the keepalived bundled in the node image',
+    );
   return getImage(build);
 }
 
@@ -193,7 +199,12 @@ export function getPrerequisiteImages(lab: Lab): readonly Image[] {
 
 function getDriverImage(driver: Driver, builds: CustomBuilds | undefined): Image {
   const reason = driver.checkBuild(builds);
-  if (reason !== undefined) throw new UnsupportedLabError('no-driver', { driver: driver.name, reason });
+  if (reason !== undefined)
+    throw new UnsupportedLabError(
+      'no-driver',
+      `driver ${driver.name} is not available: ${reason}`,
+      '`lab doctor` shows every driver and kernel',
+    );
   return driver.image(builds);
 }
 
@@ -297,7 +308,12 @@ export async function explainKernels(
           ensureImage,
           lab.builds,
         );
-        if (!usable) throw new UnsupportedLabError('kernel-not-usable', { node: node.name, kernel, reason });
+        if (!usable)
+          throw new UnsupportedLabError(
+            'kernel-not-usable',
+            `node "${node.name}" needs kernel ${kernel}, which does not work on this engine: ${reason}`,
+            '`lab doctor` shows every kernel; `--kernel auto` chooses one that works',
+          );
       }
       chosen.set(node.name, {
         kernel,
@@ -348,12 +364,11 @@ async function probeExtraFeature(
     builds,
   );
   if (!usable)
-    throw new UnsupportedLabError('kernel-feature-unavailable', {
-      node: node.name,
-      key: extra.name,
-      reason,
-      wanted: extra.capabilityProbe.requirementHint,
-    });
+    throw new UnsupportedLabError(
+      'kernel-feature-unavailable',
+      `node "${node.name}" uses \`${extra.name}\`, which does not work on this engine: ${reason}`,
+      extra.capabilityProbe.requirementHint,
+    );
 }
 
 /** Returns the kernel of each node; see `explainKernels`. */
@@ -408,11 +423,11 @@ async function findUsableKernel(
     if (usable) return { kernel: name, reason: [...rejections, `${name}: ${reason}`].join('; ') };
     rejections.push(`${name}: ${reason}`);
   }
-  throw new UnsupportedLabError('no-usable-kernel', {
-    node,
-    reasons: rejections,
-    wanted: [target.capabilityProbe.requirementHint],
-  });
+  throw new UnsupportedLabError(
+    'no-usable-kernel',
+    `no available kernel can ${node === undefined ? 'run a director' : `meet the requirements of "${node}"`} (${rejections.join('; ')})`,
+    target.capabilityProbe.requirementHint,
+  );
 }
 
 /** Returns whether a node gets a guest kernel on a host that lacks what it needs, or has asked for one. */

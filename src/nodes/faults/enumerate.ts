@@ -1,4 +1,4 @@
-import { Failure } from '../../core/errors/failure.ts';
+import { type Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -35,9 +35,9 @@ export function validateFaultProgram(lab: Lab, { kind, node: name, program }: Fa
  */
 export function parseFaultOrThrow(lab: Lab, text: string): Fault {
   const parsed = parseFault(text, lab);
-  if (!parsed.ok) throw new Failure('invalid-fault', { diagnostic: parsed.error });
+  if (!parsed.ok) throw createInvalidFaultFailure(parsed.error);
   const diagnostic = validateFaultProgram(lab, parsed.value);
-  if (diagnostic !== undefined) throw new Failure('invalid-fault', { diagnostic });
+  if (diagnostic !== undefined) throw createInvalidFaultFailure(diagnostic);
   return parsed.value;
 }
 
@@ -65,4 +65,8 @@ function listTargets(lab: Lab, node: LabNode): readonly string[] {
     ...segments.map((segment) => `${node.name}@${segment}`),
     ...lab.nodes.filter((n) => n.kind === 'director' && n !== node).map((n) => `${node.name}+${n.name}`),
   ];
+}
+
+function createInvalidFaultFailure(diagnostic: string): Failure {
+  return usageError('invalid-fault', diagnostic, '`lab fault` lists every kind of fault');
 }

@@ -6,7 +6,7 @@ import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { compareStrings, findInvalidLabNames, getReportSubfolder } from '../merge.ts';
-import { findResultsFiles, readReportFile, readTrials } from '../read.ts';
+import { createNoReportFailure, findResultsFiles, readReportFile, readTrials } from '../read.ts';
 import { writeSummaryFile } from '../summary.ts';
 import type { PageData } from './data.ts';
 import { buildLabPage, type PageLimits } from './lab-page.ts';
@@ -35,10 +35,7 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
       // The files may have been edited since the run, for example to refer to an unknown node.
       throw error instanceof Failure
         ? error
-        : new Failure('no-report', {
-            path: runFolder,
-            reason: `its files are inconsistent: ${(error as Error).message}`,
-          });
+        : createNoReportFailure(runFolder, `its files are inconsistent: ${(error as Error).message}`);
     }
   });
   // Runs of the same lab are distinguished by folder. Only the last run has the complete history.
@@ -59,14 +56,12 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
 /** Finds all reports below a folder, each with the folder that contains its evidence. */
 function findRuns(folder: string): readonly { readonly report: Report; readonly runFolder: string }[] {
   const resultPaths = existsSync(folder) && statSync(folder).isDirectory() ? findResultsFiles(folder) : [];
-  if (resultPaths.length === 0)
-    throw new Failure('no-report', { path: folder, reason: 'the folder has no results.json' });
+  if (resultPaths.length === 0) throw createNoReportFailure(folder, 'the folder has no results.json');
   return resultPaths.flatMap((path) => {
     const reports = readReportFile(path);
     // Lab names are used as folder names, so an invalid one could escape the report folder.
     const [invalidName] = reports.length > 1 ? findInvalidLabNames(reports) : [];
-    if (invalidName !== undefined)
-      throw new Failure('no-report', { path, reason: `"${invalidName}" is not a valid lab name` });
+    if (invalidName !== undefined) throw createNoReportFailure(path, `"${invalidName}" is not a valid lab name`);
     return reports.map((report) => {
       const subfolder = join(dirname(path), getReportSubfolder(report));
       const isMerged = reports.length > 1 || (findInvalidLabNames([report]).length === 0 && existsSync(subfolder));

@@ -1,9 +1,8 @@
 import type { Readable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import type Docker from 'dockerode';
-import { Failure } from '../../core/errors/failure.ts';
 import { getRegistryCredentials } from '../images/registry.ts';
-import { DISK_FULL_PATTERN, hasHttpStatus } from './engine-error.ts';
+import { createDiskFullFailure, DISK_FULL_PATTERN, hasHttpStatus } from './engine-error.ts';
 import type { ImageSpec, ImageStore, StoredImage, TransferProgressCallback } from './image-store.ts';
 
 /** One event in the progress stream of a pull, push or build. */
@@ -151,9 +150,7 @@ export class DockerStore implements ImageStore {
   ): Promise<void> {
     await new Promise<void>((resolve, rejectPromise) => {
       const reject = (error: Error) =>
-        rejectPromise(
-          DISK_FULL_PATTERN.test(error.message) ? new Failure('disk-full', { output: error.message.trim() }) : error,
-        );
+        rejectPromise(DISK_FULL_PATTERN.test(error.message) ? createDiskFullFailure(error.message.trim()) : error);
       this.#docker.modem.followProgress(
         stream,
         (error: Error | null) => (error ? reject(error) : resolve()),

@@ -5,14 +5,13 @@ import { finished } from 'node:stream/promises';
 import type { DockerOptions } from 'dockerode';
 import Docker from 'dockerode';
 import * as z from 'zod';
-import type { ContainerOwner } from '../../core/errors/engine-messages.ts';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { ContainerRequirements, ImageDetails } from '../../core/model/node.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { DockerStore } from './docker-store.ts';
-import { type EngineEndpoint, findSocketGroup, resolveEngineEndpoint, SshTunnel } from './endpoint.ts';
+import { createConnectionFailure, type EngineEndpoint, resolveEngineEndpoint, SshTunnel } from './endpoint.ts';
 import type {
   Container,
   ContainerEvent,
@@ -25,7 +24,7 @@ import type {
   LogOptions,
   StreamOptions,
 } from './engine.ts';
-import { hasHttpStatus, toEngineError } from './engine-error.ts';
+import { type ContainerOwner, hasHttpStatus, toEngineError } from './engine-error.ts';
 import { ExecRunner } from './exec-runner.ts';
 import { forEachLine } from './line-reader.ts';
 import { splitLogFrames } from './streams.ts';
@@ -162,7 +161,11 @@ export function createDockerEngine(): Engine {
     const tunnel = address.startsWith('ssh://') ? new SshTunnel(address) : undefined;
     return new DockerEngine(new Docker(buildClientOptions(endpoint, tunnel)), address, tunnel);
   } catch (error) {
-    throw new Failure('invalid-docker-host', { reason: (error as Error).message });
+    throw environmentError(
+      'invalid-docker-host',
+      `invalid DOCKER_HOST: ${(error as Error).message}`,
+      'set it to unix:///PATH, tcp://HOST:PORT or ssh://[USER@]HOST',
+    );
   }
 }
 
@@ -236,7 +239,7 @@ class DockerEngine implements Engine {
       if (statusCode !== undefined)
         throw toEngineError(statusCode, message, container === undefined ? undefined : this.#owners.get(container));
       if (code !== undefined && CONNECTION_ERROR_CODE.test(code)) {
-        throw new Failure('no-engine', { address: this.address, code, socketGroup: findSocketGroup(this.address) });
+        throw createConnectionFailure(this.address, code);
       }
       throw error;
     }

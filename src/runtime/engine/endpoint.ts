@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { constants, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError, type Failure } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
 
 /** The address of an engine and, for TLS, the folder with ca.pem, cert.pem and key.pem. */
@@ -34,7 +34,11 @@ export function resolveEngineEndpoint(env: NodeJS.ProcessEnv): EngineEndpoint {
   const address = tryReadJson<ContextMetadata>(join(folder, 'contexts', 'meta', id, 'meta.json'))?.Endpoints?.docker
     ?.Host;
   if (!address)
-    throw new Failure('no-context', { name, source: envContext ? 'DOCKER_CONTEXT' : join(folder, 'config.json') });
+    throw environmentError(
+      'no-context',
+      `no endpoint found for Docker context "${name}" (set in ${envContext ? 'DOCKER_CONTEXT' : join(folder, 'config.json')})`,
+      '`docker context ls` lists contexts; DOCKER_HOST takes precedence over them',
+    );
   const tlsFolder = join(folder, 'contexts', 'tls', id, 'docker');
   return { address, ...(existsSync(tlsFolder) ? { tlsFolder } : {}) };
 }
@@ -47,8 +51,23 @@ function tryReadJson<T>(file: string): T | undefined {
   }
 }
 
+/** Creates the error for an engine that cannot be reached. `code` is that of the system error, such as `ENOENT`. */
+export function createConnectionFailure(address: string, code: string): Failure {
+  const message = `cannot connect to the container engine at ${address} (${code})`;
+  return environmentError('no-engine', message, getConnectionHint(code, findSocketGroup(address)));
+}
+
+function getConnectionHint(code: string, socketGroup: string | undefined): string {
+  if (code === 'ENOENT')
+    return 'start Docker or Podman, or set DOCKER_HOST to its socket; to install one, see https://docs.docker.com/engine/install/';
+  if (code !== 'EACCES') return 'start the engine, or point DOCKER_HOST at another one';
+  return socketGroup === undefined
+    ? 'you may not use this socket; run as its owner, or point DOCKER_HOST at a rootless engine'
+    : `the socket belongs to the group ${socketGroup}; join it with \`sudo usermod -aG ${socketGroup} $USER\` and log in again`;
+}
+
 /** Returns the name of the group whose members may use an engine's Unix socket. Undefined if that is none or root's. */
-export function findSocketGroup(address: string): string | undefined {
+function findSocketGroup(address: string): string | undefined {
   try {
     const { gid, mode } = statSync(address.replace(/^unix:\/\//, ''));
     if (gid === 0 || (mode & constants.S_IWGRP) === 0) return undefined;
@@ -128,7 +147,11 @@ export class SshTunnel {
       return;
     }
     child.kill();
-    throw new Failure('no-ssh', { address: href, output: stderr.trim().split('\n').at(-1) || 'ssh failed to connect' });
+    throw environmentError(
+      'no-ssh',
+      `cannot reach the engine at ${href} over SSH: ${stderr.trim().split('\n').at(-1) || 'ssh failed to connect'}`,
+      'check that `ssh` can connect and that the server allows socket forwarding (AllowStreamLocalForwarding)',
+    );
   }
 
   close(): void {

@@ -1,20 +1,28 @@
-import type { ContainerOwner } from '../../core/errors/engine-messages.ts';
-import { Failure, type FailureDetails, type FailureReason } from '../../core/errors/failure.ts';
+import { environmentError, Failure } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
 
 /**
  * An error response from the container engine, described in terms of the lab. Usually a container has exited or been
  * removed.
  */
-export class EngineError<R extends FailureReason = FailureReason> extends Failure<R> {
+export class EngineError extends Failure {
   /** The HTTP status: 404 not found, 409 not in the right state. */
   readonly status: number;
 
-  constructor(status: number, reason: R, details: FailureDetails<R>) {
-    super(reason, details);
+  constructor(status: number, { kind, reason, message, hint }: Failure) {
+    super(kind, reason, message, hint);
     this.status = status;
   }
 }
+
+/** The lab and node that a container belongs to. */
+export interface ContainerOwner {
+  readonly lab: string;
+  /** Undefined for the lab's fabric. */
+  readonly node: string | undefined;
+}
+
+export const DOCTOR_HINT = 'run `lab doctor` to see what the engine supports';
 
 /** Matches dockerode errors such as `(HTTP code 409) container stopped/paused - Container ID is not running`. */
 const CLIENT_ERROR_PATTERN = /^\(HTTP code \d+\) (.*?) - (.*)$/s;
@@ -26,13 +34,31 @@ export const DISK_FULL_PATTERN = /no space left on device/i;
 export function toEngineError(status: number, text: string, owner?: ContainerOwner): EngineError {
   const [, kind = '', detail = text] = CLIENT_ERROR_PATTERN.exec(text) ?? [];
   const message = detail.trim() || kind.trim() || 'no reason given';
-  const state = owner && inferContainerState(status, message);
-  if (owner && state) return new EngineError(status, `container-${state}`, { owner });
-  if (DISK_FULL_PATTERN.test(message)) return new EngineError(status, 'disk-full', { output: message });
-  // A proxy that guards the engine socket responds with an HTML page.
-  if (status === 403) return new EngineError(status, 'engine-access-denied', { output: stripHtmlTags(message), owner });
-  return new EngineError(status, 'engine-request-failed', { status, output: message, owner });
+  return new EngineError(
+    status,
+    (owner && explainContainerState(status, message, owner)) ?? explainResponse(status, message, owner),
+  );
 }
+
+function explainResponse(status: number, message: string, owner: ContainerOwner | undefined): Failure {
+  if (DISK_FULL_PATTERN.test(message)) return createDiskFullFailure(message);
+  const subject = owner ? ` for ${describeOwner(owner)}` : '';
+  // A proxy that guards the engine socket responds with an HTML page.
+  if (status === 403)
+    return environmentError(
+      'engine-access-denied',
+      `the container engine denied a request${subject}: ${stripHtmlTags(message)}`,
+      'ask its administrator for permission to create, start, exec into and remove containers, or point DOCKER_HOST at another engine',
+    );
+  return environmentError(
+    'engine-request-failed',
+    `the container engine returned status ${status}${subject}: ${message}`,
+    owner && DOCTOR_HINT,
+  );
+}
+
+const describeOwner = ({ lab, node }: ContainerOwner) =>
+  node === undefined ? `the fabric of lab "${lab}"` : `node "${node}" of lab "${lab}"`;
 
 const stripHtmlTags = (text: string) =>
   text
@@ -40,13 +66,36 @@ const stripHtmlTags = (text: string) =>
     .replace(/\s+/g, ' ')
     .trim();
 
-/** Infers a container's state from a Docker or podman error message. */
-function inferContainerState(status: number, message: string): 'paused' | 'removing' | 'gone' | 'exited' | undefined {
-  if (/\bis paused\b/i.test(message)) return 'paused';
-  if (/marked for removal|removal .*in progress|being removed/i.test(message)) return 'removing';
-  if (status === 404 && /no such (container|exec)|no container with/i.test(message)) return 'gone';
+/** Infers a container's state from a Docker or podman error message. Returns undefined if it is about something else. */
+function explainContainerState(status: number, message: string, owner: ContainerOwner): Failure | undefined {
+  const { lab, node } = owner;
+  const subject = describeOwner(owner);
+  const linkLoss = node === undefined ? ', so all links are down' : '';
+  const restartHint = node === undefined ? 'run `lab up` to recreate the lab' : 'run `lab up` to restart it';
+  if (/\bis paused\b/i.test(message))
+    return environmentError(
+      'container-paused',
+      `${subject} is paused`,
+      `run \`lab heal ${lab}\` if a fault paused it, or \`docker unpause\` if it was paused manually`,
+    );
+  if (/marked for removal|removal .*in progress|being removed/i.test(message))
+    return environmentError(
+      'container-removing',
+      `${subject} is being removed`,
+      'the lab may be shutting down; `lab ls` lists running labs',
+    );
+  if (status === 404 && /no such (container|exec)|no container with/i.test(message))
+    return environmentError(
+      'container-gone',
+      `${subject} no longer exists: its container was removed${linkLoss}`,
+      `${restartHint}; \`lab ls\` lists running labs`,
+    );
   if (status === 409 && /is not running|not running|stopped|can only create exec sessions on running/i.test(message))
-    return 'exited';
+    return environmentError(
+      'container-exited',
+      `${subject} is not running: its container has exited${linkLoss}`,
+      `${restartHint}; \`lab logs ${[lab, node ?? []].flat().join(' ')}\` shows its last output`,
+    );
   return undefined;
 }
 
@@ -79,4 +128,13 @@ export async function retryWhileEngineDown(
     { timeoutMs, intervalMs: 500 },
   );
   if (!done) throw lastError;
+}
+
+/** Creates the error for a message that matches `DISK_FULL_PATTERN`. */
+export function createDiskFullFailure(output: string): Failure {
+  return environmentError(
+    'disk-full',
+    `the engine's disk is full: ${output}`,
+    '`docker system df` shows disk usage; `lab images prune` removes images of other versions',
+  );
 }

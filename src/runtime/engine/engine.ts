@@ -110,12 +110,12 @@ export interface EngineInfo {
 }
 
 /** Thrown when a command exceeds its output limit or timeout. */
-export class CommandLimitError extends Failure<'command-limit-exceeded'> {
+export class CommandLimitError extends Failure {
   /** A verb phrase that follows the command in a message, such as "timed out after 5 s". */
   readonly violation: string;
 
   constructor(violation: string) {
-    super('command-limit-exceeded', { violation });
+    super('environment', 'command-limit-exceeded', `a command in a container ${violation}`);
     this.violation = violation;
   }
 }

@@ -4,7 +4,7 @@ import { constants } from 'node:os';
 import { addAbortSignal, PassThrough, Writable } from 'node:stream';
 import { debuglog } from 'node:util';
 import type Docker from 'dockerode';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { type CommandHandle, CommandServer, fitsInFrame } from './command-server.ts';
 import type { ContainerExecResult, Engine, ExecOptions, ExecStream, StreamOptions } from './engine.ts';
@@ -187,7 +187,12 @@ async function waitForExitCode(exec: Docker.Exec): Promise<number> {
   for (const deadlineMs = Date.now() + 10_000; ; ) {
     const { Running, ExitCode } = await exec.inspect();
     if (!Running && ExitCode !== null) return ExitCode;
-    if (Date.now() > deadlineMs) throw new Failure('no-exit-code', {});
+    if (Date.now() > deadlineMs)
+      throw environmentError(
+        'no-exit-code',
+        "the container engine did not report a command's exit code",
+        'the machine may be overloaded',
+      );
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }

@@ -1,7 +1,7 @@
 import { PassThrough, type Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type Docker from 'dockerode';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError } from '../../core/errors/failure.ts';
 import { hasHttpStatus } from './engine-error.ts';
 import { forEachLine } from './line-reader.ts';
 
@@ -117,8 +117,18 @@ export class Swarm {
     const { Swarm: swarm } = (await this.#call(() => this.#docker.info())) as {
       Swarm?: { LocalNodeState?: string; ControlAvailable?: boolean };
     };
-    if (swarm?.LocalNodeState !== 'active') throw new Failure('no-swarm', {});
-    if (!swarm.ControlAvailable) throw new Failure('no-swarm-manager', {});
+    if (swarm?.LocalNodeState !== 'active')
+      throw environmentError(
+        'no-swarm',
+        'the engine is not part of a swarm',
+        'run `docker swarm init` to create one; it prints the join command for other machines',
+      );
+    if (!swarm.ControlAvailable)
+      throw environmentError(
+        'no-swarm-manager',
+        'the engine is a swarm worker, and only managers can schedule tasks',
+        'point DOCKER_HOST at a manager, or promote this node with `docker node promote`',
+      );
   }
 
   async listNodes(): Promise<readonly SwarmNode[]> {

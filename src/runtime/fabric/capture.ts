@@ -1,4 +1,4 @@
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError } from '../../core/errors/failure.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { encodePcap, encodePcapRecords, type Frame, PcapReader } from '../../core/net/pcap.ts';
@@ -99,7 +99,10 @@ export class PacketCapture extends PacketStore {
     await this.#waitForSync(signal, CAPTURE_TIMEOUT_MS);
     if (this.#syncs.received > 0) return;
     const segment = this.#segments.map(({ name }) => name).join(', ');
-    throw new Failure('no-capture', { segment, output: this.#messages.replace(`${PROGRAM}: `, '').trim() });
+    throw environmentError(
+      'no-capture',
+      `cannot capture on segment ${segment}: ${this.#messages.replace(`${PROGRAM}: `, '').trim() || 'the capture program printed nothing'}`,
+    );
   }
 
   /** Waits until every packet sent so far has been read. */

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { pack } from 'tar-stream';
-import { Failure } from '../../core/errors/failure.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import { getFabricPortName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
@@ -118,7 +118,11 @@ function readUserFile({ base64, external }: UserFile): Buffer {
   // Virtual time would pass during an asynchronous read.
   const bytes = existsSync(external.path) && readFileSync(external.path);
   if (!bytes || createHash('sha256').update(bytes).digest('hex') !== external.sha256)
-    throw new Failure('external-file-changed', { path: external.path });
+    throw usageError(
+      'external-file-changed',
+      `${external.path} has changed or is gone since the lab file was read`,
+      'restore the file, or run `lab up --recreate`',
+    );
   return bytes;
 }
 

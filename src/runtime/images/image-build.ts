@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { pack } from 'tar-stream';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError, Failure } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { ContainerRequirements } from '../../core/model/node.ts';
 import { BASE_TAG, getImageTag, type Image, isCustomImage, listBuildFiles } from '../../nodes/images/images.ts';
 import type { Engine } from '../engine/engine.ts';
-import { DISK_FULL_PATTERN, EngineError } from '../engine/engine-error.ts';
+import { createDiskFullFailure, DISK_FULL_PATTERN, EngineError } from '../engine/engine-error.ts';
 
 type LineLogger = (line: string) => void;
 
@@ -65,11 +65,17 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
     if (image.labels)
       await applyLabels(engine, tag, { ...labels, ...(await readLabelFiles(engine, tag, image.labels)) });
   } catch (error) {
-    if (diskFullMessage !== undefined) throw new Failure('disk-full', { output: diskFullMessage });
+    if (diskFullMessage !== undefined) throw createDiskFullFailure(diskFullMessage);
     if (error instanceof Failure && ['disk-full', 'engine-access-denied'].includes(error.reason)) throw error;
     // The engine only reports which command failed. The cause is in that command's last line of output.
     const output = `${lastLine}\n${(error as Error).message.trim()}`.trim();
-    throw new Failure('image-not-built', { image: tag, output, isCustom: image.customFiles !== undefined });
+    throw environmentError(
+      'image-not-built',
+      `failed to build image ${tag}: ${output}`,
+      image.customFiles !== undefined
+        ? 'the image includes a custom build; fix it or specify another one'
+        : 'the build needs a Debian mirror; run `lab images build --all --verbose` for the full log, or import images from another machine with `lab images load`',
+    );
   } finally {
     await removeStages(engine, `${LABEL.build}=${buildId}`);
   }
@@ -171,7 +177,16 @@ async function runMmdebstrap(tar: string, arch: string, logDetail: (line: string
     child.once('close', (status) => resolve(status ?? 1));
   });
   if (code === undefined) {
-    throw new Failure('no-base-image', {});
+    throw environmentError(
+      'no-base-image',
+      'cannot pull the base image, and cannot build it because mmdebstrap is not installed',
+      'on Debian or Ubuntu, as root: apt-get install mmdebstrap debian-archive-keyring',
+    );
   }
-  if (code !== 0) throw new Failure('base-image-not-built', { output: String(lastLine) });
+  if (code !== 0)
+    throw environmentError(
+      'base-image-not-built',
+      `failed to build the base image: ${String(lastLine)}`,
+      'a Debian mirror must be reachable, and mmdebstrap must run as root',
+    );
 }

@@ -3,7 +3,7 @@ import { rename, rm } from 'node:fs/promises';
 import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract } from 'tar-stream';
-import { Failure } from '../../core/errors/failure.ts';
+import { type Failure, usageError } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { toFileAccessFailure } from '../../core/util/safe-files.ts';
 import { BASE_TAG } from '../../nodes/images/images.ts';
@@ -31,7 +31,7 @@ export async function saveImages(engine: Engine, tags: readonly string[], file: 
  */
 export async function loadImages(engine: Engine, tags: readonly string[], file: string): Promise<readonly string[]> {
   const digestLabels = await readDigestLabels(file).catch((error: unknown) => {
-    throw new Failure('image-file', { file, reason: (error as Error).message });
+    throw createArchiveFailure(file, (error as Error).message);
   });
   const mismatch = [...digestLabels].find(
     ([tag, digestLabel]) => !tags.includes(tag) || (tag !== BASE_TAG && digestLabel !== tag),
@@ -41,9 +41,9 @@ export async function loadImages(engine: Engine, tags: readonly string[], file: 
     const reason = tags.includes(tag)
       ? `image ${tag} does not match its tag: label ${LABEL.digest} is ${digestLabel ?? 'missing'}`
       : `it contains ${tag}, which does not belong to this version of lvslab; expected ${tags.join(', ')}`;
-    throw new Failure('image-file', { file, reason });
+    throw createArchiveFailure(file, reason);
   }
-  if (digestLabels.size === 0) throw new Failure('image-file', { file, reason: 'it contains no images' });
+  if (digestLabels.size === 0) throw createArchiveFailure(file, 'it contains no images');
   await engine.store.load(createReadStream(file));
   return [...digestLabels.keys()];
 }
@@ -85,5 +85,13 @@ async function readDigestLabels(file: string): Promise<ReadonlyMap<string, strin
       } | null;
       return (repoTags ?? []).map((tag) => [tag, config?.config?.Labels?.[LABEL.digest]] as const);
     }),
+  );
+}
+
+function createArchiveFailure(file: string, reason: string): Failure {
+  return usageError(
+    'image-file',
+    `cannot load ${file}: ${reason}`,
+    'create the file with `lab images save FILE`, using the same version of lvslab',
   );
 }

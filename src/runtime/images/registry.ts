@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError, type Failure, usageError } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 import { BASE_TAG } from '../../nodes/images/images.ts';
@@ -20,7 +20,12 @@ const REGISTRY_PATTERN =
  */
 export function resolveRegistry(given = process.env['LAB_REGISTRY']): string | undefined {
   if (!given) return undefined;
-  if (!REGISTRY_PATTERN.test(given)) throw new Failure('invalid-registry', { given });
+  if (!REGISTRY_PATTERN.test(given))
+    throw usageError(
+      'invalid-registry',
+      `invalid registry name "${given}"`,
+      'LAB_REGISTRY and --registry take HOST[:PORT][/FOLDER] without http://, such as registry.example.org/team or 127.0.0.1:5000',
+    );
   return given;
 }
 
@@ -40,7 +45,7 @@ export function readPushedDigests(): Readonly<Record<string, string>> {
     text = readFileSync(file, 'utf8');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
-    throw new Failure('no-image-record', { file, reason: (error as Error).message });
+    throw createDigestFileFailure(file, (error as Error).message);
   }
   try {
     const digests = JSON.parse(text) as Readonly<Record<string, string>>;
@@ -48,7 +53,7 @@ export function readPushedDigests(): Readonly<Record<string, string>> {
   } catch {
     // Reported below.
   }
-  throw new Failure('no-image-record', { file, reason: 'expected a map of tags to digests (sha256:...)' });
+  throw createDigestFileFailure(file, 'expected a map of tags to digests (sha256:...)');
 }
 
 /** Records the digest of a pushed image, replacing any earlier entry for the same repository and architecture. */
@@ -96,7 +101,11 @@ export async function pushImage(engine: Engine, tag: string, registry: string, l
     savePushedDigest(name, digest);
     log(`pushed ${remoteReference}, ${digest}`);
   } catch (error) {
-    throw new Failure('image-not-pushed', { image: remoteReference, output: (error as Error).message.trim() });
+    throw environmentError(
+      'image-not-pushed',
+      `failed to push ${remoteReference}: ${(error as Error).message.trim()}`,
+      'a registry without TLS must be on 127.0.0.1 or configured as an insecure registry; use `docker login` to store credentials',
+    );
   } finally {
     await engine.store.remove(remoteReference);
   }
@@ -125,7 +134,11 @@ export async function pullImage(
   }
   if (remoteDigest === undefined) return 'image not found in the registry';
   const createRejection = (reason: string) =>
-    new Failure('image-verification-failed', { image: `${registry}/${name}`, reason });
+    environmentError(
+      'image-verification-failed',
+      `${registry}/${name} failed verification: ${reason}`,
+      'the tag was overwritten or the digest file is out of date; run `lab images push` on a trusted machine to update both',
+    );
   if (remoteDigest !== expectedDigest)
     throw createRejection(`its digest is ${remoteDigest}, but ${getDigestFilePath()} expects ${expectedDigest}`);
   const remoteReference = `${registry}/${getRepository(tag)}@${expectedDigest}`;
@@ -189,4 +202,12 @@ export function getRegistryCredentials(reference: string): {
   return username === undefined || password === undefined
     ? {}
     : { authconfig: { username, password, serveraddress: registry } };
+}
+
+function createDigestFileFailure(file: string, reason: string): Failure {
+  return environmentError(
+    'no-image-record',
+    `cannot read the image digest file ${file}: ${reason}`,
+    'it is written by `lab images push`; set LAB_PUSHED to use another file',
+  );
 }

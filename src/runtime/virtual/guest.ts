@@ -1,6 +1,6 @@
 import { PassThrough, Writable } from 'node:stream';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import { Failure } from '../../core/errors/failure.ts';
+import { environmentError, type Failure } from '../../core/errors/failure.ts';
 import { Clock, realClock } from '../../core/util/clock.ts';
 import type { ExecStream } from '../engine/engine.ts';
 import { raceWithAbort } from '../engine/streams.ts';
@@ -185,7 +185,7 @@ export class Guest {
   }
 
   close(): void {
-    this.#end(new Failure('guest-exited', { console: '' }));
+    this.#end(createExitFailure(''));
   }
 
   async #takeTurns(timeoutMs: number): Promise<void> {
@@ -193,11 +193,18 @@ export class Guest {
     let originUs: number | undefined;
     while (!this.ended.aborted) {
       const cancelLimit = realClock.setTimer(
-        () => this.#end(new Failure('guest-stalled', { timeoutMs, console: this.console })),
+        () =>
+          this.#end(
+            environmentError(
+              'guest-stalled',
+              `the guest with virtual time did not advance by a second in ${timeoutMs / 1000} s of real time${formatConsole(this.console)}`,
+              'a program that never sleeps stops the virtual clock; see the logs in the report, or use `--clock real`',
+            ),
+          ),
         timeoutMs,
       );
       const { done, value: frames } = await raceWithAbort(turns.next(), this.ended).finally(cancelLimit);
-      if (done) throw new Failure('guest-exited', { console: this.console });
+      if (done) throw createExitFailure(this.console);
       for (const frame of frames) {
         this.eventTimeUs = frame.timeUs;
         this.#jobs.get(frame.job)?.(frame);
@@ -229,4 +236,23 @@ export class Guest {
     for (const handle of this.#jobs.values()) handle({ type: 'Q', argument: EXIT_KILLED, data: Buffer.alloc(0) });
     this.clock.skipAhead();
   }
+}
+
+function createExitFailure(consoleText: string): Failure {
+  return environmentError(
+    'guest-exited',
+    `the guest with virtual time has exited${formatConsole(consoleText)}`,
+    'use `--clock real`',
+  );
+}
+
+/** Returns the last lines of the guest's console, up to a kernel panic, each on an indented line. */
+function formatConsole(text: string): string {
+  return text
+    .replace(/(Kernel panic[^\r\n]*).*/s, '$1')
+    .trim()
+    .split(/\r?\n/)
+    .slice(-10)
+    .map((line) => line && `\n    ${line}`)
+    .join('');
 }

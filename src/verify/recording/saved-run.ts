@@ -2,7 +2,7 @@ import { lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import * as z from 'zod';
-import { Failure } from '../../core/errors/failure.ts';
+import { type Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
@@ -114,6 +114,15 @@ function readRunFile<T>(folder: string, name: string, parse: (bytes: Buffer) => 
     if (!bytes) throw new Error('no such file');
     return parse(bytes);
   } catch (error) {
-    throw new Failure('cannot-replay', { folder, reason: `${name}: ${(error as Error).message}` });
+    throw createReplayFailure(folder, `${name}: ${(error as Error).message}`);
   }
+}
+
+/** Creates the error for a report folder that cannot be replayed. */
+export function createReplayFailure(folder: string, reason: string): Failure {
+  return usageError(
+    'cannot-replay',
+    `cannot replay ${folder}: ${reason}`,
+    'specify a complete folder created by `lab test --report` with this version of lvslab',
+  );
 }

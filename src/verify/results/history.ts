@@ -1,5 +1,4 @@
-import { Failure } from '../../core/errors/failure.ts';
-import type { FailureCategory } from '../../core/errors/failure-kinds.ts';
+import { type Failure, type FailureCategory, usageError } from '../../core/errors/failure.ts';
 import type { CheckResult, Counts, Diagnosis, Verdict, VirtualTime } from '../../core/events.ts';
 import type { Caveats } from '../../core/model/user-files.ts';
 
@@ -92,7 +91,11 @@ export function getRunVerdict({ error, interrupted, counts, skipReason }: Report
 /** Returns the error for a run that verified nothing, or undefined for any other run. */
 export function findUntestedFailure(report: Report): Failure | undefined {
   if (getRunVerdict(report) !== 'untested') return undefined;
-  return new Failure('nothing-to-test', { lab: report.lab, measurements: report.counts.measured });
+  const [problem, hint] =
+    report.counts.measured > 0
+      ? ['only has measurements, which cannot fail', 'set a limit such as `outage: 5s`, or use `lab measure`']
+      : ['has no checks', 'add a step to `scenario`, or use `lab up` to start the lab without testing it'];
+  return usageError('nothing-to-test', `nothing to test: the scenario of "${report.lab}" ${problem}`, hint);
 }
 
 /** Describes what went wrong with a run itself, as opposed to its checks. */

@@ -1,4 +1,4 @@
-import { Failure } from '../../core/errors/failure.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
@@ -43,9 +43,14 @@ export async function usesVirtualTime(
   const requested = options.clock ?? (options.seed === undefined ? undefined : 'virtual');
   // `auto` leaves the choice to a lab file that makes one.
   const clock = (requested === 'auto' ? (lab.clock ?? requested) : (requested ?? lab.clock)) ?? 'real';
-  if (clock === 'real' && options.seed !== undefined) throw new Failure('seed-in-real-time', {});
+  if (clock === 'real' && options.seed !== undefined)
+    throw usageError('seed-in-real-time', 'a seed cannot repeat a run in real time', 'use `--clock virtual`');
   if (clock === 'virtual' && isShared && requested === 'virtual')
-    throw new Failure('virtual-lab-shared', { lab: lab.name });
+    throw usageError(
+      'virtual-lab-shared',
+      `a lab in virtual time exists only during its test, so ${lab.name} can neither be running before nor be kept`,
+      `omit --keep, and run \`lab down ${lab.name}\` or test a copy with --name`,
+    );
   if (clock === 'real' || isShared) return false;
   return clock === 'virtual' || (gainsFromVirtualTime(lab) && !(await explainEngineLimit(engine)));
 }

@@ -2,7 +2,7 @@ import { addAbortListener, setMaxListeners } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Failure } from '../../core/errors/failure.ts';
+import { Failure, usageError } from '../../core/errors/failure.ts';
 import { type CheckResult, countResults, type EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
@@ -153,7 +153,11 @@ export async function testLab(
       createdFabricId === undefined &&
       (await inspectDeployment(engine, lab.name)).revision?.id !== running.revision?.id
     )
-      throw new Failure('edited-before-test', { lab: lab.name });
+      throw usageError(
+        'edited-before-test',
+        `"${lab.name}" was edited while this test waited for it`,
+        'nothing was tested; test again',
+      );
     if (alreadyRunning) collectLabSecrets(running.lab, redactor);
     if (createdFabricId === undefined)
       running = await undoLeftoverChanges(new LabExecutor(engine, running, signal), run.bootTimeoutMs, record);

@@ -13,7 +13,7 @@ import { AwsClient } from 'aws4fetch';
 import { afterAll, describe, expect, it } from 'vitest';
 import { getCaptureDestination, saveFullCaptures } from '../../../src/app/fleet/captures.ts';
 import { buildStoreEnvironment, S3Store } from '../../../src/app/fleet/s3-store.ts';
-import { Failure } from '../../../src/core/errors/failure.ts';
+import { INTERRUPTED } from '../../../src/core/errors/failure.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import { installFromConda } from '../../support/conda.ts';
 import { findFreePort } from '../../support/port.ts';
@@ -141,11 +141,7 @@ describe('failed uploads', () => {
 
   it('do not delay an interrupted task', async () => {
     const interrupt = new AbortController();
-    const result = await saveToFakeStore(
-      () => interrupt.abort(new Failure('interrupted', {})),
-      undefined,
-      interrupt.signal,
-    );
+    const result = await saveToFakeStore(() => interrupt.abort(INTERRUPTED), undefined, interrupt.signal);
     expect(result?.text).toBe('could not save the full captures of mine: interrupted');
   });
 

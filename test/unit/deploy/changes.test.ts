@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Failure } from '../../../src/core/errors/failure.ts';
+import { INTERRUPTED } from '../../../src/core/errors/failure.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
 import {
   createCommandChange,
@@ -101,7 +101,7 @@ describe('changes to a running lab', () => {
   it('finishes applying a change and undoes it when the run is aborted', async () => {
     const { hand: executor, done, run, journal } = createFixture();
     const work = executor.changes.apply([makeChange('a')], async (uninterruptible) => {
-      run.abort(new Failure('interrupted', {}));
+      run.abort(INTERRUPTED);
       await uninterruptible.run('n', ['make']);
     });
     await work;
@@ -157,7 +157,7 @@ describe('changes that could not be undone', () => {
       exitCode: 3,
       message: 'could not undo changes in x: cut:lb1 (no way)',
     });
-    expect(createUndoFailure('x', remaining, new Failure('interrupted', {}))).toMatchObject({
+    expect(createUndoFailure('x', remaining, INTERRUPTED)).toMatchObject({
       exitCode: 130,
       message: 'interrupted; could not undo changes in x: cut:lb1 (no way)',
       hint: 'run `lab heal x` to undo them, or `lab fault x` to list them',

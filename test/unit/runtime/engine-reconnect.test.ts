@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { Failure } from '../../../src/core/errors/failure.ts';
+import { createConnectionFailure } from '../../../src/runtime/engine/endpoint.ts';
 import { retryWhileEngineDown } from '../../../src/runtime/engine/engine-error.ts';
 
-const connectionRefused = () => new Failure('no-engine', { address: 'unix:///x', code: 'ECONNREFUSED' });
+const connectionRefused = () => createConnectionFailure('unix:///x', 'ECONNREFUSED');
 
 it('retries until a restarted engine responds', async () => {
   let attempts = 0;

@@ -148,7 +148,7 @@ describe('the record of pushed images', () => {
     const { engine } = createFakeEngine();
     await expect(pullImage(engine, TAG, REGISTRY, () => undefined)).rejects.toMatchObject({
       reason: 'no-image-record',
-      details: { file: join(folder, 'pushed.json') },
+      message: expect.stringContaining(join(folder, 'pushed.json')),
     });
   });
 });

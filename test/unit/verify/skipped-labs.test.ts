@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Failure } from '../../../src/core/errors/failure.ts';
+import { environmentError } from '../../../src/core/errors/failure.ts';
 import type { Event } from '../../../src/core/events.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { testLab } from '../../../src/verify/scenario/test-lab.ts';
@@ -66,7 +66,7 @@ describe('a lab whose directors cannot run on this engine', () => {
 
   it('is also skipped if its matrix combination is unavailable', async () => {
     const lab = fnatLab();
-    const buildFailure = new Failure('image-not-built', { image: 'x', output: 'no Debian release carries it' });
+    const buildFailure = environmentError('image-not-built', 'failed to build image x: no Debian release carries it');
     const run = {
       lab,
       argument: lab.lab,

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { findClosestMatch } from '../../../core/text/suggest.ts';
@@ -22,7 +22,7 @@ import {
   variadicArgument,
 } from '../define-command.ts';
 import { GitRepository, parseBisectOutcome } from '../git.ts';
-import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
+import { type CommandSession, withSession } from '../session.ts';
 import { findLab } from './test-options.ts';
 
 export const bisectCommand = defineCommand({
@@ -88,7 +88,11 @@ const STARTUP_CHECK = 'up';
  */
 async function runBisect(argument: string, command: readonly string[], options: BisectOptions): Promise<number> {
   const lab = truncateScenario(loadLab(argument, options), options.check); // report lab file errors first
-  if (!usesCustomBuild(lab)) throw new Failure('bisect-build-unused', { lab: lab.name });
+  if (!usesCustomBuild(lab))
+    throw commandError(
+      `no node in ${lab.name} uses the build that is being bisected`,
+      'specify the build output with --keepalived, --frr, --dpvs or --qemu; it does not have to exist yet',
+    );
   const repository = new GitRepository(resolve(options.repo ?? '.'));
   const job = { argument, command, folder: repository.folder, options };
   return withSession({ quiet: true }, async (session) => {
@@ -127,12 +131,11 @@ export function truncateScenario(lab: Lab, check: string): Lab {
   const last = checks.findLastIndex((ids) => ids.includes(check));
   if (last >= 0) return { ...lab, scenario: lab.scenario.slice(0, last + 1) };
   const available = [...new Set(checks.flat())].sort();
-  throw new Failure('no-such-check', {
-    lab: lab.name,
-    check,
-    suggestion: findClosestMatch(check, available),
-    available,
-  });
+  const suggestion = findClosestMatch(check, available);
+  throw commandError(
+    `no step of ${lab.name} has check ${check}${suggestion === undefined ? '' : `; did you mean ${suggestion}?`}`,
+    `available checks: ${available.join(', ')}; use \`up\` for lab start-up`,
+  );
 }
 
 /** Returns the options that resume an interrupted bisection. */
@@ -185,7 +188,11 @@ async function testCommit(
   const found = await findLab(session, argument, options);
   const lab = truncateScenario(found.lab, options.check);
   const { alreadyRunning } = found;
-  if (alreadyRunning) throw new Failure('bisect-lab-running', { lab: lab.name });
+  if (alreadyRunning)
+    throw commandError(
+      `lab ${lab.name} is already running and would not use the new builds`,
+      `run \`lab down ${lab.name}\`, or test a separate instance with --name`,
+    );
   for (const tag of getCustomImageTags(lab)) if (!(await session.engine.hasImage(tag))) images.add(tag);
   const report = mkdtempSync(join(tmpdir(), 'lvslab-bisect-'));
   try {

@@ -1,11 +1,10 @@
 import { createWriteStream } from 'node:fs';
-import { Failure } from '../../../core/errors/failure.ts';
-import { openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
+import { createNoAccessFailure, openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
 import { createSanitizedStream } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
-import { buildTcpdumpCommand } from '../../library/capture.ts';
+import { buildTcpdumpCommand, createCaptureFailure } from '../../library/capture.ts';
 import { countFlag, defineCommand, requiredArgument, stringFlag, variadicArgument } from '../define-command.ts';
 import { execAttached } from './exec.ts';
 
@@ -56,7 +55,7 @@ async function runCapture(
         ? undefined
         : createWriteStream(write, { fd: openRestricted(write, 'w', PRIVATE_MODES.file) });
     const writeFailure = new Promise<never>((_, reject) => {
-      file?.once('error', (error) => reject(new Failure('no-access', { path: write ?? '', output: error.message })));
+      file?.once('error', (error) => reject(createNoAccessFailure(write ?? '', error.message)));
     });
     const stdout = write === undefined ? createSanitizedStream('stdout') : file;
     const captured = execAttached(engine, container, argv, {
@@ -81,5 +80,5 @@ async function validateFilter(engine: Engine, container: string, argv: readonly 
   const { code, stderr } = await engine.exec(container, [...argv.slice(0, argsStart), '-d', ...argv.slice(argsStart)]);
   if (code === 0) return;
   const message = stderr.split('\n').findLast((line) => line.startsWith('tcpdump: ')) ?? stderr;
-  throw new Failure('capture-refused', { output: message.replace('tcpdump: ', '').trim() });
+  throw createCaptureFailure(message.replace('tcpdump: ', '').trim());
 }

@@ -1,4 +1,4 @@
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
@@ -20,7 +20,7 @@ import {
   stringListFlag,
 } from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
-import { INTERRUPTED, withSession } from '../session.ts';
+import { withSession } from '../session.ts';
 import { testAll } from './test-many.ts';
 import { createStopCondition, type TestCommandOptions } from './test-options.ts';
 
@@ -57,9 +57,7 @@ async function runChecklist({ items: ids, virtio, ...options }: ChecklistOptions
   const allIds = readChecklistItems().map(({ id }) => id);
   const unknown = ids?.find((id) => !allIds.includes(id));
   if (unknown !== undefined)
-    throw new Failure('incompatible-options', {
-      reason: `the checklist has no item "${unknown}"${didYouMean(unknown, allIds)}`,
-    });
+    throw commandError(`incompatible options: the checklist has no item "${unknown}"${didYouMean(unknown, allIds)}`);
   const items = readChecklistItems().filter(({ id }) => ids?.includes(id) ?? true);
   const targets = listChecklistLabFiles()
     .map((argument) => ({ ...options, argument, driver: 'dpvs' as const }))

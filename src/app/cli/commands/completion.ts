@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import { print, printRaw } from '../../../report/terminal/print.ts';
 import { type CompletionShell, completionScripts, SHELLS } from '../completion/completion-scripts.ts';
 import { booleanFlag, type CliCommand, choiceFlag, defineCommand } from '../define-command.ts';
@@ -59,7 +59,11 @@ async function installCompletion(options: {
 }): Promise<number> {
   const loginShell = basename(process.env['SHELL'] ?? '');
   const shell = options.shell ?? SHELLS.find((s) => s === loginShell);
-  if (!shell) throw new Failure('unknown-shell', { shell: loginShell, shells: SHELLS });
+  if (!shell)
+    throw commandError(
+      loginShell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${loginShell}`,
+      `use --shell with one of ${SHELLS.join(', ')}`,
+    );
   const { script, rcFile } = getInstallPaths(shell);
   const lines = options.uninstall ? remove(script, rcFile) : add(shell, script, rcFile);
   print(lines.join('\n'));

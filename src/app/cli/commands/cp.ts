@@ -3,8 +3,8 @@ import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
-import { openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
+import { createNoAccessFailure, openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
 import { shellCommand } from '../../../core/util/shell.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
@@ -32,15 +32,14 @@ async function runCp(name: string, source: string, destination: string): Promise
   const from = parseNodePath(source);
   const to = parseNodePath(destination);
   const remote = from ?? to;
-  if (!remote || (from && to))
-    throw new Failure('cannot-copy', { path: source, reason: 'exactly one of the paths must be NODE:PATH' });
+  if (!remote || (from && to)) throw commandError(`cannot copy ${source}: exactly one of the paths must be NODE:PATH`);
   if (to && !statSync(source, { throwIfNoEntry: false })?.isFile())
-    throw new Failure('cannot-copy', { path: source, reason: 'not a file' });
+    throw commandError(`cannot copy ${source}: not a file`);
   await withSession({ quiet: true }, async ({ engine, signal }) => {
     const { id } = await requireNodeContainer(await requireRunningLab(engine, name), remote.node);
     const node = { engine, container: id, signal };
     const reason = await (to ? upload(node, source, to.path) : download(node, remote.path, destination));
-    if (reason !== undefined) throw new Failure('cannot-copy', { path: source, reason });
+    if (reason !== undefined) throw commandError(`cannot copy ${source}: ${reason}`);
   });
   return EXIT_CODES.ok;
 }
@@ -74,7 +73,7 @@ async function download(node: NodeConnection, path: string, destination: string)
   const output = createWriteStream(file, { fd: openRestricted(file, 'w', PRIVATE_MODES.file) });
   return runInNode(node, ['cat', '--', path], Readable.from([]), (stdout) =>
     pipeline(stdout, output).catch((error: Error) => {
-      throw new Failure('no-access', { path: file, output: error.message });
+      throw createNoAccessFailure(file, error.message);
     }),
   );
 }

@@ -4,7 +4,8 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import sirv from 'sirv';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, environmentError } from '../../../core/errors/failure.ts';
+import { didYouMean } from '../../../core/text/suggest.ts';
 import { PACKAGE_ROOT } from '../../../core/util/folders.ts';
 import { isTerminal, print } from '../../../report/terminal/print.ts';
 import { openBrowser } from '../browser.ts';
@@ -49,10 +50,18 @@ async function runDocs(
 /** Returns the URL path of a topic. */
 function findTopic(word: string): string {
   const file = join(SITE_DIR, 'topics.json');
-  if (!existsSync(file)) throw new Failure('no-manual', { folder: SITE_DIR });
+  if (!existsSync(file))
+    throw commandError(
+      `manual not found in ${SITE_DIR}`,
+      'run `npm run docs` in a clone to build it; `lab --help` lists every command',
+    );
   const topics = new Map<string, string>(Object.entries(JSON.parse(readFileSync(file, 'utf8'))));
   const path = topics.get(word.toLowerCase());
-  if (path === undefined) throw new Failure('no-docs-page', { page: word, pages: [...topics.keys()] });
+  if (path === undefined)
+    throw commandError(
+      `the manual has no page "${word}"${didYouMean(word, topics.keys())}`,
+      'run `lab docs` to open and search the manual',
+    );
   return path;
 }
 
@@ -60,7 +69,11 @@ async function serveSite(port: number): Promise<Server> {
   // sirv lists the folder once, and serves nothing but those files.
   const server = createServer(sirv(SITE_DIR));
   await once(server.listen(port, '127.0.0.1'), 'listening').catch((error: NodeJS.ErrnoException) => {
-    throw new Failure('no-port', { port, code: error.code ?? error.message });
+    throw environmentError(
+      'no-port',
+      `cannot listen on port ${port} (${error.code ?? error.message})`,
+      'choose another --port, or omit it to use a free one',
+    );
   });
   return server;
 }

@@ -1,6 +1,5 @@
 import type { Readable, Writable } from 'node:stream';
-import { Failure } from '../../../core/errors/failure.ts';
-import { formatUpCommand, requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
+import { requireRunningLab, requireRunningNode } from '../../../deploy/observe.ts';
 import { exitOnClosedStdout } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine, ExecStream } from '../../../runtime/engine/engine.ts';
@@ -45,9 +44,7 @@ const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 
 async function runExec(name: string, node: string, command: readonly string[]): Promise<number> {
   const engine = createDockerEngine();
   try {
-    const running = await requireRunningLab(engine, name);
-    const container = await requireNodeContainer(running, node);
-    if (!container.running) throw new Failure('node-exited', { lab: name, node, upCommand: formatUpCommand(running) });
+    const container = await requireRunningNode(await requireRunningLab(engine, name), node);
     const tty = process.stdin.isTTY === true && process.stdout.isTTY === true;
     const argv = command[0] === '--' ? command.slice(1) : command;
     return await execAttached(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });

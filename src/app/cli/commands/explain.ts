@@ -1,6 +1,7 @@
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { listServices } from '../../../core/model/lookup.ts';
+import { didYouMean } from '../../../core/text/suggest.ts';
 import type { PacketWalkthrough } from '../../../nodes/paths/packet-path.ts';
 import {
   buildServiceWalkthroughs,
@@ -44,12 +45,15 @@ function selectWalkthroughs(lab: Lab, serviceName: string | undefined): readonly
     all.filter((item) => serviceName === undefined || item.name === serviceName);
   const services = filterByName(listServices(lab));
   const rules = filterByName(lab.snat);
-  if (services.length + rules.length === 0)
-    throw new Failure('nothing-to-explain', {
-      lab: lab.name,
-      requested: serviceName,
-      names: [...listServices(lab), ...lab.snat].map((item) => item.name),
-    });
+  if (services.length + rules.length === 0) {
+    if (serviceName === undefined)
+      throw commandError(`lab "${lab.name}" has no service and no SNAT rule`, 'run `lab graph` to see its topology');
+    const names = [...listServices(lab), ...lab.snat].map((item) => item.name);
+    throw commandError(
+      `lab "${lab.name}" has no service or SNAT rule "${serviceName}"${didYouMean(serviceName, names)}`,
+      `available: ${names.join(', ') || 'none'}`,
+    );
+  }
   return [
     ...services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
     ...rules.map((rule) => buildSnatWalkthrough(lab, rule)),

@@ -140,9 +140,9 @@ function findStartFailure({ file, results }: Report): Failure | undefined {
     results.findIndex(({ id }) => id === 'fault.ready'),
   );
   const failed = beforeFault.find(({ verdict }) => verdict === 'failed');
-  return (
-    failed && new Failure('unhealthy-lab', { lab: file, problem: `${failed.id} ${failed.subject}: ${failed.actual}` })
-  );
+  if (!failed) return undefined;
+  const message = `${file} fails without any fault: ${failed.id} ${failed.subject}: ${failed.actual}`;
+  return new Failure('failed', 'unhealthy-lab', message, `run \`lab test ${file}\` for a diagnosis`);
 }
 
 function formatExploration(lab: Lab, seed: number, { trials, untriedPairs }: Exploration): string {

@@ -1,4 +1,4 @@
-import { Failure } from '../../../core/errors/failure.ts';
+import { commandError, Failure } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { inspectDeployment } from '../../../deploy/observe.ts';
 import { buildGraph } from '../../../report/graph/graph.ts';
@@ -26,7 +26,7 @@ export const graphCommand = defineCommand({
 
 /** `lab graph`: draws a lab from its file, or the running lab if no file has that name. */
 async function runGraph(name: string, options: LabOptions & { svg?: boolean; mermaid?: boolean }): Promise<number> {
-  if (options.svg && options.mermaid) throw new Failure('conflicting-formats', {});
+  if (options.svg && options.mermaid) throw commandError('--svg and --mermaid cannot be used together');
   const graph = buildGraph(await findLabDefinition(name, options));
   if (options.svg) print(renderGraphSvg(graph));
   else if (options.mermaid) print(renderGraphMermaid(graph));

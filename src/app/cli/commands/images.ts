@@ -1,4 +1,4 @@
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, environmentError } from '../../../core/errors/failure.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
 import { listAvailableImages, listCurrentImages, listProjectImages } from '../../../nodes/drivers/index.ts';
 import { BASE_TAG, getImageTag, type Image, isCustomImage } from '../../../nodes/images/images.ts';
@@ -119,7 +119,11 @@ async function runTimed(work: (engine: Engine, log: (text: string) => void) => P
 /** @throws Failure if no registry is configured. */
 function requireRegistry(command: string, option: string | undefined): string {
   const registry = resolveRegistry(option);
-  if (registry === undefined) throw new Failure('no-registry', { command });
+  if (registry === undefined)
+    throw commandError(
+      'no registry specified',
+      `lab images ${command} --registry HOST[:PORT][/FOLDER], or set LAB_REGISTRY`,
+    );
   return registry;
 }
 
@@ -173,7 +177,8 @@ async function findExportableTags(engine: Engine, log: (text: string) => void): 
     else log(`skipping ${tag}: not found on the engine; build it with \`lab images build --all\``);
   for (const image of listAvailableImages().filter(isCustomImage))
     log(`skipping ${getImageTag(image)}: it contains custom programs`);
-  if (tags.length === 0) throw new Failure('no-images', {});
+  if (tags.length === 0)
+    throw environmentError('no-images', 'no lvslab images found in the engine', 'run `lab images build` to build them');
   return tags;
 }
 
@@ -199,7 +204,12 @@ function runImagesPull(options: { registry?: string }): Promise<number> {
       if (reason === undefined) pulled++;
       else reasons.push(`${tag}: ${reason}`);
     }
-    if (reasons.length > 0) throw new Failure('images-not-pulled', { registry, reasons });
+    if (reasons.length > 0)
+      throw environmentError(
+        'images-not-pulled',
+        `some images could not be pulled from ${registry}:\n${reasons.join('\n')}`,
+        'run `lab images build` to build them locally',
+      );
     return `${pluralize(pulled, 'image')} pulled, the rest were already present`;
   });
 }

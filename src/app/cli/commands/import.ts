@@ -11,15 +11,16 @@ import { formatImportWarning } from '../../../config/keepalived/notes.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
 import { readLabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import { listCaveats } from '../../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { getStateFolder } from '../../../core/util/folders.ts';
-import { ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
+import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
+import { createInvalidLabFailure } from '../../library/load-lab.ts';
 import { commonFlags, defineCommand, repeatableFlag, stringFlag, variadicArgument } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 
@@ -125,11 +126,7 @@ function writeLab(
   const toRealPath = (path: string): string =>
     existsSync(path) ? realpathSync(path) : join(toRealPath(dirname(path)), basename(path));
   const imported = importLab({ ...request, folder: isMovable ? toRealPath(folder) : undefined });
-  if (!imported.ok)
-    throw new Failure('invalid-lab-file', {
-      diagnostics: imported.error.map(formatDiagnostic).join('\n'),
-      summary: `${pluralize(imported.error.length, 'error')} in ${formatList(confs)}`,
-    });
+  if (!imported.ok) throw createInvalidLabFailure(imported.error, formatList(confs));
   const modes = getDerivedModes(imported.value.inputs, folder);
   ensureFolder(folder, modes.folder);
   writeFileSync(file, (isMovable ? formatSchemaComment(folder) : '') + imported.value.yaml, {
@@ -161,7 +158,11 @@ export function importArguments(args: readonly string[], options: ImportOptions)
 /** Like `importArguments`, for a command that takes one lab. */
 export function importSingleLab(args: readonly string[], options: ImportOptions): string {
   const [lab = getCurrentLab(), other] = importArguments(args, options);
-  if (other !== undefined) throw new Failure('several-labs', { lab, other });
+  if (other !== undefined)
+    throw commandError(
+      `expected one lab, or the files of one, but got ${lab} and ${other}`,
+      'check that every file exists',
+    );
   return lab;
 }
 
@@ -175,7 +176,7 @@ function assertNewPath(folder: string, path: string): void {
   for (let n = 1; n <= parts.length; n++) {
     const file = join(folder, ...parts.slice(0, n));
     const stats = lstatSync(file, { throwIfNoEntry: false });
-    if (stats && (n === parts.length || !stats.isDirectory())) throw new Failure('file-exists', { file });
+    if (stats && (n === parts.length || !stats.isDirectory())) throw createFileExistsFailure(file);
   }
 }
 

@@ -16,10 +16,11 @@ import {
   TEMPLATE_PROTOCOLS,
   validateTemplate,
 } from '../../../config/template.ts';
-import { Failure } from '../../../core/errors/failure.ts';
+import { commandError } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
-import { ensureFolder } from '../../../core/util/safe-files.ts';
+import { createFileExistsFailure, ensureFolder } from '../../../core/util/safe-files.ts';
 import { print } from '../../../report/terminal/print.ts';
+import { validateLabName } from '../../library/load-lab.ts';
 import {
   booleanFlag,
   choiceFlag,
@@ -67,25 +68,25 @@ type LabFiles = { readonly 'lab.yaml': string } & Readonly<Record<string, string
 /** @throws Failure if the combination of options is unsupported. */
 function renderLvsFiles(template: LabTemplate): LabFiles {
   const reason = validateTemplate(template);
-  if (reason !== undefined) throw new Failure('incompatible-options', { reason });
+  if (reason !== undefined) throw commandError(`incompatible options: ${reason}`);
   return { 'lab.yaml': renderTemplate(template) };
 }
 
 /** @throws Failure if an option of the LVS templates is set. */
 function renderProxyFiles(name: string, choices: Omit<LabTemplate, 'name'>): LabFiles {
   if (!isDeepStrictEqual(choices, DEFAULT_TEMPLATE))
-    throw new Failure('incompatible-options', { reason: '--proxy can only be combined with --dir' });
+    throw commandError(`incompatible options: --proxy can only be combined with --dir`);
   return renderProxyTemplate(name);
 }
 
 /** `lab init`: writes the files of a ready-to-run lab, unless one of them exists. */
 async function runInit(name: string, dir: string | undefined, files: LabFiles): Promise<number> {
-  if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) throw new Failure('invalid-lab-name', { name });
+  validateLabName(name);
   const folder = dir ?? join('labs', name);
   const file = join(folder, 'lab.yaml');
   const paths = Object.keys(files).map((fileName) => join(folder, fileName));
   const existing = paths.find((path) => lstatSync(path, { throwIfNoEntry: false }));
-  if (existing !== undefined) throw new Failure('file-exists', { file: existing });
+  if (existing !== undefined) throw createFileExistsFailure(existing);
   ensureFolder(folder);
   for (const [fileName, text] of Object.entries(files))
     writeFileSync(join(folder, fileName), fileName === 'lab.yaml' ? formatSchemaComment(folder) + text : text);

@@ -1,4 +1,4 @@
-import { Failure } from '../../../core/errors/failure.ts';
+import { commandError } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { DEFAULT_LOAD, DEFAULT_LOAD_DURATION_MS, LOAD_DISCLAIMER } from '../../../core/model/step.ts';
@@ -68,9 +68,7 @@ const LATENCIES = { p50Ms: 'p50', p90Ms: 'p90', p99Ms: 'p99', maxMs: 'max' } as 
 /** `lab load`: sends HTTP load through a VIP, alone or during a fault. */
 async function runLoad(argument: string, options: LoadOptions): Promise<number> {
   if (options.fault !== undefined && options.duration !== undefined)
-    throw new Failure('invalid-load', {
-      reason: 'with --fault, the load lasts until the service has recovered; remove --duration',
-    });
+    throw commandError('with --fault, the load lasts until the service has recovered; remove --duration');
   return runMeasurement(argument, options, (lab) => ({ scenario: buildLoadScenario(lab, options), summarize }));
 }
 
@@ -83,7 +81,7 @@ function buildLoadScenario(lab: Lab, options: LoadOptions): readonly Step[] {
     connections: options.connections ?? Math.min(options.rate, DEFAULT_LOAD.connections),
   };
   const reason = findLoadProblem(service, load, durationMs);
-  if (reason !== undefined) throw new Failure('invalid-load', { reason });
+  if (reason !== undefined) throw commandError(reason);
   if (fault !== undefined) return [{ ...buildMeasurementStep(lab, { ...options, fault, flows: 1 }), load }];
   return Array.from({ length: runs }, () => ({ kind: 'load', services: [service.name], load, durationMs }));
 }

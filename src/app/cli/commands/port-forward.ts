@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Failure } from '../../../core/errors/failure.ts';
+import { commandError, environmentError } from '../../../core/errors/failure.ts';
 import { scriptCommand } from '../../../core/util/shell.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
@@ -60,7 +60,11 @@ async function runPortForward(name: string, specs: readonly string[]): Promise<n
         print(`forwarding ${target.scheme}://${LOOPBACK}:${port} to ${target.name} through ${target.client}`);
       }
       await engine.waitForExit(running.fabric.id, signal);
-      throw new Failure('taken-down', { lab: name, activity: 'forwarded to' });
+      throw environmentError(
+        'taken-down',
+        `${name} was taken down while it was being forwarded to`,
+        'try again; use a unique `--name` to avoid conflicts with other runs',
+      );
     } finally {
       for (const server of servers) server.close();
       for (const socket of relays.keys()) socket.destroy();
@@ -73,7 +77,10 @@ async function runPortForward(name: string, specs: readonly string[]): Promise<n
 async function listen(port: number, onConnection: (socket: Socket) => void): Promise<Server> {
   const server = createServer({ allowHalfOpen: true, noDelay: true }, onConnection).listen(port, LOOPBACK);
   await once(server, 'listening').catch((error: NodeJS.ErrnoException) => {
-    throw new Failure('cannot-listen', { port, code: error.code ?? error.message });
+    throw commandError(
+      `cannot listen on local port ${port}: ${error.code ?? error.message}`,
+      'choose another port, or omit it to get a free one',
+    );
   });
   return server;
 }

@@ -1,11 +1,11 @@
 import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
 import { getReportsSpanMs, type MergedReports, mergeReportFolders, writeMergedFolder } from '../../../report/merge.ts';
 import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
-import { getReportsExitCode } from '../../../report/read.ts';
+import { createNoReportFailure, getReportsExitCode } from '../../../report/read.ts';
 import { replayReports } from '../../../report/replay.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
 import { openDisplay } from '../../../report/terminal/display.ts';
@@ -99,10 +99,7 @@ async function runReportMerge(
   if (files.length === 0) return writeMergedReport(mergeReportFolders(paths), out, summary);
   const [nonFile] = paths.filter((path) => !files.includes(path));
   if (nonFile !== undefined)
-    throw new Failure('no-report', {
-      path: nonFile,
-      reason: 'not a file; task output files cannot be mixed with report folders',
-    });
+    throw createNoReportFailure(nonFile, 'not a file; task output files cannot be mixed with report folders');
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-outputs-'));
   try {
     return writeMergedReport(await readTaskOutputs(files, folder), out, summary);
@@ -128,9 +125,13 @@ function writeMergedReport(merged: MergedReports, out: string, summary: string |
  * does not spend time on the page, so it is written here.
  */
 async function runReportOpen(folder = findLastReport()): Promise<number> {
-  if (folder === undefined) throw new Failure('no-last-report', {});
+  if (folder === undefined)
+    throw commandError(
+      'there is no report of an earlier run',
+      'run `lab test LAB` first, or specify a report folder: `lab report open DIR`',
+    );
   if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())
-    throw new Failure('no-report', { path: folder, reason: 'no such folder' });
+    throw createNoReportFailure(folder, 'no such folder');
   const page = resolve(folder, PAGE_FILE);
   if (!statSync(page, { throwIfNoEntry: false })?.isFile()) writeHtml(folder);
   return openPage(page);

@@ -2,8 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Event } from '../../../core/events.ts';
+import { didYouMean } from '../../../core/text/suggest.ts';
 import { getPrerequisiteImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
@@ -21,6 +22,7 @@ import {
 } from '../../fleet/captures.ts';
 import {
   buildTaskLabName,
+  createInvalidJobFailure,
   type FleetJob,
   type FleetTask,
   getAssignedTasks,
@@ -60,7 +62,11 @@ type SendMessage = (message: TaskMessage) => void;
 
 /** `lab task`: runs one task of a job and prints its messages as JSON lines. */
 async function runTaskCommand(action = 'run'): Promise<number> {
-  if (!ACTIONS.includes(action)) throw new Failure('unknown-task-action', { given: action, taskTypes: ACTIONS });
+  if (!ACTIONS.includes(action))
+    throw commandError(
+      `unknown action "${action}"${didYouMean(action, ACTIONS)}`,
+      `valid actions: ${ACTIONS.join(', ')}`,
+    );
   const job = readJob();
   const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
   try {
@@ -78,13 +84,13 @@ async function runTaskCommand(action = 'run'): Promise<number> {
 
 function readJob(): FleetJob {
   const value = process.env['LAB_JOB'] ?? '';
-  if (value === '') throw new Failure('no-job', { reason: 'it is not set' });
+  if (value === '') throw createInvalidJobFailure('it is not set');
   if (/^(gz:|\s*\{)/.test(value)) return parseJob(value);
   let text: string;
   try {
     text = readFileSync(value, 'utf8');
   } catch (error) {
-    throw new Failure('no-job', { reason: (error as Error).message });
+    throw createInvalidJobFailure((error as Error).message);
   }
   return parseJob(text);
 }
@@ -129,7 +135,7 @@ async function runTask(
       const report = join(folder, task.name);
       const attempt = { task, name: buildTaskLabName(job.id, task, attemptId), report };
       const { report: result, failure } = await testTaskLab(session, job, attempt, send);
-      if (session.signal.aborted) throw new Failure('interrupted', {});
+      if (session.signal.aborted) throw INTERRUPTED;
       const note = (text: string) =>
         send({ type: 'event', at: new Date().toISOString(), event: { type: 'note', text } });
       const { attachments, omitted } = collectReportAttachments(report, result);

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { Failure } from '../../../core/errors/failure.ts';
+import { commandError, Failure } from '../../../core/errors/failure.ts';
 import type { Event, EventSink } from '../../../core/events.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { pluralize } from '../../../core/text/format.ts';
@@ -156,7 +156,7 @@ export async function testAll(
     }),
   );
   const duplicates = runs.filter((r, i) => runs.findIndex((o) => o.lab.name === r.lab.name) !== i);
-  if (duplicates[0]) throw new Failure('duplicate-lab', { lab: duplicates[0].lab.name });
+  if (duplicates[0]) throw commandError(`lab "${duplicates[0].lab.name}" is specified twice`);
   for (const run of runs) run.cellFailure ??= await prepareImages(session, run);
   const capacity = await measureCapacity(engine, options.jobs);
   emit({ type: 'note', text: `${shardPrefix}${pluralize(runs.length, 'lab')}, ${capacity.description}` });

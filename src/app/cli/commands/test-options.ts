@@ -1,5 +1,5 @@
 import { isLabPath } from '../../../config/read.ts';
-import { Failure } from '../../../core/errors/failure.ts';
+import { commandError } from '../../../core/errors/failure.ts';
 import type { DriverChoice } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
@@ -16,6 +16,7 @@ import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { reloadRunningLab } from '../../library/update-lab.ts';
 import type { MatrixAxis } from '../matrix.ts';
 import type { TestSelection, TestTarget } from '../select.ts';
+import { createNoMatchFailure } from '../select.ts';
 import type { CommandSession } from '../session.ts';
 
 /** The values of `lab test --on`. */
@@ -138,7 +139,7 @@ export async function resolveLabToTest(
 ): Promise<{ lab: Lab; alreadyRunning: boolean }> {
   const found = await findLab(session, target.argument, { ...target, printWarnings: true });
   const lab = grep ? grepLab(found.lab, grep, reportedName) : found.lab;
-  if (!lab) throw new Failure('nothing-matches', { pattern: grep?.source ?? '', labs: 1 });
+  if (!lab) throw createNoMatchFailure(grep?.source ?? '', 1);
   return { ...found, lab };
 }
 
@@ -184,7 +185,10 @@ export async function findLab(
     const stoppedByTest = await listNodesStoppedByTest(executor);
     const nodes = stoppedNodes.filter((node) => !stoppedByTest.includes(node));
     if (nodes.length > 0)
-      throw new Failure('nodes-not-running', { lab: name, nodes, upCommand: formatUpCommand(running) });
+      throw commandError(
+        `some nodes of lab "${name}" are not running: ${nodes.join(', ')}`,
+        `run \`${formatUpCommand(running)}\` to restart them`,
+      );
   }
   const ignoredFlags = STARTUP_FLAGS.filter(([key]) => options[key] !== undefined).map(([, flag]) => flag);
   if (ignoredFlags.length > 0 && !options.watch)

@@ -1,14 +1,19 @@
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { findLabFile, isBundledLabName, isLabPath } from '../../../config/read.ts';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, environmentError, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { PROGRAM_VERSION_PATTERN } from '../../../core/model/keywords.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { estimateLabMemoryMb } from '../../../deploy/pool.ts';
 import { CLI_IMAGE, getImageTag } from '../../../nodes/images/images.ts';
-import { createPlaceholderReport, type MergedReports, writeMergedFolder } from '../../../report/merge.ts';
+import {
+  assertEmptyFolder,
+  createPlaceholderReport,
+  type MergedReports,
+  writeMergedFolder,
+} from '../../../report/merge.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { saveLastRuns, toLastRuns } from '../../../report/saved-reports.ts';
 import { formatBatchSummary } from '../../../report/terminal/format.ts';
@@ -30,7 +35,7 @@ import { appendSummary, createAnnotator } from '../ci.ts';
 import { expandMatrix } from '../matrix.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { loadLabDurations, runsInLabImage, type TestTarget } from '../select.ts';
-import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
+import { type CommandSession, withSession } from '../session.ts';
 import { createBriefEmitter } from './test-many.ts';
 import { type RemoteTarget, skipsAbsentDrivers, type TestCommandOptions, toFlagName } from './test-options.ts';
 
@@ -62,7 +67,12 @@ export async function testRemotely(
     const run = new SwarmRun(swarm, job, note, captures);
     const nodes = await run.preflight(signal);
     const parallelism = Math.min(options.jobs || Number.POSITIVE_INFINITY, countTaskSlots(nodes, resources));
-    if (parallelism === 0) throw new Failure('insufficient-resources', resources);
+    if (parallelism === 0)
+      throw environmentError(
+        'insufficient-resources',
+        `no ready swarm node has the ${resources.cpus} CPUs and ${resources.memoryMb} MB that a task requires`,
+        'check the nodes with `docker node ls`',
+      );
     await run.start(parallelism, resources);
     note(
       `job ${job.id}: ${pluralize(job.tasks.length, 'task')} on ${pluralize(nodes.length, 'machine')}, ${parallelism} in parallel; reattach with \`lab test --attach ${job.id}\``,
@@ -84,9 +94,17 @@ async function testOnKubernetes(
   options: TestCommandOptions,
 ): Promise<number> {
   const { registry } = job;
-  if (registry === undefined) throw new Failure('kubernetes-needs-registry', {});
+  if (registry === undefined)
+    throw commandError(
+      'pods pull their images from a registry, but none is configured',
+      'set LAB_REGISTRY, then run `lab images push`',
+    );
   const image = findTaskImage(job);
-  if (!image) throw new Failure('image-not-pushed-for-tasks', { image: getImageTag(CLI_IMAGE), registry });
+  if (!image)
+    throw commandError(
+      `pods need ${getImageTag(CLI_IMAGE)}, but there is no record that it was pushed to ${registry}`,
+      'run `lab images build --all`, then `lab images push`',
+    );
   const parallelism = options.jobs || job.tasks.length;
   const manifest = buildIndexedJob(job, {
     image,
@@ -130,7 +148,11 @@ async function withCluster(work: (cluster: KubernetesClient) => Promise<number>)
 export async function attachToJob(id: string, options: TestCommandOptions): Promise<number> {
   assertEmptyFolder(options.report);
   const requireJob = <T>(run: T | undefined): T => {
-    if (run === undefined) throw new Failure('no-such-job', { job: id, target: options.on ?? 'swarm' });
+    if (run === undefined)
+      throw commandError(
+        `the ${options.on ?? 'swarm'} has no job ${id}`,
+        'a job is removed once its results have been reported or it is cancelled',
+      );
     return run;
   };
   if (options.on === 'kubernetes')
@@ -141,11 +163,6 @@ export async function attachToJob(id: string, options: TestCommandOptions): Prom
     await swarm.assertManager();
     return requireJob(await SwarmRun.attach(swarm, id, note));
   });
-}
-
-function assertEmptyFolder(folder: string | undefined): void {
-  if (folder !== undefined && existsSync(folder) && readdirSync(folder).length > 0)
-    throw new Failure('folder-not-empty', { folder });
 }
 
 interface StartedJob {
@@ -303,12 +320,17 @@ function assertCanRunRemotely(labs: readonly TestTarget[], options: TestCommandO
     ...pathFlags.map((flag) => `--${flag} FILE`),
     ...axes.map(({ name }) => `--matrix ${name}=FILE`),
   ];
-  if (unsupported.length > 0) throw new Failure('flag-not-supported-remotely', { flags: unsupported });
+  if (unsupported.length > 0)
+    throw commandError(
+      `${unsupported.join(', ')} cannot be used with --on`,
+      'remote tasks only have the bundled labs and images, and cannot access local files',
+    );
   for (const { argument } of labs) {
     // A task would not find a project's lab, or would test the bundled lab of the same name.
     if (isLabPath(argument) || (runsInLabImage(options.on) && !isBundledLabName(argument)))
-      throw new Failure('lab-not-available-remotely', {
-        argument: isLabPath(argument) ? argument : findLabFile(argument),
-      });
+      throw commandError(
+        `${isLabPath(argument) ? argument : findLabFile(argument)} is a local file, which other machines cannot access`,
+        'with --on array, specify labs in labs/ by name; Swarm and Kubernetes tasks have only the bundled labs (--bundled)',
+      );
   }
 }

@@ -3,7 +3,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { findLabFile } from '../../../config/read.ts';
-import { Failure } from '../../../core/errors/failure.ts';
+import { Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getExpectations } from '../../../core/model/step.ts';
 import { realClock } from '../../../core/util/clock.ts';
@@ -13,7 +13,7 @@ import { waitForFirstResponses } from '../../../verify/actions/first-response.ts
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
 import type { TestTarget } from '../select.ts';
-import { type CommandSession, INTERRUPTED } from '../session.ts';
+import type { CommandSession } from '../session.ts';
 import type { TestCommandOptions } from './test-options.ts';
 
 /** Polling also works with editors that replace files, and on network file systems. */

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { DRIVER_CHOICES, DRIVERS } from '../../../core/model/keywords.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
@@ -35,7 +35,7 @@ import {
 import { parseAxis } from '../matrix.ts';
 import { isReportFolderFull, tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { findPreviousFailures, getCurrentLab, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
-import { type CommandSession, INTERRUPTED, withSession } from '../session.ts';
+import { type CommandSession, withSession } from '../session.ts';
 import { importArguments } from './import.ts';
 import { testMultipleLabs } from './test-many.ts';
 import {
@@ -182,16 +182,17 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   validateFlagsForMode(options);
   const all = options.all || options.bundled;
   if (options.attach !== undefined) {
-    if (args.length > 0 || all || options.on === 'array') throw new Failure('attach-conflict', {});
+    if (args.length > 0 || all || options.on === 'array')
+      throw commandError('--attach follows an existing job and cannot be combined with lab names or --on array');
     return (await import('./test-remote.ts')).attachToJob(options.attach, options);
   }
-  if (all && args.length > 0) throw new Failure('all-with-lab-names', {});
+  if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
   const failed = findPreviousFailures(options);
   let labArguments = importArguments(args, options);
   if (all) labArguments = listAllLabs(options);
   else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [getCurrentLab()];
   if ((labArguments.length > 1 || options.matrix) && options.name !== undefined)
-    throw new Failure('name-with-multiple-labs', {});
+    throw commandError('--name can only be used with a single lab', 'several labs cannot share one name');
   const { driver, ...rest } = options;
   const requested = labArguments.flatMap((argument) =>
     driver === 'both'
@@ -200,7 +201,10 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   );
   const { targets, sharding } = selectTestTargets(requested, options, failed);
   if (options.watch && (targets.length !== 1 || all || sharding || options.on || options.matrix || options.json))
-    throw new Failure('watch-conflict', {});
+    throw commandError(
+      '--watch tests a single lab on this engine',
+      'name one lab, without --on, --matrix, --shard, --json or --driver both',
+    );
   if (options.on && targets.length > 0)
     return (await import('./test-remote.ts')).testRemotely(options.on, targets, options);
   if (sharding && options.report !== undefined) writeShardManifest(options.report, sharding);
@@ -270,11 +274,10 @@ function validateFlagsForMode(options: TestCommandOptions): void {
   for (const flag of Object.keys(MODES_BY_FLAG) as (keyof typeof MODES_BY_FLAG)[]) {
     const validModes: readonly string[] = MODES_BY_FLAG[flag];
     if (options[flag] !== undefined && !validModes.includes(mode))
-      throw new Failure('flag-not-applicable', {
-        flag: toFlagName(flag),
-        target: mode,
-        validTargets: validModes.filter((f) => f !== ''),
-      });
+      throw commandError(
+        `${toFlagName(flag)} has no effect ${mode === '' ? 'without --on' : `with ${mode}`}`,
+        `remove it, or use it with ${(validModes.filter((f) => f !== '')).join(' or ')}`,
+      );
   }
 }
 
@@ -285,7 +288,7 @@ function validateFlagsForMode(options: TestCommandOptions): void {
 function reportNothingToTest({ json, report }: TestCommandOptions, sharding: ShardManifest | undefined): number {
   if (report !== undefined && sharding) writeFileSync(prepareOutputPath(join(report, 'junit.xml')), formatJunit([]));
   if (json) printJson([]);
-  if (!sharding?.all[0]) throw new Failure('no-failed-labs', {});
+  if (!sharding?.all[0]) throw commandError('nothing to test: no lab failed when it was last tested');
   if (!json)
     print(`shard ${sharding.shard.index} of ${sharding.shard.of} has no labs (${sharding.all.length} in total)`);
   return EXIT_CODES.ok;
