@@ -1,9 +1,9 @@
-import type { Report } from '../verify/results/history.ts';
 import {
   findRunHistory,
   findUntestedFailure,
   groupReportsByLab,
   groupVerdictsByCheck,
+  type Report,
 } from '../verify/results/history.ts';
 import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
 

@@ -112,7 +112,7 @@ export interface VerdictChange {
 }
 
 /** A lab with no results on one side: it was not tested, failed to start or was skipped. */
-export interface LabChange {
+interface LabChange {
   readonly kind: 'lab';
   readonly lab: string;
   readonly direction: ChangeDirection;
@@ -311,28 +311,18 @@ function collectSamples(checkPair: CheckPair, metric: MetricKey, probeIntervalMs
   const a = values(checkPair.before);
   const b = values(checkPair.after);
   if (a.length === 0 || b.length === 0) return undefined;
-  // Older reports state the probe's lag instead of the total error.
-  const getErrorMs = ({ metrics }: CheckResult) =>
-    metrics?.['errorMs'] ?? probeIntervalMs + (metrics?.['maxLagMs'] ?? 0);
+  const getErrorMs = ({ metrics }: CheckResult) => metrics?.['errorMs'] ?? probeIntervalMs;
   const errorMs = Math.max(...[...checkPair.before, ...checkPair.after].map(getErrorMs));
   const { probed }: MetricDefinition = METRICS[metric];
-  return {
-    checkPair,
-    metric,
-    beforeValues: a,
-    afterValues: b,
-    uncertainty: probed ? errorMs : 0,
-  };
+  return { checkPair, metric, beforeValues: a, afterValues: b, uncertainty: probed ? errorMs : 0 };
 }
 
 function detectMetricChange(
   { checkPair, metric, beforeValues, afterValues, uncertainty }: MetricSamples,
   threshold: number,
 ): MetricChange | undefined {
-  const [before, after] = [beforeValues, afterValues].map((values) => computeDistribution(values)?.median ?? 0) as [
-    number,
-    number,
-  ];
+  const before = computeDistribution(beforeValues)?.median ?? 0;
+  const after = computeDistribution(afterValues)?.median ?? 0;
   const pValue = rankSumPValue(beforeValues, afterValues);
   if (pValue > threshold || Math.abs(after - before) <= uncertainty) return undefined;
   const { isHigherBetter }: MetricDefinition = METRICS[metric];

@@ -1,19 +1,22 @@
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join, resolve, sep } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
+import * as z from 'zod';
 import { usageError } from '../core/errors/failure.ts';
 import { countResults } from '../core/events.ts';
 import { toPrintableJson } from '../core/text/escape.ts';
+import { parseJsonWithSchema } from '../core/util/parse-json.ts';
 import { copyRestricted, ensureFolder, getDerivedModes, listRegularFiles } from '../core/util/safe-files.ts';
-import { buildRunHistory, groupReportsByLab, type Report } from '../verify/results/history.ts';
+import { buildRunHistory, type Report } from '../verify/results/history.ts';
 import { formatJunit } from '../verify/results/report.ts';
-import { createNoReportFailure, MAX_REPORT_DEPTH, readReportFile } from './read.ts';
+import {
+  createNoReportFailure,
+  getReportSubfolder,
+  MAX_REPORT_DEPTH,
+  REPORT_LAB_NAME,
+  readStoredReports,
+  type StoredReport,
+} from './read.ts';
 import { DURATIONS_FILE, formatDurations, getLabDurationsMs, readShardManifest, type ShardManifest } from './shards.ts';
-
-/** A report, and the folder with its evidence. */
-export interface StoredReport {
-  readonly report: Report;
-  readonly folder: string;
-}
 
 export interface MergedReports {
   /** The selected reports, sorted by lab and run. */
@@ -46,15 +49,23 @@ export function mergeStoredReports(found: readonly StoredReport[], shards: reado
       report: tests.length > 1 && i === last.length - 1 ? { ...report, history } : report,
     }));
   });
-  const missing = findMissing(
-    stored.map((k) => k.report.lab),
-    shards,
+  const shardCount = shards[0]?.shard.of ?? 0;
+  const missingShards = Array.from({ length: shardCount }, (_, i) => i + 1).filter(
+    (index) => !shards.some((s) => s.shard.index === index),
   );
-  if (missing.shardIndexes.length > 0)
-    notes.push(
-      `no report folder for shard${missing.shardIndexes.length === 1 ? '' : 's'} ${missing.shardIndexes.join(', ')} of ${shards[0]?.shard.of}`,
-    );
-  return { stored, notes, missing: missing.labs.map((lab) => reportMissingLab(lab, missing.shardIndexes, shards)) };
+  const missingList = `${missingShards.join(', ')} of ${shardCount}`;
+  if (missingShards.length > 0)
+    notes.push(`no report folder for shard${missingShards.length === 1 ? '' : 's'} ${missingList}`);
+  const missing = (shards[0]?.all ?? [])
+    .filter((lab) => !stored.some(({ report }) => report.lab === lab))
+    .map((lab) => {
+      const shard = shards.find((s) => s.labs.includes(lab))?.shard;
+      const reason = shard
+        ? `shard ${shard.index} of ${shard.of} has no report for this lab`
+        : `no report for this lab; missing shards: ${missingList}`;
+      return createPlaceholderReport(lab, reason);
+    });
+  return { stored, notes, missing };
 }
 
 /** Groups runs into tests, and tests by lab. Labs are sorted by name and tests by start time. */
@@ -84,28 +95,6 @@ export function compareStrings(a: string, b: string): number {
 /** The runs of a repeated test share a parent folder. */
 function getTestFolder({ report, folder }: StoredReport): string {
   return report.run === undefined ? folder : folder.replace(/[\\/][^\\/]*$/, '');
-}
-
-/** Returns the labs that have no report and the shards that have no folder. */
-function findMissing(
-  labs: readonly string[],
-  shards: readonly ShardManifest[],
-): { readonly labs: readonly string[]; readonly shardIndexes: readonly number[] } {
-  const [first] = shards;
-  if (!first) return { labs: [], shardIndexes: [] };
-  const shardIndexes = Array.from({ length: first.shard.of }, (_, i) => i + 1);
-  return {
-    labs: first.all.filter((lab) => !labs.includes(lab)),
-    shardIndexes: shardIndexes.filter((n) => !shards.some((s) => s.shard.index === n)),
-  };
-}
-
-function reportMissingLab(lab: string, shardIndexes: readonly number[], shards: readonly ShardManifest[]): Report {
-  const shard = shards.find((s) => s.labs.includes(lab))?.shard;
-  const reason = shard
-    ? `shard ${shard.index} of ${shard.of} has no report for this lab`
-    : `no report for this lab; missing shards: ${shardIndexes.join(', ')} of ${shards[0]?.shard.of}`;
-  return createPlaceholderReport(lab, reason);
 }
 
 /** Creates an error report for a lab that has no results. */
@@ -165,18 +154,6 @@ export function getReportsSpanMs(reports: readonly Report[]): number {
   return times.length === 0 ? 0 : Math.max(...times) - Math.min(...times);
 }
 
-/** Returns a report's path within a merged report: `LAB` or `LAB/run-N`. */
-export function getReportSubfolder(report: Report): string {
-  return report.run === undefined ? report.lab : `${report.lab}/run-${report.run}`;
-}
-
-/** Lab names come from untrusted files and are used as folder names. */
-export function findInvalidLabNames(reports: readonly Report[]): readonly string[] {
-  return groupReportsByLab(reports).flatMap(([first]) =>
-    first && !/^[a-z][a-z0-9-]{0,60}$/.test(first.lab) ? [first.lab] : [],
-  );
-}
-
 /**
  * Reads and merges report folders.
  * @throws Failure if a folder has no report, or the shards do not belong together.
@@ -196,9 +173,9 @@ export function mergeReportFolders(folders: readonly string[]): MergedReports {
     ...new Map(scans.flatMap((f) => f.stored).map((k) => [JSON.stringify([k.folder, k.report.lab]), k])).values(),
   ];
   const shards = scans.flatMap((f) => f.shards);
+  const invalidName = stored.map((k) => k.report.lab).find((name) => !REPORT_LAB_NAME.test(name));
   const reason =
-    findShardMismatch(shards) ??
-    findInvalidLabNames(stored.map((k) => k.report)).map((name) => `"${name}" is not a valid lab name`)[0];
+    findShardMismatch(shards) ?? (invalidName === undefined ? undefined : `"${invalidName}" is not a valid lab name`);
   if (reason !== undefined)
     throw usageError(
       'reports-differ',
@@ -216,21 +193,10 @@ function scanFolder(
   const manifest = readShardManifest(folder);
   const shards = manifest ? [manifest] : [];
   const path = join(folder, 'results.json');
-  if (existsSync(path)) {
-    const [first, ...rest] = readReportFile(path);
-    const isMerged = rest.length > 0 || (first !== undefined && existsSync(join(folder, getReportSubfolder(first))));
-    const stored = first
-      ? [first, ...rest].map((report) => ({ report, folder: getEvidenceFolder(folder, report, isMerged) }))
-      : [];
-    return { stored, shards };
-  }
+  if (existsSync(path)) return { stored: readStoredReports(path), shards };
   const folders = readdirSync(folder, { withFileTypes: true }).filter((e) => e.isDirectory() && depth > 0);
   const children = folders.map((e) => scanFolder(join(folder, e.name), depth - 1));
   return { stored: children.flatMap((f) => f.stored), shards: [...shards, ...children.flatMap((f) => f.shards)] };
-}
-
-function getEvidenceFolder(folder: string, report: Report, isMerged: boolean): string {
-  return isMerged ? join(folder, getReportSubfolder(report)) : folder;
 }
 
 /** @throws Failure if a folder for a merged report is given and has entries. */
@@ -264,27 +230,19 @@ export function writeMergedFolder(out: string, { stored, missing }: MergedReport
   return reports;
 }
 
+const eventLineSchema = z.looseObject({ at: z.string() });
+
 /** Merges the events of all runs chronologically, tagging each with its report folder. */
 function mergeEventLogs(stored: readonly StoredReport[]): string {
-  const lines = stored.flatMap(({ report, folder }) => {
+  const events = stored.flatMap(({ report, folder }) => {
     const path = join(folder, 'events.ndjson');
-    if (!existsSync(path)) return [];
-    return readFileSync(path, 'utf8')
-      .split('\n')
-      .flatMap((line) => parseEventLine(line, getReportSubfolder(report).replaceAll(sep, '/')));
+    const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : [];
+    // The last line of a killed run may be truncated.
+    const valid = lines.map((line) => parseJsonWithSchema(eventLineSchema, line)).filter((e) => e !== undefined);
+    return valid.map((event) => ({ ...event, report: getReportSubfolder(report) }));
   });
-  return lines
+  return events
     .sort((a, b) => compareStrings(a.at, b.at))
-    .map((line) => `${toPrintableJson(line)}\n`)
+    .map((event) => `${toPrintableJson(event)}\n`)
     .join('');
-}
-
-/** Skips invalid lines, such as the truncated last line of a killed run. */
-function parseEventLine(line: string, report: string): readonly { readonly at: string; readonly report: string }[] {
-  try {
-    const event = JSON.parse(line) as { readonly at: string } | null;
-    return event && typeof event.at === 'string' ? [{ ...event, report }] : [];
-  } catch {
-    return [];
-  }
 }

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { EXIT_CODES, type Failure, usageError } from '../core/errors/failure.ts';
 import { countResults } from '../core/events.ts';
@@ -122,19 +122,49 @@ export function findResultsFiles(folder: string, depth = MAX_REPORT_DEPTH): read
   const entries = readdirSync(folder, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
   // Do not descend: a merged report already includes the results of its subfolders.
   if (entries.some((e) => e.isFile() && e.name === 'results.json')) return [join(folder, 'results.json')];
-  return entries.flatMap((e) => {
-    return e.isDirectory() && depth > 0 ? findResultsFiles(join(folder, e.name), depth - 1) : [];
-  });
+  return entries.flatMap((e) =>
+    e.isDirectory() && depth > 0 ? findResultsFiles(join(folder, e.name), depth - 1) : [],
+  );
 }
 
 /**
  * Reads a file with one report or an array of reports.
  * @throws Failure if it is invalid.
  */
-export function readReportFile(path: string): readonly Report[] {
+function readReportFile(path: string): readonly Report[] {
   const parsed = reportFileSchema.safeParse(readJson(path));
   if (parsed.success) return parsed.data;
   throw createNoReportFailure(path, 'not in the format written by `lab test --json` or `--report`');
+}
+
+/** A report, and the folder with its evidence. */
+export interface StoredReport {
+  readonly report: Report;
+  readonly folder: string;
+}
+
+/** The name of a lab in a report, which is untrusted and becomes a folder name. */
+export const REPORT_LAB_NAME = /^[a-z][a-z0-9-]{0,60}$/;
+
+/** Returns a report's path within a merged report: `LAB` or `LAB/run-N`. */
+export function getReportSubfolder(report: Report): string {
+  return report.run === undefined ? report.lab : `${report.lab}/run-${report.run}`;
+}
+
+/**
+ * Reads a results.json, and locates the evidence of each report: next to the file, or in a subfolder if it was merged.
+ * @throws Failure if the file is invalid.
+ */
+export function readStoredReports(path: string): readonly StoredReport[] {
+  const reports = readReportFile(path);
+  return reports.map((report) => {
+    const hasValidName = REPORT_LAB_NAME.test(report.lab);
+    if (reports.length > 1 && !hasValidName)
+      throw createNoReportFailure(path, `"${report.lab}" is not a valid lab name`);
+    const subfolder = join(dirname(path), getReportSubfolder(report));
+    const isMerged = reports.length > 1 || (hasValidName && existsSync(subfolder));
+    return { report, folder: isMerged ? subfolder : dirname(path) };
+  });
 }
 
 function readJson(path: string): unknown {

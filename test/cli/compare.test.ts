@@ -19,7 +19,7 @@ function writeMeasurement(name: string, verdict: string, outagesMs: readonly num
     actual: `outage ${outage} ms`,
     evidence: [],
     ms: 1,
-    metrics: { outageMs: outage, maxLagMs: 2 },
+    metrics: { outageMs: outage, errorMs: 27 },
   }));
   const report = {
     lab: 'vrrp',

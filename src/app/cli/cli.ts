@@ -27,8 +27,7 @@ function formatExamples(lines: readonly string[]): string {
 function configureCommand(command: Command, path: string, definition: CliCommand): void {
   command.passThroughOptions(definition.passThrough);
   for (const { syntax, help } of Object.values(definition.arguments)) command.argument(syntax, help);
-  for (const { option, required } of Object.values(definition.flags))
-    command.addOption(required ? option.makeOptionMandatory() : option);
+  for (const { option } of Object.values(definition.flags)) command.addOption(option);
   const names = Object.keys(definition.arguments);
   command.action(async (...args: readonly unknown[]) => {
     exitCode = await definition.run(Object.fromEntries(names.map((name, i) => [name, args[i]])), command.opts());
@@ -104,5 +103,5 @@ function reportError(error: unknown): number {
   printError(`lab: internal error: ${message ?? String(error)}`);
   if (process.env['LAB_DEBUG'] && stack) printError(stack);
   else printError('     please report this bug; set LAB_DEBUG=1 to see the stack trace');
-  return 3;
+  return EXIT_CODES.environment;
 }

@@ -1,7 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PORT_BACKENDS } from '../../core/model/keywords.ts';
 import { parseDuration } from '../../core/net/duration.ts';
-import { parseShard, type Shard } from '../../report/shards.ts';
 
 /** What shell completion offers for an argument or flag value. */
 export type CompletionSource =
@@ -21,26 +20,18 @@ export type CompletionSource =
 /** A command-line flag. `T` is the type of its parsed value. */
 export class Flag<T> {
   readonly option: Option;
-  readonly required: boolean;
   readonly completes: CompletionSource;
   /** For type inference only; never set at run time. */
   declare readonly valueType: T;
 
-  constructor(
-    option: Option,
-    {
-      required = false,
-      completes = 'none',
-    }: { readonly required?: boolean; readonly completes?: CompletionSource | undefined } = {},
-  ) {
+  constructor(option: Option, completes: CompletionSource = 'none') {
     this.option = option;
-    this.required = required;
     this.completes = completes;
   }
 
   /** Returns the flag with a default value, shown in the help as `label`. */
   withDefault(value: Exclude<T, undefined>, label?: string): Flag<Exclude<T, undefined>> {
-    return new Flag(this.option.default(value, label), this);
+    return new Flag(this.option.default(value, label), this.completes);
   }
 }
 
@@ -56,7 +47,7 @@ export function negatedFlag(syntax: string, help: string): Flag<boolean> {
 
 /** A flag with one value, such as `--report <dir>`. */
 export function stringFlag(syntax: string, help: string, completes?: CompletionSource): Flag<string | undefined> {
-  return new Flag(new Option(syntax, help), { completes });
+  return new Flag(new Option(syntax, help), completes);
 }
 
 /** A flag with several values, such as `--clients <client...>`. */
@@ -65,11 +56,11 @@ export function stringListFlag(
   help: string,
   completes?: CompletionSource,
 ): Flag<readonly string[] | undefined> {
-  return new Flag(new Option(syntax, help), { completes });
+  return new Flag(new Option(syntax, help), completes);
 }
 
 export function requiredFlag(syntax: string, help: string, completes?: CompletionSource): Flag<string> {
-  return new Flag(new Option(syntax, help), { required: true, completes });
+  return new Flag(new Option(syntax, help).makeOptionMandatory(), completes);
 }
 
 export function choiceFlag<const T extends string>(
@@ -80,84 +71,83 @@ export function choiceFlag<const T extends string>(
   return new Flag(new Option(syntax, help).choices(choices));
 }
 
-/** An integer from 0 to `max`. */
-export function countFlag(syntax: string, help: string, max = Number.POSITIVE_INFINITY): Flag<number | undefined> {
+/** A flag whose value is converted. `parse` returns an error message for an invalid value. */
+export function parsedFlag<T>(
+  syntax: string,
+  help: string,
+  parse: (input: string, previous: T | undefined) => T | string,
+): Flag<T | undefined> {
   return new Flag(
-    new Option(syntax, help).argParser((input: string) => {
-      const n = Number(input);
-      if (!Number.isInteger(n) || n < 0 || n > max)
-        throw new InvalidArgumentError(
-          Number.isFinite(max) ? `expected an integer from 0 to ${max}` : 'expected a non-negative integer',
-        );
-      return n;
+    new Option(syntax, help).argParser((input: string, previous: T | undefined) => {
+      const value = parse(input, previous);
+      if (typeof value === 'string') throw new InvalidArgumentError(value);
+      return value;
     }),
   );
 }
 
+/** An integer from 0 to `max`. */
+export function countFlag(syntax: string, help: string, max = Number.POSITIVE_INFINITY): Flag<number | undefined> {
+  const problem = Number.isFinite(max) ? `expected an integer from 0 to ${max}` : 'expected a non-negative integer';
+  return parsedFlag<number>(syntax, help, (input) => parseInteger(input, 0, max) ?? problem);
+}
+
 export function positiveIntegerFlag(syntax: string, help: string): Flag<number | undefined> {
-  return new Flag(
-    new Option(syntax, help).argParser((input: string) => {
-      const n = Number(input);
-      if (!Number.isInteger(n) || n < 1) throw new InvalidArgumentError('expected a positive integer');
-      return n;
-    }),
-  );
+  return parsedFlag<number>(syntax, help, (input) => parseInteger(input, 1) ?? 'expected a positive integer');
+}
+
+function parseInteger(input: string, min: number, max = Number.POSITIVE_INFINITY): number | undefined {
+  const value = Number(input);
+  return Number.isInteger(value) && value >= min && value <= max ? value : undefined;
 }
 
 /** A case-insensitive regular expression. */
 export function regexFlag(syntax: string, help: string): Flag<RegExp | undefined> {
-  return new Flag(
-    new Option(syntax, help).argParser((input: string) => {
-      try {
-        return new RegExp(input, 'i');
-      } catch (error) {
-        throw new InvalidArgumentError(`expected a regular expression: ${(error as Error).message}`);
-      }
-    }),
-  );
-}
-
-/** A shard, such as `2/8`. */
-export function shardFlag(syntax: string, help: string): Flag<Shard | undefined> {
-  return new Flag(
-    new Option(syntax, help).argParser((input: string) => {
-      const shard = parseShard(input);
-      if (!shard) throw new InvalidArgumentError('expected INDEX/TOTAL with INDEX from 1 to TOTAL, such as 1/4');
-      return shard;
-    }),
-  );
+  return parsedFlag<RegExp>(syntax, help, (input) => {
+    try {
+      return new RegExp(input, 'i');
+    } catch (error) {
+      return `expected a regular expression: ${(error as Error).message}`;
+    }
+  });
 }
 
 /** A flag that can be given several times. `parse` returns an error message for an invalid value. */
-export function repeatableFlag<T>(
-  syntax: string,
-  help: string,
-  parse: (input: string) => T | string,
-): Flag<readonly T[] | undefined> {
-  return new Flag(
-    new Option(syntax, help).argParser((input: string, previous: readonly T[] | undefined) => {
-      const value = parse(input);
-      if (typeof value === 'string') throw new InvalidArgumentError(value);
-      return [...(previous ?? []), value];
-    }),
-  );
+export function repeatableFlag<T>(syntax: string, help: string, parse: (input: string) => T | string) {
+  return parsedFlag<readonly T[]>(syntax, help, (input, previous = []) => {
+    const value = parse(input);
+    return typeof value === 'string' ? value : [...previous, value];
+  });
 }
 
-/** A duration, parsed to milliseconds. */
+/** A positive duration, parsed to milliseconds. */
 export function durationFlag(syntax: string, help: string): Flag<number | undefined> {
-  return new Flag(
-    new Option(syntax, help).argParser((input: string) => {
-      const ms = parseDuration(input);
-      if (ms === undefined || ms <= 0) throw new InvalidArgumentError('expected a duration such as 500ms, 3s or 2m');
-      return ms;
-    }),
-  );
+  return parsedFlag<number>(syntax, help, (input) => {
+    const ms = parseDuration(input) ?? 0;
+    return ms > 0 ? ms : 'expected a duration such as 500ms, 3s or 2m';
+  });
 }
 
 /** Flags shared by several commands. These are factories so that each command gets its own instances. */
 export const commonFlags = {
   json: () => booleanFlag('--json', 'Output JSON'),
   allowOutside: () => booleanFlag('--allow-outside', 'Allow files outside the lab folder (only for labs you trust)'),
+  verbose: () =>
+    booleanFlag('--verbose', 'Show every check with its details, instead of one line for each step that passes'),
+  keep: () => booleanFlag('--keep', 'Leave the lab running afterwards'),
+  jobs: (items = 'labs to test') =>
+    positiveIntegerFlag('-j, --jobs <n>', `Number of ${items} in parallel (default: based on CPUs and memory)`),
+  summary: () =>
+    stringFlag(
+      '--summary <file>',
+      'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
+      'file',
+    ),
+  /** Flags of a command that serves a page. */
+  server: () => ({
+    port: countFlag('--port <n>', 'Port to listen on (default: any free port)', 65_535),
+    open: negatedFlag('--no-open', 'Print the URL without opening a browser'),
+  }),
   dpvs: () =>
     stringFlag(
       '--dpvs <dir|image>',
@@ -217,7 +207,7 @@ export function groupFlags<F extends Flags>(heading: string, flags: F): F {
 }
 
 /** A positional argument. `T` is the type of its parsed value. */
-export class Argument<T> {
+class Argument<T> {
   readonly syntax: string;
   readonly help: string;
   readonly completes: CompletionSource;
@@ -230,38 +220,27 @@ export class Argument<T> {
   }
 }
 
-/** For example `<lab>`. */
-export function requiredArgument(syntax: string, help: string, completes?: CompletionSource): Argument<string> {
-  return new Argument(syntax, help, completes);
+/** The value of an argument such as `<labs...>`, `<lab>` or `[node]`. */
+type ArgumentValue<S> = S extends `${string}...${string}`
+  ? readonly string[]
+  : S extends `<${string}>`
+    ? string
+    : string | undefined;
+
+/** A positional argument, in Commander's syntax: `<required>`, `[optional]` or `[several...]`. */
+export function positional<S extends string>(syntax: S, help: string, completes?: CompletionSource) {
+  return new Argument<ArgumentValue<S>>(syntax, help, completes);
 }
 
-/** For example `[node]`. */
-export function optionalArgument(
-  syntax: string,
-  help: string,
-  completes?: CompletionSource,
-): Argument<string | undefined> {
-  return new Argument(syntax, help, completes);
-}
-
-/** For example `<labs...>`. */
-export function variadicArgument(
-  syntax: string,
-  help: string,
-  completes?: CompletionSource,
-): Argument<readonly string[]> {
-  return new Argument(syntax, help, completes);
-}
-
-/** Arguments shared by several commands. Without one, a command uses the lab in the current folder: see current-lab.ts. */
+/** Arguments shared by several commands. Without one, a command uses the lab in the current folder: see select.ts. */
 export const commonArguments = {
-  lab: optionalArgument(
+  lab: positional(
     '[lab]',
     'Lab name (a folder in labs/), lab file, or name of a running lab (default: ./lab.yaml)',
     'lab or running lab',
   ),
-  runningLab: optionalArgument('[lab]', 'Name of a running lab (default: that of ./lab.yaml)', 'running lab'),
-  labOrFiles: variadicArgument(
+  runningLab: positional('[lab]', 'Name of a running lab (default: that of ./lab.yaml)', 'running lab'),
+  labOrFiles: positional(
     '[lab...]',
     'Lab name (a folder in labs/), lab file, or the configuration files of one cluster (default: ./lab.yaml)',
     'lab',
@@ -270,6 +249,9 @@ export const commonArguments = {
 
 type Flags = Readonly<Record<string, Flag<unknown>>>;
 type Arguments = Readonly<Record<string, Argument<unknown>>>;
+
+/** The values of a set of flags. */
+export type FlagValues<F extends Flags> = ParsedValues<F>;
 
 /** The values passed to a command. Those that can be undefined become optional properties. */
 type ParsedValues<T extends Readonly<Record<string, { readonly valueType: unknown }>>> = {

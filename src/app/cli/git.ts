@@ -14,13 +14,10 @@ export class GitRepository {
         `${folder} is not a git repository: ${error?.message ?? stderr.trim()}`,
         "specify the program's repository with --repo",
       );
-    if (stdout !== '')
+    const files = stdout.split('\n').flatMap((line) => line.trim() || []);
+    if (files.length > 0)
       throw commandError(
-        `${folder} has uncommitted changes: ${stdout
-          .trimEnd()
-          .split('\n')
-          .map((file) => file.trim())
-          .join(', ')}`,
+        `${folder} has uncommitted changes: ${files.join(', ')}`,
         'commit or stash them first, because bisecting checks out other commits',
       );
     if (this.#git(['bisect', 'log']).status === 0)
@@ -74,7 +71,7 @@ export class GitRepository {
     const { status, stdout, stderr } = this.#git(['bisect', ...args]);
     // git exits with 2 when only skipped commits are left.
     if (status !== 0 && !stdout.includes(ONLY_SKIPPED))
-      throw commandError(`git cannot bisect ${this.folder}: ${`${stderr}${stdout}`.trim()}`);
+      throw commandError(`git cannot bisect ${this.folder}: ${(stderr + stdout).trim()}`);
     return stdout;
   }
 

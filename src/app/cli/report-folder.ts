@@ -56,15 +56,16 @@ export function isReportFolderFull(error: unknown): error is Failure {
 }
 
 /**
- * Writes report.html if there is a report folder. Returns an error message instead of throwing, so that it cannot mask
- * a test failure.
+ * Writes report.html if there is a report folder. On failure, emits a note and returns false, because an exception could
+ * mask a test failure.
  */
-export function tryWriteHtmlReport(folder: string | undefined, emit: EventSink): string | undefined {
-  if (folder === undefined) return undefined;
+export function tryWriteHtmlReport(folder: string | undefined, emit: EventSink): boolean {
+  if (folder === undefined) return true;
   try {
     emit({ type: 'note', text: `page: ${writeHtml(folder)}` });
-    return undefined;
+    return true;
   } catch (error) {
-    return `cannot write report.html: ${(toReportWriteError(error, folder) as Error).message}`;
+    emit({ type: 'note', text: `cannot write report.html: ${(toReportWriteError(error, folder) as Error).message}` });
+    return false;
   }
 }

@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
-import type { StoredReport } from '../../report/merge.ts';
+import { REPORT_LAB_NAME, type StoredReport } from '../../report/read.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { formatJunit } from '../../verify/results/report.ts';
 import {
@@ -30,8 +30,6 @@ export interface CompletedTask extends StoredReport {
 
 /** Rejects hidden files, and paths other than the folder of a retried attempt. */
 const SAFE_FILE_NAME = /^(attempt-\d{1,4}\/)?(?!attempt-)[A-Za-z0-9_][A-Za-z0-9._-]{0,120}$/;
-/** Lab names are validated because they become folder names. */
-const LAB_NAME = /^[a-z][a-z0-9-]{0,60}$/;
 
 /**
  * Collects the output of a job's tasks, in any order, and writes each report to a subfolder of `folder`. If a task runs
@@ -115,25 +113,14 @@ export class TaskResultCollector {
     const key = `${sender.task} ${sender.attemptId}`;
     const attempt = this.#attempts.get(key) ?? { sender, machine: '', events: [], files: new Map<string, string>() };
     this.#attempts.set(key, attempt);
-    switch (message.type) {
-      case 'begin':
-        attempt.machine = message.machine;
-        if (message.names.every((name) => LAB_NAME.test(name))) this.#names = message.names;
-        return undefined;
-      case 'event':
-        attempt.events.push(message);
-        return undefined;
-      case 'file':
-        if (SAFE_FILE_NAME.test(message.name)) attempt.files.set(message.name, message.gz);
-        return undefined;
-      case 'error':
-        this.#errors.set(sender.task, message.reason);
-        return undefined;
-      case 'end':
-        return this.#handleEnd(attempt, message);
-      default:
-        return undefined;
+    if (message.type === 'begin') {
+      attempt.machine = message.machine;
+      if (message.names.every((name) => REPORT_LAB_NAME.test(name))) this.#names = message.names;
     }
+    if (message.type === 'event') attempt.events.push(message);
+    if (message.type === 'file' && SAFE_FILE_NAME.test(message.name)) attempt.files.set(message.name, message.gz);
+    if (message.type === 'error') this.#errors.set(sender.task, message.reason);
+    return message.type === 'end' ? this.#handleEnd(attempt, message) : undefined;
   }
 
   #handleEnd(
@@ -141,7 +128,7 @@ export class TaskResultCollector {
     { report, unsupported, captureError }: Extract<TaskMessage, { type: 'end' }>,
   ): CompletedTask | undefined {
     const { task } = attempt.sender;
-    if (!LAB_NAME.test(report.lab)) return undefined;
+    if (!REPORT_LAB_NAME.test(report.lab)) return undefined;
     const previous = this.#completed.get(task);
     if (unsupported) {
       this.#rejections.set(task, [...(this.#rejections.get(task) ?? []), { attempt, report }]);
@@ -160,15 +147,9 @@ export class TaskResultCollector {
   #complete(attempt: Attempt, report: Report): CompletedTask {
     const folder = join(this.#folder, report.lab);
     this.#writeReport(folder, attempt, report);
-    const { task } = attempt.sender;
-    const completed = {
-      task,
-      report,
-      folder,
-      machine: attempt.machine,
-      events: attempt.events.map(({ event }) => event),
-    };
-    this.#completed.set(task, completed);
+    const { sender, machine, events } = attempt;
+    const completed = { task: sender.task, report, folder, machine, events: events.map(({ event }) => event) };
+    this.#completed.set(sender.task, completed);
     this.#onCompleted(completed);
     return completed;
   }

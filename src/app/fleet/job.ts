@@ -6,7 +6,7 @@ import { commandError, type Failure } from '../../core/errors/failure.ts';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
 import { createPlaceholderReport, type MergedReports } from '../../report/merge.ts';
-import { createNoReportFailure } from '../../report/read.ts';
+import { createNoReportFailure, REPORT_LAB_NAME } from '../../report/read.ts';
 import { findPushedImages, type PushedImage } from '../../runtime/images/registry.ts';
 import { TaskResultCollector } from './collector.ts';
 import { parseJobIdFromLine } from './protocol.ts';
@@ -17,7 +17,7 @@ const taskSchema = z.object({
   /** The lab to test: a folder in labs/. */
   argument: z.string(),
   /** Its name in reports. */
-  name: z.string().regex(/^[a-z][a-z0-9-]{0,60}$/),
+  name: z.string().regex(REPORT_LAB_NAME),
   /** A description of the matrix combination. */
   cell: z.string().exactOptional(),
   kernel: z.enum(KERNEL_CHOICES).exactOptional(),
@@ -74,11 +74,8 @@ export function sortTasksLongestFirst(
 ): readonly FleetTask[] {
   const durationMs = ({ name, argument }: FleetTask) =>
     durationsMs.get(name) ?? durationsMs.get(argument) ?? Number.POSITIVE_INFINITY;
-  const compare = (a: number, b: number) => {
-    if (a === b) return 0;
-    return a < b ? -1 : 1;
-  };
-  return [...tasks].sort((a, b) => compare(durationMs(b), durationMs(a)) || (a.name < b.name ? -1 : 1));
+  // Two unknown durations differ by NaN, which also counts as a tie.
+  return tasks.toSorted((a, b) => durationMs(b) - durationMs(a) || (a.name < b.name ? -1 : 1));
 }
 
 /**
@@ -206,15 +203,12 @@ export async function readTaskOutputs(files: readonly string[], folder: string):
     }
   }
   for (const task of collector.names.keys()) collector.skip(task);
-  const missing = collector.tasks.flatMap((task) => {
-    if (collector.completed.has(task)) return [];
-    return [
-      createPlaceholderReport(
-        collector.names[task] ?? `task-${task}`,
-        collector.errors.get(task) ?? 'no output file contains a verdict for this task',
-      ),
-    ];
-  });
+  const missing = collector.tasks
+    .filter((task) => !collector.completed.has(task))
+    .map((task) => {
+      const reason = collector.errors.get(task) ?? 'no output file contains a verdict for this task';
+      return createPlaceholderReport(collector.names[task] ?? `task-${task}`, reason);
+    });
   return { stored: [...collector.completed.values()], missing, notes: collector.notes };
 }
 

@@ -1,10 +1,7 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { IPod } from 'kubernetes-models/v1';
 import { environmentError, Failure } from '../../core/errors/failure.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { realClock } from '../../core/util/clock.ts';
 import { KubernetesApiError, type KubernetesClient } from './cluster.ts';
-import type { TaskResultCollector } from './collector.ts';
 import { type FleetJob, parseJob } from './job.ts';
 import {
   buildCleanupPod,
@@ -19,13 +16,7 @@ import {
   TASK_CONTAINER,
   usesHostEngine,
 } from './kubernetes-manifests.ts';
-import {
-  describeReassignment,
-  type FleetRun,
-  omitCompletedTasks,
-  planReassignments,
-  SCHEDULER_TIMEOUT_MS,
-} from './run.ts';
+import { CANCEL_TIMEOUT_MS, FleetRun, type FollowContext, NO_VERDICT, planReassignments } from './run.ts';
 
 /** The fields of a Kubernetes Pod that are used here. */
 export interface Pod {
@@ -93,35 +84,20 @@ export interface KubernetesTimings {
 }
 
 const DEFAULT_TIMINGS: KubernetesTimings = { pollIntervalMs: 1000, settleMs: 5000, startupTimeoutMs: 120_000 };
-/** Time allowed for cancelled tasks to tear down their labs. */
-const CANCEL_TIMEOUT_MS = 120_000;
 
 /** Prefix of the labels that give a pod's Job and index. */
 const BATCH_LABEL_PREFIX = 'batch.kubernetes.io';
-const NO_VERDICT = 'the task exited without a verdict';
 
 interface JobWithStatus extends IndexedJob {
   readonly status?: { readonly failedIndexes?: string };
 }
 
-/** State shared while following a job. */
-interface FollowContext {
-  readonly collector: TaskResultCollector;
-  readonly signal: AbortSignal;
-  /** Tasks that will never have a verdict, with the reason. */
-  readonly abandoned: Map<number, string>;
-}
-
 /** A job on a Kubernetes cluster. */
-export class KubernetesRun implements FleetRun {
+export class KubernetesRun extends FleetRun {
   readonly #cluster: KubernetesClient;
-  readonly #job: FleetJob;
-  readonly #log: (text: string) => void;
   readonly #label: string;
   readonly #timings: KubernetesTimings;
   readonly #initialJob: IndexedJob;
-  /** Active and finished log readers, by pod name. */
-  readonly #logReaders = new Map<string, Promise<void>>();
   /** When each pod was first observed as finished or blocked. */
   readonly #stateSinceMs = new Map<string, number>();
   /** Pods that will have no verdict. */
@@ -141,11 +117,10 @@ export class KubernetesRun implements FleetRun {
     log: (text: string) => void,
     timings = DEFAULT_TIMINGS,
   ) {
+    super(job, log, timings.pollIntervalMs);
     this.#timings = timings;
     this.#cluster = cluster;
-    this.#job = job;
     this.#initialJob = initialJob;
-    this.#log = log;
     this.#label = `${KUBERNETES_JOB_LABEL}=${job.id}`;
   }
 
@@ -187,76 +162,51 @@ export class KubernetesRun implements FleetRun {
     cluster: KubernetesClient,
     id: string,
     log: (text: string) => void,
-  ): Promise<{ readonly run: KubernetesRun; readonly job: FleetJob } | undefined> {
+  ): Promise<KubernetesRun | undefined> {
     const jobs = await cluster.list<IndexedJob>('jobs', `${KUBERNETES_JOB_LABEL}=${id}`);
     const initialJob = jobs.find(({ metadata }) => metadata.name === `lvslab-${id}`);
     if (!initialJob) return undefined;
     const job = parseJob(
       initialJob.spec.template.spec.containers[0].env.find(({ name }) => name === JOB_ENV_VAR)?.value ?? '',
     );
-    return { run: new KubernetesRun(cluster, job, initialJob, log), job };
+    return new KubernetesRun(cluster, job, initialJob, log);
   }
 
-  async follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
-    const stop = new AbortController();
-    const context = {
-      collector,
-      signal: AbortSignal.any([signal, stop.signal]),
-      abandoned: new Map<number, string>(),
-    };
-    let lastResponseMs = performance.now();
-    try {
-      while (!this.#job.tasks.every((_, task) => this.#isDone(task, context))) {
-        try {
-          await this.#poll(context);
-          lastResponseMs = performance.now();
-        } catch (error) {
-          if (error instanceof Failure || performance.now() - lastResponseMs > SCHEDULER_TIMEOUT_MS) throw error;
-        }
-        await delay(this.#timings.pollIntervalMs, undefined, { signal }).catch(() => undefined);
-        signal.throwIfAborted();
-      }
-      return omitCompletedTasks(context.abandoned, collector);
-    } finally {
-      stop.abort();
-      await Promise.all(this.#logReaders.values());
-    }
+  protected async poll(context: FollowContext): Promise<void> {
+    await this.tolerateOutage(this.#evaluateJobs(context), (error) => error instanceof Failure);
   }
 
-  #isDone(task: number, { collector, abandoned }: FollowContext): boolean {
-    return collector.completed.has(task) || abandoned.has(task);
+  #listPods(): Promise<readonly Pod[]> {
+    return this.#cluster.list<Pod>('pods', this.#label);
   }
 
   /** Maps an Indexed Job's indexes to tasks, with undefined for tasks reassigned to a later Job. */
   #getCurrentTasks(job: IndexedJob, jobs: readonly IndexedJob[]): readonly (number | undefined)[] {
-    const listTasks = (indexedJob: IndexedJob) => getIndexedJobTasks(indexedJob, this.#job.tasks.length);
+    const listTasks = (indexedJob: IndexedJob) => getIndexedJobTasks(indexedJob, this.job.tasks.length);
     const getSequence = ({ metadata: { name } }: IndexedJob) =>
       Number(name.slice(this.#initialJob.metadata.name.length + 1) || 1);
     const moved = new Set(jobs.filter((other) => getSequence(other) > getSequence(job)).flatMap(listTasks));
     return listTasks(job).map((task) => (moved.has(task) ? undefined : task));
   }
 
-  /** Polls once, starting log readers for new pods and handling tasks that ended without a verdict. */
-  async #poll(context: FollowContext): Promise<void> {
+  async #evaluateJobs(context: FollowContext): Promise<void> {
+    const { logReaders } = context;
     const jobs = await this.#cluster.list<JobWithStatus>('jobs', this.#label);
     if (jobs.length === 0)
-      throw environmentError('job-gone', `job ${this.#job.id} was removed from the cluster while it was running`);
-    const pods = await this.#cluster.list<Pod>('pods', this.#label);
+      throw environmentError('job-gone', `job ${this.job.id} was removed from the cluster while it was running`);
+    const pods = await this.#listPods();
     for (const pod of pods) {
       const { name } = pod.metadata;
-      if (hasTaskStarted(pod) && !this.#logReaders.has(name)) this.#logReaders.set(name, this.#readLogs(pod, context));
+      if (hasTaskStarted(pod) && !logReaders.has(name)) logReaders.set(name, this.#readLogs(pod, context));
     }
     for (const job of jobs) {
       const tasks = this.#getCurrentTasks(job, jobs);
       const failed = parseJobIndexes(job.status?.failedIndexes);
       const jobPods = pods.filter((p) => p.metadata.labels[`${BATCH_LABEL_PREFIX}/job-name`] === job.metadata.name);
-      for (const pod of jobPods)
-        this.#evaluatePod(
-          pod,
-          tasks[getCompletionIndex(pod)],
-          { isLast: failed.has(getCompletionIndex(pod)) },
-          context,
-        );
+      for (const pod of jobPods) {
+        const index = getCompletionIndex(pod);
+        this.#evaluatePod(pod, tasks[index], { isLast: failed.has(index) }, context);
+      }
       for (const index of failed) {
         const attempts = jobPods.filter((p) => getCompletionIndex(p) === index);
         this.#giveUp(tasks[index], attempts, context);
@@ -273,7 +223,7 @@ export class KubernetesRun implements FleetRun {
     context: FollowContext,
   ): void {
     const { name } = pod.metadata;
-    if (task === undefined || this.#isDone(task, context) || this.#failedPods.has(name)) return;
+    if (task === undefined || this.isDone(task, context) || this.#failedPods.has(name)) return;
     const reason =
       this.#findPodFailure(pod) ??
       (this.#isDrained(pod) ? context.collector.errors.get(task) || NO_VERDICT : undefined);
@@ -291,16 +241,16 @@ export class KubernetesRun implements FleetRun {
     { willRetry }: { readonly willRetry: boolean },
     { abandoned }: FollowContext,
   ): void {
-    const name = this.#job.tasks[task]?.name ?? '';
+    const name = this.getTaskName(task);
     this.#hasLostTask = true;
-    this.#log(willRetry ? `retrying ${name}: ${reason}` : `${name} has no verdict: ${reason}`);
+    this.log(willRetry ? `retrying ${name}: ${reason}` : `${name} has no verdict: ${reason}`);
     if (willRetry) this.#retryReasons.set(task, reason);
     else abandoned.set(task, reason);
   }
 
   /** Stops waiting for a retry. The cluster may mark an index as failed some time after its last pod finishes. */
   #giveUp(task: number | undefined, pods: readonly Pod[], context: FollowContext): void {
-    if (task === undefined || this.#isDone(task, context) || pods.some((p) => !this.#failedPods.has(p.metadata.name)))
+    if (task === undefined || this.isDone(task, context) || pods.some((p) => !this.#failedPods.has(p.metadata.name)))
       return;
     const reason = this.#retryReasons.get(task);
     if (reason !== undefined) this.#recordFailedAttempt(task, reason, { willRetry: false }, context);
@@ -334,11 +284,11 @@ export class KubernetesRun implements FleetRun {
   #logOnce(text: string): void {
     if (this.#loggedMessages.has(text)) return;
     this.#loggedMessages.add(text);
-    this.#log(text);
+    this.log(text);
   }
 
   /** Streams a pod's log, reconnecting on errors. The collector ignores repeated lines. */
-  async #readLogs(pod: Pod, { collector, signal }: FollowContext): Promise<void> {
+  async #readLogs(pod: Pod, { collector, signal, logReaders }: FollowContext): Promise<void> {
     const { name } = pod.metadata;
     let hasVerdict = false;
     const onLine = (line: string) => {
@@ -349,13 +299,13 @@ export class KubernetesRun implements FleetRun {
       try {
         await this.#cluster.followLogs(name, TASK_CONTAINER, onLine, signal);
         // If the node drops the connection, the stream ends as if it were complete. Let the next poll reopen it.
-        if (!hasVerdict && !isPodFinished(pod)) this.#logReaders.delete(name);
+        if (!hasVerdict && !isPodFinished(pod)) logReaders.delete(name);
         return;
       } catch (error) {
         if (error instanceof KubernetesApiError && error.status === 404) return; // the pod is gone
         if (error instanceof KubernetesApiError) this.#logOnce(`cannot read the logs of ${name}: ${error.message}`);
       }
-      await delay(this.#timings.pollIntervalMs, undefined, { signal }).catch(() => undefined);
+      await this.pause(signal);
     }
   }
 
@@ -367,17 +317,16 @@ export class KubernetesRun implements FleetRun {
     for (const [i, group] of moved.entries()) {
       try {
         await this.#cluster.create('jobs', buildReassignedJob(this.#initialJob, group, jobCount + 1 + i));
-        for (const task of group.tasks)
-          this.#log(describeReassignment(this.#job.tasks[task]?.name ?? '', collector.getRejections(task)));
+        this.logReassignment(group.tasks, collector);
       } catch (error) {
-        this.#log(`cannot reschedule on another machine: ${(error as Error).message}`);
+        this.log(`cannot reschedule on another machine: ${(error as Error).message}`);
         for (const task of group.tasks) collector.skip(task);
       }
     }
   }
 
   async end({ aborted }: { readonly aborted: boolean }): Promise<readonly string[]> {
-    const pods = await this.#cluster.list<Pod>('pods', this.#label);
+    const pods = await this.#listPods();
     const machines = [...new Set(pods.flatMap((p) => p.spec.nodeName ?? []))];
     for (const { metadata } of await this.#cluster.list<JobWithStatus>('jobs', this.#label))
       await this.#cluster.remove('jobs', metadata.name);
@@ -392,14 +341,8 @@ export class KubernetesRun implements FleetRun {
    * Waits until the job's pods are deleted, except on unreachable machines. Returns a message for each remaining pod.
    */
   async #waitForPodDeletion(): Promise<readonly string[]> {
-    const listRemaining = async () =>
-      (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isPodStranded(p, Date.now()));
-    const allDeleted = async () => ((await listRemaining()).length === 0 ? true : undefined);
-    if (
-      await realClock.pollUntil(allDeleted, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs })
-    )
-      return [];
-    return (await listRemaining()).map(
+    const listRemaining = async () => (await this.#listPods()).filter((p) => !isPodStranded(p, Date.now()));
+    return (await this.waitUntilNone(listRemaining)).map(
       (p) => `${getPodNodeName(p)}: pod ${p.metadata.name} is still running after ${formatMs(CANCEL_TIMEOUT_MS)}`,
     );
   }
@@ -408,12 +351,8 @@ export class KubernetesRun implements FleetRun {
   async #cleanUpMachines(machines: readonly string[]): Promise<readonly string[]> {
     const cleanups = machines.map((machine, i) => ({ machine, pod: buildCleanupPod(this.#initialJob, machine, i) }));
     for (const { pod } of cleanups) await this.#cluster.create('pods', pod);
-    const running = async () => (await this.#cluster.list<Pod>('pods', this.#label)).filter((p) => !isPodFinished(p));
-    const done = async () => ((await running()).length === 0 ? true : undefined);
-    await realClock.pollUntil(done, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#timings.pollIntervalMs });
-    const failedPods = (await this.#cluster.list<Pod>('pods', this.#label)).filter(
-      (p) => p.status.phase !== 'Succeeded',
-    );
+    await this.waitUntilNone(async () => (await this.#listPods()).filter((p) => !isPodFinished(p)));
+    const failedPods = (await this.#listPods()).filter((p) => p.status.phase !== 'Succeeded');
     for (const { pod } of cleanups) await this.#cluster.remove('pods', pod.metadata.name);
     return [
       ...failedPods.map((p) => `${getPodNodeName(p)}: \`lab task cleanup\` failed, so labs from this job may remain`),

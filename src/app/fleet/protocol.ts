@@ -2,38 +2,32 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
+import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { REPORT_SCHEMA } from '../../report/read.ts';
-import type { Report } from '../../verify/results/history.ts';
 
-/** A message that a task writes to stdout for the collector. */
-export type TaskMessage =
-  /** The task has started. `names` lists all tasks in the job by index. */
-  | { readonly type: 'begin'; readonly machine: string; readonly names: readonly string[] }
-  | { readonly type: 'event'; readonly at: string; readonly event: Event }
-  /** A compressed report file. */
-  | { readonly type: 'file'; readonly name: string; readonly gz: string }
-  /**
-   * The final message, with the verdict. `unsupported` means that this machine cannot run the lab but another might.
-   * `captureError` explains why full captures were not saved.
-   */
-  | { readonly type: 'end'; readonly report: Report; readonly unsupported?: true; readonly captureError?: string }
-  /** The final message of a task that could not run. */
-  | { readonly type: 'error'; readonly reason: string }
-  /** The result of a machine's preflight check. */
-  | {
-      readonly type: 'machine';
-      readonly machine: string;
-      readonly version: string;
-      readonly missingImages: readonly string[];
-    };
-
-/** Validates the required fields. Other fields are passed through unchecked. */
 const messageSchema = z.discriminatedUnion('type', [
-  z.object({ type: z.literal('begin'), machine: z.string(), names: z.array(z.string()) }),
-  z.object({ type: z.literal('event'), at: z.string(), event: z.object({ type: z.string() }) }),
+  /** The task has started. `names` lists all tasks in the job by index. */
+  z.object({ type: z.literal('begin'), machine: z.string(), names: z.array(z.string()).readonly() }),
+  /** Only the event's type is validated. */
+  z.object({
+    type: z.literal('event'),
+    at: z.string(),
+    event: z.custom<Event>((e) => typeof (e as Event | null)?.type === 'string'),
+  }),
+  /** A compressed report file. */
   z.object({ type: z.literal('file'), name: z.string(), gz: z.string() }),
-  z.object({ type: z.literal('end'), report: REPORT_SCHEMA, captureError: z.string().exactOptional() }),
+  /** The final message, with the verdict. */
+  z.object({
+    type: z.literal('end'),
+    report: REPORT_SCHEMA,
+    /** This machine cannot run the lab, but another might. */
+    unsupported: z.literal(true).exactOptional(),
+    /** Why full captures were not saved. */
+    captureError: z.string().exactOptional(),
+  }),
+  /** The final message of a task that could not run. */
   z.object({ type: z.literal('error'), reason: z.string() }),
+  /** The result of a machine's preflight check. */
   z.object({
     type: z.literal('machine'),
     machine: z.string(),
@@ -41,6 +35,9 @@ const messageSchema = z.discriminatedUnion('type', [
     missingImages: z.array(z.string()),
   }),
 ]);
+
+/** A message that a task writes to stdout for the collector. */
+export type TaskMessage = z.infer<typeof messageSchema>;
 
 /** Identifies the sender of a message. */
 export interface TaskAttemptId {
@@ -55,14 +52,22 @@ export interface ReceivedTaskMessage {
   readonly message: TaskMessage;
 }
 
+/** Maximum number of chunks per message. */
+const MAX_PARTS = 20_000;
+
 /** One output line, carrying a message or a chunk of one. Log drivers split lines longer than 16 kB. */
-interface Envelope extends TaskAttemptId {
-  readonly lvslab: 1;
-  readonly seq: number;
-  readonly part: number;
-  readonly partCount: number;
-  readonly text: string;
-}
+const envelopeSchema = z.object({
+  lvslab: z.literal(1),
+  job: z.string(),
+  task: z.int().nonnegative(),
+  attemptId: z.string(),
+  seq: z.int().nonnegative(),
+  part: z.int().nonnegative(),
+  partCount: z.int().max(MAX_PARTS),
+  text: z.string(),
+});
+
+type Envelope = z.infer<typeof envelopeSchema>;
 
 /** Characters per chunk, chosen to stay below 16 kB after JSON escaping. */
 const CHUNK_LENGTH = 5000;
@@ -85,9 +90,6 @@ export function createTaskMessageWriter(
   };
 }
 
-/** Maximum number of chunks per message. */
-const MAX_PARTS = 20_000;
-
 /**
  * Reassembles messages from the output of any number of tasks. Lines may be reordered or repeated, and each message is
  * delivered once. Unrelated lines are ignored.
@@ -109,13 +111,8 @@ export class TaskMessageReader {
     if (pending.remaining > 0) return undefined;
     this.#pending.delete(key);
     this.#delivered.add(key);
-    try {
-      const message = validateMessage(JSON.parse(pending.parts.join('')) as TaskMessage);
-      if (!messageSchema.safeParse(message).success) return undefined;
-      return { sender: { job: line.job, task: line.task, attemptId: line.attemptId }, message };
-    } catch {
-      return undefined;
-    }
+    const message = parseJsonWithSchema(messageSchema, pending.parts.join(''));
+    return message && { sender: { job: line.job, task: line.task, attemptId: line.attemptId }, message };
   }
 }
 
@@ -126,18 +123,8 @@ export function parseJobIdFromLine(text: string): string | undefined {
 
 function parseEnvelope(text: string): Envelope | undefined {
   if (!text.includes('"lvslab":1')) return undefined;
-  try {
-    const line = JSON.parse(text.slice(text.indexOf('{'))) as Envelope | null;
-    const numbers = line ? [line.task, line.seq, line.part, line.partCount] : [];
-    if (line?.lvslab !== 1 || typeof line.text !== 'string' || typeof line.job !== 'string') return undefined;
-    return numbers.every((n) => Number.isInteger(n) && n >= 0) &&
-      line.partCount <= MAX_PARTS &&
-      line.part < line.partCount
-      ? line
-      : undefined;
-  } catch {
-    return undefined;
-  }
+  const line = parseJsonWithSchema(envelopeSchema, text.slice(text.indexOf('{')));
+  return line && line.part < line.partCount ? line : undefined;
 }
 
 /** Packs a file's bytes into a message. */
@@ -151,8 +138,4 @@ export const MAX_ATTACHMENT_BYTES = 64 * 1024 * 1024;
 /** Returns the bytes of a file in a message. */
 export function unpackFile(gz: string): Buffer {
   return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: MAX_ATTACHMENT_BYTES });
-}
-
-function validateMessage(message: TaskMessage): TaskMessage {
-  return message.type === 'end' ? { ...message, report: REPORT_SCHEMA.parse(message.report) } : message;
 }

@@ -1,19 +1,115 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { realClock } from '../../core/util/clock.ts';
 import type { TaskResultCollector } from './collector.ts';
+import type { FleetJob } from './job.ts';
 
 /** How long a scheduler may be unresponsive before the job is abandoned. */
-export const SCHEDULER_TIMEOUT_MS = 120_000;
+const SCHEDULER_TIMEOUT_MS = 120_000;
+/** Time allowed for cancelled tasks to tear down their labs. */
+export const CANCEL_TIMEOUT_MS = 120_000;
+
+export const NO_VERDICT = 'the task exited without a verdict';
+
+/** State shared while following a job. */
+export interface FollowContext {
+  readonly collector: TaskResultCollector;
+  /** Also aborts when the job is over. */
+  readonly signal: AbortSignal;
+  /** Tasks that will never have a verdict, with the reason. */
+  readonly abandoned: Map<number, string>;
+  /** Active and finished log readers, by pod or service. */
+  readonly logReaders: Map<string, Promise<void>>;
+}
 
 /** A job that has been submitted to a scheduler. */
-export interface FleetRun {
+export abstract class FleetRun {
+  readonly job: FleetJob;
+  protected readonly log: (text: string) => void;
+  readonly #pollIntervalMs: number;
+  #lastResponseMs = 0;
+
+  constructor(job: FleetJob, log: (text: string) => void, pollIntervalMs: number) {
+    this.job = job;
+    this.log = log;
+    this.#pollIntervalMs = pollIntervalMs;
+  }
+
+  /** Removes the job and anything that aborted tasks left behind. Returns any problems. */
+  abstract end(options: { readonly aborted: boolean }): Promise<readonly string[]>;
+
+  /** Starts log readers for new tasks, and handles tasks that ended without a verdict. */
+  protected abstract poll(context: FollowContext): Promise<void>;
+
   /**
    * Follows the job until every task has a verdict or has run out of attempts. Returns the reason for each task without
    * a verdict, by index.
    * @throws if the signal is aborted.
    */
-  follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>>;
+  async follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
+    const stop = new AbortController();
+    const readerSignal = AbortSignal.any([signal, stop.signal]);
+    const context: FollowContext = { collector, signal: readerSignal, abandoned: new Map(), logReaders: new Map() };
+    this.#lastResponseMs = performance.now();
+    try {
+      signal.throwIfAborted();
+      while (!this.job.tasks.every((_, task) => this.isDone(task, context))) {
+        await this.poll(context);
+        await this.pause(signal);
+        signal.throwIfAborted();
+      }
+      // A verdict can arrive after its task was abandoned.
+      return new Map([...context.abandoned].filter(([task]) => !collector.completed.has(task)));
+    } finally {
+      stop.abort();
+      await Promise.all(context.logReaders.values());
+    }
+  }
 
-  /** Removes the job and anything that aborted tasks left behind. Returns any problems. */
-  end(options: { readonly aborted: boolean }): Promise<readonly string[]>;
+  protected isDone(task: number, { collector, abandoned }: FollowContext): boolean {
+    return collector.completed.has(task) || abandoned.has(task);
+  }
+
+  protected getTaskName(task: number): string {
+    return this.job.tasks[task]?.name ?? '';
+  }
+
+  /** Waits for one poll interval, or until the signal aborts. */
+  protected async pause(signal: AbortSignal): Promise<void> {
+    await delay(this.#pollIntervalMs, undefined, { signal }).catch(() => undefined);
+  }
+
+  /**
+   * Awaits a request to the scheduler. Returns undefined if it fails.
+   * @throws Its error if that is fatal, or if the scheduler has not responded for too long.
+   */
+  protected async tolerateOutage<T>(
+    request: Promise<T>,
+    isFatal?: (error: unknown) => boolean,
+  ): Promise<T | undefined> {
+    try {
+      const response = await request;
+      this.#lastResponseMs = performance.now();
+      return response;
+    } catch (error) {
+      if (isFatal?.(error) || performance.now() - this.#lastResponseMs > SCHEDULER_TIMEOUT_MS) throw error;
+      return undefined;
+    }
+  }
+
+  /** Waits until `list` is empty, for as long as cancelled tasks may take. Returns what is left. */
+  protected async waitUntilNone<T>(list: () => Promise<readonly T[]>): Promise<readonly T[]> {
+    const isEmpty = async () => (await list()).length === 0 || undefined;
+    const options = { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: this.#pollIntervalMs };
+    return (await realClock.pollUntil(isEmpty, options)) ? [] : list();
+  }
+
+  /** Reports why tasks are moving to another machine. */
+  protected logReassignment(tasks: readonly number[], collector: TaskResultCollector): void {
+    for (const task of tasks) {
+      const [machine, reason] = [...collector.getRejections(task)].at(-1) ?? [];
+      this.log(`moving ${this.getTaskName(task)} to another machine: ${machine}: ${reason}`);
+    }
+  }
 }
 
 /** Resources reserved for each task. */
@@ -44,18 +140,4 @@ export function planReassignments(
     else groups.set(key, { excludedMachines, tasks: [...(groups.get(key)?.tasks ?? []), task] });
   }
   return [...groups.values()];
-}
-
-/** Drops the abandoned tasks whose verdict arrived late. */
-export function omitCompletedTasks(
-  abandoned: ReadonlyMap<number, string>,
-  { completed }: TaskResultCollector,
-): ReadonlyMap<number, string> {
-  return new Map([...abandoned].filter(([task]) => !completed.has(task)));
-}
-
-/** Describes why a task is moving to another machine. */
-export function describeReassignment(name: string, rejections: ReadonlyMap<string, string>): string {
-  const [machine, reason] = [...rejections].at(-1) ?? [];
-  return `moving ${name} to another machine: ${machine}: ${reason}`;
 }

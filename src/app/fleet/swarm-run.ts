@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { environmentError } from '../../core/errors/failure.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { realClock } from '../../core/util/clock.ts';
@@ -17,11 +16,11 @@ import type { TaskResultCollector } from './collector.ts';
 import { type FleetJob, findTaskImage, PREFLIGHT_TIMEOUT_MS, packJob, parseJob } from './job.ts';
 import { type TaskMessage, TaskMessageReader } from './protocol.ts';
 import {
-  describeReassignment,
-  type FleetRun,
-  omitCompletedTasks,
+  CANCEL_TIMEOUT_MS,
+  FleetRun,
+  type FollowContext,
+  NO_VERDICT,
   planReassignments,
-  SCHEDULER_TIMEOUT_MS,
   type TaskResources,
 } from './run.ts';
 
@@ -35,8 +34,6 @@ const MAX_ATTEMPTS = 3;
 const POLL_MS = 500;
 /** How long to wait for a finished task's last output. */
 const DRAIN_MS = 5000;
-/** Time allowed for cancelled tasks to tear down their labs. */
-const CANCEL_TIMEOUT_MS = 120_000;
 
 type Logger = (text: string) => void;
 
@@ -48,22 +45,14 @@ export function countTaskSlots(
   return nodes.reduce((sum, n) => sum + Math.floor(Math.min(n.cpus / cpus, n.memoryMb / memoryMb) + 1e-9), 0);
 }
 
-interface SwarmState {
-  readonly tasks: readonly SwarmTask[];
-  readonly nodes: readonly SwarmNode[];
-}
-
 /** A job on a swarm. */
-export class SwarmRun implements FleetRun {
+export class SwarmRun extends FleetRun {
   readonly #swarm: Swarm;
-  readonly #job: FleetJob;
-  readonly #log: Logger;
   readonly #captures: CaptureStorageOptions;
   /** The object store settings and credentials. Only tasks that run labs receive them. */
   #secret: SwarmSecret | undefined;
   /** Maps each service, oldest first, to its tasks by slot. */
   readonly #services = new Map<string, readonly number[]>();
-  readonly #attemptCounts = new Map<number, number>();
   /** When each task was first observed to have finished without a verdict. */
   readonly #finishedAtMs = new Map<string, number>();
   readonly #lost = new Set<string>();
@@ -71,15 +60,14 @@ export class SwarmRun implements FleetRun {
   #resources: TaskResources = { cpus: 1, memoryMb: 1024 };
 
   constructor(swarm: Swarm, job: FleetJob, log: Logger, captures: CaptureStorageOptions = {}) {
+    super(job, log, POLL_MS);
     this.#swarm = swarm;
-    this.#job = job;
-    this.#log = log;
     this.#captures = captures;
   }
 
   /** The task image from the registry, or else a local image that every machine must already have. */
   get #image(): string {
-    return findTaskImage(this.#job)?.image ?? getImageTag(CLI_IMAGE);
+    return findTaskImage(this.job)?.image ?? getImageTag(CLI_IMAGE);
   }
 
   #buildSpec(
@@ -89,13 +77,13 @@ export class SwarmRun implements FleetRun {
     },
   ): JobSpec {
     return {
-      name: `lvslab-${this.#job.id}-${action}`,
+      name: `lvslab-${this.job.id}-${action}`,
       image: this.#image,
       command: ['task', action.replace(/-.*/, '')],
-      labels: { [JOB_LABEL]: this.#job.id, [ACTION_LABEL]: action.replace(/-.*/, '') },
+      labels: { [JOB_LABEL]: this.job.id, [ACTION_LABEL]: action.replace(/-.*/, '') },
       ...overrides,
       env: {
-        LAB_JOB: packJob(this.#job),
+        LAB_JOB: packJob(this.job),
         LAB_SLOT: '{{.Task.Slot}}',
         LAB_MACHINE: '{{.Node.Hostname}}',
         ...overrides.env,
@@ -169,7 +157,7 @@ export class SwarmRun implements FleetRun {
   async #readLogs(service: string, signal: AbortSignal, onLine: (line: string) => void): Promise<void> {
     while (!signal.aborted) {
       await this.#swarm.followLogs(service, onLine, signal).catch(() => undefined);
-      await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
+      await this.pause(signal);
     }
   }
 
@@ -177,14 +165,13 @@ export class SwarmRun implements FleetRun {
   async start(concurrency: number, resources: TaskResources): Promise<void> {
     this.#concurrency = concurrency;
     this.#resources = resources;
-    await this.#submit([...this.#job.tasks.keys()]);
+    await this.#submit([...this.job.tasks.keys()]);
   }
 
   async #submit(tasks: readonly number[], excludedNodes: readonly string[] = []): Promise<void> {
     const concurrency = this.#concurrency;
     const resources = this.#resources;
     const sequence = this.#services.size + 1;
-    for (const task of tasks) this.#attemptCounts.set(task, (this.#attemptCounts.get(task) ?? 0) + 1);
     const { env, ...storage } = await this.#prepareCaptureStorage();
     const spec = this.#buildSpec(sequence === 1 ? 'run' : `run-${sequence}`, {
       tasks: { total: tasks.length, maxConcurrent: Math.max(1, Math.min(concurrency, tasks.length)) },
@@ -209,7 +196,7 @@ export class SwarmRun implements FleetRun {
   /** Returns the volume or secret, and the environment, that tasks need to save captures. */
   async #prepareCaptureStorage(): Promise<Pick<JobSpec, 'volume' | 'secret' | 'env'>> {
     const { volume, store } = this.#captures;
-    const { id } = this.#job;
+    const { id } = this.job;
     if (volume !== undefined)
       return { volume, env: { LAB_CAPTURES: `${CAPTURES_MOUNT_PATH}/${id}`, LAB_VOLUME: volume } };
     if (store)
@@ -217,63 +204,34 @@ export class SwarmRun implements FleetRun {
     return this.#secret ? { secret: this.#secret, env: { LAB_STORE: SECRET_MOUNT_PATH } } : { env: {} };
   }
 
-  async follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
-    const stop = new AbortController();
-    const readerSignal = AbortSignal.any([signal, stop.signal]);
-    const reading = new Map<string, Promise<void>>();
-    const abandoned: Map<number, string> = new Map();
-    let lastResponseMs = performance.now();
-    try {
-      for (;;) {
-        signal.throwIfAborted();
-        for (const id of this.#services.keys()) {
-          if (!reading.has(id))
-            reading.set(
-              id,
-              this.#readLogs(id, readerSignal, (line) => collector.addLine(line)),
-            );
-        }
-        const pending = this.#job.tasks
-          .map((_, i) => i)
-          .filter((i) => !collector.completed.has(i) && !abandoned.has(i));
-        if (pending.length === 0) return omitCompletedTasks(abandoned, collector);
-        const state = await this.#fetchState().catch((error: unknown) => {
-          if (performance.now() - lastResponseMs > SCHEDULER_TIMEOUT_MS) throw error;
-        });
-        if (state) {
-          lastResponseMs = performance.now();
-          await this.#rescheduleFailed({ ...state, pending }, collector, abandoned);
-        }
-        await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
-      }
-    } finally {
-      stop.abort();
-      await Promise.all(reading.values());
-    }
+  protected async poll(context: FollowContext): Promise<void> {
+    const { collector, signal, logReaders } = context;
+    const services = [...this.#services.keys()];
+    const onLine = (line: string) => collector.addLine(line);
+    for (const id of services) if (!logReaders.has(id)) logReaders.set(id, this.#readLogs(id, signal, onLine));
+    const state = await this.tolerateOutage(Promise.all([this.#swarm.listTasks(services), this.#swarm.listNodes()]));
+    if (state) await this.#rescheduleFailed(...state, context);
   }
 
-  async #fetchState(): Promise<SwarmState> {
-    const [tasks, nodes] = await Promise.all([
-      this.#swarm.listTasks([...this.#services.keys()]),
-      this.#swarm.listNodes(),
-    ]);
-    return { tasks, nodes };
+  /** Returns the services that a task was submitted in, oldest first. Each is one attempt. */
+  #listServices(task: number): readonly string[] {
+    return [...this.#services].flatMap(([id, tasks]) => (tasks.includes(task) ? id : []));
   }
 
   /** Retries tasks that ended without a verdict and reassigns those that a machine rejected. */
   async #rescheduleFailed(
-    { tasks, nodes, pending }: SwarmState & { readonly pending: readonly number[] },
-    collector: TaskResultCollector,
-    abandoned: Map<number, string>,
+    tasks: readonly SwarmTask[],
+    nodes: readonly SwarmNode[],
+    context: FollowContext,
   ): Promise<void> {
+    const { collector, abandoned } = context;
     const getNodeName = (id: string | undefined) => nodes.find((n) => n.id === id)?.name ?? 'a removed machine';
     const lost: { readonly task: number; readonly node: string | undefined; readonly reason: string }[] = [];
     const rejected: number[] = [];
     for (const t of tasks) {
       const task = this.#services.get(t.service)?.[t.slot];
-      if (task === undefined || !pending.includes(task) || this.#lost.has(t.id)) continue;
-      const [newest] = [...this.#services].findLast(([, all]) => all.includes(task)) ?? [];
-      if (t.service !== newest) continue; // Already resubmitted by an earlier invocation.
+      if (task === undefined || this.isDone(task, context) || this.#lost.has(t.id)) continue;
+      if (t.service !== this.#listServices(task).at(-1)) continue; // Already resubmitted by an earlier invocation.
       const down = t.node !== undefined && nodes.find((n) => n.id === t.node)?.down !== false;
       if (!down && !t.isFinished) continue;
       if (collector.getRejections(task).has(getNodeName(t.node))) {
@@ -285,21 +243,19 @@ export class SwarmRun implements FleetRun {
       this.#finishedAtMs.set(t.id, sinceMs);
       if (!down && performance.now() - sinceMs < DRAIN_MS) continue; // Its last output may still arrive.
       this.#lost.add(t.id);
-      const reason = down
-        ? 'the machine went down'
-        : t.reason || collector.errors.get(task) || 'the task exited without a verdict';
+      const reason = down ? 'the machine went down' : t.reason || collector.errors.get(task) || NO_VERDICT;
       lost.push({ task, node: t.node, reason: `${getNodeName(t.node)}: ${reason}` });
     }
     await this.#reassignRejected(rejected, collector, nodes);
     if (lost.length === 0) return;
     const retries: number[] = [];
     for (const { task, reason } of lost) {
-      const name = this.#job.tasks[task]?.name ?? '';
-      if ((this.#attemptCounts.get(task) ?? 0) >= MAX_ATTEMPTS) {
+      const name = this.getTaskName(task);
+      if (this.#listServices(task).length >= MAX_ATTEMPTS) {
         abandoned.set(task, reason);
-        this.#log(`${name} has no verdict after ${MAX_ATTEMPTS} attempts: ${reason}`);
+        this.log(`${name} has no verdict after ${MAX_ATTEMPTS} attempts: ${reason}`);
       } else {
-        this.#log(`retrying ${name}: ${reason}`);
+        this.log(`retrying ${name}: ${reason}`);
         retries.push(task);
       }
     }
@@ -317,36 +273,26 @@ export class SwarmRun implements FleetRun {
   ): Promise<void> {
     const ready = nodes.filter((n) => n.ready).map((n) => n.name);
     for (const { tasks, excludedMachines } of planReassignments(rejected, collector, ready)) {
-      for (const task of tasks)
-        this.#log(describeReassignment(this.#job.tasks[task]?.name ?? '', collector.getRejections(task)));
-      await this.#submit(
-        tasks,
-        nodes.filter((n) => excludedMachines.includes(n.name)).map((n) => n.id),
-      );
+      this.logReassignment(tasks, collector);
+      const excludedIds = nodes.filter((n) => excludedMachines.includes(n.name)).map((n) => n.id);
+      await this.#submit(tasks, excludedIds);
     }
   }
 
   /** Attaches to a job started by another process. Returns undefined if it does not exist. */
-  static async attach(
-    swarm: Swarm,
-    id: string,
-    log: Logger,
-  ): Promise<{ readonly run: SwarmRun; readonly job: FleetJob } | undefined> {
+  static async attach(swarm: Swarm, id: string, log: Logger): Promise<SwarmRun | undefined> {
     const services = (await swarm.listJobs(`${JOB_LABEL}=${id}`)).filter((s) => s.labels[ACTION_LABEL] === 'run');
     const [first] = services;
     if (!first) return undefined;
     const job = parseJob(first.env['LAB_JOB'] ?? '');
     const run = new SwarmRun(swarm, job, log, { volume: first.env['LAB_VOLUME'] });
     run.#secret = first.secret;
-    for (const { id: service, env } of services) {
-      const tasks = (env['LAB_TASKS'] ?? '').split(',').map(Number);
-      run.#services.set(service, tasks);
-      for (const task of tasks) run.#attemptCounts.set(task, (run.#attemptCounts.get(task) ?? 0) + 1);
-    }
+    for (const { id: service, env } of services)
+      run.#services.set(service, (env['LAB_TASKS'] ?? '').split(',').map(Number));
     const [cpus = 1, memoryMb = 1024] = (first.env['LAB_ROOM'] ?? '').split(' ').map(Number);
     run.#concurrency = Number(first.env['LAB_AT_ONCE'] ?? 1);
     run.#resources = { cpus, memoryMb };
-    return { run, job };
+    return run;
   }
 
   /** Waits for the tasks to tear down their labs, then removes any leftovers from every machine. */
@@ -375,9 +321,7 @@ export class SwarmRun implements FleetRun {
       const tasks = await this.#swarm.listTasks(services);
       return nodes.filter((n) => tasks.some((t) => t.node === n.id && !t.isFinished));
     };
-    const allStopped = async () => ((await listBusyNodes()).length === 0 ? true : undefined);
-    if (await realClock.pollUntil(allStopped, { timeoutMs: CANCEL_TIMEOUT_MS, intervalMs: POLL_MS })) return [];
-    return (await listBusyNodes()).map(
+    return (await this.waitUntilNone(listBusyNodes)).map(
       (n) => `${n.name}: tasks are still running after ${formatMs(CANCEL_TIMEOUT_MS)}`,
     );
   }

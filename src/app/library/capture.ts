@@ -48,7 +48,7 @@ export async function buildTcpdumpCommand(
   running: RunningLab,
   location: string,
   filter: readonly string[],
-  { pcap, count }: { readonly pcap: boolean; readonly count?: number },
+  { pcap, count }: { readonly pcap: boolean; readonly count: number | undefined },
 ): Promise<{ readonly container: string; readonly argv: readonly string[] }> {
   const point = await findCapturePoint(running, location);
   const tcpdump = [

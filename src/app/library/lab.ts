@@ -18,23 +18,21 @@ import { createDockerEngine } from '../../runtime/engine/docker.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { discoverServices } from '../../verify/actions/discover-services.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
-import type { Report } from '../../verify/results/history.ts';
-import { findUntestedFailure } from '../../verify/results/history.ts';
+import { findUntestedFailure, type Report } from '../../verify/results/history.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
 import { buildTcpdumpCommand, waitForCaptureStart } from './capture.ts';
 import { EventChannel } from './channel.ts';
 import { applyBuildOverrides, loadLab } from './load-lab.ts';
 import { buildMeasurementStep, summarizeMeasurement, validateMeasurement } from './measurement.ts';
-import type { RunOptions } from './options.ts';
-import {
-  type Capture,
-  type CaptureOptions,
-  type ExecResult,
-  type OutageOptions,
-  type OutageResult,
-  pickLabOptions,
-  type TestOptions,
-  type UpOptions,
+import type {
+  Capture,
+  CaptureOptions,
+  ExecResult,
+  OutageOptions,
+  OutageResult,
+  RunOptions,
+  TestOptions,
+  UpOptions,
 } from './options.ts';
 import { startLab } from './start-lab.ts';
 import { reloadRunningLab } from './update-lab.ts';
@@ -48,20 +46,14 @@ const DEFAULT_BOOT_TIMEOUT_MS = 60_000;
 export class Lab implements AsyncDisposable {
   /** The name of the running instance. */
   readonly name: string;
-  readonly #engine: Engine;
-  readonly #events: EventChannel<Event>;
-  readonly #signal: AbortSignal;
-  readonly #bootTimeoutMs: number;
+  readonly #context: LabContext;
   /** Set only if this object created the lab. */
   readonly #ownedFabricId: string | undefined;
   #disposed = false;
 
   private constructor(name: string, context: LabContext, ownedFabricId: string | undefined) {
     this.name = name;
-    this.#engine = context.engine;
-    this.#events = context.events;
-    this.#signal = context.signal;
-    this.#bootTimeoutMs = context.bootTimeoutMs;
+    this.#context = context;
     this.#ownedFabricId = ownedFabricId;
   }
 
@@ -77,20 +69,17 @@ export class Lab implements AsyncDisposable {
       const { engine, events, signal, bootTimeoutMs } = context;
       const model = loadLabModel(lab, options);
       const emit = events.send;
-      const { outcome, running } = await startLab(engine, model, {
-        emit,
-        signal,
-        recreate: false,
-        bootTimeoutMs,
-      });
+      const { outcome, running } = await startLab(engine, model, { emit, signal, recreate: false, bootTimeoutMs });
       const ownedFabricId = outcome === 'created' ? running.fabric.id : undefined;
       const instance = new Lab(model.name, context, ownedFabricId);
       if (outcome !== 'unchanged')
-        await waitForFirstResponses(engine, running, emit, signal).catch(instance.#cleanUpAndRethrow);
+        await waitForFirstResponses(engine, running, emit, signal).catch(async (error: unknown) => {
+          await instance.#removeIfOwned();
+          throw error;
+        });
       return instance;
     } catch (error) {
-      context.events.end();
-      context.engine.close();
+      closeContext(context);
       throw error;
     }
   }
@@ -117,7 +106,7 @@ export class Lab implements AsyncDisposable {
       await requireRunningLab(context.engine, name);
       return new Lab(name, context, undefined);
     } catch (error) {
-      context.engine.close();
+      closeContext(context);
       throw error;
     }
   }
@@ -137,7 +126,7 @@ export class Lab implements AsyncDisposable {
    */
   async test(options: TestOptions = {}): Promise<Report> {
     const { lab } = await this.#getRunningLab();
-    return requireTested(await this.#runTest(reloadRunningLab(lab, this.#events.send), options));
+    return requireTested(await this.#runTest(reloadRunningLab(lab, this.#context.events.send), options));
   }
 
   /** Injects a fault, such as `kill:lb1`, which stays active until `heal`. Returns the time at which it took effect. */
@@ -145,7 +134,7 @@ export class Lab implements AsyncDisposable {
     const executor = await this.#createExecutor();
     const parsedFault = parseFaultOrThrow(executor.lab, fault);
     const injectedAtUs = await injectPersistentFault(executor, parsedFault);
-    this.#events.send({
+    this.#context.events.send({
       type: 'fault',
       lab: this.name,
       text: faultDefinitions[parsedFault.kind].describe(parsedFault)[0],
@@ -159,9 +148,10 @@ export class Lab implements AsyncDisposable {
     const executor = await this.#createExecutor();
     const actions: string[] = [];
     const parsedFault = fault === undefined ? undefined : parseFaultOrThrow(executor.lab, fault);
-    await healAll(executor, parsedFault, this.#bootTimeoutMs, ({ text, timeUs }) => {
+    await healAll(executor, parsedFault, this.#context.bootTimeoutMs, ({ text, timeUs }) => {
       actions.push(text);
-      if (timeUs !== undefined) this.#events.send({ type: 'fault', lab: this.name, text, timeUs, healed: true });
+      if (timeUs !== undefined)
+        this.#context.events.send({ type: 'fault', lab: this.name, text, timeUs, healed: true });
     });
     return actions;
   }
@@ -178,41 +168,37 @@ export class Lab implements AsyncDisposable {
    */
   async capture(location: string, { filter = [], count }: CaptureOptions = {}): Promise<Capture> {
     const running = await this.#getRunningLab();
-    const options = { pcap: true, ...(count === undefined ? {} : { count }) };
-    const { container, argv } = await buildTcpdumpCommand(running, location, filter, options);
+    const { container, argv } = await buildTcpdumpCommand(running, location, filter, { pcap: true, count });
     const id = randomUUID();
-    const run = await this.#engine.execStream(container, argv, { env: [`LAB_EXEC=${id}`] });
+    const run = await this.#context.engine.execStream(container, argv, { env: [`LAB_EXEC=${id}`] });
     return waitForCaptureStart(run, () =>
-      this.#engine.exec(container, ['nodectl', 'signal', id, String(constants.signals.SIGINT)]),
+      this.#context.engine.exec(container, ['nodectl', 'signal', id, String(constants.signals.SIGINT)]),
     );
   }
 
   /** Iterates over future events from this object's operations, until it is disposed of. */
   events(): AsyncIterableIterator<Event> {
-    return this.#events.listen();
+    return this.#context.events.listen();
   }
 
   /** Removes the lab, regardless of who started it. */
   async down(): Promise<void> {
-    await takeDown(this.#engine, this.name, this.#events.send);
+    await takeDown(this.#context.engine, this.name, this.#context.events.send);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#disposed = true;
     try {
-      if (this.#ownedFabricId !== undefined)
-        await takeDown(this.#engine, this.name, this.#events.send, this.#ownedFabricId);
+      await this.#removeIfOwned();
     } finally {
-      this.#events.end();
-      this.#engine.close();
+      closeContext(this.#context);
     }
   }
 
-  readonly #cleanUpAndRethrow = async (error: unknown): Promise<never> => {
-    if (this.#ownedFabricId !== undefined)
-      await takeDown(this.#engine, this.name, this.#events.send, this.#ownedFabricId);
-    throw error;
-  };
+  async #removeIfOwned(): Promise<void> {
+    const { engine, events } = this.#context;
+    if (this.#ownedFabricId !== undefined) await takeDown(engine, this.name, events.send, this.#ownedFabricId);
+  }
 
   async #getRunningLab(): Promise<RunningLab> {
     if (this.#disposed)
@@ -221,26 +207,15 @@ export class Lab implements AsyncDisposable {
         `the Lab object for "${this.name}" has been disposed`,
         'get a new one with Lab.up or Lab.running',
       );
-    return requireRunningLab(this.#engine, this.name);
+    return requireRunningLab(this.#context.engine, this.name);
   }
 
   async #createExecutor(): Promise<LabExecutor> {
-    return new LabExecutor(this.#engine, await this.#getRunningLab(), this.#signal);
+    return new LabExecutor(this.#context.engine, await this.#getRunningLab(), this.#context.signal);
   }
 
-  async #runTest(lab: Parameters<typeof testLab>[1]['lab'], { report, bail }: TestOptions): Promise<Report> {
-    const run = {
-      lab,
-      argument: this.name,
-      alreadyRunning: true,
-      keep: true,
-      bail: bail ?? false,
-      bootTimeoutMs: this.#bootTimeoutMs,
-      ...(report === undefined ? {} : { report }),
-    };
-    const result = await testLab(this.#engine, run, this.#events.send, this.#signal);
-    if (result.failure !== undefined) throw result.failure;
-    return result.report;
+  #runTest(lab: LabModel, { report, bail = false }: TestOptions): Promise<Report> {
+    return runTest(this.#context, { lab, argument: this.name, alreadyRunning: true, keep: true, bail, report });
   }
 }
 
@@ -256,29 +231,26 @@ interface LabContext {
 
 /** Loads a lab file and substitutes the caller's containers for nodes. */
 function loadLabModel(argument: string, options: UpOptions): LabModel {
-  const lab = withContainers(loadLab(argument, pickLabOptions(options)), options.containers ?? {});
+  const lab = withContainers(loadLab(argument, options), options.containers ?? {});
   return options.labels ? { ...lab, labels: options.labels } : lab;
-}
-
-/** Like an AbortController, but aborts with an "interrupted" Failure. */
-function createInterruptController(): { readonly signal: AbortSignal; readonly abort: () => void } {
-  const controller = new AbortController();
-  setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
-  return { signal: controller.signal, abort: () => controller.abort(INTERRUPTED) };
 }
 
 async function createContext({ signal, startTimeoutMs, onEvent }: HandleOptions): Promise<LabContext> {
   const engine = createDockerEngine();
-  const { signal: internalSignal, abort } = createInterruptController();
+  // Follows the caller's signal, but always aborts with a Failure.
+  const controller = new AbortController();
+  setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
+  const abort = () => controller.abort(INTERRUPTED);
   if (signal?.aborted) abort();
   signal?.addEventListener('abort', abort, { once: true });
   for (const driver of Object.values(drivers)) await driver.inspectBuild?.(engine);
-  return {
-    engine,
-    events: new EventChannel(onEvent),
-    signal: internalSignal,
-    bootTimeoutMs: startTimeoutMs ?? DEFAULT_BOOT_TIMEOUT_MS,
-  };
+  const bootTimeoutMs = startTimeoutMs ?? DEFAULT_BOOT_TIMEOUT_MS;
+  return { engine, events: new EventChannel(onEvent), signal: controller.signal, bootTimeoutMs };
+}
+
+function closeContext({ events, engine }: LabContext): void {
+  events.end();
+  engine.close();
 }
 
 /** @throws Failure if the run verified nothing. */
@@ -306,16 +278,19 @@ async function measureOutage(
   };
 }
 
+/** @throws The error that ended the run early, if any. */
+async function runTest(
+  { engine, events, signal, bootTimeoutMs }: LabContext,
+  run: Omit<Parameters<typeof testLab>[1], 'bootTimeoutMs'>,
+): Promise<Report> {
+  const { report, failure } = await testLab(engine, { ...run, bootTimeoutMs }, events.send, signal);
+  if (failure !== undefined) throw failure;
+  return report;
+}
+
 async function testOnce(lab: LabModel, argument: string, options: RunOptions & TestOptions): Promise<Report> {
-  const { engine, events, signal, bootTimeoutMs } = await createContext(options);
+  const context = await createContext(options);
   const { report, bail = false, clock, seed } = options;
-  try {
-    const run = { lab, argument, alreadyRunning: false, keep: false, bail, bootTimeoutMs, report, clock, seed };
-    const outcome = await testLab(engine, run, events.send, signal);
-    if (outcome.failure !== undefined) throw outcome.failure;
-    return outcome.report;
-  } finally {
-    events.end();
-    engine.close();
-  }
+  const run = { lab, argument, alreadyRunning: false, keep: false, bail, report, clock, seed };
+  return runTest(context, run).finally(() => closeContext(context));
 }

@@ -5,7 +5,6 @@ import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import type { LabSource } from '../../config/source.ts';
 import { type Failure, usageError } from '../../core/errors/failure.ts';
-import type { DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { requiredHugePagesMb } from '../../nodes/drivers/index.ts';
@@ -13,33 +12,13 @@ import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
 import { hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';
 import { summarizeLintWarnings } from '../../report/terminal/lint-warnings.ts';
 import { printError } from '../../report/terminal/print.ts';
+import type { UpOptions } from './options.ts';
 
-/** Command-line overrides for a lab. */
-export interface LabOptions {
-  readonly name?: string;
-  readonly kernel?: KernelChoice;
-  readonly driver?: DriverName;
-  /** How DPVS attaches to its interfaces. */
-  readonly dpvsPorts?: PortBackend;
-  /** Folder or image with a custom DPVS build. */
-  readonly dpvs?: string;
-  /** Custom keepalived binary for kernel LVS directors. */
-  readonly keepalived?: string;
-  /** Kernel version, or folder with a custom kernel, for QEMU nodes. */
-  readonly qemu?: string;
-  /** Folder with a custom FRR build. */
-  readonly frr?: string;
-  /** Allow the lab to use files outside its folder. */
-  readonly allowOutside?: boolean;
-}
+/** The options that override a lab file. */
+export type LabOptions = Omit<UpOptions, 'containers' | 'labels' | 'signal' | 'onEvent' | 'startTimeoutMs'>;
 
 /** Overrides LAB_DPVS, LAB_KEEPALIVED, LAB_QEMU and LAB_FRR with the corresponding options. */
-export function applyBuildOverrides({
-  dpvs,
-  keepalived,
-  qemu,
-  frr,
-}: Pick<LabOptions, 'dpvs' | 'keepalived' | 'qemu' | 'frr'>): void {
+export function applyBuildOverrides({ dpvs, keepalived, qemu, frr }: Omit<LabOptions, 'driver'>): void {
   if (dpvs !== undefined) process.env['LAB_DPVS'] = dpvs;
   if (keepalived !== undefined) process.env['LAB_KEEPALIVED'] = keepalived;
   if (qemu !== undefined) process.env['LAB_QEMU'] = qemu;

@@ -7,19 +7,10 @@ import { didYouMean } from '../../core/text/suggest.ts';
 import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { describeSeries } from '../../verify/analysis/samples.ts';
 import type { Report } from '../../verify/results/history.ts';
-import type { OutageStatistics } from '../../verify/results/statistics.ts';
-import { summarizeOutages } from '../../verify/results/statistics.ts';
+import { type OutageStatistics, summarizeOutages } from '../../verify/results/statistics.ts';
+import type { OutageOptions } from './options.ts';
 
-export interface MeasurementSpec {
-  readonly fault: string;
-  readonly runs: number;
-  /** Number of connections to keep open. */
-  readonly flows: number;
-  /** The service to probe. Defaults to the lab's first service. */
-  readonly service?: string;
-  /** The clients that send probes. Defaults to the service's first client. */
-  readonly clients?: readonly string[];
-}
+type MeasurementSpec = OutageOptions & Required<Pick<OutageOptions, 'runs' | 'flows'>>;
 
 type MeasurementStep = FaultStep & { readonly services: readonly [string]; readonly clients: readonly string[] };
 

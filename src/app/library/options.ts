@@ -3,7 +3,6 @@ import type { Event } from '../../core/events.ts';
 import type { ClockChoice, DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
 import type { Report } from '../../verify/results/history.ts';
 import type { Distribution } from '../../verify/results/statistics.ts';
-import type { LabOptions } from './load-lab.ts';
 
 /** Options for `Lab.up`. The defaults match the command line. */
 export interface UpOptions {
@@ -105,32 +104,4 @@ export interface ExecResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
-}
-
-/**
- * Picks the options that override the lab file.
- * @internal
- */
-export function pickLabOptions({
-  name,
-  kernel,
-  driver,
-  dpvsPorts,
-  dpvs,
-  keepalived,
-  qemu,
-  frr,
-  allowOutside,
-}: UpOptions): LabOptions {
-  return {
-    ...(name === undefined ? {} : { name }),
-    ...(kernel === undefined ? {} : { kernel }),
-    ...(driver === undefined ? {} : { driver }),
-    ...(dpvsPorts === undefined ? {} : { dpvsPorts }),
-    ...(dpvs === undefined ? {} : { dpvs }),
-    ...(keepalived === undefined ? {} : { keepalived }),
-    ...(qemu === undefined ? {} : { qemu }),
-    ...(frr === undefined ? {} : { frr }),
-    ...(allowOutside === undefined ? {} : { allowOutside }),
-  };
 }

@@ -5,7 +5,7 @@ import type { Lab as LabModel } from '../../core/model/lab.ts';
 import { getRealServerPorts } from '../../core/model/lookup.ts';
 import { Lab } from './lab.ts';
 import { loadLab } from './load-lab.ts';
-import { pickLabOptions, type UpOptions } from './options.ts';
+import type { UpOptions } from './options.ts';
 
 /** A started container, as testcontainers returns it (`StartedTestContainer`). */
 export interface StartedContainer {
@@ -59,7 +59,7 @@ export class TestLab {
 
   /** Starts the lab. Real server containers must listen on their services' target ports. See `Lab.up` for errors. */
   async start(): Promise<Lab> {
-    const model = loadLab(this.#lab, pickLabOptions(this.#options));
+    const model = loadLab(this.#lab, this.#options);
     const containersByNode = assignContainers(model, this.#attachments);
     const sessions = this.#attachments.flatMap(({ container }) => container.getLabels()[SESSION_LABEL] ?? []);
     const lab = await Lab.up(this.#lab, {

@@ -196,7 +196,7 @@ async function updateLab(
   if (plan.nodes.length > 0 && journal.length > 0)
     throw usageError(
       'edit-during-fault',
-      `cannot change the nodes of "${lab.name}" while it has active faults or changes: ${(journal.map(describeJournalEntry)).join(', ')}`,
+      `cannot change the nodes of "${lab.name}" while it has active faults or changes: ${journal.map(describeJournalEntry).join(', ')}`,
       `nothing was changed; run \`lab heal ${lab.name}\` first`,
     );
   const oldFile = running.lab.origin?.file;

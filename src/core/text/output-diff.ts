@@ -56,7 +56,7 @@ export function substituteNames(text: string, names: Readonly<Record<string, str
   return text.replace(new RegExp(`(?<![\\w.-])(?:${alternatives})(?![\\w.-])`, 'g'), (name) => names[name] ?? name);
 }
 
-/** Returns the multiset difference `lines` − `real-server`. */
+/** Returns the multiset difference `lines` − `others`. */
 export function subtractLines(lines: readonly string[], others: readonly string[]): readonly string[] {
   const remaining = new Map<string, number>();
   for (const line of others) remaining.set(line, (remaining.get(line) ?? 0) + 1);

@@ -1,4 +1,5 @@
-import { homedir } from 'node:os';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -11,4 +12,14 @@ export const PACKAGE_ROOT = fileURLToPath(new URL('..', CODE_URL));
 /** Returns the folder for data that outlives a command, under $XDG_STATE_HOME or ~/.local/state. */
 export function getStateFolder(): string {
   return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'lvslab');
+}
+
+/** Runs `work` with a new private folder, and removes the folder afterwards. `purpose` becomes part of its name. */
+export async function withTemporaryFolder<T>(purpose: string, work: (folder: string) => Promise<T>): Promise<T> {
+  const folder = mkdtempSync(join(tmpdir(), `lvslab-${purpose}-`));
+  try {
+    return await work(folder);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
 }

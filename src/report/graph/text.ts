@@ -30,20 +30,8 @@ function renderTopologyDiagram({ columns, rows }: Pick<Graph, 'columns' | 'rows'
   const lastRowIndexes = columns.map((_, i) => rows.findLastIndex((r) => r.cells[i] !== undefined));
   const line = (head: string, cells: readonly string[], fill = ' ') =>
     `${padToWidth(head, left, fill)}${cells.map((c, i) => padToWidth(c, (widths[i] ?? 0) + GAP, fill)).join('')}`.trimEnd();
-  const lines = [
-    line(
-      '',
-      columns.map((c) => c.name),
-    ),
-    line(
-      '',
-      columns.map((c) => c.kind),
-    ),
-    line(
-      '',
-      columns.map(() => '│'),
-    ),
-  ];
+  const header = [columns.map((c) => c.name), columns.map((c) => c.kind), columns.map(() => '│')];
+  const lines = header.map((cells) => line('', cells));
   rows.forEach((row, r) => {
     const junctions = columns.map((_, i) => {
       if (row.cells[i]) return '●';

@@ -72,7 +72,8 @@ export interface PageLimits {
 
 /** Builds the page data for one lab. `prefix` is the path of its folder relative to the page. */
 export function buildLabPage(folder: string, prefix: string, report: Report, limits: PageLimits): LabPage {
-  const lab = parseFileIfExists(join(folder, SAVED_LAB_FILE), (text) => parseJsonWithSchema(SAVED_LAB_SCHEMA, text));
+  const labFile = join(folder, SAVED_LAB_FILE);
+  const lab = existsSync(labFile) ? parseJsonWithSchema(SAVED_LAB_SCHEMA, readFileSync(labFile, 'utf8')) : undefined;
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
   const byName = new Map(files.map((f) => [f.name, f]));
   const entries = parseRecording(readTextIfIntact(folder, RECORDING_FILE));
@@ -172,10 +173,6 @@ function groupByStep(results: readonly CheckResult[]): readonly StepResults[] {
     step.checks.push({ key: occurrence > 1 ? `${name}:${occurrence}` : name, result });
   }
   return steps;
-}
-
-function parseFileIfExists<T>(path: string, parse: (text: string) => T): T | undefined {
-  return existsSync(path) ? parse(readFileSync(path, 'utf8')) : undefined;
 }
 
 /** A missing or damaged file must not prevent the page from showing the results. */

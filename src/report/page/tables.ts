@@ -2,8 +2,12 @@ import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getRealServerName } from '../../core/model/lookup.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { ServiceTable, TableRealServer } from '../../nodes/drivers/table-entry.ts';
-import { findCandidateEntries, formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
+import {
+  findCandidateEntries,
+  formatTableEntryKey,
+  type ServiceTable,
+  type TableRealServer,
+} from '../../nodes/drivers/table-entry.ts';
 import type { ServiceView } from './data.ts';
 
 /** Matches a table entry to a real server by address, using the port to break ties. */

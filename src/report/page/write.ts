@@ -1,12 +1,11 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { join, relative, sep } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { Failure } from '../../core/errors/failure.ts';
 import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
-import type { Report } from '../../verify/results/history.ts';
-import { compareStrings, findInvalidLabNames, getReportSubfolder } from '../merge.ts';
-import { createNoReportFailure, findResultsFiles, readReportFile, readTrials } from '../read.ts';
+import { compareStrings } from '../merge.ts';
+import { createNoReportFailure, findResultsFiles, readStoredReports, readTrials } from '../read.ts';
 import { writeSummaryFile } from '../summary.ts';
 import type { PageData } from './data.ts';
 import { buildLabPage, type PageLimits } from './lab-page.ts';
@@ -26,9 +25,11 @@ export function renderPageHtml(data: PageData, template: string): string {
  * @throws Failure if the folder has no report or a file is invalid.
  */
 export function buildPageData(folder: string, generatedAt: string, limits: PageLimits): PageData {
-  const allRuns = findRuns(folder);
+  const resultPaths = existsSync(folder) && statSync(folder).isDirectory() ? findResultsFiles(folder) : [];
+  if (resultPaths.length === 0) throw createNoReportFailure(folder, 'the folder has no results.json');
+  const allRuns = resultPaths.flatMap(readStoredReports);
   const labLimits = { ...limits, maxSamples: limits.maxSamples / allRuns.length };
-  const labs = allRuns.map(({ report, runFolder }) => {
+  const labs = allRuns.map(({ report, folder: runFolder }) => {
     try {
       return buildLabPage(runFolder, relative(folder, runFolder).split(sep).join('/'), report, labLimits);
     } catch (error) {
@@ -51,23 +52,6 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
   const sorted = distinct.sort((a, b) => compareStrings(a.name, b.name));
   const trials = readTrials(folder);
   return mapStrings({ generatedAt, labs: sorted, ...(trials && { trials }) }, escapeUnprintable);
-}
-
-/** Finds all reports below a folder, each with the folder that contains its evidence. */
-function findRuns(folder: string): readonly { readonly report: Report; readonly runFolder: string }[] {
-  const resultPaths = existsSync(folder) && statSync(folder).isDirectory() ? findResultsFiles(folder) : [];
-  if (resultPaths.length === 0) throw createNoReportFailure(folder, 'the folder has no results.json');
-  return resultPaths.flatMap((path) => {
-    const reports = readReportFile(path);
-    // Lab names are used as folder names, so an invalid one could escape the report folder.
-    const [invalidName] = reports.length > 1 ? findInvalidLabNames(reports) : [];
-    if (invalidName !== undefined) throw createNoReportFailure(path, `"${invalidName}" is not a valid lab name`);
-    return reports.map((report) => {
-      const subfolder = join(dirname(path), getReportSubfolder(report));
-      const isMerged = reports.length > 1 || (findInvalidLabNames([report]).length === 0 && existsSync(subfolder));
-      return { report, runFolder: isMerged ? subfolder : dirname(path) };
-    });
-  });
 }
 
 export const PAGE_FILE = 'report.html';

@@ -3,7 +3,6 @@ import { type CheckResult, type Counts, type Event, sumCounts, type Verdict } fr
 import { formatMs } from '../../core/net/duration.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { formatColumns, pluralize } from '../../core/text/format.ts';
-import type { Report, RunHistory, RunVerdict } from '../../verify/results/history.ts';
 import {
   buildRunHistory,
   describeRunError,
@@ -12,28 +11,26 @@ import {
   getCheckKey,
   getWorstRunVerdict,
   groupReportsByLab,
+  type Report,
+  type RunHistory,
+  type RunVerdict,
 } from '../../verify/results/history.ts';
 import { RECOVERY_OUTAGE_IDS, summarizeOutages } from '../../verify/results/statistics.ts';
 import type { Style } from './print.ts';
 
+const VERDICT_LABELS: Readonly<Record<Verdict, readonly [text: string, colour?: keyof Style]>> = {
+  passed: ['pass', 'green'],
+  failed: ['FAIL', 'red'],
+  inconclusive: ['????', 'yellow'],
+  blocked: ['----', 'dim'],
+  measured: ['info'],
+  skipped: ['skip', 'dim'],
+};
+
 /** Returns a verdict's coloured label. */
 function formatVerdict(verdict: Verdict, style: Style): string {
-  switch (verdict) {
-    case 'passed':
-      return style.green('pass');
-    case 'failed':
-      return style.red('FAIL');
-    case 'inconclusive':
-      return style.yellow('????');
-    case 'blocked':
-      return style.dim('----');
-    case 'measured':
-      return 'info';
-    case 'skipped':
-      return style.dim('skip');
-    default:
-      return unreachable(verdict);
-  }
+  const [text, colour] = VERDICT_LABELS[verdict];
+  return colour ? style[colour](text) : text;
 }
 
 /** Indents continuation lines of a check's details, so that they cannot be mistaken for other output. */

@@ -99,10 +99,8 @@ export class PacketCapture extends PacketStore {
     await this.#waitForSync(signal, CAPTURE_TIMEOUT_MS);
     if (this.#syncs.received > 0) return;
     const segment = this.#segments.map(({ name }) => name).join(', ');
-    throw environmentError(
-      'no-capture',
-      `cannot capture on segment ${segment}: ${this.#messages.replace(`${PROGRAM}: `, '').trim() || 'the capture program printed nothing'}`,
-    );
+    const output = this.#messages.replace(`${PROGRAM}: `, '').trim() || 'the capture program printed nothing';
+    throw environmentError('no-capture', `cannot capture on segment ${segment}: ${output}`);
   }
 
   /** Waits until every packet sent so far has been read. */

@@ -186,7 +186,7 @@ async function runMmdebstrap(tar: string, arch: string, logDetail: (line: string
   if (code !== 0)
     throw environmentError(
       'base-image-not-built',
-      `failed to build the base image: ${String(lastLine)}`,
+      `failed to build the base image: ${lastLine}`,
       'a Debian mirror must be reachable, and mmdebstrap must run as root',
     );
 }

@@ -339,8 +339,8 @@ describe('captures of Swarm tasks', () => {
     await new SwarmRun(swarm, JOB, () => undefined, captures).start(1, resources);
     const attached = await SwarmRun.attach(swarm, JOB.id, () => undefined);
     if (!attached) throw new Error('no job');
-    await attached.run.start(1, resources);
-    return attached.run;
+    await attached.start(1, resources);
+    return attached;
   }
 
   const s3Captures = () => {
@@ -464,7 +464,7 @@ describe('a lab that a machine cannot run', () => {
     swarm.followLogs = async (id, ...rest) => (id === '0' || pollCount > 3 ? followLogs(id, ...rest) : undefined);
     const attached = await SwarmRun.attach(swarm, JOB.id, () => undefined);
     const collector = createCollector('taken up');
-    await attached?.run.follow(collector, signal);
+    await attached?.follow(collector, signal);
     expect([[...collector.completed.values()].map((s) => s.machine), create.mock.calls]).toEqual([['b', 'b', 'b'], []]);
   });
 });

@@ -62,7 +62,7 @@ function makeReport(results: readonly CheckResult[], software = 'keepalived 2.2.
 }
 
 const outageReports = (outagesMs: readonly number[]) => [
-  makeReport(outagesMs.map((outage) => makeResult('passed', { outageMs: outage, maxLagMs: 5 }))),
+  makeReport(outagesMs.map((outage) => makeResult('passed', { outageMs: outage, errorMs: 30 }))),
 ];
 
 describe('report comparison', () => {

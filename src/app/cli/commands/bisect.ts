@@ -1,45 +1,52 @@
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { commandError, EXIT_CODES, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { findClosestMatch } from '../../../core/text/suggest.ts';
+import { withTemporaryFolder } from '../../../core/util/folders.ts';
 import { getCustomImageTags, usesCustomBuild } from '../../../deploy/kernels/choose-kernels.ts';
 import { print } from '../../../report/terminal/print.ts';
 import type { Report } from '../../../verify/results/history.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
 import { declareStepChecks } from '../../../verify/steps/plan.ts';
-import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
 import {
   booleanFlag,
   commonFlags,
   defineCommand,
-  requiredArgument,
+  type FlagValues,
+  positional,
   requiredFlag,
   stringFlag,
-  variadicArgument,
 } from '../define-command.ts';
 import { GitRepository, parseBisectOutcome } from '../git.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { findLab } from './test-options.ts';
 
+const flags = {
+  check: requiredFlag('--check <id>', 'ID of the check to bisect, or `up` to test whether the lab starts'),
+  good: requiredFlag('--good <revision>', 'Commit at which the check passes'),
+  bad: requiredFlag('--bad <revision>', 'Later commit at which the check fails'),
+  repo: stringFlag('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
+  firstParent: booleanFlag('--first-parent', 'Follow only the first parent of merge commits'),
+  ...commonFlags.lab(),
+  allowOutside: commonFlags.allowOutside(),
+  timeout: commonFlags.timeout(),
+};
+
+type BisectOptions = FlagValues<typeof flags>;
+
+/**
+ * `lab bisect`: uses `git bisect` to find the first commit at which a check fails. Each commit is built with the user's
+ * command and tested with the lab. Returns 3 if no commit is found.
+ */
 export const bisectCommand = defineCommand({
   arguments: {
-    lab: requiredArgument('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab'),
-    command: variadicArgument('<command...>', 'Command that builds the program (after --)', 'command'),
+    lab: positional('<lab>', 'Lab name (a folder in labs/) or path to a lab file', 'lab'),
+    command: positional('<command...>', 'Command that builds the program (after --)', 'command'),
   },
-  flags: {
-    check: requiredFlag('--check <id>', 'ID of the check to bisect, or `up` to test whether the lab starts'),
-    good: requiredFlag('--good <revision>', 'Commit at which the check passes'),
-    bad: requiredFlag('--bad <revision>', 'Later commit at which the check fails'),
-    repo: stringFlag('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
-    firstParent: booleanFlag('--first-parent', 'Follow only the first parent of merge commits'),
-    ...commonFlags.lab(),
-    allowOutside: commonFlags.allowOutside(),
-    timeout: commonFlags.timeout(),
-  },
+  flags,
   notes: [
     'The build command runs in the repository once per commit. A commit is skipped if the build fails or the check neither',
     'passes nor fails. The repository must have no uncommitted changes. Changes that a build makes to tracked files are',
@@ -50,18 +57,41 @@ export const bisectCommand = defineCommand({
     'lab bisect vrrp --check failover.outage --good v2.2.8 --bad master --repo ~/keepalived --keepalived ~/keepalived/bin/keepalived -- make -j4',
     'lab bisect fnat-two-arm --driver dpvs --check fnat.toa --good v1.9.8 --bad master --repo ~/dpvs --dpvs ~/dpvs/bin -- make all install',
   ],
-  run: ({ lab, command }, options) => runBisect(lab, command, options),
+  async run({ lab: argument, command }, options) {
+    const lab = truncateScenario(loadLab(argument, options), options.check); // report lab file errors first
+    if (!usesCustomBuild(lab))
+      throw commandError(
+        `no node in ${lab.name} uses the build that is being bisected`,
+        'specify the build output with --keepalived, --frr, --dpvs or --qemu; it does not have to exist yet',
+      );
+    const repository = new GitRepository(resolve(options.repo ?? '.'));
+    const job = { argument, command, folder: repository.folder, options };
+    return withSession({ quiet: true }, async (session) => {
+      const images = new Set<string>();
+      const verdicts = new Map<string, CommitResult['verdict']>();
+      const testCurrentCommit = async () => {
+        const { verdict, reason } = await testCommit(session, job, images);
+        if (session.signal.aborted) throw INTERRUPTED;
+        verdicts.set(repository.resolveCommit('HEAD'), verdict);
+        print(`${verdict.padEnd(4)}  ${escapeToSingleLine(repository.describe('HEAD'))}: ${reason}`);
+        return verdict;
+      };
+      let gitOutput = repository.start(options.good, options.bad, options.firstParent);
+      try {
+        let outcome = parseBisectOutcome(gitOutput);
+        for (; !outcome; outcome = parseBisectOutcome(gitOutput)) {
+          if (session.signal.aborted) throw INTERRUPTED;
+          gitOutput = repository.mark(await testCurrentCommit());
+        }
+        return await reportFirstBadCommit(repository, outcome.firstBad, options, verdicts, testCurrentCommit);
+      } finally {
+        if (session.signal.aborted) print(formatResumeHint(verdicts, options));
+        repository.reset();
+        for (const tag of images) await session.engine.store.remove(tag);
+      }
+    });
+  },
 });
-
-interface BisectOptions extends LabOptions {
-  readonly check: string;
-  readonly good: string;
-  readonly bad: string;
-  readonly repo?: string;
-  /** Follow only the first parent of merge commits. */
-  readonly firstParent?: boolean;
-  readonly timeout: number;
-}
 
 /** The `git bisect` verdict on a commit, with the reason. */
 interface CommitResult {
@@ -81,45 +111,6 @@ interface BisectJob {
 const INCONCLUSIVE_RETRIES = 2;
 /** Pseudo check ID that passes if the lab starts. */
 const STARTUP_CHECK = 'up';
-
-/**
- * `lab bisect`: uses `git bisect` to find the first commit at which a check fails. Each commit is built with the user's
- * command and tested with the lab. Returns 3 if no commit is found.
- */
-async function runBisect(argument: string, command: readonly string[], options: BisectOptions): Promise<number> {
-  const lab = truncateScenario(loadLab(argument, options), options.check); // report lab file errors first
-  if (!usesCustomBuild(lab))
-    throw commandError(
-      `no node in ${lab.name} uses the build that is being bisected`,
-      'specify the build output with --keepalived, --frr, --dpvs or --qemu; it does not have to exist yet',
-    );
-  const repository = new GitRepository(resolve(options.repo ?? '.'));
-  const job = { argument, command, folder: repository.folder, options };
-  return withSession({ quiet: true }, async (session) => {
-    const images = new Set<string>();
-    const verdicts = new Map<string, CommitResult['verdict']>();
-    const testCurrentCommit = async () => {
-      const { verdict, reason } = await testCommit(session, job, images);
-      if (session.signal.aborted) throw INTERRUPTED;
-      verdicts.set(repository.resolveCommit('HEAD'), verdict);
-      print(`${verdict.padEnd(4)}  ${escapeToSingleLine(repository.describe('HEAD'))}: ${reason}`);
-      return verdict;
-    };
-    let gitOutput = repository.start(options.good, options.bad, options.firstParent);
-    try {
-      let outcome = parseBisectOutcome(gitOutput);
-      for (; !outcome; outcome = parseBisectOutcome(gitOutput)) {
-        if (session.signal.aborted) throw INTERRUPTED;
-        gitOutput = repository.mark(await testCurrentCommit());
-      }
-      return await reportFirstBadCommit(repository, outcome.firstBad, options, verdicts, testCurrentCommit);
-    } finally {
-      if (session.signal.aborted) print(formatResumeHint(verdicts, options));
-      repository.reset();
-      for (const tag of images) await session.engine.store.remove(tag);
-    }
-  });
-}
 
 /**
  * Drops the scenario steps after the last one that reports `check`, to save time.
@@ -185,29 +176,19 @@ async function testCommit(
   const buildError = await build(folder, command, session.signal);
   if (buildError !== undefined) return { verdict: 'skip', reason: buildError };
   applyBuildOverrides(options);
-  const found = await findLab(session, argument, options);
-  const lab = truncateScenario(found.lab, options.check);
-  const { alreadyRunning } = found;
+  const { lab: wholeLab, alreadyRunning } = await findLab(session, argument, options);
+  const lab = truncateScenario(wholeLab, options.check);
   if (alreadyRunning)
     throw commandError(
       `lab ${lab.name} is already running and would not use the new builds`,
       `run \`lab down ${lab.name}\`, or test a separate instance with --name`,
     );
   for (const tag of getCustomImageTags(lab)) if (!(await session.engine.hasImage(tag))) images.add(tag);
-  const report = mkdtempSync(join(tmpdir(), 'lvslab-bisect-'));
-  try {
+  const { report } = await withTemporaryFolder('bisect', (report) => {
     const run = { lab, argument, alreadyRunning, report, keep: false, bail: false, bootTimeoutMs: options.timeout };
-    const tested = await testUntilConclusive(
-      session.engine,
-      run,
-      INCONCLUSIVE_RETRIES,
-      () => undefined,
-      session.signal,
-    );
-    return classifyCommit(tested.report, options.check);
-  } finally {
-    rmSync(report, { recursive: true, force: true });
-  }
+    return testUntilConclusive(session.engine, run, INCONCLUSIVE_RETRIES, () => undefined, session.signal);
+  });
+  return classifyCommit(report, options.check);
 }
 
 /**

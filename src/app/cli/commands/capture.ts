@@ -5,18 +5,22 @@ import { createSanitizedStream } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import { buildTcpdumpCommand, createCaptureFailure } from '../../library/capture.ts';
-import { countFlag, defineCommand, requiredArgument, stringFlag, variadicArgument } from '../define-command.ts';
+import { countFlag, defineCommand, positional, stringFlag } from '../define-command.ts';
 import { execAttached } from './exec.ts';
 
+/**
+ * `lab capture`: captures packets on a node or segment, as text or pcap. Interfaces and segments are captured from the
+ * fabric; other devices (tunl0, bond1, any) are captured inside the node. Returns tcpdump's exit code.
+ */
 export const captureCommand = defineCommand({
   arguments: {
-    lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
-    where: requiredArgument(
+    lab: positional('<lab>', 'Name of a running lab', 'running lab'),
+    where: positional(
       '<where>',
       'Node, segment, or NODE:DEVICE (DEVICE is an interface, a segment, tunl0, bond1, ...)',
       'capture-point',
     ),
-    filter: variadicArgument('[filter...]', 'Filter expression in tcpdump syntax (default: all packets)'),
+    filter: positional('[filter...]', 'Filter expression in tcpdump syntax (default: all packets)'),
   },
   flags: {
     write: stringFlag('-w, --write <file>', 'Write pcap to a file (- for stdout)', 'file'),
@@ -28,48 +32,36 @@ export const captureCommand = defineCommand({
     'lab capture -w - tun-one-arm lan | wireshark -k -i -',
     'lab capture -w rs1.pcap -c 100 tun-one-arm rs1:tunl0 tcp port 80',
   ],
-  run: (args, options) => runCapture(args.lab, args.where, args.filter, options),
+  async run({ lab, where, filter }, { write, count }) {
+    const engine = createDockerEngine();
+    try {
+      const running = await requireRunningLab(engine, lab);
+      const { container, argv } = await buildTcpdumpCommand(running, where, filter, {
+        pcap: write !== undefined,
+        count,
+      });
+      if (filter.length > 0) await validateFilter(engine, container, argv);
+      const file =
+        write === undefined || write === '-'
+          ? undefined
+          : createWriteStream(write, { fd: openRestricted(write, 'w', PRIVATE_MODES.file) });
+      const writeFailure = new Promise<never>((_, reject) => {
+        file?.once('error', (error) => reject(createNoAccessFailure(write ?? '', error.message)));
+      });
+      const stdout = write === undefined ? createSanitizedStream('stdout') : file;
+      const captured = execAttached(engine, container, argv, {
+        tty: false,
+        stderr: createSanitizedStream('stderr'),
+        ...(stdout ? { stdout } : {}),
+      });
+      const code = await Promise.race([captured, writeFailure]);
+      if (file) await new Promise((done) => file.end(done));
+      return code;
+    } finally {
+      engine.close();
+    }
+  },
 });
-
-/**
- * `lab capture`: captures packets on a node or segment, as text or pcap. Interfaces and segments are captured from the
- * fabric; other devices (tunl0, bond1, any) are captured inside the node. Returns tcpdump's exit code.
- */
-async function runCapture(
-  name: string,
-  location: string,
-  filter: readonly string[],
-  options: { write?: string; count?: number },
-): Promise<number> {
-  const engine = createDockerEngine();
-  try {
-    const running = await requireRunningLab(engine, name);
-    const { container, argv } = await buildTcpdumpCommand(running, location, filter, {
-      pcap: options.write !== undefined,
-      ...(options.count === undefined ? {} : { count: options.count }),
-    });
-    if (filter.length > 0) await validateFilter(engine, container, argv);
-    const { write } = options;
-    const file =
-      write === undefined || write === '-'
-        ? undefined
-        : createWriteStream(write, { fd: openRestricted(write, 'w', PRIVATE_MODES.file) });
-    const writeFailure = new Promise<never>((_, reject) => {
-      file?.once('error', (error) => reject(createNoAccessFailure(write ?? '', error.message)));
-    });
-    const stdout = write === undefined ? createSanitizedStream('stdout') : file;
-    const captured = execAttached(engine, container, argv, {
-      tty: false,
-      stderr: createSanitizedStream('stderr'),
-      ...(stdout ? { stdout } : {}),
-    });
-    const code = await Promise.race([captured, writeFailure]);
-    if (file) await new Promise((done) => file.end(done));
-    return code;
-  } finally {
-    engine.close();
-  }
-}
 
 /**
  * Compiles the filter with `tcpdump -d`.

@@ -11,29 +11,20 @@ import {
 } from '../../../report/checklist.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { loadLab } from '../../library/load-lab.ts';
-import {
-  booleanFlag,
-  commonFlags,
-  defineCommand,
-  positiveIntegerFlag,
-  stringFlag,
-  stringListFlag,
-} from '../define-command.ts';
+import { booleanFlag, commonFlags, defineCommand, stringFlag, stringListFlag } from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
 import { testAll } from './test-many.ts';
-import { createStopCondition, type TestCommandOptions } from './test-options.ts';
+import { createStopCondition } from './test-options.ts';
 
+/** `lab checklist`: tests the labs that cover DPVS's release checklist, and reports by item. */
 export const checklistCommand = defineCommand({
   arguments: {},
   flags: {
     dpvs: commonFlags.dpvs(),
     items: stringListFlag('--items <id...>', 'Run only the labs that cover these items'),
     virtio: booleanFlag('--virtio', 'Also run the labs that need a virtual machine, such as those for KNI'),
-    jobs: positiveIntegerFlag(
-      '-j, --jobs <n>',
-      'Number of labs to test in parallel (default: based on CPUs and memory)',
-    ),
+    jobs: commonFlags.jobs(),
     report: stringFlag('--report <dir>', 'Save the report and captures of each lab in this folder', 'folder'),
     json: commonFlags.json(),
     timeout: commonFlags.timeout(),
@@ -44,48 +35,40 @@ export const checklistCommand = defineCommand({
     'lab checklist --virtio --report checklist',
     'lab checklist --items synproxy denied',
   ],
-  run: (_, options) => runChecklist(options),
+  async run(_, { items: ids, virtio, ...options }) {
+    const allIds = readChecklistItems().map(({ id }) => id);
+    const unknown = ids?.find((id) => !allIds.includes(id));
+    if (unknown !== undefined)
+      throw commandError(`incompatible options: the checklist has no item "${unknown}"${didYouMean(unknown, allIds)}`);
+    const items = readChecklistItems().filter(({ id }) => ids?.includes(id) ?? true);
+    const targets = listChecklistLabFiles()
+      .map((argument) => ({ ...options, argument, driver: 'dpvs' as const }))
+      .map((target) => ({ target, lab: loadLab(target.argument, target) }))
+      .filter(({ lab }) => lab.scenario.some((step) => items.some(({ id }) => step.covers?.includes(id))));
+    const isSelected = (lab: Lab) => virtio || lab.nodes.every((node) => requiredHugePagesMb(node) === undefined);
+    return withSession({ quiet: options.json ?? false }, async (session) => {
+      const selected = targets.filter(({ lab }) => isSelected(lab)).map(({ target }) => target);
+      const { results: outcomes } = await withReportFolder(options.report, session.emit, (folder) =>
+        testAll(session, selected, {
+          options: { ...options, ...folder },
+          shardPrefix: '',
+          stop: createStopCondition(options),
+        }),
+      );
+      if (session.signal.aborted) throw INTERRUPTED;
+      tryWriteHtmlReport(options.report, session.emit);
+      const runs = targets.map(({ lab }) => ({
+        lab,
+        report:
+          outcomes.find(({ report }) => report.lab === lab.name)?.report ?? 'needs a virtual machine; add --virtio',
+      }));
+      const results = evaluateChecklist(items, runs);
+      if (options.json) printJson(results);
+      else print(formatChecklist(results));
+      return getExitCode(results.map(({ verdict }) => verdict));
+    });
+  },
 });
-
-interface ChecklistOptions extends Pick<TestCommandOptions, 'dpvs' | 'jobs' | 'report' | 'json' | 'timeout'> {
-  readonly items?: readonly string[];
-  readonly virtio?: boolean;
-}
-
-/** `lab checklist`: tests the labs that cover DPVS's release checklist, and reports by item. */
-async function runChecklist({ items: ids, virtio, ...options }: ChecklistOptions): Promise<number> {
-  const allIds = readChecklistItems().map(({ id }) => id);
-  const unknown = ids?.find((id) => !allIds.includes(id));
-  if (unknown !== undefined)
-    throw commandError(`incompatible options: the checklist has no item "${unknown}"${didYouMean(unknown, allIds)}`);
-  const items = readChecklistItems().filter(({ id }) => ids?.includes(id) ?? true);
-  const targets = listChecklistLabFiles()
-    .map((argument) => ({ ...options, argument, driver: 'dpvs' as const }))
-    .map((target) => ({ target, lab: loadLab(target.argument, target) }))
-    .filter(({ lab }) => lab.scenario.some((step) => items.some(({ id }) => step.covers?.includes(id))));
-  const isSelected = (lab: Lab) => virtio || lab.nodes.every((node) => requiredHugePagesMb(node) === undefined);
-  return withSession({ quiet: options.json ?? false }, async (session) => {
-    const selected = targets.filter(({ lab }) => isSelected(lab)).map(({ target }) => target);
-    const { results: outcomes } = await withReportFolder(options.report, session.emit, (folder) =>
-      testAll(session, selected, {
-        options: { ...options, ...folder },
-        shardPrefix: '',
-        stop: createStopCondition(options),
-      }),
-    );
-    if (session.signal.aborted) throw INTERRUPTED;
-    const pageError = tryWriteHtmlReport(options.report, session.emit);
-    if (pageError) session.emit({ type: 'note', text: pageError });
-    const runs = targets.map(({ lab }) => ({
-      lab,
-      report: outcomes.find(({ report }) => report.lab === lab.name)?.report ?? 'needs a virtual machine; add --virtio',
-    }));
-    const results = evaluateChecklist(items, runs);
-    if (options.json) printJson(results);
-    else print(formatChecklist(results));
-    return getExitCode(results.map(({ verdict }) => verdict));
-  });
-}
 
 function formatChecklist(results: readonly ChecklistResult[]): string {
   const rows = results.map(({ verdict, priority, id, description, reason }) => [

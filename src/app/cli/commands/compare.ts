@@ -4,7 +4,6 @@ import { formatColumns, pluralize } from '../../../core/text/format.ts';
 import {
   type Comparison,
   compareReports,
-  type LabChange,
   type MetricChange,
   SIGNIFICANCE_LEVEL,
   type VerdictChange,
@@ -13,34 +12,33 @@ import { readReports } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { PROBE_INTERVAL_MS } from '../../../verify/recording/entries.ts';
 import type { Report } from '../../../verify/results/history.ts';
-import { commonFlags, defineCommand, requiredArgument } from '../define-command.ts';
-
-export const compareCommand = defineCommand({
-  arguments: {
-    before: requiredArgument(
-      '<before>',
-      'Baseline: a report folder (`lab test --report`, `lab measure --report`) or saved `--json` output',
-      'file',
-    ),
-    after: requiredArgument('<after>', 'Report folder or saved `--json` output to compare with the baseline', 'file'),
-  },
-  flags: { json: commonFlags.json() },
-  examples: ['lab compare ./before ./after', 'lab compare ./keepalived-2.2.7 ./keepalived-2.3.3 --json'],
-  run: ({ before, after }, options) => runCompare(before, after, options),
-});
+import { commonFlags, defineCommand, positional } from '../define-command.ts';
 
 /**
  * `lab compare`: shows the verdicts and metrics that differ between two sets of reports. Returns 1 if anything
  * regressed. Does not need an engine.
  */
-async function runCompare(before: string, after: string, options: { readonly json?: boolean }): Promise<number> {
-  const beforeReports = readReports(before);
-  const afterReports = readReports(after);
-  const comparison = compareReports(beforeReports, afterReports, PROBE_INTERVAL_MS);
-  if (options.json) printJson({ before: getLabNames(beforeReports), after: getLabNames(afterReports), ...comparison });
-  else print(formatComparison([before, beforeReports], [after, afterReports], comparison));
-  return comparison.changes.some((c) => c.direction === 'worse') ? EXIT_CODES.failed : EXIT_CODES.ok;
-}
+export const compareCommand = defineCommand({
+  arguments: {
+    before: positional(
+      '<before>',
+      'Baseline: a report folder (`lab test --report`, `lab measure --report`) or saved `--json` output',
+      'file',
+    ),
+    after: positional('<after>', 'Report folder or saved `--json` output to compare with the baseline', 'file'),
+  },
+  flags: { json: commonFlags.json() },
+  examples: ['lab compare ./before ./after', 'lab compare ./keepalived-2.2.7 ./keepalived-2.3.3 --json'],
+  async run({ before, after }, options) {
+    const beforeReports = readReports(before);
+    const afterReports = readReports(after);
+    const comparison = compareReports(beforeReports, afterReports, PROBE_INTERVAL_MS);
+    if (options.json)
+      printJson({ before: getLabNames(beforeReports), after: getLabNames(afterReports), ...comparison });
+    else print(formatComparison([before, beforeReports], [after, afterReports], comparison));
+    return comparison.changes.some((c) => c.direction === 'worse') ? EXIT_CODES.failed : EXIT_CODES.ok;
+  },
+});
 
 type Side = readonly [path: string, reports: readonly Report[]];
 
@@ -83,13 +81,8 @@ function formatComparison(
 }
 
 function describeChange(change: Comparison['changes'][number]): string {
-  if (change.kind === 'lab') return describeLabChange(change);
-  if (change.kind === 'verdict') return describeVerdictChange(change);
-  return describeMetricChange(change);
-}
-
-function describeLabChange({ before, after }: LabChange): string {
-  return `${before ?? 'tested'}, now ${after ?? 'tested'}`;
+  if (change.kind === 'lab') return `${change.before ?? 'tested'}, now ${change.after ?? 'tested'}`;
+  return change.kind === 'verdict' ? describeVerdictChange(change) : describeMetricChange(change);
 }
 
 function describeVerdictChange({ before, after, actual }: VerdictChange): string {

@@ -24,6 +24,7 @@ export function defineScriptCommand(shell: CompletionShell): CliCommand {
   });
 }
 
+/** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
 export const completionInstallCommand = defineCommand({
   arguments: {},
   flags: {
@@ -31,7 +32,19 @@ export const completionInstallCommand = defineCommand({
     uninstall: booleanFlag('--uninstall', 'Remove the installed completion'),
   },
   examples: ['lab completion install', 'lab completion install --shell zsh', 'lab completion install --uninstall'],
-  run: (_, options) => installCompletion(options),
+  async run(_, options) {
+    const loginShell = basename(process.env['SHELL'] ?? '');
+    const shell = options.shell ?? SHELLS.find((s) => s === loginShell);
+    if (!shell)
+      throw commandError(
+        loginShell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${loginShell}`,
+        `use --shell with one of ${SHELLS.join(', ')}`,
+      );
+    const { script, rcFile } = getInstallPaths(shell);
+    const lines = options.uninstall ? remove(script, rcFile) : add(shell, script, rcFile);
+    print(lines.join('\n'));
+    return EXIT_CODES.ok;
+  },
 });
 
 const BEGIN_MARKER = '# lab completion: begin';
@@ -50,24 +63,6 @@ function getInstallPaths(shell: CompletionShell): InstallPaths {
   if (shell === 'zsh') return { script: join(data, 'lab.zsh'), rcFile: join(process.env['ZDOTDIR'] ?? home, '.zshrc') };
   const config = process.env['XDG_CONFIG_HOME'] ?? join(home, '.config');
   return { script: join(config, 'fish', 'completions', 'lab.fish') };
-}
-
-/** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
-async function installCompletion(options: {
-  readonly shell?: CompletionShell;
-  readonly uninstall?: boolean;
-}): Promise<number> {
-  const loginShell = basename(process.env['SHELL'] ?? '');
-  const shell = options.shell ?? SHELLS.find((s) => s === loginShell);
-  if (!shell)
-    throw commandError(
-      loginShell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${loginShell}`,
-      `use --shell with one of ${SHELLS.join(', ')}`,
-    );
-  const { script, rcFile } = getInstallPaths(shell);
-  const lines = options.uninstall ? remove(script, rcFile) : add(shell, script, rcFile);
-  print(lines.join('\n'));
-  return EXIT_CODES.ok;
 }
 
 function add(shell: CompletionShell, script: string, rcFile: string | undefined): readonly string[] {

@@ -9,14 +9,15 @@ import { shellCommand } from '../../../core/util/shell.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import { raceWithAbort } from '../../../runtime/engine/streams.ts';
-import { defineCommand, requiredArgument } from '../define-command.ts';
+import { defineCommand, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
+/** `lab cp`: copies one file into or out of a node, as its programs see it. Folders would let a node choose local paths. */
 export const cpCommand = defineCommand({
   arguments: {
-    lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
-    source: requiredArgument('<source>', 'File to copy: a local path, or NODE:PATH', 'file'),
-    destination: requiredArgument('<destination>', 'File or existing folder: NODE:PATH, or a local path', 'file'),
+    lab: positional('<lab>', 'Name of a running lab', 'running lab'),
+    source: positional('<source>', 'File to copy: a local path, or NODE:PATH', 'file'),
+    destination: positional('<destination>', 'File or existing folder: NODE:PATH, or a local path', 'file'),
   },
   flags: {},
   notes: [
@@ -24,25 +25,23 @@ export const cpCommand = defineCommand({
     'Write a local path that contains a colon as ./NAME. Only you can read a file that is copied from a node.',
   ],
   examples: ['lab cp dr-one-arm index.html rs1:/var/www/html', 'lab cp vrrp lb1:/etc/keepalived/keepalived.conf .'],
-  run: ({ lab, source, destination }) => runCp(lab, source, destination),
+  async run({ lab, source, destination }) {
+    const from = parseNodePath(source);
+    const to = parseNodePath(destination);
+    const remote = from ?? to;
+    if (!remote || (from && to))
+      throw commandError(`cannot copy ${source}: exactly one of the paths must be NODE:PATH`);
+    if (to && !statSync(source, { throwIfNoEntry: false })?.isFile())
+      throw commandError(`cannot copy ${source}: not a file`);
+    await withSession({ quiet: true }, async ({ engine, signal }) => {
+      const { id } = await requireNodeContainer(await requireRunningLab(engine, lab), remote.node);
+      const node = { engine, container: id, signal };
+      const reason = await (to ? upload(node, source, to.path) : download(node, remote.path, destination));
+      if (reason !== undefined) throw commandError(`cannot copy ${source}: ${reason}`);
+    });
+    return EXIT_CODES.ok;
+  },
 });
-
-/** `lab cp`: copies one file into or out of a node, as its programs see it. Folders would let a node choose local paths. */
-async function runCp(name: string, source: string, destination: string): Promise<number> {
-  const from = parseNodePath(source);
-  const to = parseNodePath(destination);
-  const remote = from ?? to;
-  if (!remote || (from && to)) throw commandError(`cannot copy ${source}: exactly one of the paths must be NODE:PATH`);
-  if (to && !statSync(source, { throwIfNoEntry: false })?.isFile())
-    throw commandError(`cannot copy ${source}: not a file`);
-  await withSession({ quiet: true }, async ({ engine, signal }) => {
-    const { id } = await requireNodeContainer(await requireRunningLab(engine, name), remote.node);
-    const node = { engine, container: id, signal };
-    const reason = await (to ? upload(node, source, to.path) : download(node, remote.path, destination));
-    if (reason !== undefined) throw commandError(`cannot copy ${source}: ${reason}`);
-  });
-  return EXIT_CODES.ok;
-}
 
 function parseNodePath(argument: string): { readonly node: string; readonly path: string } | undefined {
   const [, node, path] = /^([^/:]+):(.+)$/s.exec(argument) ?? [];

@@ -9,43 +9,37 @@ import { didYouMean } from '../../../core/text/suggest.ts';
 import { PACKAGE_ROOT } from '../../../core/util/folders.ts';
 import { isTerminal, print } from '../../../report/terminal/print.ts';
 import { openBrowser } from '../browser.ts';
-import { countFlag, defineCommand, negatedFlag, optionalArgument } from '../define-command.ts';
+import { commonFlags, defineCommand, positional } from '../define-command.ts';
 
+/** `lab docs`: serves the manual until interrupted. Its scripts and its search do not work from `file:` URLs. */
 export const docsCommand = defineCommand({
   arguments: {
-    topic: optionalArgument('[topic]', 'Page, mode, scheduler, fault, check, command, lab or lint rule', 'none'),
+    topic: positional('[topic]', 'Page, mode, scheduler, fault, check, command, lab or lint rule', 'none'),
   },
   flags: {
-    port: countFlag('--port <n>', 'Port to listen on (default: any free port)', 65_535),
-    open: negatedFlag('--no-open', 'Print the URL without opening a browser'),
+    ...commonFlags.server(),
   },
   notes: ['The manual works offline. It is served on the loopback address until you press Ctrl-C.'],
   examples: ['lab docs', 'lab docs dr', 'lab docs kill', 'lab docs failover.outage'],
-  run: ({ topic }, options) => runDocs(topic, options),
+  async run({ topic = 'index' }, { port = 0, open }) {
+    const path = findTopic(topic);
+    const server = await serveSite(port);
+    const interrupted = Promise.race(['SIGINT', 'SIGTERM'].map((signal) => once(process, signal)));
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
+    print(url);
+    if (isTerminal('stdout')) {
+      print('Press Ctrl-C to stop.');
+      if (open) await openBrowser(url);
+    }
+    await interrupted;
+    server.close();
+    server.closeAllConnections();
+    return EXIT_CODES.ok;
+  },
 });
 
 /** The manual, as built by scripts/docs.mjs. */
 const SITE_DIR = join(PACKAGE_ROOT, 'site');
-
-/** `lab docs`: serves the manual until interrupted. Its scripts and its search do not work from `file:` URLs. */
-async function runDocs(
-  word: string | undefined,
-  { port = 0, open }: { readonly port?: number; readonly open: boolean },
-): Promise<number> {
-  const path = findTopic(word ?? 'index');
-  const server = await serveSite(port);
-  const interrupted = Promise.race(['SIGINT', 'SIGTERM'].map((signal) => once(process, signal)));
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
-  print(url);
-  if (isTerminal('stdout')) {
-    print('Press Ctrl-C to stop.');
-    if (open) await openBrowser(url);
-  }
-  await interrupted;
-  server.close();
-  server.closeAllConnections();
-  return EXIT_CODES.ok;
-}
 
 /** Returns the URL path of a topic. */
 function findTopic(word: string): string {

@@ -2,8 +2,7 @@ import { statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { LABEL } from '../../../core/model/docker-labels.ts';
-import type { KernelName } from '../../../core/model/keywords.ts';
-import { KERNEL_CHOICES } from '../../../core/model/keywords.ts';
+import { KERNEL_CHOICES, type KernelName } from '../../../core/model/keywords.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import {
   explainKernels,
@@ -21,11 +20,11 @@ import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { getImageStates } from '../../../runtime/images/image-state.ts';
 import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
-import { booleanFlag, choiceFlag, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
+import { booleanFlag, choiceFlag, commonFlags, defineCommand, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
 export const doctorCommand = defineCommand({
-  arguments: { lab: optionalArgument('[lab]', 'Show which kernel each node of this lab would use, and why', 'lab') },
+  arguments: { lab: positional('[lab]', 'Show which kernel each node of this lab would use, and why', 'lab') },
   flags: {
     json: commonFlags.json(),
     refresh: booleanFlag('--refresh', 'Probe the kernels again instead of using cached results'),

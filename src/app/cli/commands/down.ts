@@ -1,32 +1,30 @@
 import { didYouMean } from '../../../core/text/suggest.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
-import { booleanFlag, defineCommand, variadicArgument } from '../define-command.ts';
+import { booleanFlag, defineCommand, positional } from '../define-command.ts';
 import { getCurrentLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
+/** `lab down`: removes running labs by name. It is not an error if a lab is not running. */
 export const downCommand = defineCommand({
   arguments: {
-    labs: variadicArgument('[labs...]', 'Names of running labs (default: that of ./lab.yaml)', 'running lab'),
+    labs: positional('[labs...]', 'Names of running labs (default: that of ./lab.yaml)', 'running lab'),
   },
   flags: { all: booleanFlag('--all', 'Remove all labs on this engine') },
   examples: ['lab down fnat-keepalived', 'lab down --all'],
-  run: ({ labs }, options) => runDown(labs, options),
+  async run({ labs }, options) {
+    const names = labs.length > 0 || options.all ? labs : [getCurrentLabName()];
+    await withSession({}, async ({ engine, emit }) => {
+      const running = (await listDeployments(engine)).map((r) => r.name);
+      const targets = options.all ? running : names;
+      await Promise.all(
+        targets.map(async (name) => {
+          const removed = await takeDown(engine, name, emit);
+          if (removed === 0) emit({ type: 'note', text: `${name} is not running${didYouMean(name, running)}` });
+        }),
+      );
+      if (targets.length === 0) emit({ type: 'note', text: 'no lab is running' });
+    });
+    return 0;
+  },
 });
-
-/** `lab down`: removes running labs by name. It is not an error if a lab is not running. */
-async function runDown(args: readonly string[], options: { all?: boolean }): Promise<number> {
-  const names = args.length > 0 || options.all ? args : [getCurrentLabName()];
-  await withSession({}, async ({ engine, emit }) => {
-    const running = (await listDeployments(engine)).map((r) => r.name);
-    const targets = options.all ? running : names;
-    await Promise.all(
-      targets.map(async (name) => {
-        const removed = await takeDown(engine, name, emit);
-        if (removed === 0) emit({ type: 'note', text: `${name} is not running${didYouMean(name, running)}` });
-      }),
-    );
-    if (targets.length === 0) emit({ type: 'note', text: 'no lab is running' });
-  });
-  return 0;
-}

@@ -4,18 +4,18 @@ import { exitOnClosedStdout } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine, ExecStream } from '../../../runtime/engine/engine.ts';
 import { type SignalableExec, startSignalableExec } from '../../../runtime/engine/exec-runner.ts';
-import { defineCommand, requiredArgument, variadicArgument } from '../define-command.ts';
+import { defineCommand, positional } from '../define-command.ts';
 
 const UNFILTERED_NOTE =
   "It runs in the node's guest kernel, if there is one. Control characters in its output are not filtered.";
 
 const nodeArguments = {
-  lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
-  node: requiredArgument('<node>', 'Node name', 'node'),
+  lab: positional('<lab>', 'Name of a running lab', 'running lab'),
+  node: positional('<node>', 'Node name', 'node'),
 };
 
 export const execCommand = defineCommand({
-  arguments: { ...nodeArguments, command: variadicArgument('<command...>', 'Command to run (after --)', 'command') },
+  arguments: { ...nodeArguments, command: positional('<command...>', 'Command to run (after --)', 'command') },
   flags: {},
   passThrough: true,
   notes: [UNFILTERED_NOTE],

@@ -9,15 +9,15 @@ import {
   renderWalkthrough,
 } from '../../../report/graph/walkthrough.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
-import type { LabOptions } from '../../library/load-lab.ts';
-import { commonArguments, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
+import { commonArguments, commonFlags, defineCommand, positional } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 import { findLabDefinition } from './graph.ts';
 
+/** `lab explain`: describes the packet paths of a lab file, or of a running lab if no file has that name. */
 export const explainCommand = defineCommand({
   arguments: {
     lab: commonArguments.lab,
-    service: optionalArgument('[service]', 'Service or SNAT rule (default: all)', 'service'),
+    service: positional('[service]', 'Service or SNAT rule (default: all)', 'service'),
   },
   flags: {
     ...commonFlags.driver(),
@@ -25,20 +25,13 @@ export const explainCommand = defineCommand({
     allowOutside: commonFlags.allowOutside(),
   },
   examples: ['lab explain dr-two-arm', 'lab explain hybrid web', 'lab explain tun-one-arm --json'],
-  run: ({ lab = getCurrentLab(), service }, options) => runExplain(lab, service, options),
+  async run({ lab = getCurrentLab(), service }, options) {
+    const walkthroughs = selectWalkthroughs(await findLabDefinition(lab, options), service);
+    if (options.json) printJson(walkthroughs);
+    else print(walkthroughs.map(renderWalkthrough).join('\n'));
+    return EXIT_CODES.ok;
+  },
 });
-
-/** `lab explain`: describes the packet paths of a lab file, or of a running lab if no file has that name. */
-async function runExplain(
-  name: string,
-  serviceName: string | undefined,
-  options: LabOptions & { readonly json?: boolean },
-): Promise<number> {
-  const walkthroughs = selectWalkthroughs(await findLabDefinition(name, options), serviceName);
-  if (options.json) printJson(walkthroughs);
-  else print(walkthroughs.map(renderWalkthrough).join('\n'));
-  return EXIT_CODES.ok;
-}
 
 function selectWalkthroughs(lab: Lab, serviceName: string | undefined): readonly PacketWalkthrough[] {
   const filterByName = <T extends { readonly name: string }>(all: readonly T[]) =>

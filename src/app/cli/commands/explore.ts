@@ -12,15 +12,12 @@ import { TRIALS_FILE } from '../../../report/read.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Report } from '../../../verify/results/history.ts';
-import type { Trial } from '../../../verify/results/statistics.ts';
-import { describeImpact } from '../../../verify/results/statistics.ts';
+import { describeImpact, type Trial } from '../../../verify/results/statistics.ts';
 import { createSeed, usesVirtualTime } from '../../../verify/scenario/choose-clock.ts';
-import type { Exploration } from '../../../verify/scenario/explore.ts';
-import { explore } from '../../../verify/scenario/explore.ts';
+import { type Exploration, explore } from '../../../verify/scenario/explore.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import { observeScripts } from '../../../verify/scripts/observe.ts';
-import type { LabOptions } from '../../library/load-lab.ts';
-import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { loadLab } from '../../library/load-lab.ts';
 import {
   choiceFlag,
   commonArguments,
@@ -29,15 +26,14 @@ import {
   defineCommand,
   durationFlag,
   negatedFlag,
-  positiveIntegerFlag,
   stringFlag,
 } from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
 import { importSingleLab } from './import.ts';
-import type { TestCommandOptions } from './test-options.ts';
 import { getRunSettings } from './test-options.ts';
 
+/** `lab explore`: tests a lab against every single fault and some pairs, without its scenario. */
 export const exploreCommand = defineCommand({
   arguments: { lab: commonArguments.labOrFiles },
   flags: {
@@ -52,10 +48,7 @@ export const exploreCommand = defineCommand({
       CLOCK_CHOICES,
     ),
     seed: countFlag('--seed <n>', 'Repeat the exploration that reported this seed', 2 ** 32),
-    jobs: positiveIntegerFlag(
-      '-j, --jobs <n>',
-      'Number of faults to try in parallel (default: based on CPUs and memory)',
-    ),
+    jobs: commonFlags.jobs('faults to try'),
     ...commonFlags.lab(),
     allowOutside: commonFlags.allowOutside(),
     json: commonFlags.json(),
@@ -63,83 +56,68 @@ export const exploreCommand = defineCommand({
     report: stringFlag('--report <dir>', 'Save report.html and the evidence of every run to this folder', 'folder'),
   },
   examples: ['lab explore fnat-keepalived --no-pairs', 'lab explore ./lab.yaml --budget 10m --report out'],
-  run: ({ lab }, options) => runExplore(lab, options),
+  async run({ lab: args }, options) {
+    const argument = importSingleLab(args, options);
+    const loaded = loadLab(argument, options);
+    const seed = options.seed ?? createSeed();
+    return withSession(options.json ? { quiet: true } : {}, async ({ engine, emit, signal }) => {
+      const lab = {
+        ...(await observeScripts(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout })),
+        scenario: [],
+      };
+      await ensureLabImages(engine, lab, emit);
+      const capacity = await measureCapacity(engine, options.jobs);
+      const clock = options.clock ?? lab.clock ?? 'auto';
+      const exploration = await withReportFolder(options.report, emit, async ({ report: root }) => {
+        let hasStartedWell = false;
+        const runStep = async (step: Step, index: number) => {
+          const copy = { ...lab, name: `${lab.name}-${index}`, scenario: [step] };
+          const isVirtual = await usesVirtualTime(engine, copy, { clock }, false);
+          const run = {
+            ...getRunSettings({ ...options, clock: isVirtual ? 'virtual' : 'real' }),
+            seed: isVirtual ? seed : undefined,
+            lab: copy,
+            argument,
+            alreadyRunning: false,
+            compressEvidence: true,
+            report: prepareOutputPath(join(root, copy.name)),
+          };
+          const { report, failure } = await testLab(engine, run, () => undefined, signal);
+          // Until one run has started well, a problem before the fault is that of the lab or the machine, and concerns all.
+          const isReady = report.results.some(({ id, verdict }) => id === 'fault.ready' && verdict !== 'skipped');
+          const problem = isReady ? findStartFailure(report) : failure;
+          if (problem && !hasStartedWell) throw problem;
+          hasStartedWell = true;
+          return { report, folder: copy.name };
+        };
+        const result = await explore(lab, {
+          runStep,
+          forEach: (items, work) => runWithinCapacity(items, () => estimateResourceDemand(lab), capacity, work, signal),
+          pairsBudgetMs: options.pairs ? options.budget : 0,
+          seed,
+          emit,
+        });
+        writeSummaryFile(root, TRIALS_FILE, toPrintableJson(result.trials, 2));
+        if (tryWriteHtmlReport(options.report, emit)) emit({ type: 'note', text: `report: ${root}` });
+        return result;
+      });
+      if (options.json) printJson({ lab: lab.name, seed, ...exploration });
+      else print(formatExploration(lab, seed, exploration));
+      signal.throwIfAborted();
+      const verdicts = exploration.trials.map(({ verdict }) => verdict);
+      if (verdicts.includes('failed')) return EXIT_CODES.failed;
+      return verdicts.includes('inconclusive') ? EXIT_CODES.environment : EXIT_CODES.ok;
+    });
+  },
 });
-
-interface ExploreOptions
-  extends Pick<TestCommandOptions, 'json' | 'report' | 'timeout' | 'clock' | 'seed' | 'jobs'>,
-    LabOptions {
-  readonly budget: number;
-  readonly pairs: boolean;
-}
 
 /** Longer findings are cut in the table. The report has them in full. */
 const MAX_FINDING_CHARS = 110;
 
-/** `lab explore`: tests a lab against every single fault and some pairs, without its scenario. */
-async function runExplore(args: readonly string[], options: ExploreOptions): Promise<number> {
-  const argument = importSingleLab(args, options);
-  applyBuildOverrides(options);
-  const loaded = loadLab(argument, options);
-  const seed = options.seed ?? createSeed();
-  return withSession(options.json ? { quiet: true } : {}, async ({ engine, emit, signal }) => {
-    const lab = {
-      ...(await observeScripts(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout })),
-      scenario: [],
-    };
-    await ensureLabImages(engine, lab, emit);
-    const capacity = await measureCapacity(engine, options.jobs);
-    const clock = options.clock ?? lab.clock ?? 'auto';
-    const exploration = await withReportFolder(options.report, emit, async ({ report: root }) => {
-      let hasStartedWell = false;
-      const runStep = async (step: Step, index: number) => {
-        const copy = { ...lab, name: `${lab.name}-${index}`, scenario: [step] };
-        const isVirtual = await usesVirtualTime(engine, copy, { clock }, false);
-        const run = {
-          ...getRunSettings({ ...options, clock: isVirtual ? 'virtual' : 'real' }),
-          seed: isVirtual ? seed : undefined,
-          lab: copy,
-          argument,
-          alreadyRunning: false,
-          compressEvidence: true,
-          report: prepareOutputPath(join(root, copy.name)),
-        };
-        const { report, failure } = await testLab(engine, run, () => undefined, signal);
-        // Until one run has started well, a problem before the fault is that of the lab or the machine, and concerns all.
-        const isReady = report.results.some(({ id, verdict }) => id === 'fault.ready' && verdict !== 'skipped');
-        const problem = isReady ? findStartFailure(report) : failure;
-        if (problem && !hasStartedWell) throw problem;
-        hasStartedWell = true;
-        return { report, folder: copy.name };
-      };
-      const result = await explore(lab, {
-        runStep,
-        forEach: (items, work) => runWithinCapacity(items, () => estimateResourceDemand(lab), capacity, work, signal),
-        pairsBudgetMs: options.pairs ? options.budget : 0,
-        seed,
-        emit,
-      });
-      writeSummaryFile(root, TRIALS_FILE, toPrintableJson(result.trials, 2));
-      const pageError = tryWriteHtmlReport(options.report, emit);
-      emit({ type: 'note', text: pageError ?? `report: ${root}` });
-      return result;
-    });
-    if (options.json) printJson({ lab: lab.name, seed, ...exploration });
-    else print(formatExploration(lab, seed, exploration));
-    signal.throwIfAborted();
-    const verdicts = exploration.trials.map(({ verdict }) => verdict);
-    if (verdicts.includes('failed')) return EXIT_CODES.failed;
-    return verdicts.includes('inconclusive') ? EXIT_CODES.environment : EXIT_CODES.ok;
-  });
-}
-
 /** Returns an error if a check failed before the fault, because the fault would seem to cause that. */
 function findStartFailure({ file, results }: Report): Failure | undefined {
-  const beforeFault = results.slice(
-    0,
-    results.findIndex(({ id }) => id === 'fault.ready'),
-  );
-  const failed = beforeFault.find(({ verdict }) => verdict === 'failed');
+  const readyIndex = results.findIndex(({ id }) => id === 'fault.ready');
+  const failed = results.slice(0, readyIndex).find(({ verdict }) => verdict === 'failed');
   if (!failed) return undefined;
   const message = `${file} fails without any fault: ${failed.id} ${failed.subject}: ${failed.actual}`;
   return new Failure('failed', 'unhealthy-lab', message, `run \`lab test ${file}\` for a diagnosis`);

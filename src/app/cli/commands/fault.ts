@@ -8,18 +8,18 @@ import { FAULT_KINDS, faultDefinitions } from '../../../nodes/faults/definitions
 import { parseFaultOrThrow } from '../../../nodes/faults/enumerate.ts';
 import { formatFaultSyntax } from '../../../nodes/faults/parse.ts';
 import { print } from '../../../report/terminal/print.ts';
-import { commonArguments, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
+import { commonArguments, commonFlags, defineCommand, positional } from '../define-command.ts';
 import { getCurrentLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 export const faultCommand = defineCommand({
   arguments: {
-    lab: optionalArgument(
+    lab: positional(
       '[lab]',
       'Name of a running lab (default: that of ./lab.yaml; omit both arguments to list all fault kinds)',
       'running lab',
     ),
-    fault: optionalArgument('[fault]', 'Fault to inject, such as kill:lb1 (omit to list active faults)', 'fault'),
+    fault: positional('[fault]', 'Fault to inject, such as kill:lb1 (omit to list active faults)', 'fault'),
   },
   flags: {},
   examples: [
@@ -34,7 +34,7 @@ export const faultCommand = defineCommand({
 export const healCommand = defineCommand({
   arguments: {
     lab: commonArguments.runningLab,
-    fault: optionalArgument('[fault]', 'Fault to heal (default: all active faults)', 'fault'),
+    fault: positional('[fault]', 'Fault to heal (default: all active faults)', 'fault'),
   },
   flags: { timeout: commonFlags.timeout() },
   examples: ['lab heal fnat-keepalived', 'lab heal fnat-keepalived kill:lb1'],

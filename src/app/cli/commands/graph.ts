@@ -10,6 +10,7 @@ import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { booleanFlag, commonArguments, commonFlags, defineCommand } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 
+/** `lab graph`: draws a lab from its file, or the running lab if no file has that name. */
 export const graphCommand = defineCommand({
   arguments: {
     lab: commonArguments.lab,
@@ -21,18 +22,15 @@ export const graphCommand = defineCommand({
     allowOutside: commonFlags.allowOutside(),
   },
   examples: ['lab graph dr-two-arm', 'lab graph dr-two-arm --svg > dr-two-arm.svg', 'lab graph dr-two-arm --mermaid'],
-  run: ({ lab = getCurrentLab() }, options) => runGraph(lab, options),
+  async run({ lab = getCurrentLab() }, options) {
+    if (options.svg && options.mermaid) throw commandError('--svg and --mermaid cannot be used together');
+    const graph = buildGraph(await findLabDefinition(lab, options));
+    if (options.svg) print(renderGraphSvg(graph));
+    else if (options.mermaid) print(renderGraphMermaid(graph));
+    else print(renderGraphText(graph));
+    return 0;
+  },
 });
-
-/** `lab graph`: draws a lab from its file, or the running lab if no file has that name. */
-async function runGraph(name: string, options: LabOptions & { svg?: boolean; mermaid?: boolean }): Promise<number> {
-  if (options.svg && options.mermaid) throw commandError('--svg and --mermaid cannot be used together');
-  const graph = buildGraph(await findLabDefinition(name, options));
-  if (options.svg) print(renderGraphSvg(graph));
-  else if (options.mermaid) print(renderGraphMermaid(graph));
-  else print(renderGraphText(graph));
-  return 0;
-}
 
 /** Loads a lab from its file, falling back to a running lab of that name. */
 export async function findLabDefinition(name: string, options: LabOptions): Promise<Lab> {

@@ -14,24 +14,40 @@ import {
   pushImage,
   resolveRegistry,
 } from '../../../runtime/images/registry.ts';
-import { booleanFlag, commonFlags, defineCommand, requiredArgument, stringFlag } from '../define-command.ts';
+import { booleanFlag, commonFlags, defineCommand, positional, stringFlag } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
 const registryFlag = () =>
   stringFlag('--registry <registry>', 'Image registry, as HOST[:PORT][/FOLDER] (default: $LAB_REGISTRY)');
 
-const DIGEST_NOTES = [
-  'Pulled images are verified against the digests recorded at push time in images/pushed.json (override with $LAB_PUSHED).',
-  'An image is rejected if its digest differs or was never recorded.',
-];
-
+/** `lab images list`: lists the images and whether the engine has their current version. */
 export const imagesListCommand = defineCommand({
   arguments: {},
   flags: { json: commonFlags.json() },
   examples: ['lab images list'],
-  run: (_, options) => runImagesList(options),
+  async run(_, options) {
+    const customTags = new Set(listAllImages().filter(isCustomImage).map(getImageTag));
+    const states = await withSession({ quiet: true }, async ({ engine }) => getImageStates(engine, listAllImages()));
+    const rows = states.map((s) => ({ ...s, custom: customTags.has(s.tag) }));
+    if (options.json) printJson(rows);
+    else
+      print(
+        formatColumns([
+          ['IMAGE', 'TAG', 'STATE', 'SIZE', 'PROGRAMS'],
+          ...rows.map((s) => [
+            s.name,
+            s.tag,
+            s.present ? 'present' : 'missing',
+            s.present ? formatMegabytes(s.bytes) : '',
+            s.custom ? 'custom (never pushed or saved)' : '',
+          ]),
+        ]),
+      );
+    return EXIT_CODES.ok;
+  },
 });
 
+/** `lab images build`: pulls or builds missing images: the commonly used ones, or all with `--all`. */
 export const imagesBuildCommand = defineCommand({
   arguments: {},
   flags: {
@@ -47,43 +63,97 @@ export const imagesBuildCommand = defineCommand({
     'lab images build --all --verbose',
     'lab images build --registry registry.example.org/lab',
   ],
-  run: (_, options) => runImagesBuild(options),
+  async run(_, options) {
+    return runTimed(async (engine, log) => {
+      await ensureImages(engine, options.all ? listAllImages() : listAvailableImages(), log, {
+        registry: options.registry,
+        ...(options.verbose ? { logDetail: log } : {}),
+      });
+      for (const line of describeDeferredImages(await getImageStates(engine, listAllImages()))) log(line);
+      return 'images are ready';
+    });
+  },
 });
 
+/** `lab images push`: pushes the local images, except those with custom programs. */
 export const imagesPushCommand = defineCommand({
   arguments: {},
   flags: { registry: registryFlag() },
   notes: ['Images with custom programs or kernels are not pushed. Missing images are reported and skipped.'],
   examples: ['lab images push --registry 127.0.0.1:5000'],
-  run: (_, options) => runImagesPush(options),
+  async run(_, options) {
+    const registry = requireRegistry('push', options.registry);
+    return runTimed(async (engine, log) => {
+      const tags = await findExportableTags(engine, log);
+      for (const tag of tags) await pushImage(engine, tag, registry, log);
+      return `${pluralize(tags.length, 'image')} pushed to ${registry}, recorded in ${getDigestFilePath()}`;
+    });
+  },
 });
 
+/** `lab images pull`: pulls all missing shareable images. Exits with 3 if a pull fails. */
 export const imagesPullCommand = defineCommand({
   arguments: {},
   flags: { registry: registryFlag() },
-  notes: DIGEST_NOTES,
+  notes: [
+    'Pulled images are verified against the digests recorded at push time in images/pushed.json (override with $LAB_PUSHED).',
+    'An image is rejected if its digest differs or was never recorded.',
+  ],
   examples: ['lab images pull --registry 127.0.0.1:5000'],
-  run: (_, options) => runImagesPull(options),
+  async run(_, options) {
+    const registry = requireRegistry('pull', options.registry);
+    return runTimed(async (engine, log) => {
+      const reasons: string[] = [];
+      let pulled = 0;
+      for (const tag of listShareableTags()) {
+        if (await engine.hasImage(tag)) continue;
+        const reason = await pullImage(engine, tag, registry, log);
+        if (reason === undefined) pulled++;
+        else reasons.push(`${tag}: ${reason}`);
+      }
+      if (reasons.length > 0)
+        throw environmentError(
+          'images-not-pulled',
+          `some images could not be pulled from ${registry}:\n${reasons.join('\n')}`,
+          'run `lab images build` to build them locally',
+        );
+      return `${pluralize(pulled, 'image')} pulled, the rest were already present`;
+    });
+  },
 });
 
+/** `lab images save FILE`: saves the local images, except those with custom programs. */
 export const imagesSaveCommand = defineCommand({
-  arguments: { file: requiredArgument('<file>', 'Archive to create, in `docker save` format', 'file') },
+  arguments: { file: positional('<file>', 'Archive to create, in `docker save` format', 'file') },
   flags: {},
   notes: ['Images with custom programs or kernels are not saved.'],
   examples: ['lab images save images.tar'],
-  run: ({ file }) => runImagesSave(file),
+  async run({ file }) {
+    return runTimed(async (engine, log) => {
+      const tags = await findExportableTags(engine, log);
+      await saveImages(engine, tags, file);
+      return `${pluralize(tags.length, 'image')} saved to ${file}: ${tags.join(', ')}`;
+    });
+  },
 });
 
+/** `lab images load FILE`: loads an archive created by `lab images save`. */
 export const imagesLoadCommand = defineCommand({
-  arguments: { file: requiredArgument('<file>', 'Archive to load', 'file') },
+  arguments: { file: positional('<file>', 'Archive to load', 'file') },
   flags: {},
   notes: [
     'Archives with unrelated images or from another version are rejected. Load only archives you trust: their contents run in the nodes.',
   ],
   examples: ['lab images load images.tar'],
-  run: ({ file }) => runImagesLoad(file),
+  async run({ file }) {
+    return runTimed(async (engine) => {
+      const tags = await loadImages(engine, listShareableTags(), file);
+      return `${pluralize(tags.length, 'image')} loaded: ${tags.join(', ')}`;
+    });
+  },
 });
 
+/** `lab images prune`: removes unused images from other lvslab versions. */
 export const imagesPruneCommand = defineCommand({
   arguments: {},
   flags: {},
@@ -92,7 +162,18 @@ export const imagesPruneCommand = defineCommand({
     'Do not run this during a build: the build would lose its intermediate stages.',
   ],
   examples: ['lab images prune'],
-  run: () => runImagesPrune(),
+  async run() {
+    return runTimed(async (engine, log) => {
+      const tags = [BASE_TAG, ...listCurrentImages().map(getImageTag)];
+      const { removed, retained } = await pruneImages(engine, tags);
+      const stageBytes = await pruneStages(engine);
+      for (const { tag, bytes } of removed) log(`${tag} removed, ${formatMegabytes(bytes)}`);
+      for (const { tag, reason } of retained) log(`${tag} not removed: ${reason}`);
+      if (stageBytes > 0) log(`intermediate build stages removed, ${formatMegabytes(stageBytes)}`);
+      const bytes = removed.reduce((sum, image) => sum + image.bytes, stageBytes);
+      return `${pluralize(removed.length, 'image')} removed, ${formatMegabytes(bytes)} including shared layers`;
+    });
+  },
 });
 
 /** Returns the project's images plus the configured custom ones. */
@@ -127,46 +208,12 @@ function requireRegistry(command: string, option: string | undefined): string {
   return registry;
 }
 
-/** `lab images build`: pulls or builds missing images: the commonly used ones, or all with `--all`. */
-function runImagesBuild(options: { all?: boolean; verbose?: boolean; registry?: string }): Promise<number> {
-  return runTimed(async (engine, log) => {
-    await ensureImages(engine, options.all ? listAllImages() : listAvailableImages(), log, {
-      registry: options.registry,
-      ...(options.verbose ? { logDetail: log } : {}),
-    });
-    for (const line of describeDeferredImages(await getImageStates(engine, listAllImages()))) log(line);
-    return 'images are ready';
-  });
-}
-
 /** Returns a line listing the images still missing after `lab images build`, if any. */
 export function describeDeferredImages(states: readonly ImageState[]): readonly string[] {
   const names = states.filter((image) => !image.present).map((image) => image.name);
   return names.length === 0
     ? []
     : [`built on first use: ${names.join(', ')}; run \`lab images build --all\` to build them now for offline use`];
-}
-
-/** `lab images list`: lists the images and whether the engine has their current version. */
-async function runImagesList(options: { json?: boolean }): Promise<number> {
-  const customTags = new Set(listAllImages().filter(isCustomImage).map(getImageTag));
-  const states = await withSession({ quiet: true }, async ({ engine }) => getImageStates(engine, listAllImages()));
-  const rows = states.map((s) => ({ ...s, custom: customTags.has(s.tag) }));
-  if (options.json) printJson(rows);
-  else
-    print(
-      formatColumns([
-        ['IMAGE', 'TAG', 'STATE', 'SIZE', 'PROGRAMS'],
-        ...rows.map((s) => [
-          s.name,
-          s.tag,
-          s.present ? 'present' : 'missing',
-          s.present ? formatMegabytes(s.bytes) : '',
-          s.custom ? 'custom (never pushed or saved)' : '',
-        ]),
-      ]),
-    );
-  return EXIT_CODES.ok;
 }
 
 /** Returns the shareable tags that the engine has, and logs the skipped ones. */
@@ -180,67 +227,4 @@ async function findExportableTags(engine: Engine, log: (text: string) => void): 
   if (tags.length === 0)
     throw environmentError('no-images', 'no lvslab images found in the engine', 'run `lab images build` to build them');
   return tags;
-}
-
-/** `lab images push`: pushes the local images, except those with custom programs. */
-function runImagesPush(options: { registry?: string }): Promise<number> {
-  const registry = requireRegistry('push', options.registry);
-  return runTimed(async (engine, log) => {
-    const tags = await findExportableTags(engine, log);
-    for (const tag of tags) await pushImage(engine, tag, registry, log);
-    return `${pluralize(tags.length, 'image')} pushed to ${registry}, recorded in ${getDigestFilePath()}`;
-  });
-}
-
-/** `lab images pull`: pulls all missing shareable images. Exits with 3 if a pull fails. */
-function runImagesPull(options: { registry?: string }): Promise<number> {
-  const registry = requireRegistry('pull', options.registry);
-  return runTimed(async (engine, log) => {
-    const reasons: string[] = [];
-    let pulled = 0;
-    for (const tag of listShareableTags()) {
-      if (await engine.hasImage(tag)) continue;
-      const reason = await pullImage(engine, tag, registry, log);
-      if (reason === undefined) pulled++;
-      else reasons.push(`${tag}: ${reason}`);
-    }
-    if (reasons.length > 0)
-      throw environmentError(
-        'images-not-pulled',
-        `some images could not be pulled from ${registry}:\n${reasons.join('\n')}`,
-        'run `lab images build` to build them locally',
-      );
-    return `${pluralize(pulled, 'image')} pulled, the rest were already present`;
-  });
-}
-
-/** `lab images save FILE`: saves the local images, except those with custom programs. */
-function runImagesSave(file: string): Promise<number> {
-  return runTimed(async (engine, log) => {
-    const tags = await findExportableTags(engine, log);
-    await saveImages(engine, tags, file);
-    return `${pluralize(tags.length, 'image')} saved to ${file}: ${tags.join(', ')}`;
-  });
-}
-
-/** `lab images load FILE`: loads an archive created by `lab images save`. */
-function runImagesLoad(file: string): Promise<number> {
-  return runTimed(async (engine) => {
-    const tags = await loadImages(engine, listShareableTags(), file);
-    return `${pluralize(tags.length, 'image')} loaded: ${tags.join(', ')}`;
-  });
-}
-
-/** `lab images prune`: removes unused images from other lvslab versions. */
-function runImagesPrune(): Promise<number> {
-  return runTimed(async (engine, log) => {
-    const tags = [BASE_TAG, ...listCurrentImages().map(getImageTag)];
-    const { removed, retained } = await pruneImages(engine, tags);
-    const stageBytes = await pruneStages(engine);
-    for (const { tag, bytes } of removed) log(`${tag} removed, ${formatMegabytes(bytes)}`);
-    for (const { tag, reason } of retained) log(`${tag} not removed: ${reason}`);
-    if (stageBytes > 0) log(`intermediate build stages removed, ${formatMegabytes(stageBytes)}`);
-    const bytes = removed.reduce((sum, image) => sum + image.bytes, stageBytes);
-    return `${pluralize(removed.length, 'image')} removed, ${formatMegabytes(bytes)} including shared layers`;
-  });
 }

@@ -1,13 +1,12 @@
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join, resolve, sep } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { formatDiagnostic } from '../../../config/diagnostic.ts';
 import { isFile, listLabNames } from '../../../config/discovery.ts';
 import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { tryReadConfigText } from '../../../config/import/read-rules.ts';
 import { importLab } from '../../../config/import/render-lab.ts';
-import type { ImportWarning } from '../../../config/keepalived/notes.ts';
-import { formatImportWarning } from '../../../config/keepalived/notes.ts';
+import { formatImportWarning, type ImportWarning } from '../../../config/keepalived/notes.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
 import { readLabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
@@ -21,12 +20,13 @@ import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../..
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
 import { createInvalidLabFailure } from '../../library/load-lab.ts';
-import { commonFlags, defineCommand, repeatableFlag, stringFlag, variadicArgument } from '../define-command.ts';
+import { commonFlags, defineCommand, positional, repeatableFlag, stringFlag } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 
+/** `lab import`: writes a lab file that refers to existing configuration files, and lists its assumptions. */
 export const importCommand = defineCommand({
   arguments: {
-    confs: variadicArgument(
+    confs: positional(
       '<confs...>',
       "Each director's keepalived.conf and the files of its proxy, or ipvsadm rules",
       'file',
@@ -58,7 +58,44 @@ export const importCommand = defineCommand({
     'lab import lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg --dir ./mine',
     'lab import rules.ipvsadm --dir ./mine',
   ],
-  run: ({ confs }, options) => runImport(confs, options),
+  async run({ confs }, options) {
+    const { dir, allowOutside } = options;
+    const file = join(dir, 'lab.yaml');
+    // A dangling symlink could point outside the folder.
+    if (lstatSync(file, { throwIfNoEntry: false })) throw createFileExistsFailure(file);
+    const isNewFolder = !existsSync(dir);
+    const warnings = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
+    const loaded = readLabFile(file, { allowOutside });
+    if (!loaded.ok) {
+      rmSync(isNewFolder ? dir : file, { recursive: true });
+      printError(loaded.error.map(formatDiagnostic).join('\n'));
+      return EXIT_CODES.usage;
+    }
+    const { lab, remarks } = loaded.value;
+    print(
+      `wrote ${file}: ${pluralize(getDirectors(lab).length, 'director')}, ${pluralize(listServices(lab).length, 'service')}`,
+    );
+    // The lab file does not show everything that the import has read, such as the facts.
+    const known = [...remarks, ...Object.values(lab.caveats ?? {}).flat()];
+    const own = warnings.flatMap((warning) =>
+      known.some((text) => text?.endsWith(warning.text)) ? [] : formatImportWarning(warning),
+    );
+    const lists = [
+      ...listCaveats(lab.caveats ?? {}),
+      {
+        heading: 'Fails or cannot be tested',
+        texts: (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`),
+      },
+      { heading: 'Notes', texts: [...remarks, ...own] },
+    ];
+    for (const { heading, texts } of lists)
+      if (texts[0]) print(`\n${heading}:\n${texts.map((text) => `  ${escapeToSingleLine(text)}`).join('\n')}`);
+    const lintWarnings = lintLab(loaded.value);
+    if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
+    const flag = allowOutside ? ' --allow-outside' : '';
+    print(`\n  lab up ${file}${flag}     start the lab\n  lab test ${file}${flag}   test the lab`);
+    return EXIT_CODES.ok;
+  },
 });
 
 interface ImportOptions {
@@ -66,45 +103,6 @@ interface ImportOptions {
   readonly facts?: string | undefined;
   readonly env?: readonly EnvironmentValue[] | undefined;
   readonly allowOutside?: boolean | undefined;
-}
-
-/** `lab import`: writes a lab file that refers to existing configuration files, and lists its assumptions. */
-async function runImport(confs: readonly string[], options: ImportOptions & { readonly dir: string }): Promise<number> {
-  const { dir, allowOutside } = options;
-  const file = join(dir, 'lab.yaml');
-  assertNewPath(dir, 'lab.yaml');
-  const isNewFolder = !existsSync(dir);
-  const warnings = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
-  const loaded = readLabFile(file, { allowOutside });
-  if (!loaded.ok) {
-    rmSync(isNewFolder ? dir : file, { recursive: true });
-    printError(loaded.error.map(formatDiagnostic).join('\n'));
-    return EXIT_CODES.usage;
-  }
-  const { lab, remarks } = loaded.value;
-  print(
-    `wrote ${file}: ${pluralize(getDirectors(lab).length, 'director')}, ${pluralize(listServices(lab).length, 'service')}`,
-  );
-  // The lab file does not show everything that the import has read, such as the facts.
-  const known = [...remarks, ...Object.values(lab.caveats ?? {}).flat()];
-  const own = warnings.flatMap((warning) =>
-    known.some((text) => text?.endsWith(warning.text)) ? [] : formatImportWarning(warning),
-  );
-  const lists = [
-    ...listCaveats(lab.caveats ?? {}),
-    {
-      heading: 'Fails or cannot be tested',
-      texts: (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`),
-    },
-    { heading: 'Notes', texts: [...remarks, ...own] },
-  ];
-  for (const { heading, texts } of lists)
-    if (texts[0]) print(`\n${heading}:\n${texts.map((text) => `  ${escapeToSingleLine(text)}`).join('\n')}`);
-  const lintWarnings = lintLab(loaded.value);
-  if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
-  const flag = allowOutside ? ' --allow-outside' : '';
-  print(`\n  lab up ${file}${flag}     start the lab\n  lab test ${file}${flag}   test the lab`);
-  return EXIT_CODES.ok;
 }
 
 /** @throws Failure if the files have errors. */
@@ -115,17 +113,12 @@ function writeLab(
 ): readonly ImportWarning[] {
   const files = sortByRole(confs, options.role);
   const folder = dirname(resolve(file));
-  const request = {
-    files,
-    facts: options.facts,
-    environment: options.env,
-    lab,
-    allowOutside: options.allowOutside ?? false,
-  };
+  const { facts, env: environment, allowOutside = false } = options;
   // A relative path must start from the real folder, which may not exist yet.
   const toRealPath = (path: string): string =>
     existsSync(path) ? realpathSync(path) : join(toRealPath(dirname(path)), basename(path));
-  const imported = importLab({ ...request, folder: isMovable ? toRealPath(folder) : undefined });
+  const realFolder = isMovable ? toRealPath(folder) : undefined;
+  const imported = importLab({ files, facts, environment, lab, allowOutside, folder: realFolder });
   if (!imported.ok) throw createInvalidLabFailure(imported.error, formatList(confs));
   const modes = getDerivedModes(imported.value.inputs, folder);
   ensureFolder(folder, modes.folder);
@@ -169,15 +162,6 @@ export function importSingleLab(args: readonly string[], options: ImportOptions)
 function isConfigFile(argument: string): boolean {
   if (/\.ya?ml$/.test(argument) || !isFile(argument) || listLabNames().includes(argument)) return false;
   return !/^lab:/m.test(tryReadConfigText(argument, { allowOutside: true }) ?? 'lab:');
-}
-/** @throws Failure if the file exists or its path contains a symlink, which could point outside the folder. */
-function assertNewPath(folder: string, path: string): void {
-  const parts = path.split(sep);
-  for (let n = 1; n <= parts.length; n++) {
-    const file = join(folder, ...parts.slice(0, n));
-    const stats = lstatSync(file, { throwIfNoEntry: false });
-    if (stats && (n === parts.length || !stats.isDirectory())) throw createFileExistsFailure(file);
-  }
 }
 
 /** Puts the files listed in `--role` first and removes duplicates. */

@@ -21,17 +21,10 @@ import { DRIVERS } from '../../../core/model/keywords.ts';
 import { createFileExistsFailure, ensureFolder } from '../../../core/util/safe-files.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { validateLabName } from '../../library/load-lab.ts';
-import {
-  booleanFlag,
-  choiceFlag,
-  defineCommand,
-  negatedFlag,
-  requiredArgument,
-  stringFlag,
-} from '../define-command.ts';
+import { booleanFlag, choiceFlag, defineCommand, negatedFlag, positional, stringFlag } from '../define-command.ts';
 
 export const initCommand = defineCommand({
-  arguments: { name: requiredArgument('<name>', 'Name of the new lab') },
+  arguments: { name: positional('<name>', 'Name of the new lab') },
   flags: {
     proxy: booleanFlag('--proxy', 'Create a pair of HAProxy servers with VRRP instead of LVS directors'),
     mode: choiceFlag('--mode <mode>', 'Forwarding mode', TEMPLATE_MODES).withDefault(DEFAULT_TEMPLATE.mode),

@@ -21,8 +21,7 @@ import {
 } from '../../../deploy/observe.ts';
 import { includesAddress, parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../../nodes/base/devices.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
-import type { ServiceTable } from '../../../nodes/drivers/table-entry.ts';
-import { formatTableEntryKey } from '../../../nodes/drivers/table-entry.ts';
+import { formatTableEntryKey, type ServiceTable } from '../../../nodes/drivers/table-entry.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { CommandLimitError, type Container, type Engine } from '../../../runtime/engine/engine.ts';
 import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error.ts';
@@ -108,7 +107,7 @@ async function runInspect(name: string, options: { json?: boolean }): Promise<nu
   });
   if (options.json) printJson(view);
   else {
-    print(`${escapeToSingleLine(`${view.name}  ${view.source}`)}`);
+    print(escapeToSingleLine(`${view.name}  ${view.source}`));
     if (view.lockedBy !== undefined) print(escapeToSingleLine(`being started by ${view.lockedBy}`));
     if (view.activeChanges.length > 0)
       print(escapeToSingleLine(`active: ${view.activeChanges.join(', ')} (undo with \`lab heal ${view.name}\`)`));
@@ -158,20 +157,13 @@ async function findBrokenLinks(engine: Engine, running: RunningLab): Promise<rea
   }));
 }
 
+const NOTHING_READ = { addresses: [], programs: [], memoryMb: 0, masterOf: [], unreadable: [] };
+
 /** Describes a node from its container metadata alone. */
 function toNodeView(container: Container): NodeView {
   const { labels, state } = container;
-  return {
-    name: labels[LABEL.node] ?? container.name,
-    kind: labels[LABEL.kind] ?? '',
-    kernel: labels[LABEL.kernel] ?? '',
-    state,
-    addresses: [],
-    programs: [],
-    memoryMb: 0,
-    masterOf: [],
-    unreadable: [],
-  };
+  const name = labels[LABEL.node] ?? container.name;
+  return { name, kind: labels[LABEL.kind] ?? '', kernel: labels[LABEL.kernel] ?? '', state, ...NOTHING_READ };
 }
 
 /** The masters of a VRRP instance, according to captured adverts. */
@@ -227,10 +219,7 @@ async function inspectNode(
   vrrpStates: Promise<readonly VrrpState[]>,
 ): Promise<NodeView> {
   const container = running.nodes.get(node.name);
-  if (!container) {
-    const emptyView = { kernel: '', addresses: [], programs: [], memoryMb: 0, masterOf: [], unreadable: [] };
-    return { name: node.name, kind: node.kind, state: 'gone', ...emptyView };
-  }
+  if (!container) return { name: node.name, kind: node.kind, kernel: '', state: 'gone', ...NOTHING_READ };
   if (!container.running) return toNodeView(container);
   return inspectRunningNode(engine, running, node, container, vrrpStates).catch((error: unknown) => {
     // The node has just exited or is frozen.

@@ -1,76 +1,63 @@
 import { commandError } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import type { Step } from '../../../core/model/step.ts';
-import { DEFAULT_LOAD, DEFAULT_LOAD_DURATION_MS, LOAD_DISCLAIMER } from '../../../core/model/step.ts';
+import { DEFAULT_LOAD, DEFAULT_LOAD_DURATION_MS, LOAD_DISCLAIMER, type Step } from '../../../core/model/step.ts';
 import { formatLatencyMs } from '../../../core/net/duration.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import { findLoadProblem } from '../../../nodes/apps/load.ts';
 import type { Report } from '../../../verify/results/history.ts';
 import { buildMeasurementStep, selectService } from '../../library/measurement.ts';
 import {
-  booleanFlag,
   commonArguments,
   commonFlags,
   defineCommand,
   durationFlag,
+  type FlagValues,
   positiveIntegerFlag,
   stringFlag,
 } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
-import { type MeasurementOptions, runMeasurement } from './measure.ts';
+import { measurementFlags, runMeasurement } from './measure.ts';
 
+const flags = {
+  service: stringFlag('--service <service>', 'Service or VIP to send requests to (default: the first)', 'service'),
+  rate: positiveIntegerFlag('--rate <n>', 'Requests per second').withDefault(DEFAULT_LOAD.requestsPerSecond),
+  connections: positiveIntegerFlag(
+    '--connections <n>',
+    `Connections that share them (default: ${DEFAULT_LOAD.connections})`,
+  ),
+  duration: durationFlag(
+    '--duration <time>',
+    `How long to send requests, without --fault (default: ${DEFAULT_LOAD_DURATION_MS / 1000}s)`,
+  ),
+  fault: stringFlag('--fault <fault>', 'Fault to inject and heal under load, such as kill:lb1', 'fault'),
+  runs: positiveIntegerFlag('--runs <n>', 'Number of runs').withDefault(1),
+  ...commonFlags.lab(),
+  ...measurementFlags(),
+};
+
+type LoadOptions = FlagValues<typeof flags>;
+
+/** `lab load`: sends HTTP load through a VIP, alone or during a fault. */
 export const loadCommand = defineCommand({
   arguments: {
     lab: commonArguments.lab,
   },
-  flags: {
-    service: stringFlag('--service <service>', 'Service or VIP to send requests to (default: the first)', 'service'),
-    rate: positiveIntegerFlag('--rate <n>', 'Requests per second').withDefault(DEFAULT_LOAD.requestsPerSecond),
-    connections: positiveIntegerFlag(
-      '--connections <n>',
-      `Connections that share them (default: ${DEFAULT_LOAD.connections})`,
-    ),
-    duration: durationFlag(
-      '--duration <time>',
-      `How long to send requests, without --fault (default: ${DEFAULT_LOAD_DURATION_MS / 1000}s)`,
-    ),
-    fault: stringFlag('--fault <fault>', 'Fault to inject and heal under load, such as kill:lb1', 'fault'),
-    runs: positiveIntegerFlag('--runs <n>', 'Number of runs').withDefault(1),
-    ...commonFlags.lab(),
-    allowOutside: commonFlags.allowOutside(),
-    json: commonFlags.json(),
-    timeout: commonFlags.timeout(),
-    report: stringFlag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
-    keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
-  },
+  flags,
   notes: [`Note: ${LOAD_DISCLAIMER}.`],
   examples: [
     'lab load fnat-keepalived --rate 500 --duration 20s',
     'lab load fnat-keepalived --fault kill:lb1 --report ./report',
     'lab load dr-one-arm --runs 10 --report ./before',
   ],
-  run: ({ lab = getCurrentLab() }, options) => runLoad(lab, options),
+  async run({ lab: argument = getCurrentLab() }, options) {
+    if (options.fault !== undefined && options.duration !== undefined)
+      throw commandError('with --fault, the load lasts until the service has recovered; remove --duration');
+    return runMeasurement(argument, options, (lab) => ({ scenario: buildLoadScenario(lab, options), summarize }));
+  },
 });
-
-interface LoadOptions extends MeasurementOptions {
-  readonly service?: string;
-  readonly rate: number;
-  readonly connections?: number;
-  /** In milliseconds. */
-  readonly duration?: number;
-  readonly fault?: string;
-  readonly runs: number;
-}
 
 const COUNTS = { requestsPerSecond: 'requests/s', responses: 'responses', errors: 'errors' } as const;
 const LATENCIES = { p50Ms: 'p50', p90Ms: 'p90', p99Ms: 'p99', maxMs: 'max' } as const;
-
-/** `lab load`: sends HTTP load through a VIP, alone or during a fault. */
-async function runLoad(argument: string, options: LoadOptions): Promise<number> {
-  if (options.fault !== undefined && options.duration !== undefined)
-    throw commandError('with --fault, the load lasts until the service has recovered; remove --duration');
-  return runMeasurement(argument, options, (lab) => ({ scenario: buildLoadScenario(lab, options), summarize }));
-}
 
 /** @throws Failure if the service, the fault or the load is invalid. */
 function buildLoadScenario(lab: Lab, options: LoadOptions): readonly Step[] {

@@ -16,14 +16,8 @@ import { getRunVerdict, type Report } from '../../../verify/results/history.ts';
 import { buildHistogram, type Distribution, type MetricDistribution } from '../../../verify/results/statistics.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, type LabOptions } from '../../library/load-lab.ts';
+import { buildMeasurementStep, summarizeMeasurement, validateMeasurement } from '../../library/measurement.ts';
 import {
-  buildMeasurementStep,
-  type MeasurementSpec,
-  summarizeMeasurement,
-  validateMeasurement,
-} from '../../library/measurement.ts';
-import {
-  booleanFlag,
   commonArguments,
   commonFlags,
   countFlag,
@@ -37,9 +31,14 @@ import { getCurrentLab } from '../select.ts';
 import { withSession } from '../session.ts';
 import { findLab, getRunSettings, type TestCommandOptions } from './test-options.ts';
 
-export interface MeasurementOptions
-  extends Pick<TestCommandOptions, 'json' | 'report' | 'keep' | 'timeout' | 'clock' | 'seed'>,
-    LabOptions {}
+/** Flags that `lab measure` and `lab load` share. */
+export const measurementFlags = () => ({
+  allowOutside: commonFlags.allowOutside(),
+  json: commonFlags.json(),
+  timeout: commonFlags.timeout(),
+  report: stringFlag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
+  keep: commonFlags.keep(),
+});
 
 /** Steps that replace a lab's scenario, and how to present their results. */
 interface Measurement {
@@ -50,7 +49,7 @@ interface Measurement {
 /** Runs a measurement on a lab, which it starts if necessary. Prints the summary and returns the exit code. */
 export async function runMeasurement(
   argument: string,
-  options: MeasurementOptions,
+  options: TestCommandOptions & LabOptions,
   plan: (lab: Lab) => Measurement,
 ): Promise<number> {
   applyBuildOverrides(options);
@@ -60,18 +59,12 @@ export async function runMeasurement(
     const running = alreadyRunning && (await requireRunningLab(engine, declared.name));
     const lab = running ? await discoverServices(new LabExecutor(engine, running, signal), declared) : declared;
     const { scenario, summarize } = plan(lab);
-    const run = {
-      lab: { ...lab, scenario },
-      argument,
-      alreadyRunning,
-      ...getRunSettings(options),
-    };
+    const run = { lab: { ...lab, scenario }, argument, alreadyRunning, ...getRunSettings(options) };
     const { report, failure } = await withReportFolder(options.report, emit, (folder) =>
       testLab(engine, { ...run, report: folder.report }, emit, signal),
     );
     if (isReportFolderFull(failure)) throw failure;
-    const pageError = tryWriteHtmlReport(options.report, emit);
-    if (pageError !== undefined) emit({ type: 'note', text: pageError });
+    const isWritten = tryWriteHtmlReport(options.report, emit);
     if (failure) throw failure;
     const { json, text } = summarize(report);
     if (options.json) printJson(json);
@@ -79,10 +72,11 @@ export async function runMeasurement(
     if (!options.json) printFindings([report]);
     const onlyMeasured = getRunVerdict(report) === 'untested' && report.counts.measured > 0;
     const exitCode = onlyMeasured ? EXIT_CODES.ok : getReportsExitCode([report]);
-    return exitCode || (pageError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
+    return exitCode || (isWritten ? EXIT_CODES.ok : EXIT_CODES.environment);
   });
 }
 
+/** `lab measure`: repeatedly injects and heals a fault, and reports the distribution of its impact on clients. */
 export const measureCommand = defineCommand({
   arguments: {
     lab: commonArguments.lab,
@@ -95,47 +89,34 @@ export const measureCommand = defineCommand({
     flows: countFlag('--flows <n>', 'Number of connections each client keeps open').withDefault(1),
     ...commonFlags.lab(),
     ...commonFlags.clock(),
-    allowOutside: commonFlags.allowOutside(),
-    json: commonFlags.json(),
-    timeout: commonFlags.timeout(),
-    report: stringFlag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
-    keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
+    ...measurementFlags(),
   },
   examples: [
     'lab measure fnat-keepalived --fault kill:lb1 --runs 20',
     'lab measure nat-mysql --fault stop:director1/keepalived --json',
     'lab measure dr-ospf --fault kill:lb1 --service mh --clients one two --flows 64',
   ],
-  run: ({ lab = getCurrentLab() }, options) => runMeasure(lab, options),
+  async run({ lab: argument = getCurrentLab() }, options) {
+    validateMeasurement(options);
+    return runMeasurement(argument, options, (lab) => {
+      const step = buildMeasurementStep(lab, options);
+      const summarize = (report: Report) => {
+        const { measured, ...rest } = summarizeMeasurement(lab, step, report);
+        const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));
+        const timer = findDetectionTimer(lab, step);
+        const sweep = timer && { timer: timer.name, intervalMs: timer.intervalMs };
+        const { counts, virtualTime } = report;
+        const subject = { lab: lab.name, fault: step.faults[0].text, service: step.services[0], clients: step.clients };
+        const json = { ...subject, ...rest, sweep, virtualTime, counts, metrics };
+        return { json, text: formatMeasurement(json, measured) };
+      };
+      return { scenario: [step], summarize };
+    });
+  },
 });
-
-interface MeasureOptions extends MeasurementOptions, MeasurementSpec {}
 
 const HISTOGRAM_BINS = 10;
 const BAR_WIDTH = 40;
-
-/** `lab measure`: repeatedly injects and heals a fault, and reports the distribution of its impact on clients. */
-async function runMeasure(argument: string, options: MeasureOptions): Promise<number> {
-  validateMeasurement(options);
-  return runMeasurement(argument, options, (lab) => {
-    const step = buildMeasurementStep(lab, options);
-    const summarize = (report: Report) => {
-      const { measured, ...rest } = summarizeMeasurement(lab, step, report);
-      const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));
-      const {
-        faults: [fault],
-        services: [service],
-        clients,
-      } = step;
-      const timer = findDetectionTimer(lab, step);
-      const sweep = timer && { timer: timer.name, intervalMs: timer.intervalMs };
-      const { counts, virtualTime } = report;
-      const json = { lab: lab.name, fault: fault.text, service, clients, ...rest, sweep, virtualTime, counts, metrics };
-      return { json, text: formatMeasurement(json, measured) };
-    };
-    return { scenario: [step], summarize };
-  });
-}
 
 function formatMeasurement(
   summary: {

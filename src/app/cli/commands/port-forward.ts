@@ -10,14 +10,15 @@ import { print } from '../../../report/terminal/print.ts';
 import { startSignalableExec } from '../../../runtime/engine/exec-runner.ts';
 import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import { listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
-import { commonArguments, defineCommand, variadicArgument } from '../define-command.ts';
+import { commonArguments, defineCommand, positional } from '../define-command.ts';
 import { getCurrentLabName } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 
+/** `lab port-forward`: relays local TCP connections through the lab's client until it is interrupted. */
 export const portForwardCommand = defineCommand({
   arguments: {
     lab: commonArguments.runningLab,
-    services: variadicArgument(
+    services: positional(
       '[services...]',
       '[LOCAL_PORT:]SERVICE or [LOCAL_PORT:]ADDRESS:PORT (default: the first TCP service, on a free port)',
       'service',
@@ -30,48 +31,45 @@ export const portForwardCommand = defineCommand({
     'lab port-forward fnat-keepalived 8080:web',
     'lab port-forward haproxy-keepalived 8080:10.60.0.100:80',
   ],
-  run: ({ lab = getCurrentLabName(), services }) => runPortForward(lab, services),
+  async run({ lab: name = getCurrentLabName(), services: specs }) {
+    return withSession({}, async (session) => {
+      const { engine, signal } = session;
+      const running = await requireRunningLab(engine, name);
+      const lab = await discoverServices(new LabExecutor(engine, running, signal));
+      const [first = ''] = listForwardTargets(lab);
+      const targets = (specs.length > 0 ? specs : [first]).map((spec) => parseForwardTarget(lab, spec));
+      const servers: Server[] = [];
+      const relays = new Map<Socket, Promise<unknown>>();
+      try {
+        for (const target of targets) {
+          const server = await listen(target.localPort, (socket) => {
+            relays.set(
+              socket,
+              relay(session, name, target.name, socket).finally(() => relays.delete(socket)),
+            );
+          });
+          servers.push(server);
+          const { port } = server.address() as AddressInfo;
+          print(`forwarding ${target.scheme}://${LOOPBACK}:${port} to ${target.name} through ${target.client}`);
+        }
+        await engine.waitForExit(running.fabric.id, signal);
+        throw environmentError(
+          'taken-down',
+          `${name} was taken down while it was being forwarded to`,
+          'try again; use a unique `--name` to avoid conflicts with other runs',
+        );
+      } finally {
+        for (const server of servers) server.close();
+        for (const socket of relays.keys()) socket.destroy();
+        await Promise.race([Promise.all(relays.values()), delay(STOP_TIMEOUT_MS, undefined, { ref: false })]);
+      }
+    });
+  },
 });
 
 const LOOPBACK = '127.0.0.1';
 /** How long the relays in the client get to exit. */
 const STOP_TIMEOUT_MS = 2000;
-
-/** `lab port-forward`: relays local TCP connections through the lab's client until it is interrupted. */
-async function runPortForward(name: string, specs: readonly string[]): Promise<number> {
-  return withSession({}, async (session) => {
-    const { engine, signal } = session;
-    const running = await requireRunningLab(engine, name);
-    const lab = await discoverServices(new LabExecutor(engine, running, signal));
-    const [first = ''] = listForwardTargets(lab);
-    const targets = (specs.length > 0 ? specs : [first]).map((spec) => parseForwardTarget(lab, spec));
-    const servers: Server[] = [];
-    const relays = new Map<Socket, Promise<unknown>>();
-    try {
-      for (const target of targets) {
-        const server = await listen(target.localPort, (socket) => {
-          relays.set(
-            socket,
-            relay(session, name, target.name, socket).finally(() => relays.delete(socket)),
-          );
-        });
-        servers.push(server);
-        const { port } = server.address() as AddressInfo;
-        print(`forwarding ${target.scheme}://${LOOPBACK}:${port} to ${target.name} through ${target.client}`);
-      }
-      await engine.waitForExit(running.fabric.id, signal);
-      throw environmentError(
-        'taken-down',
-        `${name} was taken down while it was being forwarded to`,
-        'try again; use a unique `--name` to avoid conflicts with other runs',
-      );
-    } finally {
-      for (const server of servers) server.close();
-      for (const socket of relays.keys()) socket.destroy();
-      await Promise.race([Promise.all(relays.values()), delay(STOP_TIMEOUT_MS, undefined, { ref: false })]);
-    }
-  });
-}
 
 /** @throws Failure if the port is in use or privileged. */
 async function listen(port: number, onConnection: (socket: Socket) => void): Promise<Server> {

@@ -1,36 +1,30 @@
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
+import { withTemporaryFolder } from '../../../core/util/folders.ts';
 import { getReportsSpanMs, type MergedReports, mergeReportFolders, writeMergedFolder } from '../../../report/merge.ts';
 import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
 import { createNoReportFailure, getReportsExitCode } from '../../../report/read.ts';
 import { replayReports } from '../../../report/replay.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
-import { openDisplay } from '../../../report/terminal/display.ts';
+import { createDisplay } from '../../../report/terminal/display.ts';
 import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
-import type { Report } from '../../../verify/results/history.ts';
-import { describeRunError } from '../../../verify/results/history.ts';
+import { describeRunError, type Report } from '../../../verify/results/history.ts';
 import { readTaskOutputs } from '../../fleet/job.ts';
 import { openPage } from '../browser.ts';
 import { appendSummary } from '../ci.ts';
-import {
-  booleanFlag,
-  commonFlags,
-  defineCommand,
-  optionalArgument,
-  requiredArgument,
-  requiredFlag,
-  stringFlag,
-  variadicArgument,
-} from '../define-command.ts';
+import { commonFlags, defineCommand, positional, requiredFlag } from '../define-command.ts';
 
+/**
+ * `lab report merge`: merges report folders or task outputs into one report. Returns the same exit code as a single run
+ * of all the labs.
+ */
 export const reportMergeCommand = defineCommand({
   arguments: {
-    folders: variadicArgument(
+    folders: positional(
       '<folders...>',
       'Report folders, their parent folders, or files with `lab task` output',
       'folder',
@@ -38,11 +32,7 @@ export const reportMergeCommand = defineCommand({
   },
   flags: {
     out: requiredFlag('--out <dir>', 'Output folder (must be empty or not exist)', 'folder'),
-    summary: stringFlag(
-      '--summary <file>',
-      'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
-      'file',
-    ),
+    summary: commonFlags.summary(),
   },
   notes: [
     'If a lab appears in several folders, its most recent test is used, with all its runs. It is marked flaky if one',
@@ -56,57 +46,81 @@ export const reportMergeCommand = defineCommand({
     'lab report merge ./artifacts --out ./report',
     'lab report merge slurm-*.out --out ./report',
   ],
-  run: ({ folders }, options) => runReportMerge(folders, options),
+  async run({ folders: paths }, { out, summary }) {
+    const files = paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
+    if (files.length === 0) return writeMergedReport(mergeReportFolders(paths), out, summary);
+    const [nonFile] = paths.filter((path) => !files.includes(path));
+    if (nonFile !== undefined)
+      throw createNoReportFailure(nonFile, 'not a file; task output files cannot be mixed with report folders');
+    return withTemporaryFolder('outputs', async (folder) =>
+      writeMergedReport(await readTaskOutputs(files, folder), out, summary),
+    );
+  },
 });
 
+/**
+ * `lab report open`: prints the URL of an HTML report and opens it in the browser if possible. A run without `--report`
+ * does not spend time on the page, so it is written here.
+ */
 export const reportOpenCommand = defineCommand({
-  arguments: { folder: optionalArgument('[folder]', 'Report folder (default: that of the last run)', 'folder') },
+  arguments: { folder: positional('[folder]', 'Report folder (default: that of the last run)', 'folder') },
   flags: {},
   notes: [
     'Without --report, `lab test`, `lab measure` and `lab checklist` save their report in $XDG_STATE_HOME/lvslab/reports',
     '(default: ~/.local/state). The oldest are removed when there are more than 20, or more than 200 MB.',
   ],
   examples: ['lab report open', 'lab report open ./report'],
-  run: ({ folder }) => runReportOpen(folder),
+  async run({ folder = findLastReport() }) {
+    if (folder === undefined)
+      throw commandError(
+        'there is no report of an earlier run',
+        'run `lab test LAB` first, or specify a report folder: `lab report open DIR`',
+      );
+    if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())
+      throw createNoReportFailure(folder, 'no such folder');
+    const page = resolve(folder, PAGE_FILE);
+    if (!statSync(page, { throwIfNoEntry: false })?.isFile()) writeHtml(folder);
+    return openPage(page);
+  },
 });
 
+/** `lab report replay`: evaluates saved recordings again, and returns the exit code that `lab test` would. */
 export const reportReplayCommand = defineCommand({
-  arguments: { folder: requiredArgument('<folder>', 'Report folder of one or several labs', 'folder') },
+  arguments: { folder: positional('<folder>', 'Report folder of one or several labs', 'folder') },
   flags: {
     json: commonFlags.json(),
-    verbose: booleanFlag(
-      '--verbose',
-      'Show every check with its details, instead of one line for each step that passes',
-    ),
+    verbose: commonFlags.verbose(),
   },
   notes: [
     'Lists every verdict that differs from the saved one. The folder is not modified.',
     'Exit codes: as for `lab test`; 2 also if a recording or a capture is missing or incomplete.',
   ],
   examples: ['lab report replay ./report'],
-  run: async ({ folder }, options) => runReportReplay(folder, options),
+  async run({ folder }, { json, verbose }) {
+    const replayed = replayReports(folder);
+    const reports = replayed.map(({ report }) => report);
+    const display = createDisplay(json ? process.stderr : process.stdout, {
+      verbose,
+      omitsSummary: reports.length === 1,
+    });
+    for (const { report, differences } of replayed) {
+      if (!json) emitReport(report, display.emit);
+      for (const difference of differences)
+        display.emit({ type: 'note', text: `${report.lab} differs from the saved report: ${difference}` });
+    }
+    display.close();
+    const [only] = reports.length === 1 ? reports : [];
+    const exitCode = getReportsExitCode(reports);
+    if (json) printJson(only ?? reports);
+    else
+      printVerdict(
+        reports,
+        only ? formatRunSummary(only) : formatBatchSummary(reports, getReportsSpanMs(reports)),
+        exitCode,
+      );
+    return exitCode;
+  },
 });
-
-/**
- * `lab report merge`: merges report folders or task outputs into one report. Returns the same exit code as a single run
- * of all the labs.
- */
-async function runReportMerge(
-  paths: readonly string[],
-  { out, summary }: { readonly out: string; readonly summary?: string },
-): Promise<number> {
-  const files = paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
-  if (files.length === 0) return writeMergedReport(mergeReportFolders(paths), out, summary);
-  const [nonFile] = paths.filter((path) => !files.includes(path));
-  if (nonFile !== undefined)
-    throw createNoReportFailure(nonFile, 'not a file; task output files cannot be mixed with report folders');
-  const folder = mkdtempSync(join(tmpdir(), 'lvslab-outputs-'));
-  try {
-    return writeMergedReport(await readTaskOutputs(files, folder), out, summary);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
 
 function writeMergedReport(merged: MergedReports, out: string, summary: string | undefined): number {
   const reports = writeMergedFolder(out, merged);
@@ -117,49 +131,6 @@ function writeMergedReport(merged: MergedReports, out: string, summary: string |
   if (summaryError !== undefined) print(summaryError);
   const exitCode = getReportsExitCode(reports) || (summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment);
   printVerdict(reports, formatBatchSummary(reports, getReportsSpanMs(reports)), exitCode);
-  return exitCode;
-}
-
-/**
- * `lab report open`: prints the URL of an HTML report and opens it in the browser if possible. A run without `--report`
- * does not spend time on the page, so it is written here.
- */
-async function runReportOpen(folder = findLastReport()): Promise<number> {
-  if (folder === undefined)
-    throw commandError(
-      'there is no report of an earlier run',
-      'run `lab test LAB` first, or specify a report folder: `lab report open DIR`',
-    );
-  if (!statSync(folder, { throwIfNoEntry: false })?.isDirectory())
-    throw createNoReportFailure(folder, 'no such folder');
-  const page = resolve(folder, PAGE_FILE);
-  if (!statSync(page, { throwIfNoEntry: false })?.isFile()) writeHtml(folder);
-  return openPage(page);
-}
-
-/** `lab report replay`: evaluates saved recordings again, and returns the exit code that `lab test` would. */
-function runReportReplay(
-  folder: string,
-  { json = false, verbose = false }: { readonly json?: boolean; readonly verbose?: boolean },
-): number {
-  const replayed = replayReports(folder);
-  const reports = replayed.map(({ report }) => report);
-  const display = openDisplay(json ? 'stderr' : 'stdout', { verbose, omitsSummary: reports.length === 1 });
-  for (const { report, differences } of replayed) {
-    if (!json) emitReport(report, display.emit);
-    for (const difference of differences)
-      display.emit({ type: 'note', text: `${report.lab} differs from the saved report: ${difference}` });
-  }
-  display.close();
-  const [only] = reports.length === 1 ? reports : [];
-  const exitCode = getReportsExitCode(reports);
-  if (json) printJson(only ?? reports);
-  else
-    printVerdict(
-      reports,
-      only ? formatRunSummary(only) : formatBatchSummary(reports, getReportsSpanMs(reports)),
-      exitCode,
-    );
   return exitCode;
 }
 

@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { hostname, tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { commandError, EXIT_CODES, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Event } from '../../../core/events.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
+import { withTemporaryFolder } from '../../../core/util/folders.ts';
 import { getPrerequisiteImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
@@ -32,13 +33,14 @@ import {
 } from '../../fleet/job.ts';
 import { createTaskMessageWriter, type TaskMessage } from '../../fleet/protocol.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
-import { defineCommand, optionalArgument } from '../define-command.ts';
+import { defineCommand, positional } from '../define-command.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { resolveLabToTest } from './test-options.ts';
 
+/** `lab task`: runs one task of a job and prints its messages as JSON lines. */
 export const taskCommand = defineCommand({
   arguments: {
-    action: optionalArgument(
+    action: positional(
       '[action]',
       'run (default): test a lab; preflight: check this machine for missing images; cleanup: remove leftover labs of the job',
     ),
@@ -53,34 +55,28 @@ export const taskCommand = defineCommand({
     'Exit codes: 0 the task reached a verdict (even a failing one); 2 or 3 no verdict; 130 interrupted.',
   ],
   examples: ['lab task', 'lab task preflight', 'lab task cleanup'],
-  run: ({ action }) => runTaskCommand(action),
+  async run({ action = 'run' }) {
+    if (!ACTIONS.includes(action))
+      throw commandError(
+        `unknown action "${action}"${didYouMean(action, ACTIONS)}`,
+        `valid actions: ${ACTIONS.join(', ')}`,
+      );
+    const job = readJob();
+    return withTemporaryFolder('task', async (folder) => {
+      useRegistry(job, folder);
+      if (action !== 'run') return prepareOrCleanUp(job, action === 'preflight');
+      const captures = getCaptureDestination(process.env, getMachineName());
+      let code: number = EXIT_CODES.ok;
+      for (const index of getAssignedTasks(process.env, job.tasks.length))
+        code = (await runTask(job, index, folder, captures)) || code;
+      return code;
+    });
+  },
 });
 
 const ACTIONS: readonly string[] = ['run', 'preflight', 'cleanup'];
 
 type SendMessage = (message: TaskMessage) => void;
-
-/** `lab task`: runs one task of a job and prints its messages as JSON lines. */
-async function runTaskCommand(action = 'run'): Promise<number> {
-  if (!ACTIONS.includes(action))
-    throw commandError(
-      `unknown action "${action}"${didYouMean(action, ACTIONS)}`,
-      `valid actions: ${ACTIONS.join(', ')}`,
-    );
-  const job = readJob();
-  const folder = mkdtempSync(join(tmpdir(), 'lvslab-task-'));
-  try {
-    useRegistry(job, folder);
-    if (action !== 'run') return await prepareOrCleanUp(job, action === 'preflight');
-    const captures = getCaptureDestination(process.env, getMachineName());
-    let code: number = EXIT_CODES.ok;
-    for (const index of getAssignedTasks(process.env, job.tasks.length))
-      code = (await runTask(job, index, folder, captures)) || code;
-    return code;
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
 
 function readJob(): FleetJob {
   const value = process.env['LAB_JOB'] ?? '';

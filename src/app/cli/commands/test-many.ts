@@ -1,5 +1,5 @@
-import { join } from 'node:path';
-import { commandError, Failure } from '../../../core/errors/failure.ts';
+import { join, resolve } from 'node:path';
+import { commandError, EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
 import type { Event, EventSink } from '../../../core/events.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { pluralize } from '../../../core/text/format.ts';
@@ -7,15 +7,19 @@ import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
 import { describeAbsentDriver } from '../../../nodes/drivers/index.ts';
+import { saveLastRuns, toLastRuns } from '../../../report/saved-reports.ts';
 import type { ShardManifest } from '../../../report/shards.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import { groupReportsByLab, type Report } from '../../../verify/results/history.ts';
 import { formatJunit } from '../../../verify/results/report.ts';
 import { type StopCondition, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { type Annotator, appendSummary } from '../ci.ts';
 import { expandMatrix, type MatrixAxis } from '../matrix.ts';
+import { tryWriteHtmlReport } from '../report-folder.ts';
 import type { TestTarget } from '../select.ts';
 import type { CommandSession } from '../session.ts';
 import {
@@ -203,4 +207,26 @@ export function createBriefEmitter(emit: EventSink): EventSink {
     emit(event);
     for (const bufferedEvent of buffered.splice(0)) emit(bufferedEvent);
   };
+}
+
+interface ReportOutput {
+  /** The report folder in which to write report.html, if any. */
+  readonly pageFolder: string | undefined;
+  /** The file for the Markdown summary. */
+  readonly summary: string | undefined;
+  readonly isMatrix: boolean;
+  readonly github: Annotator | undefined;
+}
+
+/** Records a test for `--last-failed`, and writes its page, annotations and summary. Returns 3 if a file cannot be written. */
+export function publishReports(reports: readonly Report[], output: ReportOutput, emit: EventSink): number {
+  // Matrix instances cannot be rerun by name, so they are not recorded.
+  const historyError = output.isMatrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
+  if (historyError !== undefined)
+    emit({ type: 'note', text: `cannot record this run for --last-failed: ${historyError}` });
+  const isPageWritten = tryWriteHtmlReport(output.pageFolder, emit);
+  output.github?.annotate(reports);
+  const summaryError = appendSummary(reports, output.summary);
+  if (summaryError !== undefined) emit({ type: 'note', text: summaryError });
+  return isPageWritten && summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment;
 }

@@ -1,31 +1,43 @@
 import { isLabPath } from '../../../config/read.ts';
 import { commandError } from '../../../core/errors/failure.ts';
-import type { DriverChoice } from '../../../core/model/keywords.ts';
+import { DRIVER_CHOICES } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
 import { listNodesStoppedByTest } from '../../../deploy/faults/heal.ts';
 import { acquireLabLock } from '../../../deploy/lab-lock.ts';
 import { formatUpCommand } from '../../../deploy/observe.ts';
 import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
-import type { ClockOptions } from '../../../verify/scenario/choose-clock.ts';
+import { parseShard, type Shard } from '../../../report/shards.ts';
 import { hasRunFailed, type RepeatOptions, type StopCondition } from '../../../verify/scenario/repeat.ts';
 import { grepLab } from '../../../verify/scenario/select-steps.ts';
 import { observeScripts } from '../../../verify/scripts/observe.ts';
 import type { KubernetesEngineMode } from '../../fleet/kubernetes-manifests.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { reloadRunningLab } from '../../library/update-lab.ts';
-import type { MatrixAxis } from '../matrix.ts';
-import type { TestSelection, TestTarget } from '../select.ts';
-import { createNoMatchFailure } from '../select.ts';
+import {
+  booleanFlag,
+  choiceFlag,
+  commonFlags,
+  countFlag,
+  type FlagValues,
+  groupFlags,
+  parsedFlag,
+  positiveIntegerFlag,
+  regexFlag,
+  repeatableFlag,
+  stringFlag,
+} from '../define-command.ts';
+import { parseAxis } from '../matrix.ts';
+import { createNoMatchFailure, type TestTarget } from '../select.ts';
 import type { CommandSession } from '../session.ts';
 
 /** The values of `lab test --on`. */
-export const REMOTE_TARGETS = ['swarm', 'kubernetes', 'array'] as const;
+const REMOTE_TARGETS = ['swarm', 'kubernetes', 'array'] as const;
 
 export type RemoteTarget = (typeof REMOTE_TARGETS)[number];
 
 /** The engine that a Kubernetes task uses: a privileged sidecar in its pod, or the node's socket. */
-export const TASK_ENGINES = ['sidecar', 'socket'] as const satisfies readonly KubernetesEngineMode[];
+const TASK_ENGINES = ['sidecar', 'socket'] as const satisfies readonly KubernetesEngineMode[];
 
 const ATTACHED_MODES = ['--on swarm', '--on kubernetes', '--attach'] as const;
 
@@ -46,48 +58,97 @@ export function toFlagName(name: string): string {
   return `--${name.replaceAll(/[A-Z]/g, (c) => `-${c.toLowerCase()}`)}`;
 }
 
-export interface TestCommandOptions extends Omit<LabOptions, 'driver'>, TestSelection, ClockOptions {
-  readonly driver?: DriverChoice;
-  readonly json?: boolean;
-  /** Show every check with its details. */
-  readonly verbose?: boolean;
-  readonly report?: string;
+/** The flags of `lab test`. */
+export const testFlags = {
+  ...groupFlags('Select labs and steps', {
+    all: booleanFlag('--all', 'Test all labs in ./labs, but skip those that need DPVS if no build is installed'),
+    bundled: booleanFlag('--bundled', 'Like --all, but test the labs that come with lvslab'),
+    grep: regexFlag(
+      '--grep <pattern>',
+      'Run only steps where this regular expression matches "LAB STEP" or, for one of their checks, "LAB STEP ID SUBJECT"; labs with no match are omitted',
+    ),
+    lastFailed: booleanFlag('--last-failed', 'Test only labs that did not pass their last run from this folder'),
+    failedIn: stringFlag('--failed-in <dir>', 'Test only labs that did not pass in this report folder', 'folder'),
+  }),
+  ...groupFlags('Run', {
+    watch: booleanFlag('--watch', 'Apply the changes and test again whenever a file of the lab is saved'),
+    keep: commonFlags.keep(),
+    bail: booleanFlag('--bail', 'Stop testing a lab after the first step with a failed check'),
+    strict: booleanFlag(
+      '--strict',
+      'Fail on statements that keepalived ignores without effect, and do not skip labs that need DPVS',
+    ),
+    jobs: commonFlags.jobs(),
+    ...commonFlags.clock(),
+    timeout: commonFlags.timeout(),
+    allowOutside: commonFlags.allowOutside(),
+  }),
+  ...groupFlags('Output', {
+    verbose: commonFlags.verbose(),
+    json: commonFlags.json(),
+    report: stringFlag(
+      '--report <dir>',
+      'Save results, captures, logs, tables and report.html to this folder',
+      'folder',
+    ),
+    summary: commonFlags.summary(),
+  }),
+  ...groupFlags('Repeat', {
+    retries: countFlag(
+      '--retries <n>',
+      'Retry a lab up to n times if nothing failed but a stalled node made a check inconclusive',
+    ),
+    repeat: positiveIntegerFlag('--repeat <n>', 'Test each lab n times; labs with mixed results are marked flaky'),
+    untilFailure: booleanFlag('--until-failure', 'Repeat each lab until it fails (limit with --repeat)'),
+    failFast: booleanFlag('--fail-fast', 'Start no more labs or runs after a failure'),
+  }),
+  ...groupFlags('Choose software', {
+    ...commonFlags.lab(),
+    driver: choiceFlag(
+      '--driver <driver>',
+      'Load balancer for directors without `driver:`; `both` tests each lab with every driver that supports it',
+      DRIVER_CHOICES,
+    ),
+    matrix: repeatableFlag(
+      '--matrix <axis=values>',
+      'Test each lab with every combination of values (axes: kernel, driver, dpvs, qemu, keepalived, frr)',
+      parseAxis,
+    ),
+  }),
+  ...groupFlags('Use several machines', {
+    shard: parsedFlag<Shard>(
+      '--shard <i/n>',
+      'Test only shard i of n (labs are split the same way on every machine)',
+      (input) => parseShard(input) ?? 'expected INDEX/TOTAL with INDEX from 1 to TOTAL, such as 1/4',
+    ),
+    durations: stringFlag(
+      '--durations <path>',
+      'Balance shards using a report folder or durations.json (default: labs/durations.json, if present)',
+      'file',
+    ),
+    on: choiceFlag(
+      '--on <where>',
+      'Distribute labs across machines: on Docker Swarm, on the current `kubectl` cluster, or by printing an array job for another scheduler',
+      REMOTE_TARGETS,
+    ),
+    engine: choiceFlag(
+      '--engine <engine>',
+      "With --on kubernetes: use a privileged engine in each pod (sidecar, the default) or the node's engine (socket)",
+      TASK_ENGINES,
+    ),
+    dryRun: booleanFlag('--dry-run', 'With --on kubernetes: print the Indexed Job without applying it'),
+    attach: stringFlag('--attach <job>', 'Attach to an existing job (add --on kubernetes for a Kubernetes job)'),
+    captures: stringFlag(
+      '--captures <where>',
+      'With --on swarm or kubernetes: save full captures to a volume (Swarm), a volume claim (Kubernetes) or s3://BUCKET/PREFIX',
+    ),
+  }),
+};
+
+export type TestCommandOptions = FlagValues<typeof testFlags> & {
   /** Of a lab's repeated runs that pass, keep the evidence of only the last. */
   readonly discardPassedRuns?: boolean;
-  readonly keep?: boolean;
-  /** Test again whenever a file of the lab changes. */
-  readonly watch?: boolean;
-  /** Stop testing a lab after the first step with a failed check. */
-  readonly bail?: boolean;
-  readonly timeout: number;
-  readonly all?: boolean;
-  /** With `all`, treat a lab whose driver is not installed as an error. */
-  readonly strict?: boolean;
-  /** How many times a lab is re-run if a check was inconclusive because a node was stalled. */
-  readonly retries?: number;
-  /** Number of labs to run in parallel. Defaults to what CPUs and memory allow. */
-  readonly jobs?: number;
-  /** File to append a Markdown summary to. */
-  readonly summary?: string;
-  /** Test each lab with every combination of these axes. */
-  readonly matrix?: readonly MatrixAxis[];
-  /** Where to run the labs. Defaults to the local engine. */
-  readonly on?: RemoteTarget;
-  /** The engine that Kubernetes tasks use. */
-  readonly engine?: (typeof TASK_ENGINES)[number];
-  /** Print the Kubernetes objects without applying them. */
-  readonly dryRun?: boolean;
-  /** ID of a Swarm or Kubernetes job to attach to. */
-  readonly attach?: string;
-  /** Where remote tasks save full captures: a volume or an object store URL. */
-  readonly captures?: string;
-  /** Number of runs per lab. */
-  readonly repeat?: number;
-  /** Stop repeating a lab after its first failure. */
-  readonly untilFailure?: boolean;
-  /** Start no more runs after any failure. */
-  readonly failFast?: boolean;
-}
+};
 
 /** Returns the settings that apply to each lab's test. */
 export function getRunSettings({ keep = false, bail = false, timeout, clock, seed, strict }: TestCommandOptions) {
@@ -144,15 +205,7 @@ export async function resolveLabToTest(
 }
 
 /** Options that only take effect when a lab starts. */
-const STARTUP_FLAGS = [
-  ['kernel', '--kernel'],
-  ['driver', '--driver'],
-  ['dpvsPorts', '--dpvs-ports'],
-  ['dpvs', '--dpvs'],
-  ['keepalived', '--keepalived'],
-  ['qemu', '--qemu'],
-  ['frr', '--frr'],
-] as const satisfies readonly (readonly [keyof LabOptions, string])[];
+const STARTUP_FLAGS = ['kernel', 'driver', 'dpvsPorts', 'dpvs', 'keepalived', 'qemu', 'frr'] as const;
 
 /**
  * Loads a lab from its files, and returns whether it is already running.
@@ -190,7 +243,7 @@ export async function findLab(
         `run \`${formatUpCommand(running)}\` to restart them`,
       );
   }
-  const ignoredFlags = STARTUP_FLAGS.filter(([key]) => options[key] !== undefined).map(([, flag]) => flag);
+  const ignoredFlags = STARTUP_FLAGS.filter((key) => options[key] !== undefined).map(toFlagName);
   if (ignoredFlags.length > 0 && !options.watch)
     emit({
       type: 'note',

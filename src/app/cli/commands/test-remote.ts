@@ -1,11 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { findLabFile, isBundledLabName, isLabPath } from '../../../config/read.ts';
 import { commandError, EXIT_CODES, environmentError, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { PROGRAM_VERSION_PATTERN } from '../../../core/model/keywords.ts';
 import { pluralize } from '../../../core/text/format.ts';
+import { withTemporaryFolder } from '../../../core/util/folders.ts';
 import { estimateLabMemoryMb } from '../../../deploy/pool.ts';
 import { CLI_IMAGE, getImageTag } from '../../../nodes/images/images.ts';
 import {
@@ -15,13 +13,11 @@ import {
   writeMergedFolder,
 } from '../../../report/merge.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
-import { saveLastRuns, toLastRuns } from '../../../report/saved-reports.ts';
 import { formatBatchSummary } from '../../../report/terminal/format.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { readPushedDigests, resolveRegistry } from '../../../runtime/images/registry.ts';
-import { groupReportsByLab } from '../../../verify/results/history.ts';
 import { type CaptureStorageOptions, resolveCaptureStorage } from '../../fleet/captures.ts';
 import { KubernetesClient, toClusterFailure } from '../../fleet/cluster.ts';
 import { TaskResultCollector } from '../../fleet/collector.ts';
@@ -31,12 +27,12 @@ import { KubernetesRun } from '../../fleet/kubernetes-run.ts';
 import type { FleetRun, TaskResources } from '../../fleet/run.ts';
 import { countTaskSlots, SwarmRun } from '../../fleet/swarm-run.ts';
 import { loadLab } from '../../library/load-lab.ts';
-import { appendSummary, createAnnotator } from '../ci.ts';
+import { createAnnotator } from '../ci.ts';
 import { expandMatrix } from '../matrix.ts';
-import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
+import { withReportFolder } from '../report-folder.ts';
 import { loadLabDurations, runsInLabImage, type TestTarget } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
-import { createBriefEmitter } from './test-many.ts';
+import { createBriefEmitter, publishReports } from './test-many.ts';
 import { type RemoteTarget, skipsAbsentDrivers, type TestCommandOptions, toFlagName } from './test-options.ts';
 
 /** CPU reservation per task. Labs spend most of their time waiting. */
@@ -77,13 +73,13 @@ export async function testRemotely(
     note(
       `job ${job.id}: ${pluralize(job.tasks.length, 'task')} on ${pluralize(nodes.length, 'machine')}, ${parallelism} in parallel; reattach with \`lab test --attach ${job.id}\``,
     );
-    return { run, job };
+    return run;
   });
 }
 
 /** All tasks of a job get the same reservation, sized for the largest lab. */
 function getTaskResources(job: FleetJob): TaskResources {
-  const memoryNeedsMb = job.tasks.map((t) => estimateLabMemoryMb(loadLab(t.argument, getLabOptions(t))));
+  const memoryNeedsMb = job.tasks.map(({ name: _, ...task }) => estimateLabMemoryMb(loadLab(task.argument, task)));
   return { cpus: CPUS_PER_TASK, memoryMb: Math.max(...memoryNeedsMb) };
 }
 
@@ -128,7 +124,7 @@ async function testOnKubernetes(
       const run = new KubernetesRun(cluster, job, manifest, note);
       await run.start(captures.store);
       note(`job ${job.id}: ${count}, ${parallelism} in parallel; ${attachHint}`);
-      return { run, job };
+      return run;
     }),
   );
 }
@@ -165,91 +161,54 @@ export async function attachToJob(id: string, options: TestCommandOptions): Prom
   });
 }
 
-interface StartedJob {
-  readonly run: FleetRun;
-  readonly job: FleetJob;
-}
-
 /** Starts a job, prints each lab's result as it finishes, and writes a combined report. Ctrl-C cancels the job. */
 async function followJob(
   options: TestCommandOptions,
-  start: (session: CommandSession, note: (text: string) => void) => Promise<StartedJob>,
+  start: (session: CommandSession, note: (text: string) => void) => Promise<FleetRun>,
 ): Promise<number> {
   const github = createAnnotator(options);
   const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
-  const folder = mkdtempSync(join(tmpdir(), 'lvslab-job-'));
-  try {
-    return await withSession(displayOptions, async (session) => {
+  return withTemporaryFolder('job', (folder) =>
+    withSession(displayOptions, async (session) => {
       const { emit, signal } = session;
       const startMs = performance.now();
       const note = (text: string) => emit({ type: 'note', text });
-      const { run, job } = await start(session, note);
-      const collector = new TaskResultCollector(folder, job.id, ({ events }) =>
-        events.forEach(createBriefEmitter(emit)),
-      );
-      let missingReasons: ReadonlyMap<number, string>;
-      try {
-        missingReasons = await run.follow(collector, signal);
-      } catch (error) {
-        note(`job ${job.id} is cancelled; its tasks are removing their labs`);
-        for (const problem of await removeJob({ run, job }, { aborted: true })) note(problem);
-        throw error;
-      }
-      for (const problem of await removeJob({ run, job }, { aborted: false })) note(problem);
-      const missing = [...missingReasons].map(([task, reason]) =>
-        createPlaceholderReport(job.tasks[task]?.name ?? '', reason),
-      );
-      return reportJobResults(
-        { stored: [...collector.completed.values()], missing, notes: collector.notes },
-        { ...options, matrix: job.tasks.some((t) => t.cell !== undefined) },
-        { session, elapsedMs: performance.now() - startMs, github },
-      );
-    });
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
-
-/** Removes a job. Returns error messages instead of throwing, so that the results survive an unreachable scheduler. */
-async function removeJob({ run, job }: StartedJob, options: { readonly aborted: boolean }): Promise<readonly string[]> {
-  try {
-    return await run.end(options);
-  } catch (error) {
-    return [`cannot remove job ${job.id} (reattach with --attach ${job.id}): ${(error as Error).message}`];
-  }
-}
-
-/** Prints the job's summary and writes its report. Returns the exit code. */
-async function reportJobResults(
-  merged: MergedReports,
-  options: Pick<TestCommandOptions, 'report' | 'json' | 'summary'> & { readonly matrix: boolean },
-  {
-    session,
-    elapsedMs,
-    github,
-  }: {
-    readonly session: CommandSession;
-    readonly elapsedMs: number;
-    readonly github: ReturnType<typeof createAnnotator>;
-  },
-): Promise<number> {
-  const { emit, signal } = session;
-  const reports = await withReportFolder(options.report, emit, ({ report }) => writeMergedFolder(report, merged));
-  const notes = [...merged.notes];
-  const problem = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
-  if (problem !== undefined) notes.push(`cannot record this run for --last-failed: ${problem}`);
-  for (const text of notes) emit({ type: 'note', text });
-  if (options.json) printJson(reports);
-  github?.annotate(reports);
-  const writeErrors = [tryWriteHtmlReport(options.report, emit), appendSummary(reports, options.summary)].flatMap(
-    (t) => t ?? [],
+      const run = await start(session, note);
+      const merged = await collectResults(run, folder, session);
+      const elapsedMs = performance.now() - startMs;
+      const reports = await withReportFolder(options.report, emit, ({ report }) => writeMergedFolder(report, merged));
+      for (const text of merged.notes) note(text);
+      if (options.json) printJson(reports);
+      const isMatrix = run.job.tasks.some((t) => t.cell !== undefined);
+      const output = { pageFolder: options.report, summary: options.summary, isMatrix, github };
+      const publishExitCode = publishReports(reports, output, emit);
+      const exitCode = signal.aborted ? EXIT_CODES.interrupted : getReportsExitCode(reports) || publishExitCode;
+      if (!options.json) printVerdict(reports, formatBatchSummary(reports, elapsedMs), exitCode);
+      if (signal.aborted) throw INTERRUPTED;
+      return exitCode;
+    }),
   );
-  for (const text of writeErrors) emit({ type: 'note', text });
-  const exitCode = getReportsExitCode(reports) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
-  if (!options.json)
-    printVerdict(reports, formatBatchSummary(reports, elapsedMs), signal.aborted ? EXIT_CODES.interrupted : exitCode);
-  if (signal.aborted) throw INTERRUPTED;
-  return exitCode;
+}
+
+/** Follows a job to its end, saves its reports in `folder`, and removes it. */
+async function collectResults(run: FleetRun, folder: string, { emit, signal }: CommandSession): Promise<MergedReports> {
+  const { id, tasks } = run.job;
+  const removeJob = async (aborted: boolean) => {
+    // The results must survive an unreachable scheduler.
+    const problems = await run
+      .end({ aborted })
+      .catch((error: Error) => [`cannot remove job ${id} (reattach with --attach ${id}): ${error.message}`]);
+    for (const text of problems) emit({ type: 'note', text });
+  };
+  const collector = new TaskResultCollector(folder, id, ({ events }) => events.forEach(createBriefEmitter(emit)));
+  const missingReasons = await run.follow(collector, signal).catch(async (error: unknown) => {
+    emit({ type: 'note', text: `job ${id} is cancelled; its tasks are removing their labs` });
+    await removeJob(true);
+    throw error;
+  });
+  await removeJob(false);
+  const missing = [...missingReasons].map(([task, reason]) => createPlaceholderReport(tasks[task]?.name ?? '', reason));
+  return { stored: [...collector.completed.values()], missing, notes: collector.notes };
 }
 
 /** @throws Failure if a lab or option only works locally. */
@@ -286,15 +245,6 @@ type DefinedProperties<T> = { readonly [K in keyof T]?: Exclude<T[K], undefined>
 
 function omitUndefined<T extends object>(values: T): DefinedProperties<T> {
   return Object.fromEntries(Object.entries(values).filter(([, v]) => v !== undefined)) as DefinedProperties<T>;
-}
-
-function getLabOptions({
-  argument: _,
-  name: __,
-  cell: ___,
-  ...options
-}: FleetTask): Omit<FleetTask, 'argument' | 'name' | 'cell'> {
-  return options;
 }
 
 /** Flags that depend on the local machine or on coordination between tasks. */

@@ -1,155 +1,48 @@
 import { writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { commandError, EXIT_CODES, Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
-import { DRIVER_CHOICES, DRIVERS } from '../../../core/model/keywords.ts';
+import { DRIVERS } from '../../../core/model/keywords.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
-import { saveLastRuns, toLastRuns } from '../../../report/saved-reports.ts';
 import { type ShardManifest, writeShardManifest } from '../../../report/shards.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';
 import { formatBatchSummary, formatRunHistory, formatRunSummary } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
-import type { Report } from '../../../verify/results/history.ts';
-import { findUntestedFailure, groupReportsByLab } from '../../../verify/results/history.ts';
+import { findUntestedFailure, type Report } from '../../../verify/results/history.ts';
 import { formatJunit } from '../../../verify/results/report.ts';
 import { isRepeated, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
-import { appendSummary, createAnnotator } from '../ci.ts';
-import {
-  booleanFlag,
-  choiceFlag,
-  commonFlags,
-  countFlag,
-  defineCommand,
-  groupFlags,
-  positiveIntegerFlag,
-  regexFlag,
-  repeatableFlag,
-  shardFlag,
-  stringFlag,
-  variadicArgument,
-} from '../define-command.ts';
-import { parseAxis } from '../matrix.ts';
-import { isReportFolderFull, tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
+import { createAnnotator } from '../ci.ts';
+import { defineCommand, positional } from '../define-command.ts';
+import { isReportFolderFull, withReportFolder } from '../report-folder.ts';
 import { findPreviousFailures, getCurrentLab, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { importArguments } from './import.ts';
-import { testMultipleLabs } from './test-many.ts';
+import { publishReports, testMultipleLabs } from './test-many.ts';
 import {
   createStopCondition,
   getRepeatPolicy,
   getRunSettings,
   MODES_BY_FLAG,
-  REMOTE_TARGETS,
   resolveLabToTest,
-  TASK_ENGINES,
   type TestCommandOptions,
+  testFlags,
   toFlagName,
 } from './test-options.ts';
 import { watchLab } from './test-watch.ts';
 
 export const testCommand = defineCommand({
   arguments: {
-    labs: variadicArgument(
+    labs: positional(
       '[labs...]',
       'Lab names (folders in labs/), lab files, names of running labs, or the configuration files of one cluster (default: ./lab.yaml)',
       'lab or running lab',
     ),
   },
-  flags: {
-    ...groupFlags('Select labs and steps', {
-      all: booleanFlag('--all', 'Test all labs in ./labs, but skip those that need DPVS if no build is installed'),
-      bundled: booleanFlag('--bundled', 'Like --all, but test the labs that come with lvslab'),
-      grep: regexFlag(
-        '--grep <pattern>',
-        'Run only steps where this regular expression matches "LAB STEP" or, for one of their checks, "LAB STEP ID SUBJECT"; labs with no match are omitted',
-      ),
-      lastFailed: booleanFlag('--last-failed', 'Test only labs that did not pass their last run from this folder'),
-      failedIn: stringFlag('--failed-in <dir>', 'Test only labs that did not pass in this report folder', 'folder'),
-    }),
-    ...groupFlags('Run', {
-      watch: booleanFlag('--watch', 'Apply the changes and test again whenever a file of the lab is saved'),
-      keep: booleanFlag('--keep', 'Leave the lab running afterwards'),
-      bail: booleanFlag('--bail', 'Stop testing a lab after the first step with a failed check'),
-      strict: booleanFlag(
-        '--strict',
-        'Fail on statements that keepalived ignores without effect, and do not skip labs that need DPVS',
-      ),
-      jobs: positiveIntegerFlag(
-        '-j, --jobs <n>',
-        'Number of labs to test in parallel (default: based on CPUs and memory)',
-      ),
-      ...commonFlags.clock(),
-      timeout: commonFlags.timeout(),
-      allowOutside: commonFlags.allowOutside(),
-    }),
-    ...groupFlags('Output', {
-      verbose: booleanFlag(
-        '--verbose',
-        'Show every check with its details, instead of one line for each step that passes',
-      ),
-      json: commonFlags.json(),
-      report: stringFlag(
-        '--report <dir>',
-        'Save results, captures, logs, tables and report.html to this folder',
-        'folder',
-      ),
-      summary: stringFlag(
-        '--summary <file>',
-        'Append a Markdown summary to this file (default: $GITHUB_STEP_SUMMARY, if set)',
-        'file',
-      ),
-    }),
-    ...groupFlags('Repeat', {
-      retries: countFlag(
-        '--retries <n>',
-        'Retry a lab up to n times if nothing failed but a stalled node made a check inconclusive',
-      ),
-      repeat: positiveIntegerFlag('--repeat <n>', 'Test each lab n times; labs with mixed results are marked flaky'),
-      untilFailure: booleanFlag('--until-failure', 'Repeat each lab until it fails (limit with --repeat)'),
-      failFast: booleanFlag('--fail-fast', 'Start no more labs or runs after a failure'),
-    }),
-    ...groupFlags('Choose software', {
-      ...commonFlags.lab(),
-      driver: choiceFlag(
-        '--driver <driver>',
-        'Load balancer for directors without `driver:`; `both` tests each lab with every driver that supports it',
-        DRIVER_CHOICES,
-      ),
-      matrix: repeatableFlag(
-        '--matrix <axis=values>',
-        'Test each lab with every combination of values (axes: kernel, driver, dpvs, qemu, keepalived, frr)',
-        parseAxis,
-      ),
-    }),
-    ...groupFlags('Use several machines', {
-      shard: shardFlag('--shard <i/n>', 'Test only shard i of n (labs are split the same way on every machine)'),
-      durations: stringFlag(
-        '--durations <path>',
-        'Balance shards using a report folder or durations.json (default: labs/durations.json, if present)',
-        'file',
-      ),
-      on: choiceFlag(
-        '--on <where>',
-        'Distribute labs across machines: on Docker Swarm, on the current `kubectl` cluster, or by printing an array job for another scheduler',
-        REMOTE_TARGETS,
-      ),
-      engine: choiceFlag(
-        '--engine <engine>',
-        "With --on kubernetes: use a privileged engine in each pod (sidecar, the default) or the node's engine (socket)",
-        TASK_ENGINES,
-      ),
-      dryRun: booleanFlag('--dry-run', 'With --on kubernetes: print the Indexed Job without applying it'),
-      attach: stringFlag('--attach <job>', 'Attach to an existing job (add --on kubernetes for a Kubernetes job)'),
-      captures: stringFlag(
-        '--captures <where>',
-        'With --on swarm or kubernetes: save full captures to a volume (Swarm), a volume claim (Kubernetes) or s3://BUCKET/PREFIX',
-      ),
-    }),
-  },
+  flags: testFlags,
   notes: [
     'Exit codes: 0 all checks passed; 1 a check failed in any run;',
     '2 usage error, invalid lab file, or nothing to test; 3 nothing failed, but a lab cannot run on this host,',
@@ -218,6 +111,10 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   const displayOptions = options.json
     ? { quiet: true }
     : ({ stream: 'stdout', verbose: options.verbose, omitsSummary: isSingleRun } as const);
+  const formatSummary = (reports: readonly Report[], elapsedMs: number) => {
+    if (isSingleRun && reports[0]) return formatRunSummary(reports[0]);
+    return isSingleLab ? formatRunHistory(reports) : formatBatchSummary(reports, elapsedMs);
+  };
   const testTargets = async (session: CommandSession) => {
     const startMs = performance.now();
     const results = await withReportFolder(options.report, session.emit, (folder) =>
@@ -226,24 +123,18 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
         : testMultipleLabs(session, targets, { ...options, ...folder }, sharding),
     );
     const reports = results.map((t) => t.report);
-    // Matrix instances cannot be rerun by name, so they are not recorded.
-    const historyError = options.matrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
-    if (historyError !== undefined)
-      session.emit({ type: 'note', text: `cannot record this run for --last-failed: ${historyError}` });
     const folderFull = results.map(({ failure }) => failure).find(isReportFolderFull);
-    const pageError = reports.length > 0 && !folderFull ? tryWriteHtmlReport(options.report, session.emit) : undefined;
-    github?.annotate(reports);
-    const writeErrors = [pageError, appendSummary(reports, options.summary)].flatMap((text) => text ?? []);
-    for (const text of writeErrors) session.emit({ type: 'note', text });
-    const testExitCode =
-      getTestExitCode(results) || (writeErrors.length === 0 ? EXIT_CODES.ok : EXIT_CODES.environment);
+    const pageFolder = reports.length > 0 && !folderFull ? options.report : undefined;
+    const output = { pageFolder, summary: options.summary, isMatrix: options.matrix !== undefined, github };
+    const publishExitCode = publishReports(reports, output, session.emit);
+    const testExitCode = getTestExitCode(results) || publishExitCode;
     const failure = [
       isSingleRun ? results[0]?.failure : undefined,
       session.signal.aborted ? INTERRUPTED : undefined,
       ...[folderFull, ...reports.map(findUntestedFailure)].filter((error) => error?.exitCode === testExitCode),
     ].find((error) => error !== undefined);
     if (!options.json) {
-      const summary = formatSummary(reports, { isSingleLab, isSingleRun }, performance.now() - startMs);
+      const summary = formatSummary(reports, performance.now() - startMs);
       printVerdict(reports, summary, failure instanceof Failure ? failure.exitCode : testExitCode);
     }
     if (failure) throw failure;
@@ -252,18 +143,6 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   return withSession(displayOptions, (session) =>
     options.watch && firstTarget ? watchLab(session, firstTarget, options, testTargets) : testTargets(session),
   );
-}
-
-function formatSummary(
-  reports: readonly Report[],
-  {
-    isSingleLab,
-    isSingleRun,
-  }: { readonly isSingleLab: boolean | undefined; readonly isSingleRun: boolean | undefined },
-  elapsedMs: number,
-): string {
-  if (isSingleRun && reports[0]) return formatRunSummary(reports[0]);
-  return isSingleLab ? formatRunHistory(reports) : formatBatchSummary(reports, elapsedMs);
 }
 
 /** @throws Failure if a flag would have no effect in this mode. */
@@ -276,7 +155,7 @@ function validateFlagsForMode(options: TestCommandOptions): void {
     if (options[flag] !== undefined && !validModes.includes(mode))
       throw commandError(
         `${toFlagName(flag)} has no effect ${mode === '' ? 'without --on' : `with ${mode}`}`,
-        `remove it, or use it with ${(validModes.filter((f) => f !== '')).join(' or ')}`,
+        `remove it, or use it with ${validModes.filter((f) => f !== '').join(' or ')}`,
       );
   }
 }

@@ -8,14 +8,14 @@ import { UiHub } from '../../live/hub.ts';
 import { LabFiles } from '../../live/lab-files.ts';
 import { startUiServer } from '../../live/server.ts';
 import { openSecretUrl } from '../browser.ts';
-import { countFlag, defineCommand, negatedFlag, variadicArgument } from '../define-command.ts';
+import { commonFlags, defineCommand, negatedFlag, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
+/** `lab ui`: serves the live UI until interrupted. */
 export const uiCommand = defineCommand({
-  arguments: { labs: variadicArgument('[lab...]', 'Labs outside labs/ that the UI may start and edit', 'lab') },
+  arguments: { labs: positional('[lab...]', 'Labs outside labs/ that the UI may start and edit', 'lab') },
   flags: {
-    port: countFlag('--port <n>', 'Port to listen on (default: any free port)', 65_535),
-    open: negatedFlag('--no-open', 'Print the URL without opening a browser'),
+    ...commonFlags.server(),
     probe: negatedFlag('--no-probe', 'Do not send probe requests to the lab being viewed'),
   },
   notes: [
@@ -23,29 +23,20 @@ export const uiCommand = defineCommand({
     'except those for the static page. Press Ctrl-C to stop; labs keep running and faults stay active.',
   ],
   examples: ['lab ui', 'lab ui ./mine', 'lab ui --port 8080 --no-open'],
-  run: ({ labs }, options) => runUi(labs, options),
+  async run({ labs }, { port = 0, open, probe }) {
+    const files = new LabFiles(labs);
+    return withSession({ quiet: true }, async ({ engine, signal }) => {
+      const hub = new UiHub({ engine, signal, probe, files, load: loadLab });
+      try {
+        const server = await startUiServer(hub, readFileSync(join(PACKAGE_ROOT, 'dist', 'live.html'), 'utf8'), port);
+        print(server.url);
+        if (open && isTerminal('stdout')) await openSecretUrl(server.url);
+        await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
+        await server.close();
+      } finally {
+        await hub.close();
+      }
+      return EXIT_CODES.ok;
+    });
+  },
 });
-
-interface UiOptions {
-  readonly port?: number;
-  readonly open: boolean;
-  readonly probe: boolean;
-}
-
-/** `lab ui`: serves the live UI until interrupted. */
-async function runUi(labs: readonly string[], { port, open, probe }: UiOptions): Promise<number> {
-  const files = new LabFiles(labs);
-  return withSession({ quiet: true }, async ({ engine, signal }) => {
-    const hub = new UiHub({ engine, signal, probe, files, load: loadLab });
-    try {
-      const server = await startUiServer(hub, readFileSync(join(PACKAGE_ROOT, 'dist', 'live.html'), 'utf8'), port ?? 0);
-      print(server.url);
-      if (open && isTerminal('stdout')) await openSecretUrl(server.url);
-      await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
-      await server.close();
-    } finally {
-      await hub.close();
-    }
-    return EXIT_CODES.ok;
-  });
-}

@@ -8,13 +8,13 @@ import { pluralize } from '../../../core/text/format.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
-import { booleanFlag, commonFlags, defineCommand, variadicArgument } from '../define-command.ts';
+import { booleanFlag, commonFlags, defineCommand, positional } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 import { importArguments } from './import.ts';
 
 export const validateCommand = defineCommand({
   arguments: {
-    labs: variadicArgument(
+    labs: positional(
       '[labs...]',
       'Lab names (folders in labs/), lab files, or the configuration files of one cluster (default: ./lab.yaml)',
       'lab',
@@ -27,11 +27,7 @@ export const validateCommand = defineCommand({
 
 export const lintCommand = defineCommand({
   arguments: {
-    files: variadicArgument(
-      '[files...]',
-      'The configuration files of one cluster, or labs (default: ./lab.yaml)',
-      'file',
-    ),
+    files: positional('[files...]', 'The configuration files of one cluster, or labs (default: ./lab.yaml)', 'file'),
   },
   flags: {
     strict: booleanFlag('--strict', 'Exit with 1 if there is a warning'),

@@ -1,5 +1,5 @@
 import type { CommandEntry, CommandGroup } from '../commands.ts';
-import type { Argument, CliCommand, CompletionSource, Flag } from '../define-command.ts';
+import type { CliCommand, CompletionSource, Flag } from '../define-command.ts';
 
 /** A completion offered to the shell, with its description. */
 export interface CompletionCandidate {
@@ -48,80 +48,51 @@ function toCandidate({ name, summary }: CommandEntry | CommandGroup): Completion
   return { word: name, help: summary };
 }
 
-/** Parser state after the words that precede the cursor. */
-interface ParseState {
-  readonly positionals: string[];
-  readonly flags: Set<Flag<unknown>>;
-  /** The flag that expects a value next. A variadic flag may also be followed by another flag. */
-  pendingFlag: Flag<unknown> | undefined;
-  /** Whether all remaining words are positional. */
-  onlyPositionals: boolean;
-  /** A second `--` is a positional argument. */
-  sawDoubleDash: boolean;
-}
-
 function findTargetInCommand(command: CliCommand, words: readonly string[]): CompletionTarget {
   const flags = Object.values(command.flags);
-  const state: ParseState = {
-    positionals: [],
-    flags: new Set(),
-    pendingFlag: undefined,
-    onlyPositionals: false,
-    sawDoubleDash: false,
-  };
-  for (const word of words.slice(0, -1)) consumeWord(command, flags, state, word);
+  const { positionals, usedFlags, pendingFlag, onlyPositionals } = parseWords(command, words.slice(0, -1));
+  const unusedFlags = flags
+    .filter((flag) => !usedFlags.has(flag) || flag.option.variadic)
+    .map(({ option }) => ({ word: option.long ?? option.flags, help: option.description }));
   const last = words.at(-1) ?? '';
-  const isVariadic = state.pendingFlag?.option.variadic === true;
-  if (state.pendingFlag && !(isVariadic && last.startsWith('-')))
-    return getFlagValueTarget(state.pendingFlag, state.positionals, '');
-  if (!state.onlyPositionals && last.startsWith('-')) {
+  if (pendingFlag && !(pendingFlag.option.variadic && last.startsWith('-')))
+    return getFlagValueTarget(pendingFlag, positionals, '');
+  if (!onlyPositionals && last.startsWith('-')) {
     const [name, value] = last.split('=', 2);
     const flag = value === undefined ? undefined : flags.find((f) => f.option.long === name);
-    if (flag && takesValue(flag)) return getFlagValueTarget(flag, state.positionals, `${name}=`);
-    return { kind: 'static', words: [...getUnusedFlags(flags, state.flags), ...HELP] };
+    if (flag?.option.required) return getFlagValueTarget(flag, positionals, `${name}=`);
+    return { kind: 'static', words: [...unusedFlags, ...HELP] };
   }
-  const declared: readonly Argument<unknown>[] = Object.values(command.arguments);
-  const next =
-    declared[state.positionals.length] ?? (declared.at(-1)?.syntax.includes('...') ? declared.at(-1) : undefined);
-  if (!next) return { kind: 'static', words: getUnusedFlags(flags, state.flags) };
-  return { kind: 'dynamic', source: next.completes, positionals: state.positionals, prefix: '' };
+  const declared = Object.values(command.arguments);
+  const next = declared[positionals.length] ?? declared.find(({ syntax }) => syntax.includes('...'));
+  if (!next) return { kind: 'static', words: unusedFlags };
+  return { kind: 'dynamic', source: next.completes, positionals, prefix: '' };
 }
 
-function consumeWord(command: CliCommand, flags: readonly Flag<unknown>[], state: ParseState, word: string): void {
-  if (state.pendingFlag && !word.startsWith('-')) {
-    if (!state.pendingFlag.option.variadic) state.pendingFlag = undefined;
-    return;
+/** Parses the words before the cursor. Commander would reject them, because the line is incomplete. */
+function parseWords(command: CliCommand, words: readonly string[]) {
+  const positionals: string[] = [];
+  const usedFlags = new Set<Flag<unknown>>();
+  /** The flag that expects a value next. A variadic flag may also be followed by another flag. */
+  let pendingFlag: Flag<unknown> | undefined;
+  let onlyPositionals = false;
+  for (const [i, word] of words.entries()) {
+    const isValue = pendingFlag !== undefined && !word.startsWith('-');
+    if (!isValue || !pendingFlag?.option.variadic) pendingFlag = undefined;
+    if (isValue) continue;
+    if (i === words.indexOf('--')) onlyPositionals = true;
+    else if (onlyPositionals || !word.startsWith('-') || word === '-') {
+      positionals.push(word);
+      // The remaining words are passed through to the command in the node.
+      onlyPositionals ||= command.passThrough;
+    } else {
+      const [name, value] = word.split('=', 2);
+      const flag = Object.values(command.flags).find(({ option }) => option.long === name || option.short === name);
+      if (flag) usedFlags.add(flag);
+      if (flag?.option.required && value === undefined) pendingFlag = flag;
+    }
   }
-  state.pendingFlag = undefined;
-  if (word === '--' && !state.sawDoubleDash) {
-    state.sawDoubleDash = true;
-    state.onlyPositionals = true;
-    return;
-  }
-  if (state.onlyPositionals || !word.startsWith('-') || word === '-') {
-    state.positionals.push(word);
-    // The remaining words are passed through to the command in the node.
-    if (command.passThrough) state.onlyPositionals = true;
-    return;
-  }
-  const [name, value] = word.split('=', 2);
-  const flag = flags.find(({ option }) => option.long === name || option.short === name);
-  if (!flag) return;
-  state.flags.add(flag);
-  if (takesValue(flag) && value === undefined) state.pendingFlag = flag;
-}
-
-function takesValue({ option }: Flag<unknown>): boolean {
-  return option.required || option.optional;
-}
-
-function getUnusedFlags(
-  flags: readonly Flag<unknown>[],
-  used: ReadonlySet<Flag<unknown>>,
-): readonly CompletionCandidate[] {
-  return flags
-    .filter((flag) => !used.has(flag) || flag.option.variadic)
-    .map(({ option }) => ({ word: option.long ?? option.flags, help: option.description }));
+  return { positionals, usedFlags, pendingFlag, onlyPositionals };
 }
 
 function getFlagValueTarget(
