@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
-import { createDisplay, silentDisplay } from '../../report/terminal/display.ts';
+import { openDisplay, silentDisplay } from '../../report/terminal/display.ts';
 import type { FormatOptions } from '../../report/terminal/format.ts';
 import type { OutputChannel } from '../../report/terminal/print.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
@@ -24,7 +24,7 @@ export async function withSession<T>(
   work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
   const engine = createDockerEngine();
-  const display = options.quiet ? silentDisplay : createDisplay(process[options.stream ?? 'stderr'], options);
+  const display = options.quiet ? silentDisplay : openDisplay(options.stream ?? 'stderr', options);
   const controller = new AbortController();
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const interrupt = () => controller.abort(INTERRUPTED);

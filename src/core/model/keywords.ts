@@ -33,7 +33,6 @@ export const DRIVERS = ['ipvs', 'dpvs'] as const;
 export type DriverName = (typeof DRIVERS)[number];
 /** Driver choices on the command line. `both` tests a lab with every driver that supports it. */
 export const DRIVER_CHOICES = [...DRIVERS, 'both'] as const;
-export type DriverChoice = (typeof DRIVER_CHOICES)[number];
 
 /**
  * How a userspace data plane accesses its NICs: shared with the kernel through packet sockets (the default), or

@@ -3,6 +3,7 @@ import type { Event, EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/format.ts';
 import { EventFormatter, type FormatOptions, sanitizeEvent } from './format.ts';
+import type { OutputChannel } from './print.ts';
 import { createStyle, type Style } from './print.ts';
 
 /** Shows events. `close` restores the terminal. */
@@ -11,9 +12,14 @@ export interface Display {
   close(): void;
 }
 
+/** Opens a live display on a terminal, or plain lines if there is no terminal or CI is set. */
+export function openDisplay(channel: OutputChannel, options: FormatOptions = {}): Display {
+  return createDisplay(process[channel], options);
+}
+
 /**
- * Creates a live display on a terminal, or prints plain lines if there is no terminal or CI is set. Control characters in
- * events are escaped; only the display itself emits colours and cursor movement.
+ * Creates a display on a stream. Control characters in events are escaped; only the display itself emits colours and
+ * cursor movement.
  */
 export function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Display {
   const style = createStyle(stream);

@@ -8,7 +8,7 @@ import { PAGE_FILE, writeHtml } from '../../../report/page/write.ts';
 import { createNoReportFailure, getReportsExitCode } from '../../../report/read.ts';
 import { replayReports } from '../../../report/replay.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
-import { createDisplay } from '../../../report/terminal/display.ts';
+import { openDisplay } from '../../../report/terminal/display.ts';
 import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/format.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
@@ -99,7 +99,7 @@ export const reportReplayCommand = defineCommand({
   async run({ folder }, { json, verbose }) {
     const replayed = replayReports(folder);
     const reports = replayed.map(({ report }) => report);
-    const display = createDisplay(json ? process.stderr : process.stdout, {
+    const display = openDisplay(json ? 'stderr' : 'stdout', {
       verbose,
       omitsSummary: reports.length === 1,
     });
