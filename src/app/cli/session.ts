@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events';
-import { Failure } from '../../core/errors/failure.ts';
+import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
-import { type Display, openDisplay, silentDisplay } from '../../report/terminal/display.ts';
+import { openDisplay, silentDisplay } from '../../report/terminal/display.ts';
 import type { FormatOptions } from '../../report/terminal/format.ts';
 import type { OutputChannel } from '../../report/terminal/print.ts';
 import { createDockerEngine } from '../../runtime/engine/docker.ts';
@@ -15,9 +15,6 @@ export interface CommandSession {
   readonly signal: AbortSignal;
 }
 
-/** The abort reason after Ctrl-C or a termination signal. */
-export const INTERRUPTED = new Failure('interrupted', {});
-
 /**
  * Runs a command with an engine and a display. The first SIGINT, SIGTERM or SIGHUP aborts it so that it can clean up.
  * Later signals are ignored, because an incomplete cleanup is worse than a slow one.
@@ -27,7 +24,7 @@ export async function withSession<T>(
   work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
   const engine = createDockerEngine();
-  const display: Display = options.quiet ? silentDisplay : openDisplay(options.stream ?? 'stderr', options);
+  const display = options.quiet ? silentDisplay : openDisplay(options.stream ?? 'stderr', options);
   const controller = new AbortController();
   setMaxListeners(0, controller.signal); // every concurrent operation adds a listener
   const interrupt = () => controller.abort(INTERRUPTED);

@@ -1,11 +1,10 @@
 import { resolve } from 'node:path';
-import { formatDiagnostic } from '../../config/diagnostic.ts';
+import { type Diagnostic, formatDiagnostic } from '../../config/diagnostic.ts';
 import { listLabNames } from '../../config/discovery.ts';
 import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import type { LabSource } from '../../config/source.ts';
-import { Failure } from '../../core/errors/failure.ts';
-import type { DriverName, KernelChoice, PortBackend } from '../../core/model/keywords.ts';
+import { type Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { requiredHugePagesMb } from '../../nodes/drivers/index.ts';
@@ -13,44 +12,33 @@ import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
 import { hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';
 import { summarizeLintWarnings } from '../../report/terminal/lint-warnings.ts';
 import { printError } from '../../report/terminal/print.ts';
+import type { UpOptions } from './options.ts';
 
-/** Command-line overrides for a lab. */
-export interface LabOptions {
-  readonly name?: string;
-  readonly kernel?: KernelChoice;
-  readonly driver?: DriverName;
-  /** How DPVS attaches to its interfaces. */
-  readonly dpvsPorts?: PortBackend;
-  /** Folder or image with a custom DPVS build. */
-  readonly dpvs?: string;
-  /** Custom keepalived binary for kernel LVS directors. */
-  readonly keepalived?: string;
-  /** Kernel version, or folder with a custom kernel, for QEMU nodes. */
-  readonly qemu?: string;
-  /** Folder with a custom FRR build. */
-  readonly frr?: string;
-  /** Allow the lab to use files outside its folder. */
-  readonly allowOutside?: boolean;
-}
+/** The options that override a lab file. */
+export type LabOptions = Omit<UpOptions, 'containers' | 'labels' | 'signal' | 'onEvent' | 'startTimeoutMs'>;
 
 /** Overrides LAB_DPVS, LAB_KEEPALIVED, LAB_QEMU and LAB_FRR with the corresponding options. */
-export function applyBuildOverrides({
-  dpvs,
-  keepalived,
-  qemu,
-  frr,
-}: Pick<LabOptions, 'dpvs' | 'keepalived' | 'qemu' | 'frr'>): void {
+export function applyBuildOverrides({ dpvs, keepalived, qemu, frr }: Omit<LabOptions, 'driver'>): void {
   if (dpvs !== undefined) process.env['LAB_DPVS'] = dpvs;
   if (keepalived !== undefined) process.env['LAB_KEEPALIVED'] = keepalived;
   if (qemu !== undefined) process.env['LAB_QEMU'] = qemu;
   if (frr !== undefined) process.env['LAB_FRR'] = frr;
 }
 
-/** The name becomes part of container names. The lab file schema has the same rule. */
-function validateLabName(name: string): void {
-  if (!/^[a-z][a-z0-9-]{0,40}$/.test(name)) {
-    throw new Failure('invalid-lab-name', { name });
-  }
+/** @throws Failure if the name cannot be part of container names. The lab file schema has the same rule. */
+export function validateLabName(name: string): void {
+  if (!/^[a-z][a-z0-9-]{0,40}$/.test(name))
+    throw usageError(
+      'invalid-lab-name',
+      `invalid lab name "${name}"`,
+      'use up to 41 lower-case letters, digits and hyphens, starting with a letter',
+    );
+}
+
+/** Creates the error that lists the problems of a lab's files. */
+export function createInvalidLabFailure(errors: readonly Diagnostic[], files: string): Failure {
+  const summary = `${pluralize(errors.length, 'error')} in ${files}`;
+  return usageError('invalid-lab-file', errors.map(formatDiagnostic).join('\n'), summary);
 }
 
 function findSoftwareLines({ nodes }: Lab, source: LabSource): Readonly<Record<string, number | undefined>> {
@@ -70,11 +58,7 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   if (options.name !== undefined) validateLabName(options.name);
   const file = findLabFile(argument);
   const result = readLabFile(file, options);
-  if (!result.ok)
-    throw new Failure('invalid-lab-file', {
-      diagnostics: result.error.map(formatDiagnostic).join('\n'),
-      summary: `${pluralize(result.error.length, 'error')} in ${file}`,
-    });
+  if (!result.ok) throw createInvalidLabFailure(result.error, file);
   const warnings = printWarnings ? summarizeLintWarnings(argument, lintLab(result.value)) : '';
   if (warnings !== '') printError(warnings);
   // `--qemu` implies `--kernel qemu`.

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import { print, printRaw } from '../../../report/terminal/print.ts';
 import { type CompletionShell, completionScripts, SHELLS } from '../completion/completion-scripts.ts';
 import { booleanFlag, type CliCommand, choiceFlag, defineCommand } from '../define-command.ts';
@@ -24,6 +24,7 @@ export function defineScriptCommand(shell: CompletionShell): CliCommand {
   });
 }
 
+/** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
 export const completionInstallCommand = defineCommand({
   arguments: {},
   flags: {
@@ -31,7 +32,19 @@ export const completionInstallCommand = defineCommand({
     uninstall: booleanFlag('--uninstall', 'Remove the installed completion'),
   },
   examples: ['lab completion install', 'lab completion install --shell zsh', 'lab completion install --uninstall'],
-  run: (_, options) => installCompletion(options),
+  async run(_, options) {
+    const loginShell = basename(process.env['SHELL'] ?? '');
+    const shell = options.shell ?? SHELLS.find((s) => s === loginShell);
+    if (!shell)
+      throw commandError(
+        loginShell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${loginShell}`,
+        `use --shell with one of ${SHELLS.join(', ')}`,
+      );
+    const { script, rcFile } = getInstallPaths(shell);
+    const lines = options.uninstall ? remove(script, rcFile) : add(shell, script, rcFile);
+    print(lines.join('\n'));
+    return EXIT_CODES.ok;
+  },
 });
 
 const BEGIN_MARKER = '# lab completion: begin';
@@ -50,20 +63,6 @@ function getInstallPaths(shell: CompletionShell): InstallPaths {
   if (shell === 'zsh') return { script: join(data, 'lab.zsh'), rcFile: join(process.env['ZDOTDIR'] ?? home, '.zshrc') };
   const config = process.env['XDG_CONFIG_HOME'] ?? join(home, '.config');
   return { script: join(config, 'fish', 'completions', 'lab.fish') };
-}
-
-/** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
-async function installCompletion(options: {
-  readonly shell?: CompletionShell;
-  readonly uninstall?: boolean;
-}): Promise<number> {
-  const loginShell = basename(process.env['SHELL'] ?? '');
-  const shell = options.shell ?? SHELLS.find((s) => s === loginShell);
-  if (!shell) throw new Failure('unknown-shell', { shell: loginShell, shells: SHELLS });
-  const { script, rcFile } = getInstallPaths(shell);
-  const lines = options.uninstall ? remove(script, rcFile) : add(shell, script, rcFile);
-  print(lines.join('\n'));
-  return EXIT_CODES.ok;
 }
 
 function add(shell: CompletionShell, script: string, rcFile: string | undefined): readonly string[] {

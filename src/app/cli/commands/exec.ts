@@ -1,22 +1,21 @@
 import type { Readable, Writable } from 'node:stream';
-import { Failure } from '../../../core/errors/failure.ts';
-import { formatUpCommand, requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
+import { requireRunningLab, requireRunningNode } from '../../../deploy/observe.ts';
 import { exitOnClosedStdout } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine, ExecStream } from '../../../runtime/engine/engine.ts';
 import { type SignalableExec, startSignalableExec } from '../../../runtime/engine/exec-runner.ts';
-import { defineCommand, requiredArgument, variadicArgument } from '../define-command.ts';
+import { defineCommand, positional } from '../define-command.ts';
 
 const UNFILTERED_NOTE =
   "It runs in the node's guest kernel, if there is one. Control characters in its output are not filtered.";
 
 const nodeArguments = {
-  lab: requiredArgument('<lab>', 'Name of a running lab', 'running lab'),
-  node: requiredArgument('<node>', 'Node name', 'node'),
+  lab: positional('<lab>', 'Name of a running lab', 'running lab'),
+  node: positional('<node>', 'Node name', 'node'),
 };
 
 export const execCommand = defineCommand({
-  arguments: { ...nodeArguments, command: variadicArgument('<command...>', 'Command to run (after --)', 'command') },
+  arguments: { ...nodeArguments, command: positional('<command...>', 'Command to run (after --)', 'command') },
   flags: {},
   passThrough: true,
   notes: [UNFILTERED_NOTE],
@@ -45,9 +44,7 @@ const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 
 async function runExec(name: string, node: string, command: readonly string[]): Promise<number> {
   const engine = createDockerEngine();
   try {
-    const running = await requireRunningLab(engine, name);
-    const container = await requireNodeContainer(running, node);
-    if (!container.running) throw new Failure('node-exited', { lab: name, node, upCommand: formatUpCommand(running) });
+    const container = await requireRunningNode(await requireRunningLab(engine, name), node);
     const tty = process.stdin.isTTY === true && process.stdout.isTTY === true;
     const argv = command[0] === '--' ? command.slice(1) : command;
     return await execAttached(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });

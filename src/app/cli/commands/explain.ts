@@ -1,6 +1,7 @@
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { listServices } from '../../../core/model/lookup.ts';
+import { didYouMean } from '../../../core/text/suggest.ts';
 import type { PacketWalkthrough } from '../../../nodes/paths/packet-path.ts';
 import {
   buildServiceWalkthroughs,
@@ -8,15 +9,15 @@ import {
   renderWalkthrough,
 } from '../../../report/graph/walkthrough.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
-import type { LabOptions } from '../../library/load-lab.ts';
-import { commonArguments, commonFlags, defineCommand, optionalArgument } from '../define-command.ts';
+import { commonArguments, commonFlags, defineCommand, positional } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 import { findLabDefinition } from './graph.ts';
 
+/** `lab explain`: describes the packet paths of a lab file, or of a running lab if no file has that name. */
 export const explainCommand = defineCommand({
   arguments: {
     lab: commonArguments.lab,
-    service: optionalArgument('[service]', 'Service or SNAT rule (default: all)', 'service'),
+    service: positional('[service]', 'Service or SNAT rule (default: all)', 'service'),
   },
   flags: {
     ...commonFlags.driver(),
@@ -24,32 +25,28 @@ export const explainCommand = defineCommand({
     allowOutside: commonFlags.allowOutside(),
   },
   examples: ['lab explain dr-two-arm', 'lab explain hybrid web', 'lab explain tun-one-arm --json'],
-  run: ({ lab = getCurrentLab(), service }, options) => runExplain(lab, service, options),
+  async run({ lab = getCurrentLab(), service }, options) {
+    const walkthroughs = selectWalkthroughs(await findLabDefinition(lab, options), service);
+    if (options.json) printJson(walkthroughs);
+    else print(walkthroughs.map(renderWalkthrough).join('\n'));
+    return EXIT_CODES.ok;
+  },
 });
-
-/** `lab explain`: describes the packet paths of a lab file, or of a running lab if no file has that name. */
-async function runExplain(
-  name: string,
-  serviceName: string | undefined,
-  options: LabOptions & { readonly json?: boolean },
-): Promise<number> {
-  const walkthroughs = selectWalkthroughs(await findLabDefinition(name, options), serviceName);
-  if (options.json) printJson(walkthroughs);
-  else print(walkthroughs.map(renderWalkthrough).join('\n'));
-  return EXIT_CODES.ok;
-}
 
 function selectWalkthroughs(lab: Lab, serviceName: string | undefined): readonly PacketWalkthrough[] {
   const filterByName = <T extends { readonly name: string }>(all: readonly T[]) =>
     all.filter((item) => serviceName === undefined || item.name === serviceName);
   const services = filterByName(listServices(lab));
   const rules = filterByName(lab.snat);
-  if (services.length + rules.length === 0)
-    throw new Failure('nothing-to-explain', {
-      lab: lab.name,
-      requested: serviceName,
-      names: [...listServices(lab), ...lab.snat].map((item) => item.name),
-    });
+  if (services.length + rules.length === 0) {
+    if (serviceName === undefined)
+      throw commandError(`lab "${lab.name}" has no service and no SNAT rule`, 'run `lab graph` to see its topology');
+    const names = [...listServices(lab), ...lab.snat].map((item) => item.name);
+    throw commandError(
+      `lab "${lab.name}" has no service or SNAT rule "${serviceName}"${didYouMean(serviceName, names)}`,
+      `available: ${names.join(', ') || 'none'}`,
+    );
+  }
   return [
     ...services.flatMap((s) => buildServiceWalkthroughs(lab, s)),
     ...rules.map((rule) => buildSnatWalkthrough(lab, rule)),

@@ -1,31 +1,32 @@
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, dirname, join, resolve, sep } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { formatDiagnostic } from '../../../config/diagnostic.ts';
 import { isFile, listLabNames } from '../../../config/discovery.ts';
 import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { tryReadConfigText } from '../../../config/import/read-rules.ts';
 import { importLab } from '../../../config/import/render-lab.ts';
-import type { ImportWarning } from '../../../config/keepalived/notes.ts';
-import { formatImportWarning } from '../../../config/keepalived/notes.ts';
+import { formatImportWarning, type ImportWarning } from '../../../config/keepalived/notes.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
 import { readLabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
-import { EXIT_CODES, Failure } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import { listCaveats } from '../../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { getStateFolder } from '../../../core/util/folders.ts';
-import { ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
+import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
-import { commonFlags, defineCommand, repeatableFlag, stringFlag, variadicArgument } from '../define-command.ts';
+import { createInvalidLabFailure } from '../../library/load-lab.ts';
+import { commonFlags, defineCommand, positional, repeatableFlag, stringFlag } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 
+/** `lab import`: writes a lab file that refers to existing configuration files, and lists its assumptions. */
 export const importCommand = defineCommand({
   arguments: {
-    confs: variadicArgument(
+    confs: positional(
       '<confs...>',
       "Each director's keepalived.conf and the files of its proxy, or ipvsadm rules",
       'file',
@@ -57,7 +58,44 @@ export const importCommand = defineCommand({
     'lab import lb1/keepalived.conf lb2/keepalived.conf haproxy.cfg --dir ./mine',
     'lab import rules.ipvsadm --dir ./mine',
   ],
-  run: ({ confs }, options) => runImport(confs, options),
+  async run({ confs }, options) {
+    const { dir, allowOutside } = options;
+    const file = join(dir, 'lab.yaml');
+    // A dangling symlink could point outside the folder.
+    if (lstatSync(file, { throwIfNoEntry: false })) throw createFileExistsFailure(file);
+    const isNewFolder = !existsSync(dir);
+    const warnings = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
+    const loaded = readLabFile(file, { allowOutside });
+    if (!loaded.ok) {
+      rmSync(isNewFolder ? dir : file, { recursive: true });
+      printError(loaded.error.map(formatDiagnostic).join('\n'));
+      return EXIT_CODES.usage;
+    }
+    const { lab, remarks } = loaded.value;
+    print(
+      `wrote ${file}: ${pluralize(getDirectors(lab).length, 'director')}, ${pluralize(listServices(lab).length, 'service')}`,
+    );
+    // The lab file does not show everything that the import has read, such as the facts.
+    const known = [...remarks, ...Object.values(lab.caveats ?? {}).flat()];
+    const own = warnings.flatMap((warning) =>
+      known.some((text) => text?.endsWith(warning.text)) ? [] : formatImportWarning(warning),
+    );
+    const lists = [
+      ...listCaveats(lab.caveats ?? {}),
+      {
+        heading: 'Fails or cannot be tested',
+        texts: (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`),
+      },
+      { heading: 'Notes', texts: [...remarks, ...own] },
+    ];
+    for (const { heading, texts } of lists)
+      if (texts[0]) print(`\n${heading}:\n${texts.map((text) => `  ${escapeToSingleLine(text)}`).join('\n')}`);
+    const lintWarnings = lintLab(loaded.value);
+    if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
+    const flag = allowOutside ? ' --allow-outside' : '';
+    print(`\n  lab up ${file}${flag}     start the lab\n  lab test ${file}${flag}   test the lab`);
+    return EXIT_CODES.ok;
+  },
 });
 
 interface ImportOptions {
@@ -65,45 +103,6 @@ interface ImportOptions {
   readonly facts?: string | undefined;
   readonly env?: readonly EnvironmentValue[] | undefined;
   readonly allowOutside?: boolean | undefined;
-}
-
-/** `lab import`: writes a lab file that refers to existing configuration files, and lists its assumptions. */
-async function runImport(confs: readonly string[], options: ImportOptions & { readonly dir: string }): Promise<number> {
-  const { dir, allowOutside } = options;
-  const file = join(dir, 'lab.yaml');
-  assertNewPath(dir, 'lab.yaml');
-  const isNewFolder = !existsSync(dir);
-  const warnings = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
-  const loaded = readLabFile(file, { allowOutside });
-  if (!loaded.ok) {
-    rmSync(isNewFolder ? dir : file, { recursive: true });
-    printError(loaded.error.map(formatDiagnostic).join('\n'));
-    return EXIT_CODES.usage;
-  }
-  const { lab, remarks } = loaded.value;
-  print(
-    `wrote ${file}: ${pluralize(getDirectors(lab).length, 'director')}, ${pluralize(listServices(lab).length, 'service')}`,
-  );
-  // The lab file does not show everything that the import has read, such as the facts.
-  const known = [...remarks, ...Object.values(lab.caveats ?? {}).flat()];
-  const own = warnings.flatMap((warning) =>
-    known.some((text) => text?.endsWith(warning.text)) ? [] : formatImportWarning(warning),
-  );
-  const lists = [
-    ...listCaveats(lab.caveats ?? {}),
-    {
-      heading: 'Fails or cannot be tested',
-      texts: (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`),
-    },
-    { heading: 'Notes', texts: [...remarks, ...own] },
-  ];
-  for (const { heading, texts } of lists)
-    if (texts[0]) print(`\n${heading}:\n${texts.map((text) => `  ${escapeToSingleLine(text)}`).join('\n')}`);
-  const lintWarnings = lintLab(loaded.value);
-  if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
-  const flag = allowOutside ? ' --allow-outside' : '';
-  print(`\n  lab up ${file}${flag}     start the lab\n  lab test ${file}${flag}   test the lab`);
-  return EXIT_CODES.ok;
 }
 
 /** @throws Failure if the files have errors. */
@@ -114,22 +113,13 @@ function writeLab(
 ): readonly ImportWarning[] {
   const files = sortByRole(confs, options.role);
   const folder = dirname(resolve(file));
-  const request = {
-    files,
-    facts: options.facts,
-    environment: options.env,
-    lab,
-    allowOutside: options.allowOutside ?? false,
-  };
+  const { facts, env: environment, allowOutside = false } = options;
   // A relative path must start from the real folder, which may not exist yet.
   const toRealPath = (path: string): string =>
     existsSync(path) ? realpathSync(path) : join(toRealPath(dirname(path)), basename(path));
-  const imported = importLab({ ...request, folder: isMovable ? toRealPath(folder) : undefined });
-  if (!imported.ok)
-    throw new Failure('invalid-lab-file', {
-      diagnostics: imported.error.map(formatDiagnostic).join('\n'),
-      summary: `${pluralize(imported.error.length, 'error')} in ${formatList(confs)}`,
-    });
+  const realFolder = isMovable ? toRealPath(folder) : undefined;
+  const imported = importLab({ files, facts, environment, lab, allowOutside, folder: realFolder });
+  if (!imported.ok) throw createInvalidLabFailure(imported.error, formatList(confs));
   const modes = getDerivedModes(imported.value.inputs, folder);
   ensureFolder(folder, modes.folder);
   writeFileSync(file, (isMovable ? formatSchemaComment(folder) : '') + imported.value.yaml, {
@@ -161,22 +151,17 @@ export function importArguments(args: readonly string[], options: ImportOptions)
 /** Like `importArguments`, for a command that takes one lab. */
 export function importSingleLab(args: readonly string[], options: ImportOptions): string {
   const [lab = getCurrentLab(), other] = importArguments(args, options);
-  if (other !== undefined) throw new Failure('several-labs', { lab, other });
+  if (other !== undefined)
+    throw commandError(
+      `expected one lab, or the files of one, but got ${lab} and ${other}`,
+      'check that every file exists',
+    );
   return lab;
 }
 
 function isConfigFile(argument: string): boolean {
   if (/\.ya?ml$/.test(argument) || !isFile(argument) || listLabNames().includes(argument)) return false;
   return !/^lab:/m.test(tryReadConfigText(argument, { allowOutside: true }) ?? 'lab:');
-}
-/** @throws Failure if the file exists or its path contains a symlink, which could point outside the folder. */
-function assertNewPath(folder: string, path: string): void {
-  const parts = path.split(sep);
-  for (let n = 1; n <= parts.length; n++) {
-    const file = join(folder, ...parts.slice(0, n));
-    const stats = lstatSync(file, { throwIfNoEntry: false });
-    if (stats && (n === parts.length || !stats.isDirectory())) throw new Failure('file-exists', { file });
-  }
 }
 
 /** Puts the files listed in `--role` first and removes duplicates. */
