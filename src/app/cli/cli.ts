@@ -23,14 +23,24 @@ function formatExamples(lines: readonly string[]): string {
   return `\nExamples:\n${lines.map((line) => `  $ ${line}`).join('\n')}`;
 }
 
+/** Replaces the path that a lab was started with by its name. A value with a colon is a fault. */
+async function toRunningLabNames(value: unknown): Promise<unknown> {
+  if (Array.isArray(value)) return Promise.all(value.map(toRunningLabNames));
+  const isPath = typeof value === 'string' && /^\.$|\/|\.ya?ml$/.test(value) && !value.includes(':');
+  return isPath ? (await import('./select.ts')).readLabName(value) : value;
+}
+
 /** `path` is the command as it is typed, such as `lab images list`. */
 function configureCommand(command: Command, path: string, definition: CliCommand): void {
   command.passThroughOptions(definition.passThrough);
   for (const { syntax, help } of Object.values(definition.arguments)) command.argument(syntax, help);
   for (const { option } of Object.values(definition.flags)) command.addOption(option);
-  const names = Object.keys(definition.arguments);
   command.action(async (...args: readonly unknown[]) => {
-    exitCode = await definition.run(Object.fromEntries(names.map((name, i) => [name, args[i]])), command.opts());
+    const values = Object.entries(definition.arguments).map(async ([name, { completes }], i) => [
+      name,
+      completes === 'running lab' ? await toRunningLabNames(args[i]) : args[i],
+    ]);
+    exitCode = await definition.run(Object.fromEntries(await Promise.all(values)), command.opts());
   });
   if (definition.notes.length > 0) command.addHelpText('after', `\n${definition.notes.join('\n')}`);
   command.addHelpText('after', formatExamples(definition.examples));

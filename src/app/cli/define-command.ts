@@ -239,7 +239,7 @@ export const commonArguments = {
     'Lab name (a folder in labs/), lab file, or name of a running lab (default: ./lab.yaml)',
     'lab or running lab',
   ),
-  runningLab: positional('[lab]', 'Name of a running lab (default: that of ./lab.yaml)', 'running lab'),
+  runningLab: positional('[lab]', 'Name or folder of a running lab (default: that of ./lab.yaml)', 'running lab'),
   labOrFiles: positional(
     '[lab...]',
     'Lab name (a folder in labs/), lab file, or the configuration files of one cluster (default: ./lab.yaml)',

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { BUNDLED_LABS_FOLDER, isFile, listLabsInFolder } from '../../config/discovery.ts';
-import { isBundledLabName } from '../../config/read.ts';
+import { findLabFile, isBundledLabName } from '../../config/read.ts';
 import { commandError, Failure } from '../../core/errors/failure.ts';
 import { readReports } from '../../report/read.ts';
 import { type LastRun, readLastRuns, toLastRuns } from '../../report/saved-reports.ts';
@@ -122,15 +122,15 @@ export function getCurrentLab(): string {
 }
 
 /**
- * Returns the name of the lab in the working directory. The rest of its file need not be valid, so that a lab can be
- * inspected and removed in the middle of an edit.
+ * Returns the name of the lab in a folder or file, by default the working directory. The rest of its file need not be
+ * valid, so that a lab can be inspected and removed in the middle of an edit.
  * @throws Failure if there is no lab file, or it has no name.
  */
-export function getCurrentLabName(): string {
-  const text = readFileSync(join(getCurrentLab(), 'lab.yaml'), 'utf8');
+export function readLabName(path = getCurrentLab()): string {
+  const text = readFileSync(findLabFile(path), 'utf8');
   const name = /^lab:[ \t]*["']?([a-z][a-z0-9-]*)["']?[ \t]*(#.*)?\r?$/m.exec(text)?.[1];
-  if (name === undefined) throw createNoLabFailure();
-  return name;
+  if (name !== undefined) return name;
+  throw path === '.' ? createNoLabFailure() : commandError(`${path} names no lab`, '`lab ls` lists running labs');
 }
 
 /** Creates the error for a `--grep` that selects nothing. */

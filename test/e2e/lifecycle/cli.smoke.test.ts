@@ -272,7 +272,7 @@ describe('a running lab', () => {
   it('is removed completely by lab down, which is idempotent', async () => {
     await runLabOk(['down', 'slice'], fromRootFolder);
     expect(await listLabContainerNames('slice')).toEqual([]);
-    expect((await runLabOk(['down', 'slice'])).stderr).toContain('slice is not running');
+    expect((await runLabOk(['down', join(folder, 'slice')])).stderr).toContain('slice is not running');
   });
 });
 

@@ -2,18 +2,18 @@ import { didYouMean } from '../../../core/text/suggest.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
 import { booleanFlag, defineCommand, positional } from '../define-command.ts';
-import { getCurrentLabName } from '../select.ts';
+import { readLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 /** `lab down`: removes running labs by name. It is not an error if a lab is not running. */
 export const downCommand = defineCommand({
   arguments: {
-    labs: positional('[labs...]', 'Names of running labs (default: that of ./lab.yaml)', 'running lab'),
+    labs: positional('[labs...]', 'Names or folders of running labs (default: that of ./lab.yaml)', 'running lab'),
   },
   flags: { all: booleanFlag('--all', 'Remove all labs on this engine') },
   examples: ['lab down fnat-keepalived', 'lab down --all'],
   async run({ labs }, options) {
-    const names = labs.length > 0 || options.all ? labs : [getCurrentLabName()];
+    const names = labs.length > 0 || options.all ? labs : [readLabName()];
     await withSession({}, async ({ engine, emit }) => {
       const running = (await listDeployments(engine)).map((r) => r.name);
       const targets = options.all ? running : names;

@@ -9,7 +9,7 @@ import { parseFaultOrThrow } from '../../../nodes/faults/enumerate.ts';
 import { formatFaultSyntax } from '../../../nodes/faults/parse.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { commonArguments, commonFlags, defineCommand, positional } from '../define-command.ts';
-import { getCurrentLabName } from '../select.ts';
+import { readLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 export const faultCommand = defineCommand({
@@ -38,12 +38,12 @@ export const healCommand = defineCommand({
   },
   flags: { timeout: commonFlags.timeout() },
   examples: ['lab heal fnat-keepalived', 'lab heal fnat-keepalived kill:lb1'],
-  run: ({ lab = getCurrentLabName(), fault }, { timeout }) => runHeal(...assignArguments(lab, fault), timeout),
+  run: ({ lab = readLabName(), fault }, { timeout }) => runHeal(...assignArguments(lab, fault), timeout),
 });
 
 /** Returns the lab and the fault. A single argument is a fault if it has a colon, which no lab name has. */
 function assignArguments(first: string, second: string | undefined): [lab: string, fault: string | undefined] {
-  return second === undefined && first.includes(':') ? [getCurrentLabName(), first] : [first, second];
+  return second === undefined && first.includes(':') ? [readLabName(), first] : [first, second];
 }
 
 /** `lab fault` without arguments: lists all faults with their syntax. */

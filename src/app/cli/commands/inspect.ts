@@ -29,14 +29,14 @@ import { startPacketCapture } from '../../../runtime/fabric/capture.ts';
 import { verifyWiring } from '../../../runtime/fabric/wiring.ts';
 import { findAdvertSenders, isAdvertForInstance } from '../../../verify/analysis/vrrp-sender.ts';
 import { commonArguments, commonFlags, defineCommand } from '../define-command.ts';
-import { getCurrentLabName } from '../select.ts';
+import { readLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 export const inspectCommand = defineCommand({
   arguments: { lab: commonArguments.runningLab },
   flags: { json: commonFlags.json() },
   examples: ['lab inspect fnat-keepalived', 'lab inspect fnat-keepalived --json'],
-  run: ({ lab = getCurrentLabName() }, options) => runInspect(lab, options),
+  run: ({ lab = readLabName() }, options) => runInspect(lab, options),
 });
 
 /** Timeout for each command run in a node. */

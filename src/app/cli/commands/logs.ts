@@ -3,7 +3,7 @@ import { collectLabSecrets } from '../../../core/model/lab-secrets.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
 import { exitOnClosedStdout, isTerminal, print, printRaw } from '../../../report/terminal/print.ts';
 import { booleanFlag, commonArguments, countFlag, defineCommand, positional } from '../define-command.ts';
-import { getCurrentLabName } from '../select.ts';
+import { readLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
 /** `lab logs`: prints the logs of one node or all nodes, including programs that run in a guest kernel. */
@@ -19,7 +19,7 @@ export const logsCommand = defineCommand({
     raw: booleanFlag('--raw', 'Do not escape control characters on a terminal'),
   },
   examples: ['lab logs fnat-keepalived lb1', 'lab logs fnat-keepalived -f --timestamps'],
-  async run({ lab = getCurrentLabName(), node }, { follow = false, timestamps = false, tail, raw }) {
+  async run({ lab = readLabName(), node }, { follow = false, timestamps = false, tail, raw }) {
     exitOnClosedStdout();
     const write = raw || !isTerminal('stdout') ? printRaw : print;
     await withSession({ quiet: true }, async ({ engine, signal }) => {

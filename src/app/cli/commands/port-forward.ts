@@ -11,7 +11,7 @@ import { startSignalableExec } from '../../../runtime/engine/exec-runner.ts';
 import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import { listForwardTargets, parseForwardTarget } from '../../library/forward-target.ts';
 import { commonArguments, defineCommand, positional } from '../define-command.ts';
-import { getCurrentLabName } from '../select.ts';
+import { readLabName } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 
 /** `lab port-forward`: relays local TCP connections through the lab's client until it is interrupted. */
@@ -31,7 +31,7 @@ export const portForwardCommand = defineCommand({
     'lab port-forward fnat-keepalived 8080:web',
     'lab port-forward haproxy-keepalived 8080:10.60.0.100:80',
   ],
-  async run({ lab: name = getCurrentLabName(), services: specs }) {
+  async run({ lab: name = readLabName(), services: specs }) {
     return withSession({}, async (session) => {
       const { engine, signal } = session;
       const running = await requireRunningLab(engine, name);
