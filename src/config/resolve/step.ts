@@ -144,7 +144,7 @@ function validateClientAddressCount(scope: Resolver, lab: StepContext, service: 
 }
 
 /** Returns whether a step or expectation with this `driver` key applies to the lab. */
-export function usesDriver({ nodes }: StepContext, driver: DriverName | undefined): boolean {
+function usesDriver({ nodes }: StepContext, driver: DriverName | undefined): boolean {
   return driver === undefined || nodes.some((node) => node.driver === driver);
 }
 

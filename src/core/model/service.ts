@@ -67,7 +67,7 @@ export interface HealthCheck extends HealthTimers {
  * The total weight of healthy real servers that a service requires, and the commands to run when quorum is gained or
  * lost.
  */
-export interface Quorum {
+interface Quorum {
   readonly weight: number;
   readonly up?: string;
   readonly down?: string;

@@ -21,7 +21,7 @@ export interface ServerPort {
  * Limits a server's ports on one node, either to a maximum or (`singlePortKind`) to a single port. `label` is used in
  * the error message.
  */
-export type PortLimit =
+type PortLimit =
   | { readonly max: number; readonly portKinds: readonly PortKind[]; readonly label: string }
   | { readonly singlePortKind: PortKind; readonly label: string };
 
