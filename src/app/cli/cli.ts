@@ -23,7 +23,7 @@ function formatExamples(lines: readonly string[]): string {
   return `\nExamples:\n${lines.map((line) => `  $ ${line}`).join('\n')}`;
 }
 
-/** Replaces the path that a lab was started with by its name. A value with a colon is a fault. */
+/** Replaces the path of a lab file or folder by the name in that file. A value with a colon is a fault. */
 async function toRunningLabNames(value: unknown): Promise<unknown> {
   if (Array.isArray(value)) return Promise.all(value.map(toRunningLabNames));
   const isPath = typeof value === 'string' && /^\.$|\/|\.ya?ml$/.test(value) && !value.includes(':');

@@ -118,7 +118,9 @@ export class GapDetector {
       return { timeUs: this.#gap.startUs, text: `${client} is getting no response` };
     }
     const gap = this.#gap;
-    if (!gap || at < gap.startUs || gap.successesUs.push(at) < RECOVERY_THRESHOLD) return undefined;
+    if (!gap || at < gap.startUs) return undefined;
+    gap.successesUs.push(at);
+    if (gap.successesUs.length < RECOVERY_THRESHOLD) return undefined;
     this.#gap = undefined;
     if (gap.lost < FAILURE_THRESHOLD) return undefined;
     const timeUs = Math.min(...gap.successesUs);

@@ -57,6 +57,8 @@ export class LiveRecorder extends Recorder {
   readonly #callbacks: RecorderCallbacks;
   readonly #monitors: ReturnType<typeof createMonitors>;
   readonly #logs: readonly ReturnType<typeof createLogCollector>[];
+  /** The lab with its scenario, whose steps may name further VIPs. */
+  readonly #declaredLab: Lab;
   /** The containers as of the last `update`. */
   #containers: RunningLab['nodes'];
   /** How far the engine's wall clock is ahead of the local clock. */
@@ -92,6 +94,7 @@ export class LiveRecorder extends Recorder {
     this.#abortController = abortController;
     this.#capture = capture;
     this.#callbacks = callbacks;
+    this.#declaredLab = running.lab;
     this.#containers = running.nodes;
     this.probe = new LiveProbe(this, callbacks);
     this.#monitors = createMonitors(this, { withCounters: true, timeoutMs: TABLE_TIMEOUT_MS });
@@ -117,7 +120,11 @@ export class LiveRecorder extends Recorder {
 
   /** Whether a change can go unnoticed until the next `requestReadings`. */
   get needsReadings(): boolean {
-    return this.#missingSinceMs.size > 0 || listUnmanagedVips(this.lab).length > 0;
+    return this.#missingSinceMs.size > 0 || this.#unmanagedVips.length > 0;
+  }
+
+  get #unmanagedVips(): readonly string[] {
+    return listUnmanagedVips(this.probe.discoveredLab ?? this.#declaredLab);
   }
 
   /** Follows a node into a new container. */
@@ -143,6 +150,9 @@ export class LiveRecorder extends Recorder {
 
   /** Adapts to the lab's current containers. The probe stops if there is a `disabledReason`, or a test counts packets. */
   async update(running: RunningLab, disabledReason: string | undefined): Promise<void> {
+    // The monitor of a director that has just started gets its time again.
+    for (const name of this.#missingSinceMs.keys())
+      if (!this.#containers.get(name)?.running) this.#missingSinceMs.set(name, performance.now());
     this.#containers = running.nodes;
     const isTested = async () => (await this.engine.listCommands(running.fabric.id)).some(isFullCaptureCommand);
     const reason =
@@ -171,7 +181,7 @@ export class LiveRecorder extends Recorder {
         monitor.setMinInterval(MONITOR_INTERVAL_MS);
         await monitor.refresh(true);
       });
-    const vips = listUnmanagedVips(this.lab);
+    const vips = this.#unmanagedVips;
     for (const director of vips[0] ? getDirectors(this.running.lab) : [])
       this.#read(director, async () => {
         const admin = getDriver(director).createAdmin((command) => this.run(director.name, command), director);
