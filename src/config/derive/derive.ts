@@ -57,7 +57,7 @@ import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import type { ScriptPlan } from './scripts.ts';
 import { getStandInPath, planScripts } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
-import { deriveInstances } from './vrrp.ts';
+import { deriveInstances, findLoneInstances } from './vrrp.ts';
 
 /** How a lab may read the configuration files that it names. */
 export interface FileAccess {
@@ -553,6 +553,7 @@ function completeLab(
   const findings = [
     ...context.findings.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
     ...collect('findings'),
+    ...findLoneInstances(context),
     ...untestable,
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);

@@ -177,18 +177,25 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
 }
 
 /** Lists the faults that end a tracked BFD session of one director. A session between two directors has none that spares VRRP. */
-export function listBfdDependencies(lab: Lab, { cluster }: DeriveContext): readonly Dependency[] {
+export function listBfdDependencies(lab: Lab, { cluster, notes }: DeriveContext): readonly Dependency[] {
   return cluster.sharedInstances.flatMap(({ name, members }) =>
     members.flatMap(({ director, instance }) => {
       const { tree = [], bfdSessions = [] } = cluster.directors.find((d) => d.name === director)?.config ?? {};
-      const { block = [] } = tree.find(({ location }) => location === instance.location) ?? {};
-      const tracked = findStatements(block, 'track_bfd').flatMap((statement) => statement.block ?? []);
+      const groups = findStatements(tree, 'vrrp_sync_group').filter(({ tokens }) => tokens[1] === instance.sync);
+      const tracked = [...tree.filter(({ location }) => location === instance.location), ...groups]
+        .flatMap(({ block = [] }) => findStatements(block, 'track_bfd'))
+        .flatMap(({ block = [] }) => block);
       return bfdSessions.flatMap((session): Dependency | [] => {
         const peer = findNodeByAddress(lab, session.peer.text);
-        const isTracked = tracked.some(({ tokens }) => tokens[0] === session.name && !tokens.includes('reverse'));
-        return isTracked && peer && peer.kind !== 'director'
-          ? { instances: [name], fault: `partition:NODE+${peer.name}`, node: director }
-          : [];
+        const line = tracked.find(({ tokens }) => tokens[0] === session.name);
+        if (!line) return [];
+        if (peer && peer.kind !== 'director' && !line.tokens.includes('reverse'))
+          return { instances: [name], fault: `partition:NODE+${peer.name}`, node: director };
+        notes.warn(
+          line.location,
+          `the loss of BFD session ${session.name}: it leads to a director, or is tracked in reverse`,
+        );
+        return [];
       });
     }),
   );

@@ -56,13 +56,19 @@ interface ScenarioContext extends DeriveContext {
 
 /** Returns a lab with its default scenario. */
 export function withDerivedScenario(context: ScenarioContext): Lab {
-  // Without preemption any director can stay master, so each must prove its own files. A derived backup has none.
-  const hasOwnFiles = !context.cluster.directors.some(({ derived }) => derived);
   const vrrp = context.lab.vrrp.map((instance) =>
-    hasOwnFiles && !instance.preempt ? { ...instance, contenders: getVrrpMemberNames(instance) } : instance,
+    instance.preempt ? instance : { ...instance, contenders: listLastingMasters(instance, context) },
   );
   const lab = { ...context.lab, vrrp };
   return { ...lab, hasDerivedScenario: true, scenario: listSteps({ ...context, lab }) };
+}
+
+/** Lists the members that no other would preempt, so that each must prove its own files. A derived backup has none. */
+function listLastingMasters({ name }: VrrpInstance, { cluster }: ScenarioContext): readonly string[] {
+  if (cluster.directors.some(({ derived }) => derived)) return [];
+  const members = cluster.sharedInstances.find((shared) => shared.name === name)?.members ?? [];
+  const preempting = members.filter(({ instance }) => instance.preempt || instance.startsAsMaster);
+  return members.flatMap(({ director, priority }) => (preempting.some((m) => m.priority > priority) ? [] : director));
 }
 
 function listSteps(context: ScenarioContext): readonly Step[] {
@@ -307,39 +313,49 @@ function haveSameProxyFiles(lab: Lab, a: ImportedDirector, b: ImportedDirector):
 
 /** Repeats steps behind each proxy whose files differ from those already tested, because only a master gets requests. */
 function repeatBehindBackups(steps: readonly FaultStep[], { lab, cluster }: ScenarioContext): readonly Step[] {
-  const vrrp = groupByMaster(lab)[0]?.[1][0];
-  const directors = (vrrp?.members ?? []).flatMap(({ node }) => cluster.directors.filter(({ name }) => name === node));
+  const instances = lab.vrrp.filter(({ members }) => members[1]);
+  const names = instances[0] ? getVrrpMemberNames(instances[0]) : [];
+  const directors = names.flatMap((node) => cluster.directors.filter(({ name }) => name === node));
   const distinct = directors.filter((b, i) => !directors.slice(0, i).some((a) => haveSameProxyFiles(lab, a, b)));
-  if (!vrrp || !distinct[1]) return steps;
-  return distinct.flatMap(({ name }): readonly Step[] => {
-    if (getPreferredMasters(vrrp).some(({ node }) => node === name)) return steps.map((s) => ({ ...s, master: name }));
+  if (!distinct[1]) return steps;
+  const canHoldAll = ({ name }: ImportedDirector) =>
+    instances.every((vrrp) => getPreferredMasters(vrrp).some(({ node }) => node === name));
+  const repeated = distinct.flatMap((director): readonly Step[] => {
+    if (canHoldAll(director)) return steps.map((step) => ({ ...step, master: director.name }));
     // The backups stop first, so that there is only one failover.
-    const others = getVrrpMemberNames(vrrp).filter((node) => node !== name);
-    const stops = others.toReversed().map((node) => createStopFault(node, KEEPALIVED));
+    const stops = names
+      .toReversed()
+      .flatMap((node) => (node === director.name ? [] : createStopFault(node, KEEPALIVED)));
     // A service with a single server has no health check to get wrong.
     return steps.flatMap(({ faults, outage, ...step }) =>
       stops[0] && !outage ? { ...step, faults: [stops[0], ...stops.slice(1), ...faults] } : [],
     );
   });
+  return distinct.some(canHoldAll) ? repeated : [...steps, ...repeated];
+}
+
+/** Returns whether a director's proxy would keep using a failed node, although it has another. */
+function isUncheckedBackend(name: string, { lab, cluster }: ScenarioContext): boolean {
+  return cluster.directors
+    .flatMap(({ proxy }) => proxy?.backends ?? [])
+    .some(({ servers }) => servers[1] && servers.some((s) => s.isUnchecked && hasAddress(getNode(lab, name), s.host)));
 }
 
 /** Stops the backends in turn, and then reloads, kills and suspends the proxy on each master. */
 function buildProxySteps(context: ScenarioContext): readonly Step[] {
   const { lab, backends, cluster, standIns, accepted, notes } = context;
-  const servers = [...backends.values()].flat().map((node) => ({ node }));
-  const backendSteps = sampleServers(servers, context).flatMap(({ node: name }) => {
+  // The sample begins with the servers that lack a health check, and continues with one of each backend.
+  const servers = [...backends.values()]
+    .flatMap((nodes) => nodes.map((node, index) => ({ node, index, isUnchecked: isUncheckedBackend(node, context) })))
+    .sort((a, b) => Number(b.isUnchecked) - Number(a.isUnchecked) || a.index - b.index);
+  const backendSteps = sampleServers(servers, context).flatMap(({ node: name, isUnchecked }) => {
     const node = getNode(lab, name);
     const program =
       node.kind === 'director' ? 'backend' : listNodePrograms(lab, node).length === 1 && listNodePrograms(lab, node)[0];
-    // A proxy without a health check can still retry a refused connection, but not get past a dead host.
-    const isUnchecked = cluster.directors.some(({ proxy }) =>
-      proxy?.backends.some(
-        ({ servers }) => servers[1] && servers.some((s) => s.isUnchecked && hasAddress(node, s.host)),
-      ),
-    );
     const sole = [...backends]
       .filter(([, nodes]) => nodes.join() === name)
       .map(([service]) => [service, 'until-healed'] as const);
+    // A proxy without a health check can still retry a refused connection, but not get past a dead host.
     return createFaultStep(
       lab,
       program && (!isUnchecked || node.kind === 'director') ? `stop:${name}/${program}` : `kill:${name}`,
@@ -596,10 +612,17 @@ export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[
   if (!lab.hasDerivedScenario) return lab;
   const injected = lab.scenario.flatMap(listStepFaults).map(({ text }) => text);
   const assumed = new Set(lab.caveats?.assumed);
-  // What belongs to another director means nothing to a master that has a tracker of its own.
-  const trackers = [...dependencies, ...(lab.scripts ?? [])];
-  const appliesTo = (master: string, { node = master, instances }: Dependency) =>
-    node === master || !trackers.some((own) => own.node === master && own.instances.some((i) => instances.includes(i)));
+  // What belongs to another director means nothing to a master that has its own of that kind. A script counts as a stand-in.
+  const trackers = [...dependencies, ...(lab.scripts ?? []).map((script) => ({ ...script, fault: 'write' }))];
+  const getKind = ({ fault }: Dependency) => fault.replace(/:.*/, '');
+  const appliesTo = (master: string, dependency: Dependency) =>
+    (dependency.node ?? master) === master ||
+    !trackers.some(
+      (own) =>
+        own.node === master &&
+        getKind(own) === getKind(dependency) &&
+        own.instances.some((name) => dependency.instances.includes(name)),
+    );
   const steps = groupByPossibleMaster(lab).flatMap(([master, instances]) =>
     [...new Set(dependencies.map(({ fault }) => fault))].flatMap((fault) => {
       const names = dependencies.flatMap((d) => (d.fault === fault && appliesTo(master, d) ? d.instances : []));

@@ -1,4 +1,5 @@
 import { getNode } from '../../core/model/lookup.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import type { SharedVrrpInstance } from '../import/directors.ts';
 import { findHighestPriorityMember, getInstanceDevice } from '../import/directors.ts';
@@ -25,6 +26,18 @@ export function deriveInstances(context: DeriveContext): readonly DerivedEntry[]
       obstacle,
       value: buildInstance(shared, context),
     };
+  });
+}
+
+/** Finds the instances that one director of a cluster has alone. No fault is needed to show that they cannot fail over. */
+export function findLoneInstances({ cluster: { sharedInstances }, accepted }: DeriveContext): readonly FileFinding[] {
+  const hasPeers = (director: string | undefined) =>
+    sharedInstances.some(({ members }) => members[1] && members.some((m) => m.director === director));
+  return sharedInstances.flatMap(({ name, instance, members: [member, other] }): FileFinding | [] => {
+    const subject = `instance ${name}`;
+    if (other || !instance.vips[0] || !hasPeers(member?.director) || accepted.includes(subject)) return [];
+    const actual = `only ${member?.director} has it, so ${instance.vips[0].address.text} cannot fail over; if that is intended, add \`untested: ["${subject}"]\` to the lab file`;
+    return { id: 'files.match', subject, verdict: 'failed', actual };
   });
 }
 

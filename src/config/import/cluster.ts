@@ -155,18 +155,29 @@ function reportSharedLips(sources: readonly DirectorSource[], notes: ImportNotes
     }
 }
 
-/** Assigns a name to each distinct service. Directors in a cluster usually define the same ones. */
+/** Counts the health checks and the sorry server of a service. */
+function countSafeguards({ realServers, sorry }: VirtualServerConfig): number {
+  return realServers.filter(({ checkers }) => checkers[0]).length + (sorry ? 1 : 0);
+}
+
+/**
+ * Assigns a name to each distinct service. Directors in a cluster usually define the same ones. Otherwise the definition
+ * with the most safeguards applies, so that a director without one of them fails the test.
+ */
 function nameServices(directors: readonly DirectorConfig[], notes: ImportNotes): readonly NamedVirtualServer[] {
   const named = new Map<string, NamedVirtualServer>();
   const counts = new Map<string, number>();
   for (const config of directors.flatMap(({ services }) => services)) {
     const key = describeVirtualServer(config);
-    const first = named.get(key)?.config;
-    if (first) {
-      const conflict = describeDifference(first, config);
-      const { file, line } = first.location;
+    const known = named.get(key);
+    if (known) {
+      const [used, other] =
+        countSafeguards(config) > countSafeguards(known.config) ? [config, known.config] : [known.config, config];
+      named.set(key, { ...known, config: used });
+      const conflict = describeDifference(used, other);
+      const { file, line } = used.location;
       const text = `${key} ${conflict}; using the definition at ${basename(dirname(file))}/${basename(file)}:${line}`;
-      if (conflict && !isLocalOnlyService(directors, config)) notes.remark(config.location, text);
+      if (conflict && !isLocalOnlyService(directors, config)) notes.remark(other.location, text);
       continue;
     }
     const stem = `${config.protocol.replaceAll(/[^a-z]/g, '') || 'service'}${config.port}`;

@@ -93,20 +93,20 @@ const BLOCKS: Readonly<Record<string, BlockKeywords>> = {
     supported: `state interface virtual_router_id priority advert_int authentication virtual_ipaddress
       virtual_ipaddress_excluded unicast_src_ip mcast_src_ip unicast_peer nopreempt preempt_delay garp_master_refresh
       track_script track_interface version lvs_sync_daemon_interface use_vmac vmac_xmit_base use_ipvlan mcast_dst_ip
-      promote_secondaries track_file track_process auth_hmac no_virtual_ipaddress ${NOTIFY} notify_deleted
+      promote_secondaries track_bfd track_file track_process auth_hmac no_virtual_ipaddress ${NOTIFY} notify_deleted
       notify_master_rx_lower_pri notify_priority_changes smtp_alert debug preempt garp_master_delay garp_master_repeat
       garp_master_refresh_repeat garp_lower_prio_delay garp_lower_prio_repeat garp_extra_if vmac_garp_intvl native_ipv6
       dont_track_primary accept skip_check_adv_addr check_unicast_src owner_ignore_adverts unicast_ttl
       unicast_fault_no_peer old_unicast_checksum v3_checksum_as_v2 kernel_rx_buf_size linkbeat_use_polling
       timer_expired_backup thread_timer_expired`,
-    unverified: `virtual_routes virtual_rules track_bfd track_src_ip no_accept strict_mode down_timer_adverts
+    unverified: `virtual_routes virtual_rules track_src_ip no_accept strict_mode down_timer_adverts
       use_vmac_addr vrf lower_prio_no_advert higher_prio_send_advert`,
   },
   authentication: { supported: 'auth_type auth_pass' },
   vrrp_sync_group: {
-    supported: `group track_interface track_script track_file track_process ${NOTIFY} notify_priority_changes
+    supported: `group track_bfd track_interface track_script track_file track_process ${NOTIFY} notify_priority_changes
       smtp_alert`,
-    unverified: 'track_bfd global_tracking sync_group_tracking_weight',
+    unverified: 'global_tracking sync_group_tracking_weight',
   },
   vrrp_script: {
     supported: 'script interval weight rise fall timeout user',

@@ -360,9 +360,11 @@ export function addCustomSettings(
       ),
     );
     const configs = vrrp.members.flatMap(({ node }) => findCustom(vrrp, node) ?? []);
+    // A sync group may track a session for its instances.
+    const tracksBfd = configs.some(({ keywordLocations, sync }) => sync ?? keywordLocations.has('track_bfd'));
     const sessions = vrrp.members.flatMap(({ node }) => directors.get(node)?.bfdSessions ?? []);
     return [
-      ...(configs.some(({ keywordLocations }) => keywordLocations.has('track_bfd')) ? sessions.map(maxBfdDelayMs) : []),
+      ...(tracksBfd ? sessions.map(maxBfdDelayMs) : []),
       ...configs.flatMap(({ tracked }) => (tracked.some((t) => t.kind === 'interface' && t.weight) ? 0 : [])),
       ...scripts.map(maxScriptDelayMs),
       ...vrrp.track.flatMap((t) => ('segment' in t && t.weight !== 0 ? 0 : [])),

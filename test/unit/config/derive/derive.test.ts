@@ -247,6 +247,49 @@ it('cuts the master off from its BFD peer, and allows three of its intervals', (
   expect(fixture.lab.vrrp[0]?.trackerDelayMs).toBe(6000);
 });
 
+describe('directors whose files differ', () => {
+  it('fail if only one has an instance', () => {
+    const second = renderInstance(100, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
+    const files = renderPair((p) => renderInstance(p) + (p === 100 ? second : ''));
+    expect(listVerdicts(importFixture(files).lab)).toEqual(['failed files.match instance SECOND']);
+  });
+
+  it('are tested with the health checks that only the backup has', () => {
+    const unchecked = SERVICE.replaceAll(/TCP_CHECK \{[^}]*\}/g, '');
+    const fixture = importFixture(renderPair((p) => renderInstance(p) + (p === 150 ? unchecked : SERVICE)));
+    expect(listImportedSteps(fixture)).toContain('stop:rs1/nginx');
+  });
+
+  it('must each notice the loss of a BFD peer that one tracks in its sync group', () => {
+    const bfd = 'bfd_instance UP {\n  neighbor_ip 10.40.0.1\n}\n';
+    const group = 'vrrp_sync_group G {\n  group {\n    FRONT\n  }\n  track_bfd {\n    UP\n  }\n}\n';
+    const files = renderTrackingPair('/usr/bin/pidof appd', '', 'nopreempt');
+    const steps = listImportedSteps(importFixture({ ...files, 'a.conf': bfd + group + files['a.conf'] }));
+    expect(steps.flatMap((step) => /^partition:(\w+)/.exec(step)?.[1] ?? [])).toEqual(['lb1', 'lb2']);
+  });
+
+  it('are not made master if another would preempt them', () => {
+    const files = {
+      ...renderPair((p) => renderInstance(p, p === 150 ? 'nopreempt' : '')),
+      'c.conf': renderInstance(50),
+    };
+    expect(importFixture(files).lab.vrrp[0]?.contenders).toEqual(['lb1', 'lb2']);
+  });
+});
+
+it('samples the servers without a health check first, and then one of each backend', () => {
+  const renderBackend = (port: number, check: string) =>
+    `listen p${port}\n  bind :${port}\n${[1, 2].map((n) => `  server s${n} 10.40.0.${port}${n}:80 ${check}\n`).join('')}`;
+  const proxy = `global\n${renderBackend(2, 'check')}${renderBackend(3, 'check')}${renderBackend(4, '')}${renderBackend(5, 'check')}`;
+  const steps = listImportedSteps(importFixture({ 'k.conf': renderInstance(150), 'haproxy.cfg': proxy }));
+  expect(steps.filter((step) => step.includes(':rs'))).toEqual([
+    'kill:rs5',
+    'kill:rs6',
+    'stop:rs1/nginx',
+    'stop:rs8/nginx',
+  ]);
+});
+
 it('rejects separate files for the VRRP and the LVS process of a director', () =>
   expect(JSON.stringify(tryImportFixture({ 'vrrp.conf': renderInstance(100), 'lvs.conf': SERVICE }))).toMatch(
     /virtual servers for a VIP of .*vrrp\.conf.*only one keepalived/,
