@@ -4,6 +4,7 @@ import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { formatList } from '../../core/text/format.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { probeKernel } from '../../deploy/kernels/choose-kernels.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -61,8 +62,12 @@ export async function describeEnvironment(
 /** Describes the load balancer on each director that responds. */
 async function describeDrivers(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
   const executor = new LabExecutor(engine, running, engine.clock.createTimeoutSignal(DRIVER_INFO_TIMEOUT_MS));
+  const isPort = (condition: string) => /^(tcp|udp):/.test(condition);
   const described = await Promise.all(
     getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
+      // Without virtual services, the director's own programs balance the load.
+      const proxies = running.lab.services[0] ? [] : (d.programs ?? []).filter(({ ready }) => ready.some(isPort));
+      if (proxies[0] && !running.lab.snat[0]) return [[d.name, formatList(proxies.map(({ name }) => name))]];
       const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);
       return admin.describe().then(
         (description) => [[d.name, description]],

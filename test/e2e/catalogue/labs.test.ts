@@ -12,6 +12,7 @@ interface Report {
   error?: string;
   skipReason?: string;
   software: string[];
+  nodes: { driver?: string }[];
   results: { id: string; subject: string; verdict: string; actual: string }[];
 }
 
@@ -53,6 +54,11 @@ describe('lab test --all', () => {
     const basePrograms = listPrograms('dr-one-arm');
     expect(basePrograms).toContain('keepalived');
     expect(listPrograms('tun-mysql')?.sort()).toEqual([...(basePrograms ?? []), 'mariadb-server-core'].sort());
+  });
+
+  it('names the proxy of a director without virtual services', () => {
+    const { nodes = [] } = reports.find((r) => r.lab === 'haproxy-keepalived') ?? {};
+    expect(nodes.flatMap(({ driver }) => driver ?? [])).toEqual(['haproxy', 'haproxy']);
   });
 
   it('writes a report that can be replayed', async () => {
