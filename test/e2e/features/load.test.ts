@@ -110,7 +110,7 @@ it('lab measure shows the latency that a delay adds', async () => {
     '--json',
   ]);
   // The handshake and the response each cross the link once.
-  expect(JSON.parse(stdout).metrics.latency.median).toBeGreaterThanOrEqual(100);
+  expect(JSON.parse(stdout).metrics['latency p50'].median).toBeGreaterThanOrEqual(100);
 });
 
 it('upgrades a director, lists the versions per node, and restores a lab that keeps running', async () => {
