@@ -41,10 +41,18 @@ export async function runEngineFault<T>(node: string, work: () => Promise<T>): P
  * because the engine's kill call was observed to take effect 250 ms late.
  */
 export async function killNode(executor: LabExecutor, node: string): Promise<TimestampUs> {
+  const timeUs = await terminateInit(executor, node);
+  // A socket that is still closing keeps the node's network namespace alive, which would answer ARP and forward packets.
+  await deleteLinks(executor, node);
+  return timeUs;
+}
+
+async function terminateInit(executor: LabExecutor, node: string): Promise<TimestampUs> {
   const container = executor.getContainerId(node);
   if (!(await executor.engine.isRunning(container))) throw new ObservationError(`${node} is not running`);
   const beforeUs = await executor.nowUs();
-  await disconnectUserContainer(executor, node);
+  // A user's container shares the node's network, and keeps running.
+  if (getNode(executor.lab, node).container) await deleteLinks(executor, node);
   const command = executor.wrapCommand(shellCommand('kill -s TERM 1'), ['--outside', '--time']);
   const { stdout } = await executor.engine.exec(container, command, {
     signal: executor.signal,
@@ -62,13 +70,12 @@ export async function killNode(executor: LabExecutor, node: string): Promise<Tim
   return timeUs;
 }
 
-/**
- * Deletes the interfaces of a node that shares its network with a user's container, since that container keeps running.
- */
-async function disconnectUserContainer(executor: LabExecutor, name: string): Promise<void> {
-  const node = getNode(executor.lab, name);
-  if (node.container === undefined) return;
-  for (const i of node.interfaces.keys()) await executor.runInFabric(['ip', 'link', 'del', getFabricPortName(name, i)]);
+/** Deletes the links of a node that still exist. */
+async function deleteLinks(executor: LabExecutor, name: string): Promise<void> {
+  const ports = getNode(executor.lab, name).interfaces.map((_, i) => getFabricPortName(name, i));
+  await executor.runInFabric(
+    shellCommand('for port; do ip link del "$port" || ! ip link show "$port"; done', ...ports),
+  );
 }
 
 /** Stops a node's programs gracefully, in order, and then kills the node. */
