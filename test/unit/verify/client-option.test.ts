@@ -40,6 +40,8 @@ interface ConnectionSpec {
   readonly readByServer?: string;
   /** Whether the response identifies the client and server. Defaults to true. */
   readonly identifiesEndpoints?: boolean;
+  /** Set if only its SYN arrives. A `stale` one belongs to no request of the batch. */
+  readonly onlySyn?: 'stale' | 'requested';
 }
 
 /** Builds traffic for the given connections, alternating between rs1 and rs2. `client` is the client's address. */
@@ -53,7 +55,7 @@ function buildTraffic(
   const lb = getNode(lab, 'lb');
   const lip = lb.lips[0]?.address ?? '';
   const packets: Packet[] = [];
-  const requests = connections.map((connection, i): RequestResult => {
+  const requests = connections.flatMap((connection, i): RequestResult | [] => {
     const realServer = service.realServers[i % service.realServers.length] as VirtualService['realServers'][number];
     const iface = getNode(lab, realServer.node).interfaces[0];
     const common = {
@@ -85,9 +87,12 @@ function buildTraffic(
       } as Packet);
     if (protocol === 'tcp') {
       tcp(1, initialSeq, { syn: true, ack: false }, 0, syn);
-      tcp(3, initialSeq + 1, {}, 0, ack);
-      tcp(4, initialSeq + 1, {}, 74, data);
-      tcp(6, initialSeq + 75, { fin: true }, 0, later);
+      if (connection.onlySyn === 'stale') return [];
+      if (!connection.onlySyn) {
+        tcp(3, initialSeq + 1, {}, 0, ack);
+        tcp(4, initialSeq + 1, {}, 74, data);
+        tcp(6, initialSeq + 75, { fin: true }, 0, later);
+      }
     } else
       packets.push({
         ...common,
@@ -172,6 +177,12 @@ describe('client address option', () => {
     expect(ids('uoa').filter((id) => !ids(undefined).includes(id))).toEqual(['fnat.uoa']);
     expect(ids('toa', { ...V4, nodes: V4.nodes.filter((n) => n.kind !== 'director') })).not.toContain('fnat.toa');
   });
+  it.each([
+    ['stale', 'passed'],
+    ['requested', 'failed'],
+  ] as const)('with a %s SYN whose handshake is not completed, has %s', (onlySyn, verdict) =>
+    expect(evaluateOption(fourConnectionsExcept(1, { onlySyn }, onAck)).verdict).toBe(verdict),
+  );
   it('is not inserted by kernel LVS', () => {
     for (const service of [...V4.services, ...V6.services])
       expect(drivers.ipvs.clientOption(service, getNode(V4, 'lb'))).toBeUndefined();

@@ -75,7 +75,7 @@ function findArrivedConnections(service: VirtualService, batch: Traffic, option:
   const readClientOption = (packet: TransportPacket) => OPTIONS[option].read(packet, service);
   const keys = batch.arrivals.map(({ frame }) => getHandshakeKey(frame));
   const firstArrivals = batch.arrivals.filter(({ frame }, i) => keys.indexOf(getHandshakeKey(frame)) === i);
-  return firstArrivals.map(({ frame: first, to: node }) => {
+  const connections = firstArrivals.map(({ frame: first, to: node }) => {
     const candidates =
       first.kind === 'tcp'
         ? batch.hops.flatMap(({ frame, to }) => (to === node && followsSyn(first, frame) ? frame : []))
@@ -89,6 +89,9 @@ function findArrivedConnections(service: VirtualService, batch: Traffic, option:
       packet: candidates.find(readClientOption) ?? candidates[0] ?? first,
     };
   });
+  // A SYN proxy keeps retransmitting the SYNs of earlier clients, whose handshakes nobody completes.
+  const completed = connections.filter(({ packet }) => packet.kind !== 'tcp' || !packet.syn);
+  return completed.length >= batch.requests.length ? completed : connections;
 }
 
 /**
