@@ -65,7 +65,8 @@ function sampleLabs(): readonly (readonly [features: string, file: LabFile])[] {
 describe('a valid lab', () => {
   it.each(sampleLabs())('either starts or fails with the output of the failing node (%s)', async (_features, file) => {
     const { code, stderr } = await runLab(['up', writeLab(folder, file)]);
-    if (code !== 0) {
+    // A mutated lab may start, and have a service that does not work.
+    if (code !== 0 && !/ up: \d+ nodes[\s\S]* did not respond at /.test(stderr)) {
       expect(stderr).toMatch(/nodes failed to start: [\s\S]*\n {4}\S+\| /);
       expect(await listLabContainerNames('anylab')).toEqual([]);
     }
