@@ -32,7 +32,7 @@ function parseSpecifier(specifier) {
 }
 
 /** Returns the words of a statement, apart from those in comments and strings. */
-function listWords(statement) {
+function listTokens(statement) {
   return statement.replaceAll(/\/\*\*.*?\*\/|'[^']*'/gs, '').match(/\w+/g);
 }
 
@@ -51,7 +51,7 @@ function markNeeded(file, name) {
       markNeeded(join(dirname(file), path.replace(/\.ts$/, '.d.ts')), imported.original);
     if (DECLARATION.exec(statement)?.[1] !== name) continue;
     if (statement.includes('import(')) throw new Error(`${name} in ${file} needs an explicit type`);
-    for (const word of listWords(statement)) markNeeded(file, word);
+    for (const word of listTokens(statement)) markNeeded(file, word);
   }
 }
 
@@ -67,7 +67,7 @@ try {
   await $({ stdio: 'inherit' })`node_modules/.bin/tsc -p .config/tsconfig.library.json --outDir ${tempDir}`;
   for (const file of ENTRY_POINTS) {
     const exports = loadFile(file).statements.filter((statement) => /^export /m.test(statement));
-    for (const word of exports.flatMap(listWords)) markNeeded(file, word);
+    for (const word of exports.flatMap(listTokens)) markNeeded(file, word);
   }
   rmSync(OUTPUT_DIR, { recursive: true, force: true });
   for (const [file, { statements, needed }] of files) {

@@ -50,7 +50,7 @@ function toCandidate({ name, summary }: CommandEntry | CommandGroup): Completion
 
 function findTargetInCommand(command: CliCommand, words: readonly string[]): CompletionTarget {
   const flags = Object.values(command.flags);
-  const { positionals, usedFlags, pendingFlag, onlyPositionals } = parseWords(command, words.slice(0, -1));
+  const { positionals, usedFlags, pendingFlag, onlyPositionals } = parseArgv(command, words.slice(0, -1));
   const unusedFlags = flags
     .filter((flag) => !usedFlags.has(flag) || flag.option.variadic)
     .map(({ option }) => ({ word: option.long ?? option.flags, help: option.description }));
@@ -70,7 +70,7 @@ function findTargetInCommand(command: CliCommand, words: readonly string[]): Com
 }
 
 /** Parses the words before the cursor. Commander would reject them, because the line is incomplete. */
-function parseWords(command: CliCommand, words: readonly string[]) {
+function parseArgv(command: CliCommand, words: readonly string[]) {
   const positionals: string[] = [];
   const usedFlags = new Set<Flag<unknown>>();
   /** The flag that expects a value next. A variadic flag may also be followed by another flag. */
