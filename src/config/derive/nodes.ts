@@ -180,14 +180,10 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
 export function listBfdDependencies(lab: Lab, { cluster, notes }: DeriveContext): readonly Dependency[] {
   return cluster.sharedInstances.flatMap(({ name, members }) =>
     members.flatMap(({ director, instance }) => {
-      const { tree = [], bfdSessions = [] } = cluster.directors.find((d) => d.name === director)?.config ?? {};
-      const groups = findStatements(tree, 'vrrp_sync_group').filter(({ tokens }) => tokens[1] === instance.sync);
-      const tracked = [...tree.filter(({ location }) => location === instance.location), ...groups]
-        .flatMap(({ block = [] }) => findStatements(block, 'track_bfd'))
-        .flatMap(({ block = [] }) => block);
+      const { bfdSessions = [] } = cluster.directors.find((d) => d.name === director)?.config ?? {};
       return bfdSessions.flatMap((session): Dependency | [] => {
         const peer = findNodeByAddress(lab, session.peer.text);
-        const line = tracked.find(({ tokens }) => tokens[0] === session.name);
+        const line = instance.trackedBfd.find(({ tokens }) => tokens[0] === session.name);
         if (!line) return [];
         if (peer && peer.kind !== 'director' && !line.tokens.includes('reverse'))
           return { instances: [name], fault: `partition:NODE+${peer.name}`, node: director };

@@ -145,6 +145,8 @@ export interface VrrpInstanceConfig {
   readonly sync: string | undefined;
   readonly syncDaemon: boolean;
   readonly tracked: readonly TrackedItemConfig[];
+  /** The lines of its own `track_bfd` block, and of its sync group's. */
+  readonly trackedBfd: Block;
   /** What uses the virtual MAC address: both addresses and adverts (`all`), or only the addresses. */
   readonly vmac: 'all' | 'addresses' | undefined;
   /** The director's own address on an IPvlan device that holds the addresses. */

@@ -131,6 +131,7 @@ export function readVrrpGlobals(globals: Block, notes: ImportNotes): VrrpGlobals
 
 interface SyncGroupConfig {
   readonly name: string;
+  readonly block: Block;
   readonly tracked: readonly TrackedItemConfig[];
 }
 
@@ -142,7 +143,7 @@ export function readSyncGroups(tree: Block, notes: ImportNotes): ReadonlyMap<str
     const inline = findStatements(block, 'group').flatMap((group) => group.tokens.slice(1));
     const members = [...inline, ...listChildren(block, 'group').flatMap((line) => line.tokens)];
     for (const member of members)
-      groups.set(member, { name: tokens[1] ?? '', tracked: readTrackedItems(block, notes) });
+      groups.set(member, { name: tokens[1] ?? '', block, tracked: readTrackedItems(block, notes) });
   }
   return groups;
 }
@@ -204,6 +205,7 @@ export function readVrrpInstance(
     sync: sync.get(name)?.name,
     syncDaemon: usesSyncDaemon || findLastStatement(block, 'lvs_sync_daemon_interface') !== undefined,
     tracked: [...tracked, ...listImplicitInterfaces(vips, [device, ...tracked.map((item) => item.name)])],
+    trackedBfd: listChildren([...block, ...(sync.get(name)?.block ?? [])], 'track_bfd'),
     vmac: vmac && (isKeywordEnabled(block, 'vmac_xmit_base') ? 'addresses' : 'all'),
     ipvlan: findLastStatement(block, 'use_ipvlan')?.tokens.flatMap(
       (w) => parseSubnet(w)?.address.text ?? parseAddress(w)?.text ?? [],

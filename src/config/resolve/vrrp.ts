@@ -360,11 +360,10 @@ export function addCustomSettings(
       ),
     );
     const configs = vrrp.members.flatMap(({ node }) => findCustom(vrrp, node) ?? []);
-    // A sync group may track a session for its instances.
-    const tracksBfd = configs.some(({ keywordLocations, sync }) => sync ?? keywordLocations.has('track_bfd'));
+    const trackedBfd = configs.flatMap((config) => config.trackedBfd.map(({ tokens }) => tokens[0]));
     const sessions = vrrp.members.flatMap(({ node }) => directors.get(node)?.bfdSessions ?? []);
     return [
-      ...(tracksBfd ? sessions.map(maxBfdDelayMs) : []),
+      ...sessions.filter(({ name }) => trackedBfd.includes(name)).map(maxBfdDelayMs),
       ...configs.flatMap(({ tracked }) => (tracked.some((t) => t.kind === 'interface' && t.weight) ? 0 : [])),
       ...scripts.map(maxScriptDelayMs),
       ...vrrp.track.flatMap((t) => ('segment' in t && t.weight !== 0 ? 0 : [])),

@@ -247,6 +247,13 @@ it('cuts the master off from its BFD peer, and allows three of its intervals', (
   expect(fixture.lab.vrrp[0]?.trackerDelayMs).toBe(6000);
 });
 
+it('allows no time for a BFD session that a sync group does not track', () => {
+  const bfd = 'bfd_instance UPLINK {\n  neighbor_ip 10.40.0.1\n  min_rx 2000\n}\n';
+  const group = 'vrrp_sync_group G {\n  group {\n    FRONT\n  }\n}\n';
+  const { lab } = importFixture(renderPair((p) => bfd + group + renderInstance(p)));
+  expect(lab.vrrp[0]?.trackerDelayMs).toBeUndefined();
+});
+
 describe('directors whose files differ', () => {
   it('fail if only one has an instance', () => {
     const second = renderInstance(100, 'virtual_router_id 41', 'SECOND', '10.40.0.101/24');
