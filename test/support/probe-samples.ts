@@ -80,12 +80,12 @@ export function faultLab(step: string, keys?: ProbedLabKeys) {
 export function weightsEntry(
   timeMs: number,
   weights: readonly (number | null)[],
-  { node = 'lb', protocol = 'tcp' } = {},
+  { node = 'lb', protocol = 'tcp', scheduler = 'rr' } = {},
 ) {
   const row = { port: 80, forward: 'Route', activeConnections: 0, inactiveConnections: 0 };
   const realServers = weights.flatMap((weight, i) =>
     weight === null ? [] : { ...row, address: `10.0.0.${i + 2}`, weight },
   );
-  const entry = { protocol, address: '10.0.0.100', port: 80, scheduler: 'rr', flags: [], realServers };
+  const entry = { protocol, address: '10.0.0.100', port: 80, scheduler, flags: [], realServers };
   return tableEntry(node, { services: [entry] }, timeMs);
 }

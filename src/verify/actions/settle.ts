@@ -106,7 +106,7 @@ export function readChange(recording: Recording, phase: Phase): ActionResult<Tim
   return { ...change, startUs, value: { ...change.value, startUs } };
 }
 
-/** Returns the weights and next hops that a recovery has not put back as they were before the fault. */
+/** Returns the weights, settings and next hops that a recovery has not put back as they were before the fault. */
 export function findUnrestored(recording: Recording, phase: Phase): readonly Transition[] {
   const { step, fault, lab, active } = phase;
   const [injection] = recording.results(

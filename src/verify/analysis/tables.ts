@@ -125,7 +125,8 @@ export function findByKey<T extends TableEntryKey>(
   return services.find((service) => formatTableEntryKey(service) === key);
 }
 
-function getServiceSettings(entry: TableService): ConfiguredSettings {
+/** Returns the settings of a table entry by their keywords in keepalived.conf. */
+export function getServiceSettings(entry: TableService): ConfiguredSettings {
   const { scheduler, persistence = 0, mask, flags, address, family } = entry;
   return {
     lb_algo: scheduler,

@@ -1,4 +1,4 @@
-// The timelines of a lab: which directors are master, which weights they give, and which of them routers use.
+// The timelines of a lab: which directors are master, which weights and settings their tables have, and which of them routers use.
 
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getRealServerName, getRoutingDomains } from '../../core/model/lookup.ts';
@@ -11,11 +11,11 @@ import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { MasterPeriod } from './directors.ts';
 import { advertLifetimeMs, findMasterPeriods, getVipRoutes } from './directors.ts';
-import { findResolvedEntry, findTableAt } from './tables.ts';
+import { findResolvedEntry, findTableAt, getServiceSettings } from './tables.ts';
 
 /** A change in one of the timelines. */
 export interface Transition {
-  readonly signal: 'master' | 'weight' | 'nexthop';
+  readonly signal: 'master' | 'weight' | 'setting' | 'nexthop';
   /** The VRRP instance, service or routing domain. */
   readonly subject: string;
   readonly director: string;
@@ -42,7 +42,7 @@ export function readTransitions(recording: Recording, startUs: number): readonly
   const { lab } = recording;
   return [
     ...lab.vrrp.flatMap((vrrp) => readMasterTransitions(recording, vrrp, startUs)),
-    ...getDirectors(lab).flatMap(({ name }) => readWeightTransitions(recording, name, startUs)),
+    ...getDirectors(lab).flatMap(({ name }) => readTableTransitions(recording, name, startUs)),
     ...getRoutingDomains(lab).flatMap((domain) => readRouteTransitions(recording, domain, startUs)),
   ].sort((a, b) => a.timeUs - b.timeUs);
 }
@@ -118,8 +118,28 @@ function diffWeights(
   });
 }
 
-/** While the probes pause, checks may change a director's weights themselves. Only the state that they leave behind counts. */
-function readWeightTransitions(recording: Recording, director: string, startUs: number): readonly Transition[] {
+/** Like `diffWeights`, plus the settings of the services that both tables have, such as their schedulers. */
+function diffTables(
+  lab: Lab,
+  director: string,
+  before: ServiceTable,
+  after: ServiceTable,
+  timeUs: number,
+): readonly Transition[] {
+  const settings = lab.services.flatMap((service) => {
+    const [from, to] = [before, after]
+      .flatMap((table) => findResolvedEntry(table, service) ?? [])
+      .map(getServiceSettings);
+    const keyword = from && to && Object.keys(from).find((key) => from[key] !== to[key]);
+    if (!keyword) return [];
+    const text = `${director} changed ${keyword} of ${service.name} from ${from[keyword]} to ${to[keyword]}`;
+    return { signal: 'setting', subject: service.name, director, isUp: true, timeUs, text } as const;
+  });
+  return [...diffWeights(lab, director, before, after, timeUs), ...settings];
+}
+
+/** While the probes pause, checks may change a director's table themselves. Only the state that they leave behind counts. */
+function readTableTransitions(recording: Recording, director: string, startUs: number): readonly Transition[] {
   const all = recording.entries('table').filter(({ node }) => node === director);
   const pauses = recording.entries('pause').filter((p) => p.timeUs > startUs && p.directors.includes(director));
   const initial = all.findLastIndex(({ timeUs }) => timeUs <= startUs);
@@ -128,7 +148,7 @@ function readWeightTransitions(recording: Recording, director: string, startUs: 
   const tables = all.filter(({ timeUs }, i) => i >= initial && !isTransient(timeUs, all[i + 1]?.timeUs));
   return tables.flatMap(({ table, timeUs }, i) => {
     const previous = tables[i - 1];
-    return previous ? diffWeights(recording.lab, director, previous.table, table, timeUs) : [];
+    return previous ? diffTables(recording.lab, director, previous.table, table, timeUs) : [];
   });
 }
 
@@ -157,13 +177,13 @@ function readRouteTransitions(recording: Recording, domain: RoutingDomain, start
   return [...timesUs].flatMap((timeUs) => diffNextHops(recording, domain, timeUs - 1, timeUs));
 }
 
-/** Returns the weights and next hops that are not as they were at an earlier time. */
+/** Returns the weights, settings and next hops that are not as they were at an earlier time. */
 export function findChangesSince(recording: Recording, sinceUs: number): readonly Transition[] {
   const { lab, nowUs } = recording;
   return [
     ...getDirectors(lab).flatMap(({ name }) => {
       const [before, after] = [sinceUs, Infinity].map((timeUs) => findTableAt(recording, name, timeUs));
-      return before && after ? diffWeights(lab, name, before, after, nowUs) : [];
+      return before && after ? diffTables(lab, name, before, after, nowUs) : [];
     }),
     ...getRoutingDomains(lab).flatMap((domain) => diffNextHops(recording, domain, sinceUs, Infinity)),
   ];

@@ -74,6 +74,7 @@ export function listLastingTransitions(phase: Phase): readonly TransitionPattern
     return [
       ...(isOnAnyPath ? ([{ signal: 'weight' }, { signal: 'nexthop' }] as const) : []),
       { signal: 'weight', director: node },
+      { signal: 'setting', director: node },
       ...(phase.withdrawals[0] ? [] : [node, ...listSuccessors(getRoutingDomains(lab), node)]).map(
         (director) => ({ signal: 'nexthop', director }) as const,
       ),

@@ -214,7 +214,11 @@ function getStepRules(lab: Lab, step: Step, index: number): WindowRules {
     const first = readSeries(recording, series, { startUs, endUs: Infinity }).samples.find(({ ok }) => ok);
     return (sample) => !first || sample.at < first.at || isIdle(sample);
   };
-  const announced = listAnnouncedTransitions(lab, index);
+  const announced: readonly TransitionPattern[] = [
+    ...listAnnouncedTransitions(lab, index),
+    // No expectation can announce a setting, and a later contract compares it with the lab file.
+    ...(getCheckGroup(lab, index).some(isCommand) ? [{ signal: 'setting' } as const] : []),
+  ];
   return {
     series: listProbeSeries(lab, step).filter(isWatched),
     getExcuse,

@@ -165,6 +165,18 @@ describe('cluster.stable', () => {
     }),
   );
 
+  const sourceHash = (atMs: number, weights: readonly (number | null)[]) =>
+    weightsEntry(atMs, weights, { scheduler: 'sh' });
+
+  it.each([
+    ['check: { responds: web }', 'failed', 'lb changed lb_algo of web from rr to sh'],
+    [RUN, 'passed', '1 transition'],
+  ])('judges a new scheduler after "%s" as %s', (step, verdict, text) =>
+    expect(
+      evaluateStep('cluster.stable', `contract: web, ${step}`, { entries: [sourceHash(2000, [1, 1])] }),
+    ).toMatchObject({ verdict, actual: expect.stringContaining(text) }),
+  );
+
   it('permits any transition with "probe: false"', () =>
     expect(
       evaluateStep('cluster.stable', `contract: web, { ${RUN}, probe: false }`, { entries: removal, packets: takeover })
@@ -173,6 +185,7 @@ describe('cluster.stable', () => {
 
   it.each([
     ['its removal', 0, [weightsEntry(1500, [null, 1])], 'passed'],
+    ['its removal with a new scheduler', 0, [sourceHash(1500, [null, 1])], 'failed'],
     ['a removal before the fault', 0, [weightsEntry(500, [null, 1])], 'failed'],
     ['a removal after the outage', 0, [weightsEntry(1500, [null, 1]), weightsEntry(4000, [null, null])], 'failed'],
     ['the brief removal of another', 0, [weightsEntry(1500, [null, null]), weightsEntry(1600, [null, 1])], 'failed'],
