@@ -12,9 +12,10 @@ import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 
 const CHROMIUM = '/usr/bin/chromium';
 const LAB = 'ui-page';
+const PROXY_LAB = 'ui-proxy';
 /** How long to wait for the page to update, allowing for a busy machine. */
 const UI_TIMEOUT_MS = 90_000;
-const folder = setUpLabSuite('ui', (name) => name === LAB);
+const folder = setUpLabSuite('ui', (name) => [LAB, PROXY_LAB].includes(name));
 
 /** A proxy for the engine socket. Stopping and starting it looks like an engine restart to clients. */
 class EngineProxy {
@@ -72,10 +73,11 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     await ui?.done;
     await proxy.stop();
     await runLabOk(['down', LAB]);
+    await runLab(['down', PROXY_LAB]);
   }, 300_000);
 
   /** Opens the lab's page in a new browser context. */
-  async function openLabPage(colorScheme: 'light' | 'dark' = 'light') {
+  async function openLabPage(colorScheme: 'light' | 'dark' = 'light', name = LAB) {
     const context = await browser.newContext({ colorScheme, viewport: { width: 1440, height: 900 } });
     const page = await context.newPage();
     page.setDefaultTimeout(UI_TIMEOUT_MS);
@@ -84,7 +86,7 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     page.on('pageerror', (error) => console.push(error.message));
     page.on('request', (request) => console.push(request.url()));
     await page.goto(address);
-    await page.getByRole('link', { name: LAB, exact: true }).click();
+    await page.getByRole('link', { name, exact: true }).click();
     return { page, console, close: () => context.close() };
   }
 
@@ -324,6 +326,43 @@ describe.skipIf(!existsSync(CHROMIUM))(`the live page (needs ${CHROMIUM})`, () =
     writeFileSync(archivePath, await clickAndDownload(page, 'Report with captures'));
     expect(execFileSync('tar', ['-tzf', archivePath]).toString().split('\n')).toContain(`${LAB}/lan.pcap`);
     await close();
+  });
+
+  it('probes and draws the VIP of a proxy pair that declares no service', { timeout: 600_000 }, async () => {
+    const director = {
+      kind: 'director',
+      packages: ['haproxy'],
+      files: { '/etc/haproxy/haproxy.cfg': './haproxy.cfg' },
+      programs: { haproxy: { command: 'haproxy -W -db -f /etc/haproxy/haproxy.cfg', ready: 'tcp:80' } },
+    };
+    const lab = {
+      lab: PROXY_LAB,
+      segments: { lan: '10.20.0.0/24' },
+      nodes: {
+        client: { kind: 'client', lan: '10.20.0.48' },
+        lb1: { ...director, lan: '10.20.0.11' },
+        lb2: { ...director, lan: '10.20.0.12' },
+        web1: { kind: 'host', lan: '10.20.0.21', serve: ['8080/tcp'] },
+      },
+      vrrp: { VI_1: { on: 'lan', id: 71, priorities: { lb1: 150, lb2: 100 }, addresses: ['10.20.0.10'] } },
+      services: {},
+      scenario: [{ fault: { inject: 'kill:lb1', vip: '10.20.0.10' } }],
+    };
+    const config = 'listen web\n  mode http\n  bind :80\n  server web1 10.20.0.21:8080 check\n';
+    await runLabOk(['up', writeLab(folder, lab, { 'haproxy.cfg': config })]);
+    const { page, close } = await openLabPage('light', PROXY_LAB);
+    await page.locator('.probe path.responded[d^="M"]').first().waitFor({ state: 'attached' });
+    await locateInTopology(page, /lb1 is master/).waitFor();
+    // A locator throws if the VIP is drawn more than once.
+    const vip = page.locator('.topology .label-vip', { hasText: '10.20.0.10' });
+    const xOnLb1 = await vip.getAttribute('x');
+
+    await runLabOk(['fault', PROXY_LAB, 'kill:lb1']);
+    await waitForLogEvent(page, /client is getting responses again: \d+ lost in /);
+    await locateInTopology(page, /lb2 is master/).waitFor();
+    expect(await vip.getAttribute('x')).not.toBe(xOnLb1);
+    await close();
+    await runLabOk(['down', PROXY_LAB]);
   });
 
   it('keeps working after the engine disconnects or the lab is taken down', { timeout: 600_000 }, async () => {
