@@ -22,7 +22,7 @@ import {
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import { PASSWORD_KEYWORD, Redactor } from '../core/text/secrets.ts';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLocation } from './diagnostic.ts';
-import { formatFileSize } from './safe-read.ts';
+import { attempt, formatFileSize } from './safe-read.ts';
 
 /** The offsets of the start and the end of a part of the text. */
 type Range = readonly [number, number];
@@ -399,11 +399,8 @@ function parseShadowedValues(original: LabSource, text: string): ShadowedValues 
   const { errors, valueCount } = source.validate();
   // Removing a later anchor with the same name can make an alias expand to more values.
   if (valueCount > LAB_FILE_LIMITS.values || errors.count > 0) return undefined;
-  try {
-    source.value = document.toJS({ maxAliasCount: -1 });
-  } catch {
-    return undefined;
-  }
+  source.value = attempt(() => document.toJS({ maxAliasCount: -1 }));
+  if (source.value === undefined) return undefined;
   const has = ({ location }: Diagnostic) => {
     const offset = location && source.getOffset(location);
     return offset !== undefined && ranges.some(([start, end]) => offset >= start && offset < end);

@@ -3,6 +3,7 @@ import { LINT_RULE_IDS, type LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors, getNode, getRealServerName, hasAddress } from '../../core/model/lookup.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { type Diagnostic, redactDiagnostic } from '../diagnostic.ts';
 import { isFile } from '../discovery.ts';
@@ -76,9 +77,7 @@ export function lintLab({
       .filter(([{ location }, lines]) => !isSuppressedInline(lines, location?.line ?? 0, id))
       .map(([diagnostic]) => ({ ...redactDiagnostic(diagnostic, redactor), id, reason, fix, suppression }));
     // Members of a virtual_server_group share source lines, so remove duplicates.
-    const toKey = ({ file, location, message }: LintWarning) =>
-      `${file}:${location?.line}:${location?.column} ${message}`;
-    return warnings.filter((a, i) => warnings.findIndex((b) => toKey(a) === toKey(b)) === i);
+    return uniqueBy(warnings, (w) => `${w.file}:${w.location?.line}:${w.location?.column} ${w.message}`);
   });
 }
 

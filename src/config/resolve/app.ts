@@ -180,32 +180,22 @@ export function validateNodePorts(resolver: Resolver, node: LabNode, services: r
       resolver.reject(path, `${port}/${protocol} is listed twice`);
     claims.push({ port, protocol, transports: serversByProtocol[protocol].transports, path });
   }
-  const rejectClaim = ({ path }: PortClaim, message: string, other: PortClaim, subject: string | number) =>
-    resolver.reject(path, message, { message: `${subject} is declared here`, path: other.path });
+  const rejectClaim = ({ path }: PortClaim, other: PortClaim, key: 'port' | 'protocol', message: string) =>
+    resolver.reject(path, message, { message: `${other[key]} is declared here`, path: other.path });
   for (const [i, claim] of claims.entries()) {
     const { port, protocol, transports } = claim;
     const other = claims
       .slice(0, i)
       .find((c) => c.port === port && c.protocol !== protocol && c.transports.some((t) => transports.includes(t)));
     if (other)
-      rejectClaim(
-        claim,
-        `${protocol} and ${other.protocol} both need port ${port} of "${name}"`,
-        other,
-        other.protocol,
-      );
+      rejectClaim(claim, other, 'protocol', `${protocol} and ${other.protocol} both need port ${port} of "${name}"`);
   }
   for (const limit of serverDefinitions.flatMap((server) => server.portLimits))
     if ('singlePortKind' in limit) {
       const [first, ...rest] = claims.filter((c) => c.protocol === limit.singlePortKind);
       const second = rest.find((c) => c.port !== first?.port);
       if (first && second)
-        rejectClaim(
-          second,
-          `"${name}" can run only ${limit.label}; it already uses port ${first.port}`,
-          first,
-          first.port,
-        );
+        rejectClaim(second, first, 'port', `"${name}" can run only ${limit.label}; it already uses port ${first.port}`);
     } else {
       const limited = claims.filter((c) => limit.portKinds.includes(c.protocol));
       const { size } = new Set(limited.map((c) => `${c.protocol} ${c.port}`));

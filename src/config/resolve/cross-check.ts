@@ -19,13 +19,14 @@ import type { VirtualService } from '../../core/model/service.ts';
 import { KERNEL_PROGRAM, listStepFaults } from '../../core/model/step.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { getHostPrefix } from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import type { Driver, DriverLabView, UnsupportedServiceFeature } from '../../nodes/drivers/driver.ts';
 import { getDriver, getDriversOrDefault } from '../../nodes/drivers/index.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
 import { explainIrreplaceableNode } from '../containers.ts';
 import { NO_CLIENT_MESSAGE } from './app.ts';
-import { isOnSegments } from './frr-domains.ts';
 import type { Resolver } from './resolver.ts';
+import { isOnSegments } from './routing.ts';
 import { validateFirewallMarks } from './service.ts';
 
 /**
@@ -78,7 +79,7 @@ export function crossCheck(resolver: Resolver, lab: DriverLabView): void {
   validateGreChecksums(resolver, services);
   const unsupported = directors.flatMap((node) => getDriver(node).validateDirector(lab, node));
   // Directors with the same driver repeat each other's errors.
-  for (const { path, reason } of new Map(unsupported.map((u) => [JSON.stringify([u.path, u.reason]), u])).values())
+  for (const { path, reason } of uniqueBy(unsupported, (u) => JSON.stringify([u.path, u.reason])))
     resolver.rejectKey(path, reason);
   if ((services.length > 0 || resolver.isIncomplete('services')) && resolver.lacks('client'))
     resolver.rejectKey('nodes', NO_CLIENT_MESSAGE);
@@ -155,21 +156,16 @@ function explainNonAdjacency(director: LabNode, server: LabNode, address: string
 
 /** Finds the options of a service that a driver does not support. */
 function findUnsupportedOptions(driver: Driver, service: VirtualService): readonly UnsupportedServiceFeature[] {
-  const check = <T>(key: UnsupportedServiceFeature['key'], prefix: string, value: T, supported: readonly T[]) =>
-    supported.includes(value)
-      ? []
-      : [
-          {
-            key,
-            reason: `driver ${driver.name} does not support ${prefix}${value}; it supports ${supported.join(', ')}`,
-          },
-        ];
-  return [
-    ...check('mode', 'mode ', service.mode, driver.modes),
-    ...check('vip', 'IPv', getAddressFamily(service.vip), driver.families),
-    ...check('scheduler', 'scheduler ', service.scheduler, driver.schedulers),
-    ...check('protocol', '', service.protocol, driver.protocols),
+  const options: readonly (readonly [UnsupportedServiceFeature['key'], string, unknown, readonly unknown[]])[] = [
+    ['mode', 'mode ', service.mode, driver.modes],
+    ['vip', 'IPv', getAddressFamily(service.vip), driver.families],
+    ['scheduler', 'scheduler ', service.scheduler, driver.schedulers],
+    ['protocol', '', service.protocol, driver.protocols],
   ];
+  return options.flatMap(([key, prefix, value, supported]) => {
+    const reason = `driver ${driver.name} does not support ${prefix}${value}; it supports ${supported.join(', ')}`;
+    return supported.includes(value) ? [] : { key, reason };
+  });
 }
 
 /** Reports settings that would otherwise be silently ignored. */

@@ -327,7 +327,8 @@ function findGatewayLink(node: LabNode, gateway: Address): Link | undefined {
   return links.length === 1 ? links[0] : undefined;
 }
 
-function listSubnets({ addresses }: Link): readonly Subnet[] {
+/** Returns the addresses of a link, each with its prefix length. */
+export function listLinkSubnets({ addresses }: Link): readonly Subnet[] {
   return addresses.flatMap(({ address, prefix }) => parseSubnet(`${address}/${prefix}`) ?? []);
 }
 
@@ -335,7 +336,7 @@ function listSubnets({ addresses }: Link): readonly Subnet[] {
 function findDestinationError(node: LabNode, to: string, target: Subnet): string | undefined {
   const network = formatSubnet(toNetwork(target));
   if (network !== formatSubnet(target)) return `${to} has host bits set; the network is ${network}`;
-  const link = getLinks(node).find((l) => listSubnets(l).some((s) => formatSubnet(toNetwork(s)) === network));
+  const link = getLinks(node).find((l) => listLinkSubnets(l).some((s) => formatSubnet(toNetwork(s)) === network));
   if (link)
     return `"${node.name}" is directly connected to ${to} on ${link.name}; this route would override the connected route`;
   return isLoopback(target.address) ? `${to} is a loopback network, which is never routed` : undefined;
@@ -347,7 +348,7 @@ function findGatewayError(scope: Resolver, node: LabNode, gateway: Address, targ
   if (family !== target.address.family)
     return `gateway ${text} is IPv${family}, but the route is IPv${target.address.family}`;
   const link = findGatewayLink(node, gateway);
-  const [reserved] = (link ? listSubnets(link) : []).flatMap((s) => describeReservedAddress(s, gateway) ?? []);
+  const [reserved] = (link ? listLinkSubnets(link) : []).flatMap((s) => describeReservedAddress(s, gateway) ?? []);
   const special = describeSpecialAddress(gateway);
   if (!special && hasAddress(node, text))
     return `gateway ${text} belongs to "${node.name}" itself; use the address of the next hop`;

@@ -11,9 +11,9 @@ import { FRR_CONF } from '../../nodes/frr/user-conf.ts';
 import { isBuiltInDeviceName } from '../../nodes/kernels/device-names.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import type { RawLab, RawNode } from '../schema/lab.ts';
-import { resolveFrrFile } from './frr-domains.ts';
 import { resolveDevices, resolveInterfaces, resolveRoutes } from './links.ts';
 import type { Resolver } from './resolver.ts';
+import { resolveFrrFile } from './routing.ts';
 
 /** Resolves the custom builds, if any, and reports those that cannot be used. */
 export function resolveBuilds(resolver: Resolver): CustomBuilds | undefined {

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { countExtraClientAddresses } from '../../core/model/client-addresses.ts';
 import { listVipDirectors, withDerivedServices } from '../../core/model/derived-services.ts';
 import type { DriverName, StepKeyword } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
   getAddressFamily,
@@ -10,11 +11,8 @@ import {
   getVrrpMemberNames,
   listServices,
 } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
-import type { BgpDomain, OspfDomain } from '../../core/model/routing-protocols.ts';
 import { keepsClients } from '../../core/model/scheduling.ts';
-import { type BlackBoxService, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
-import type { SnatRule } from '../../core/model/snat.ts';
+import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import {
   type AllowedOutage,
   type DamageLimits,
@@ -45,8 +43,8 @@ import type { RawLab } from '../schema/lab.ts';
 import type { RawStep } from '../schema/step.ts';
 import type { YamlPath } from '../source.ts';
 import { NO_CLIENT_MESSAGE } from './app.ts';
-import { isOnSegments } from './frr-domains.ts';
 import { type Resolver, requireAddress } from './resolver.ts';
+import { isOnSegments } from './routing.ts';
 
 /** Resolves one kind of step. On failure, it reports its errors and returns undefined. */
 type StepResolver<K extends StepKeyword> = (scope: Resolver, lab: StepContext, raw: RawStep<K>) => Step | undefined;
@@ -86,15 +84,7 @@ export function resolveSteps(resolver: Resolver, lab: StepContext): readonly Ste
 }
 
 /** The parts of the lab that steps can refer to. */
-interface StepContext {
-  readonly nodes: readonly LabNode[];
-  readonly services: readonly VirtualService[];
-  readonly blackBoxServices: readonly BlackBoxService[];
-  readonly snat: readonly SnatRule[];
-  readonly vrrp: readonly VrrpInstance[];
-  readonly ospf: readonly OspfDomain[];
-  readonly bgp: readonly BgpDomain[];
-}
+type StepContext = Required<Pick<Lab, 'nodes' | 'services' | 'blackBoxServices' | 'snat' | 'vrrp' | 'ospf' | 'bgp'>>;
 
 /** Finds a virtual service by name, or reports an error. */
 function resolveVirtualServiceName(scope: Resolver, lab: StepContext, name: string): VirtualService | undefined {
