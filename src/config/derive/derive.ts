@@ -1,61 +1,60 @@
 // Completes a lab file from its directors' files. The result passes through the same resolver as a lab that is written by hand.
 
 import { basename } from 'node:path';
-import type { Result } from '../../core/errors/result.ts';
-import { fail, ok } from '../../core/errors/result.ts';
+import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
-  findRoute,
-  findSubnetLink,
   getDirectors,
   getLinks,
   getNode,
-  getNodeAddresses,
+  type Link,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Caveats, FileFinding, ProxyTimers } from '../../core/model/user-files.ts';
-import type { Address } from '../../core/net/cidr.ts';
-import { formatEndpoint, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
 import { describeSupply, extendNode, withSupplies } from '../../nodes/stand-ins.ts';
-import type { Diagnostic } from '../diagnostic.ts';
-import { DiagnosticCollector } from '../diagnostic.ts';
+import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
 import { tryStat } from '../discovery.ts';
-import type { Cluster } from '../import/cluster.ts';
-import { buildCluster, readPeer, readProxy } from '../import/cluster.ts';
+import {
+  buildCluster,
+  type Cluster,
+  type DirectorSource,
+  findUnusedName,
+  listBackendHosts,
+  listServers,
+  readPeer,
+  readProxy,
+} from '../import/cluster.ts';
 import { derivePeerConfigs } from '../import/derive-peers.ts';
-import type { DirectorSource } from '../import/directors.ts';
-import { listOwnServers } from '../import/directors.ts';
 import type { MachineFacts } from '../import/facts.ts';
-import { listServers } from '../import/infer-servers.ts';
 import { ConfigFolder } from '../import/local-files.ts';
-import { readIpvsadmRules, tryReadConfigText } from '../import/read-rules.ts';
-import type { VirtualServerConfig } from '../keepalived/config-model.ts';
-import type { FirewallMark } from '../keepalived/marks.ts';
+import { readIpvsadmRules } from '../import/read-rules.ts';
+import { includesAddress, type VirtualServerConfig } from '../keepalived/config-model.ts';
+import { tryReadConfigText } from '../keepalived/files.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
 import { preprocessConfig } from '../keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../keepalived/read-director.ts';
+import type { FirewallMark } from '../keepalived/read-endpoints.ts';
 import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../keepalived/statements.ts';
 import { validateSchema } from '../load.ts';
 import type { ProxyProgram } from '../proxy/proxy-config.ts';
-import type { LabOverrides } from '../resolve/lab.ts';
-import { resolveLab } from '../resolve/lab.ts';
+import { type LabOverrides, resolveLab } from '../resolve/lab.ts';
+import { listLinkSubnets } from '../resolve/links.ts';
 import { resolveNode } from '../resolve/node.ts';
-import type { ReferencedFileReader } from '../resolve/resolver.ts';
-import { Resolver } from '../resolve/resolver.ts';
-import type { RawLab } from '../schema/lab.ts';
+import { type ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
 import type { LabSource, YamlPath } from '../source.ts';
-import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
+import { type DeriveContext, type DerivedEntry, type Entry, isGuessedLink, isMapping, toEntries } from './context.ts';
 import { deriveDirectorKeys, listBfdDependencies, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
 import { buildBackend, deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
-import type { ScriptPlan } from './scripts.ts';
-import { getStandInPath, planScripts } from './scripts.ts';
+import { getStandInPath, planScripts, type ScriptPlan } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
 import { deriveInstances, findLoneInstances } from './vrrp.ts';
 
@@ -71,16 +70,6 @@ const MAX_CAVEATS = 30;
 
 /** What a service's files cannot say, or only suggest. The lab file overrides these keys instead of asserting them. */
 const OWN_KEYS: readonly string[] = ['app', 'request', 'response', 'servers', 'inside', 'outside'];
-
-function toEntries(section: unknown): readonly (readonly [string, Entry])[] {
-  return isMapping(section)
-    ? Object.entries(section).flatMap(([name, entry]) => (isMapping(entry) ? [[name, entry] as const] : []))
-    : [];
-}
-
-function isMapping(value: unknown): value is Entry {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** Returns whether a lab's services, instances and scenario come from its directors' files. */
 export function derivesFromFiles(file: unknown): file is Entry {
@@ -115,6 +104,8 @@ function resolveTopology(source: LabSource, { lab, segments, nodes, driver }: En
   return { raw, resolver, nodes: Object.keys(raw.nodes).map((name) => resolveNode(resolver, name)) };
 }
 
+type Topology = NonNullable<ReturnType<typeof resolveTopology>>;
+
 function withValue(
   source: LabSource,
   value: unknown,
@@ -128,37 +119,19 @@ function withValue(
   return { ...source, shadowed: undefined, value: JSON.parse(JSON.stringify(value)), createDiagnostic };
 }
 
-function isGuessedLink(source: LabSource, node: string, segment: string): boolean {
-  return source.createDiagnostic(['nodes', node, segment], '').source?.includes('# guess:') === true;
+function toMachineFacts(name: string, links: readonly Link[]): MachineFacts {
+  const addresses = links.flatMap((link) => listLinkSubnets(link).map((subnet) => ({ ...subnet, dev: link.name })));
+  return { name, addresses, routes: [], onLink: [], marks: [] };
 }
 
 /** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
-function readDirectors(
-  source: LabSource,
-  raw: RawLab,
-  nodes: readonly LabNode[],
-  access: FileAccess,
-  notes: ImportNotes,
-) {
+function readDirectors(source: LabSource, { raw, nodes }: Topology, access: FileAccess, notes: ImportNotes) {
   const errors: Diagnostic[] = [];
   const { allowOutside } = access;
   const marks = toEntries((source.value as Entry)['services']).flatMap(([, { mark, vip, port, protocol = 'tcp' }]) => {
     const address = parseAddress(String(vip));
     return typeof mark === 'number' && address ? ({ mark, vip: address, port, protocol } as FirewallMark) : [];
   });
-  const machines = nodes.map(
-    (node): MachineFacts => ({
-      name: node.name,
-      addresses: getLinks(node).flatMap((link) =>
-        link.addresses.flatMap((a) =>
-          [parseSubnet(`${a.address}/${a.prefix}`) ?? []].flat().map((subnet) => ({ ...subnet, dev: link.name })),
-        ),
-      ),
-      routes: [],
-      onLink: [],
-      marks: [],
-    }),
-  );
   const readOwn = ({ name, configId, environment = [] }: LabNode): DirectorSource => {
     const locate = (key: 'keepalived' | 'ipvsadm' | ProxyProgram) =>
       [raw.nodes[name]?.[key] ?? []].flat().flatMap((file) => {
@@ -175,14 +148,8 @@ function readDirectors(
     const config =
       (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
       (rules ? readIpvsadmRules(rules, text ?? '', marks, notes) : createEmptyConfig(''));
-    return {
-      conf,
-      config: { ...config, host: name },
-      proxy: readProxy(program, locate(program), allowOutside, notes),
-      configId,
-      environment,
-      derived: false,
-    };
+    const proxy = readProxy(program, locate(program), allowOutside, notes);
+    return { conf, config: { ...config, host: name }, proxy, configId, environment };
   };
   const directors = getDirectors({ nodes });
   const own = new Map(
@@ -193,12 +160,8 @@ function readDirectors(
     const original = own.get(originalName ?? node.name);
     if (originalName === undefined) return original ?? [];
     if (!original?.conf) {
-      errors.push(
-        source.createDiagnostic(
-          ['nodes', node.name, 'backup_of'],
-          `expected a director that has \`keepalived\`, not "${originalName}"`,
-        ),
-      );
+      const message = `expected a director that has \`keepalived\`, not "${originalName}"`;
+      errors.push(source.createDiagnostic(['nodes', node.name, 'backup_of'], message));
       return [];
     }
     const peers = directors.filter(({ name }) => raw.nodes[name]?.backup_of === originalName);
@@ -211,82 +174,63 @@ function readDirectors(
           }),
         ),
       );
-    const known = machines.toSorted((a, b) => Number(b.name === originalName) - Number(a.name === originalName));
-    const text =
-      derivePeerConfigs(original.config.tree, original.config, known, peers.map(pairAddresses))[peers.indexOf(node)] ??
-      '';
-    return readPeer(original, text, { host: node.name, marks });
+    const machines = nodes
+      .map((other) => toMachineFacts(other.name, getLinks(other)))
+      .sort((a, b) => Number(b.name === originalName) - Number(a.name === originalName));
+    const texts = derivePeerConfigs(original.config, machines, peers.map(pairAddresses));
+    return readPeer(original, texts[peers.indexOf(node)] ?? '', { host: node.name, marks });
   });
   // A real server at 127.0.0.1 must not get a guessed address: the other directors know it under its real one.
-  const facts = machines.map(({ name, addresses, ...rest }) => {
-    const guessed = getNode({ nodes }, name).interfaces.filter(({ segment }) => isGuessedLink(source, name, segment));
-    return { ...rest, name, addresses: addresses.filter(({ dev }) => !guessed.some((link) => link.name === dev)) };
-  });
-  return {
-    errors,
-    cluster: errors[0] || notes.diagnostics.count > 0 ? undefined : buildCluster(sources, facts, notes),
-  };
+  const facts = nodes.map(({ name, interfaces, devices }) =>
+    toMachineFacts(name, [...interfaces.filter(({ segment }) => !isGuessedLink(source, name, segment)), ...devices]),
+  );
+  const hasErrors = errors.length + notes.diagnostics.count > 0;
+  return { errors, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes) };
 }
 
 /** Returns a node for each server that the files name and the lab file does not, if it is on a segment of the lab. */
-function deriveMissingServers(
-  { services, directors, sharedInstances }: Cluster,
-  { raw, resolver, nodes }: NonNullable<ReturnType<typeof resolveTopology>>,
-): Entry {
-  const vips = sharedInstances.flatMap(({ instance }) => instance.vips.map(({ address }) => address.text));
+function deriveMissingServers(cluster: Cluster, { raw, resolver, nodes }: Topology): Entry {
   const addresses = [
-    ...services.flatMap(({ config }) => listServers(config).map(({ address }) => address)),
-    ...directors.flatMap(
-      ({ proxy }) =>
-        proxy?.backends.flatMap(({ servers }) => servers.flatMap(({ host }) => parseAddress(host) ?? [])) ?? [],
-    ),
+    ...cluster.services.flatMap(listServers).map(({ address }) => address),
+    ...listBackendHosts(cluster).flatMap((host) => parseAddress(host) ?? []),
   ];
   const added: Record<string, Entry> = {};
-  for (const [text, address] of new Map(addresses.map((a) => [a.text, a]))) {
+  for (const address of uniqueBy(addresses, ({ text }) => text)) {
     const segment = resolver.findSubnet(address)?.segment;
-    if (segment === undefined || vips.includes(text) || findNodeByAddress({ nodes }, text)) continue;
+    if (!segment || includesAddress(cluster.vips, address) || findNodeByAddress({ nodes }, address.text)) continue;
     const sibling = Object.values(raw.nodes).find((node) => node.kind === 'realserver' && node[segment]);
-    let number = 1;
-    while (`rs${number}` in raw.nodes || `rs${number}` in added) number++;
-    added[`rs${number}`] = { kind: 'realserver', [segment]: text, routes: sibling?.routes };
+    const name = findUnusedName('rs', Object.keys({ ...raw.nodes, ...added }));
+    added[name] = { kind: 'realserver', [segment]: address.text, routes: sibling?.routes };
   }
   return added;
 }
 
-/** A value of the lab file that differs from the one in the directors' files. */
-interface SettingDifference {
-  readonly path: string;
-  readonly expected: unknown;
-  readonly actual: unknown;
-}
-
-/** Merges what the lab file says into a derived value. Where both have one, the derived one stays, and differences are collected. */
-function mergeSettings(derived: unknown, declared: unknown, path: string, differences: SettingDifference[]): unknown {
-  if (derived === undefined || declared === undefined) return derived ?? declared;
-  if (isMapping(derived) && isMapping(declared)) {
-    const keys = new Set([...Object.keys(derived), ...Object.keys(declared)]);
-    return Object.fromEntries(
-      [...keys].map((key) => [
-        key,
-        OWN_KEYS.includes(key)
-          ? (declared[key] ?? derived[key])
-          : mergeSettings(derived[key], declared[key], `${path}.${key}`, differences),
-      ]),
-    );
-  }
-  // Lists and short forms have several spellings. The checks compare those with the running lab.
-  if (typeof derived === 'object' || typeof declared === 'object') return declared;
-  const normalize = (value: unknown) => parseDuration(String(value)) ?? parseAddress(String(value))?.text ?? value;
-  if (normalize(derived) !== normalize(declared)) differences.push({ path, expected: declared, actual: derived });
-  return derived;
+/** Merges what the lab file says into a derived entry. Where both have a value, the derived one stays and a difference is noted. */
+function mergeSettings({ section, name, value, location }: DerivedEntry, own: Entry) {
+  const differences: string[] = [];
+  const origin = location ? formatConfigLocation(location) : 'the files';
+  const normalize = (scalar: unknown) => parseDuration(String(scalar)) ?? parseAddress(String(scalar))?.text ?? scalar;
+  const merge = (derived: unknown, declared: unknown, path: string): unknown => {
+    if (derived === undefined || declared === undefined) return derived ?? declared;
+    if (isMapping(derived) && isMapping(declared)) {
+      const mergeKey = (key: string) =>
+        OWN_KEYS.includes(key) ? (declared[key] ?? derived[key]) : merge(derived[key], declared[key], `${path}.${key}`);
+      return Object.fromEntries(Object.keys({ ...derived, ...declared }).map((key) => [key, mergeKey(key)]));
+    }
+    // Lists and short forms have several spellings. The checks compare those with the running lab.
+    if (typeof derived === 'object' || typeof declared === 'object') return declared;
+    const text = path.endsWith('.password') ? 'differs' : `is ${declared} in the lab file, but ${derived} in ${origin}`;
+    if (normalize(derived) !== normalize(declared)) differences.push(`${path} ${text}`);
+    return derived;
+  };
+  return { value: merge(value, own, `${section}.${name}`) as Entry, mismatch: differences.join('; ') };
 }
 
 /** Gives each entry the name and the values of the lab file's entry for the same thing. */
-function mergeDeclarations(entries: readonly DerivedEntry[], file: Entry) {
-  const findings: FileFinding[] = [];
+function mergeDeclarations(entries: readonly DerivedEntry[], file: Entry): readonly DerivedEntry[] {
   const used = new Set<Entry>();
-  const merged = entries.map((entry) => {
-    const { section, value, subject, location } = entry;
+  return entries.map((entry) => {
+    const { section, value } = entry;
     const isSame = ([name, own]: readonly [string, Entry]) =>
       own['vip'] === undefined
         ? name === entry.name
@@ -294,43 +238,18 @@ function mergeDeclarations(entries: readonly DerivedEntry[], file: Entry) {
           own['port'] === value['port'] &&
           (own['protocol'] ?? 'tcp') === (value['protocol'] ?? 'tcp');
     const [name, declared] = toEntries(file[section]).find((pair) => !used.has(pair[1]) && isSame(pair)) ?? [];
-    if (name === undefined || !declared) return { ...entry, isDeclared: false };
+    if (name === undefined || !declared) return entry;
     used.add(declared);
-    const differences: SettingDifference[] = [];
-    const result = mergeSettings(value, declared, `${section}.${name}`, differences) as Entry;
-    const describe = ({ path, expected, actual }: SettingDifference) =>
-      path.endsWith('.password')
-        ? `${path} differs`
-        : `${path} is ${expected} in the lab file, but ${actual} in ${location ? formatConfigLocation(location) : 'the files'}`;
-    if (differences[0])
-      findings.push({ id: 'files.match', subject, verdict: 'failed', actual: differences.map(describe).join('; ') });
-    // The user's own request may get past what stops the lab's.
-    const obstacle = entry.backends && declared['request'] ? undefined : entry.obstacle;
     return {
       ...entry,
       name,
-      value: result,
-      obstacle,
+      ...mergeSettings({ ...entry, name }, declared),
+      // The user's own request may get past what stops the lab's.
+      obstacle: entry.backends && declared['request'] ? undefined : entry.obstacle,
       reachesStandIns: entry.reachesStandIns === true && !declared['response'],
       isDeclared: Object.keys(declared).some((key) => !['vip', 'port', 'protocol', 'mark'].includes(key)),
     };
   });
-  return { merged, findings };
-}
-
-/** Lists the addresses at which clients may reach a proxy: those of VRRP, or else the director's own. */
-function listProxyAddresses({ cluster, nodes }: DeriveContext, file: Entry): readonly Address[] {
-  const floating = [
-    ...cluster.sharedInstances.flatMap(({ instance }) => instance.vips.map(({ address }) => address.text)),
-    ...toEntries(file['vrrp']).flatMap(([, { addresses }]) =>
-      Array.isArray(addresses) ? addresses.map((text) => String(text).replace(/\/.*/, '')) : [],
-    ),
-    ...toEntries(file['services']).flatMap(([, { vip }]) => (typeof vip === 'string' ? vip : [])),
-  ];
-  const isReachable = (address: string) =>
-    nodes.some((n) => n.kind === 'client' && (findSubnetLink(n, address) ?? findRoute(n, address)));
-  const texts = floating[0] ? floating : getDirectors({ nodes }).slice(0, 1).flatMap(getNodeAddresses);
-  return [...new Set(texts)].flatMap((text) => (isReachable(text) && parseAddress(text)) || []);
 }
 
 /**
@@ -350,7 +269,7 @@ export function deriveLab(
     return result.ok ? ok({ lab: result.value, remarks: [] }) : result;
   }
   const notes = new ImportNotes();
-  const { cluster, errors } = readDirectors(source, declared.raw, declared.nodes, access, notes);
+  const { cluster, errors } = readDirectors(source, declared, access, notes);
   if (!cluster) return fail([...errors, ...notes.listErrors()]);
   const file: Entry = {
     ...original,
@@ -358,24 +277,19 @@ export function deriveLab(
   };
   const context: DeriveContext = {
     cluster,
+    source,
     nodes: resolveTopology(source, file, overrides)?.nodes ?? declared.nodes,
     accepted: [file['untested'] ?? []].flat().map(String),
     proxyProcess: /^\w[\w.-]*$/.exec(String(file['proxy_process'] ?? ''))?.[0],
     notes,
     openFolder: (path) => new ConfigFolder(path, access.allowOutside),
-    isGuessedLink: (node, segment) => isGuessedLink(source, node, segment),
   };
   const balanced = [...deriveVirtualServices(context), ...deriveSnatRules(context)];
   const hasProxy = cluster.directors.some(({ proxy }) => proxy);
   const servesTraffic =
     hasProxy || balanced.some(({ obstacle }) => !obstacle) || getDirectors(context).some(({ programs }) => programs);
   const probes = servesTraffic ? [] : deriveProbeServices(context);
-  const entries = [
-    ...balanced,
-    ...deriveProxyServices(listProxyAddresses(context, file), context),
-    ...probes,
-    ...deriveInstances(context),
-  ];
+  const entries = [...balanced, ...deriveProxyServices(context), ...probes, ...deriveInstances(context)];
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
   // The lab file's own reader would refuse a keepalived.conf outside its folder.
   const readAny: ReferencedFileReader = (name, mayBeExternal) => {
@@ -385,25 +299,12 @@ export function deriveLab(
       ? ok({ bytes, mode: (tryStat(conf.config.file)?.mode ?? 0o600) & 0o644 })
       : readFile(name, mayBeExternal);
   };
-  const { merged, findings } = mergeDeclarations(entries, file);
-  const probePorts = probes.flatMap(
-    ({ value }) =>
-      cluster.directors
-        .flatMap(({ config }) =>
-          listOwnServers(
-            config,
-            cluster.directors.map((d) => d.config),
-          ),
-        )
-        .find(({ service }) => service.vip.text === value['vip'])?.server.port ?? Number(value['port']),
-  );
-  const plans = new Map<string, ScriptPlan>();
-  const resolveEntries = (
-    current: typeof merged,
-  ): Result<{ lab: Lab; entries: typeof merged }, readonly Diagnostic[]> => {
-    const isTested = ({ obstacle, subject }: DerivedEntry) =>
-      obstacle === undefined && !context.accepted.includes(subject);
-    const services = cluster.services.filter((_, i) => current[i] && isTested(current[i])).map(({ config }) => config);
+  const resolveEntries = (current: readonly DerivedEntry[]): Result<Lab, readonly Diagnostic[]> => {
+    const services = cluster.services.filter((_, i) => current[i] && isTested(current[i], context));
+    const serve = probes.flatMap(({ probePort: port }) =>
+      port === undefined ? [] : ({ port, protocol: 'tcp' } as const),
+    );
+    const plans = new Map<string, ScriptPlan>();
     const completeNode = (node: LabNode) => {
       const server = withServerPorts(node, services, context);
       const backend = extendNode(server, buildBackend(server, context));
@@ -413,46 +314,27 @@ export function deriveLab(
       const own = director.derived ? { ...context, notes: new ImportNotes() } : context;
       const plan = planScripts(director, node, own);
       plans.set(node.name, plan);
-      const balancer = withBalancerFiles(
-        extendNode(backend, { ...plan.extension, serve: probePorts.map((port) => ({ port, protocol: 'tcp' })) }),
-        director,
-        own,
-      );
+      const balancer = withBalancerFiles(extendNode(backend, { ...plan.extension, serve }), director, own);
       return director.proxy ? withProxy(balancer, director.proxy, context) : balancer;
     };
     const rejected = new Map<DerivedEntry, string>();
-    const onError = ([section, name]: YamlPath, message: string) => {
+    const completed = withValue(source, buildLabFile(file, current, services, context), ([section, name], message) => {
       const entry = current.find((e) => e.section === section && e.name === name && !e.isDeclared);
       if (entry && !rejected.has(entry)) rejected.set(entry, message);
-    };
-    const result = resolveLab(
-      withValue(source, buildLabFile(file, current, isTested, services, context), onError),
-      readAny,
-      { ...overrides, completeNode },
-    );
-    if (result.ok) return ok({ lab: result.value, entries: current });
+    });
+    const result = resolveLab(completed, readAny, { ...overrides, completeNode });
+    if (result.ok && notes.diagnostics.count > 0) return fail(notes.listErrors());
+    if (result.ok) return ok(completeLab(result.value, current, plans, context));
     // What keepalived accepts but the model does not is not the user's error. It cannot be tested.
     return rejected.size > 0
       ? resolveEntries(current.map((entry) => ({ ...entry, obstacle: entry.obstacle ?? rejected.get(entry) })))
       : result;
   };
-  const resolved = resolveEntries(merged);
+  const resolved = resolveEntries(mergeDeclarations(entries, file));
   if (!resolved.ok) return resolved;
-  if (notes.diagnostics.count > 0) return fail(notes.listErrors());
-  const lab = completeLab(resolved.value.lab, resolved.value.entries, plans, {
-    ...context,
-    findings: [...findings, ...findUnreachedBackends(listProxyAddresses(context, file), context)],
-    hasScenario: file['scenario'] !== undefined,
-    source,
-  });
-  if (lab.scenario[0] || file['scenario'])
-    return ok({
-      lab,
-      remarks: notes
-        .getWarnings()
-        .filter(({ kind }) => kind === 'remark')
-        .map(formatImportWarning),
-    });
+  const lab = resolved.value;
+  const remarks = notes.getWarnings().filter(({ kind }) => kind === 'remark');
+  if (lab.scenario[0] || file['scenario']) return ok({ lab, remarks: remarks.map(formatImportWarning) });
   const reasons = (lab.findings ?? []).map(({ subject, actual }) => ({
     file: source.file,
     message: `${subject}: ${actual}`,
@@ -464,20 +346,18 @@ export function deriveLab(
       file: formatConfigLocation(misread),
       message: 'keepalived ignores this line and any other that is indented with no-break spaces (U+00A0)',
     });
-  return fail([
-    {
-      file: source.file,
-      message: "nothing to test: the directors' files have no service or VRRP instance that a lab supports",
-    },
-    ...reasons,
-  ]);
+  const message = "nothing to test: the directors' files have no service or VRRP instance that a lab supports";
+  return fail([{ file: source.file, message }, ...reasons]);
+}
+
+function isTested({ obstacle, subject }: DerivedEntry, { accepted }: DeriveContext): boolean {
+  return obstacle === undefined && !accepted.includes(subject);
 }
 
 /** Returns the lab file with the derived entries. Those that are not tested may still be in the directors' tables. */
 function buildLabFile(
   file: Entry,
   entries: readonly DerivedEntry[],
-  isTested: (entry: DerivedEntry) => boolean,
   services: readonly VirtualServerConfig[],
   context: DeriveContext,
 ): Entry {
@@ -486,7 +366,7 @@ function buildLabFile(
     const others = Object.entries(isMapping(file[section]) ? file[section] : {}).filter(
       ([name]) => !own.some((entry) => entry.name === name),
     );
-    const all = [...own.filter(isTested).map(({ name, value }) => [name, value]), ...others];
+    const all = [...own.filter((e) => isTested(e, context)).map(({ name, value }) => [name, value]), ...others];
     return all[0] ? Object.fromEntries(all) : undefined;
   };
   const { directors } = context.cluster;
@@ -498,7 +378,9 @@ function buildLabFile(
   const untested = new Set([
     ...context.accepted,
     ...entries.flatMap((entry) =>
-      entry.section === 'services' && !isTested(entry) && (loadsOwnTable || entry.backends) ? entry.subject : [],
+      entry.section === 'services' && !isTested(entry, context) && (loadsOwnTable || entry.backends)
+        ? entry.subject
+        : [],
     ),
   ]);
   const nodes = toEntries(file['nodes']).map(([name, node]) => {
@@ -527,13 +409,9 @@ function completeLab(
   resolved: Lab,
   entries: readonly DerivedEntry[],
   plans: ReadonlyMap<string, ScriptPlan>,
-  context: DeriveContext & {
-    readonly findings: readonly FileFinding[];
-    readonly hasScenario: boolean;
-    readonly source: LabSource;
-  },
+  context: DeriveContext,
 ): Lab {
-  const { cluster, notes, accepted, hasScenario, source } = context;
+  const { cluster, notes, accepted, source } = context;
   const collect = <K extends 'scripts' | 'supplies' | 'dependencies' | 'findings'>(key: K) =>
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
   const local = planLocalServers(context, plans);
@@ -550,8 +428,14 @@ function completeLab(
       verdict: 'inconclusive',
       actual: `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`,
     });
+  const mismatches = entries.flatMap(({ subject, mismatch }): FileFinding | [] =>
+    mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
+  );
   const findings = [
-    ...context.findings.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
+    ...[...mismatches, ...findUnreachedBackends(context)].map((finding) => ({
+      ...finding,
+      actual: notes.redact(finding.actual),
+    })),
     ...collect('findings'),
     ...findLoneInstances(context),
     ...untestable,
@@ -576,7 +460,7 @@ function completeLab(
           : service,
       ),
     }),
-    findings: findings.filter((a, i) => findings.findIndex((b) => a.id === b.id && a.subject === b.subject) === i),
+    findings: uniqueBy(findings, ({ id, subject }) => `${id} ${subject}`),
     ...(scripts[0] && { scripts }),
     ...(timers[0] && {
       proxyTimers: {
@@ -592,25 +476,21 @@ function completeLab(
     ),
   );
   const standIns = new Map([...plans].map(([name, plan]) => [name, plan.standIns]));
-  const tested = hasScenario
+  const tested = (source.value as Entry)['scenario']
     ? lab
     : withDependencySteps(withDerivedScenario({ ...context, lab, backends, standIns }), [
         ...collect('dependencies'),
         ...local.dependencies,
         ...listBfdDependencies(lab, context),
       ]);
-  const guesses = source.lines.flatMap(
-    (line, i) =>
-      /# guess: (.*)/
-        .exec(line)
-        ?.slice(1)
-        .map((text) => `${basename(source.file)}:${i + 1} ${text}`) ?? [],
-  );
+  const guesses = source.lines.flatMap((line, i) => {
+    const [, text] = /# guess: (.*)/.exec(line) ?? [];
+    return text === undefined ? [] : `${basename(source.file)}:${i + 1} ${text}`;
+  });
+  // Each director's file would repeat what is true of all.
+  const warnings = uniqueBy(notes.getWarnings(), ({ text }) => text);
   const listCaveats = (kind: keyof Caveats, first: readonly string[] = []) => {
-    // Each director's file would repeat what is true of all.
-    const own = notes
-      .getWarnings()
-      .filter((note, i, all) => note.kind === kind && all.findIndex(({ text }) => text === note.text) === i);
+    const own = warnings.filter((note) => note.kind === kind);
     const texts = [...(tested.caveats?.[kind] ?? []), ...first, ...own.map(formatImportWarning)];
     return texts.length > MAX_CAVEATS
       ? [...texts.slice(0, MAX_CAVEATS), `and ${texts.length - MAX_CAVEATS} more`]
@@ -630,17 +510,11 @@ function completeLab(
 }
 
 /** A director that is its own real server tracks that server with its health check, and its `notify_down` script moves the VIP. */
-function planLocalServers(
-  { cluster: { directors, sharedInstances }, notes }: DeriveContext,
-  plans: ReadonlyMap<string, ScriptPlan>,
-) {
-  const configs = directors.map(({ config }) => config);
-  const servers = directors.flatMap(({ name, config }) =>
-    listOwnServers(config, configs).map((local) => ({
-      ...local,
-      isMissing: plans.get(name)?.standIns.includes(getStandInPath(local.program) ?? ''),
-    })),
-  );
+function planLocalServers({ cluster, notes }: DeriveContext, plans: ReadonlyMap<string, ScriptPlan>) {
+  const servers = cluster.ownServers.map((local) => ({
+    ...local,
+    isMissing: plans.get(local.director)?.standIns.includes(getStandInPath(local.program) ?? ''),
+  }));
   for (const { server, isMissing, program } of servers) {
     notes.replace(
       server.statement.location,
@@ -650,17 +524,15 @@ function planLocalServers(
       notes.warn(server.statement.location, `the failure of the program on port ${server.port}: ${program} is missing`);
   }
   const tracked = servers.filter(({ isMissing }) => !isMissing);
-  const checkers = tracked.flatMap(({ server, service }) =>
-    server.checkers.map((c) => (c.intervalMs ?? service.intervalMs) + c.retry * c.retryDelayMs + c.timeoutMs),
-  );
+  const checkers = tracked.flatMap(({ server }) => server.checkers);
   return {
     subjects: servers.map(({ service: { protocol, vip, port } }) => `${protocol} ${formatEndpoint(vip.text, port)}`),
-    delayMs: Math.max(0, ...checkers),
+    delayMs: Math.max(0, ...checkers.map((c) => c.intervalMs + c.retry * c.retryDelayMs + c.timeoutMs)),
     dependencies: tracked.map(({ service }) => ({
       fault: 'disable:NODE/nginx',
-      instances: sharedInstances.flatMap(({ name, instance }) =>
-        instance.vips.some(({ address }) => address.text === service.vip.text) ? name : [],
-      ),
+      instances: cluster.sharedInstances
+        .filter((s) => includesAddress(s.instance.vips, service.vip))
+        .map((s) => s.name),
     })),
   };
 }

@@ -8,38 +8,31 @@ import { findEgressLink, findNodeByAddress, getAddressFamily, getNode, hasAddres
 import type { LabNode } from '../../core/model/node.ts';
 import type { Dependency } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
-import type { Address } from '../../core/net/cidr.ts';
-import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { MSMTPD_PACKAGE } from '../../nodes/apps/servers.ts';
-import type { NodeExtension } from '../../nodes/stand-ins.ts';
 import {
   createFile,
   extendNode,
   extendNodes,
   NOTIFICATION_LOG,
+  type NodeExtension,
   SAFE_NAME,
   withSupplies,
 } from '../../nodes/stand-ins.ts';
 import { tryStat } from '../discovery.ts';
-import type { ImportedDirector } from '../import/directors.ts';
-import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import { toDisplayPath } from '../keepalived/notes.ts';
+import type { ImportedDirector } from '../import/cluster.ts';
+import { type DirectorConfig, listVips, type VirtualServerConfig } from '../keepalived/config-model.ts';
+import { type ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
 import type { LoadedConfigFile } from '../keepalived/preprocessor.ts';
-import { findLastStatement, findStatements, TUNNEL_DEVICE } from '../keepalived/statements.ts';
+import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../keepalived/statements.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import { parseServedPort } from '../resolve/node.ts';
 import type { DeriveContext, Entry } from './context.ts';
-import { inferServiceApp, listHealthCheckPorts } from './health.ts';
 import { formatAccountCommand } from './proxies.ts';
-import { listExpectedPages, listUsedLips } from './services.ts';
+import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips } from './services.ts';
 
 /** Returns a node with the ports and pages that these services' health checks and sorry servers need. */
-export function withServerPorts(
-  node: LabNode,
-  services: readonly VirtualServerConfig[],
-  context: DeriveContext,
-): LabNode {
+export function withServerPorts(node: LabNode, services: readonly VirtualServerConfig[], context: DeriveContext) {
   const isOwn = ({ address }: { readonly address: Address }) =>
     hasAddress(node, address.text) || (node.kind === 'director' && isLoopback(address));
   const ports = services.flatMap((service) => [
@@ -87,7 +80,7 @@ function listPreparation({ users, tree, programs, instances }: DirectorConfig, n
     return formatAccountCommand(user, group);
   });
   // images/node/lib/check-keepalived.sh creates this user. Debian's package does not.
-  const globals = findStatements(tree, 'global_defs').flatMap(({ block }) => block ?? []);
+  const globals = listChildren(tree, 'global_defs');
   const security = findLastStatement(globals, 'enable_script_security');
   if (security && programs[0] && !findLastStatement(globals, 'script_user'))
     notes.replace(
@@ -100,7 +93,7 @@ function listPreparation({ users, tree, programs, instances }: DirectorConfig, n
     commands.push(`mkdir -p /run/netns && ln -sfT /proc/self/ns/net /run/netns/${namespace}`);
     notes.replace(location, `the network namespace ${namespace}, by the one that has all of the director's interfaces`);
   }
-  const tunnelled = instances.flatMap(({ vips }) => vips).find(({ dev }) => dev === TUNNEL_DEVICE);
+  const tunnelled = listVips({ instances }).find(({ dev }) => dev === TUNNEL_DEVICE);
   if (tunnelled) {
     commands.push(
       `ip link set ${TUNNEL_DEVICE} up 2> /dev/null || { modprobe ipip && ip link set ${TUNNEL_DEVICE} up; }`,
@@ -126,8 +119,7 @@ function buildMailSink({ config: { mailServer, instances } }: ImportedDirector, 
     !address && SAFE_NAME.test(host)
       ? [`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`]
       : [];
-  const isTaken =
-    findNodeByAddress(context, host) ?? instances.some(({ vips }) => vips.some((vip) => vip.address.text === host));
+  const isTaken = findNodeByAddress(context, host) ?? listVips({ instances }).some((vip) => vip.address.text === host);
   const obstacle = [
     !instances.some((i) => i.sendsMail) && 'no VRRP instance has smtp_alert',
     !hasRecipients && 'there is no notification_email',
@@ -165,13 +157,8 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
       const options = `  multiplier 3\n  hoplimit 255\n  max_hops 255\n${isMultihop ? '  multihop\n' : ''}`;
       return `bfd_instance B${i} {\n  neighbor_ip ${neighbour}\n  source_ip ${peer.text}\n${options}}\n`;
     });
-    const programs = [
-      {
-        name: 'bfd-peer',
-        command: 'keepalived --dont-fork --log-console --no-syslog -f /etc/bfd-peer.conf',
-        ready: [],
-      },
-    ];
+    const command = 'keepalived --dont-fork --log-console --no-syslog -f /etc/bfd-peer.conf';
+    const programs = [{ name: 'bfd-peer', command, ready: [] }];
     return own[0] && { files: { '/etc/bfd-peer.conf': createFile(blocks.join('')) }, programs };
   });
 }
@@ -179,9 +166,8 @@ export function withBfdPeers(lab: Lab, { cluster, notes }: DeriveContext): Lab {
 /** Lists the faults that end a tracked BFD session of one director. A session between two directors has none that spares VRRP. */
 export function listBfdDependencies(lab: Lab, { cluster, notes }: DeriveContext): readonly Dependency[] {
   return cluster.sharedInstances.flatMap(({ name, members }) =>
-    members.flatMap(({ director, instance }) => {
-      const { bfdSessions = [] } = cluster.directors.find((d) => d.name === director)?.config ?? {};
-      return bfdSessions.flatMap((session): Dependency | [] => {
+    members.flatMap(({ director, instance, config }) =>
+      config.bfdSessions.flatMap((session): Dependency | [] => {
         const peer = findNodeByAddress(lab, session.peer.text);
         const line = instance.trackedBfd.find(({ tokens }) => tokens[0] === session.name);
         if (!line) return [];
@@ -192,8 +178,8 @@ export function listBfdDependencies(lab: Lab, { cluster, notes }: DeriveContext)
           `the loss of BFD session ${session.name}: it leads to a director, or is tracked in reverse`,
         );
         return [];
-      });
-    }),
+      }),
+    ),
   );
 }
 

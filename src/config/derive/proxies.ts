@@ -2,20 +2,43 @@
 
 import { posix } from 'node:path';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
-import { findNodeByAddress, getNode, getNodeAddresses, hasAddress } from '../../core/model/lookup.ts';
+import {
+  findNodeByAddress,
+  findRoute,
+  findSubnetLink,
+  getDirectors,
+  getNode,
+  getNodeAddresses,
+  hasAddress,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
-import type { Address } from '../../core/net/cidr.ts';
-import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { getPortKind } from '../../nodes/apps/app.ts';
-import type { NodeExtension } from '../../nodes/stand-ins.ts';
-import { buildWebServer, createFile, extendNode, SAFE_NAME, SAFE_PATH } from '../../nodes/stand-ins.ts';
+import {
+  buildWebServer,
+  createFile,
+  extendNode,
+  type NodeExtension,
+  SAFE_NAME,
+  SAFE_PATH,
+} from '../../nodes/stand-ins.ts';
+import { type ImportedDirector, withNames } from '../import/cluster.ts';
 import { toUserFile } from '../import/local-files.ts';
-import type { Backend, BackendPort, BackendServer, ProxyConfig, RequiredFile } from '../proxy/proxy-config.ts';
-import { listensOn } from '../proxy/proxy-config.ts';
-import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
+import {
+  type Backend,
+  type BackendPort,
+  type BackendServer,
+  type Listener,
+  listensOn,
+  type ProxyConfig,
+  type ProxyRoute,
+  type RequiredFile,
+} from '../proxy/proxy-config.ts';
+import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
 
 /** The lab's certificate authority. Every node has it. */
 const AUTHORITY = { certificate: '/lab/tls/cert.pem', key: '/lab/tls/key.pem' };
@@ -40,20 +63,6 @@ function hasUserServer(node: LabNode, { port, protocol }: BackendPort): boolean 
   return node.container !== undefined || hasOwnServer(node, protocol === 'udp' ? 'udp' : 'tcp', port);
 }
 
-function findBackendObstacle(
-  { name, servers, obstacle }: Backend,
-  director: string,
-  context: DeriveContext,
-): string | undefined {
-  const nodes = servers.map((server) => findBackendNode(server, director, context));
-  const missing = servers.find((_, i) => !nodes[i]);
-  if (missing) return `no node of the lab is ${missing.host}; add one with that address or with \`hostnames\``;
-  const isSupplied = servers[0] && servers.every((server, i) => nodes[i] && hasUserServer(nodes[i], server));
-  return obstacle === undefined || isSupplied
-    ? undefined
-    : `backend ${name}: ${obstacle}; give its nodes an \`image\`, or \`programs\` with \`ready\``;
-}
-
 /** If another backend is on the same hosts, only the port in a server's default page shows which one has responded. */
 function buildPortExpectation(backend: Backend | undefined, path = '/', proxy?: ProxyConfig): Entry | undefined {
   const [first] = backend?.servers ?? [];
@@ -65,11 +74,26 @@ function buildPortExpectation(backend: Backend | undefined, path = '/', proxy?: 
   return hasSibling && isUniform && !hasOwnPage ? { contains: `:${first?.port}` } : undefined;
 }
 
+/** Lists the addresses at which clients may reach a proxy: those of VRRP, or else the director's own. */
+function listProxyAddresses({ cluster, nodes, source }: DeriveContext): readonly Address[] {
+  const file = source.value as Entry;
+  const floating = [
+    ...cluster.vips.map(({ address }) => address.text),
+    ...toEntries(file['vrrp']).flatMap(([, { addresses }]) =>
+      Array.isArray(addresses) ? addresses.map((text) => String(text).replace(/\/.*/, '')) : [],
+    ),
+    ...toEntries(file['services']).flatMap(([, { vip }]) => (typeof vip === 'string' ? vip : [])),
+  ];
+  const isReachable = (address: string) =>
+    nodes.some((n) => n.kind === 'client' && (findSubnetLink(n, address) ?? findRoute(n, address)));
+  const texts = floating[0] ? floating : getDirectors({ nodes }).slice(0, 1).flatMap(getNodeAddresses);
+  return [...new Set(texts)].flatMap((text) => (isReachable(text) && parseAddress(text)) || []);
+}
+
 /** Finds the backends to which no service of the lab leads. A listener on a loopback address may be a second stage. */
-export function findUnreachedBackends(
-  vips: readonly Address[],
-  { cluster, accepted }: DeriveContext,
-): readonly FileFinding[] {
+export function findUnreachedBackends(context: DeriveContext): readonly FileFinding[] {
+  const { cluster, accepted } = context;
+  const vips = listProxyAddresses(context);
   return cluster.directors.flatMap(({ proxy }) => {
     const reached = (proxy?.listeners ?? [])
       .filter((l) => vips.some((vip) => listensOn(l, vip)) || (l.address && isLoopback(l.address)))
@@ -84,71 +108,65 @@ export function findUnreachedBackends(
   });
 }
 
-/** Derives a service for each route of each listener on each of these addresses. */
-export function deriveProxyServices(vips: readonly Address[], context: DeriveContext): readonly DerivedEntry[] {
-  const entries = context.cluster.directors.flatMap(({ name: director, proxy }) =>
-    (proxy?.listeners ?? []).flatMap((listener) => {
+/** Describes the service that a route of a director's listener provides, on whichever address. */
+function describeRoute(route: ProxyRoute, listener: Listener, director: ImportedDirector, context: DeriveContext) {
+  const { request, backend } = route;
+  const { port, protocol, isTransparent } = listener;
+  const servers = (backend?.servers ?? []).map((s) => ({ ...s, node: findBackendNode(s, director.name, context) }));
+  const backends = [...new Set(servers.flatMap(({ node }) => node?.name ?? []))];
+  const supplied = servers.filter((server) => hasUserServer(server.node ?? getNode(context, director.name), server));
+  const missing = servers.find(({ node }) => !node);
+  const obstacle = [
+    listener.obstacle,
+    missing && `no node of the lab is ${missing.host}; add one with that address or with \`hostnames\``,
+    backend?.obstacle &&
+      (!servers[0] || supplied.length < servers.length) &&
+      `backend ${backend.name}: ${backend.obstacle}; give its nodes an \`image\`, or \`programs\` with \`ready\``,
+  ].find((text) => typeof text === 'string');
+  const areAllUsed =
+    backend?.usesAllServers &&
+    !listener.mayRefuse &&
+    backends.length <= MAX_REQUIRED_SERVERS &&
+    !servers.some(({ isSpare }) => isSpare);
+  const isLocal = backends.includes(director.name) && backends.length === 1;
+  const reachesStandIns = backends.length > 0 && !supplied[0] && protocol === 'tcp';
+  const scheme = listener.usesTls || (isTransparent && backend?.forwardsTls) ? 'https' : 'http';
+  const value = {
+    port,
+    protocol,
+    app: protocol === 'tcp' && !(isTransparent && supplied[0]) ? scheme : undefined,
+    request: (request.host ?? request.path) ? request : undefined,
+    response: supplied[0] ? undefined : buildPortExpectation(backend, request.path, director.proxy),
+    servers: areAllUsed && reachesStandIns && !isLocal ? backends : undefined,
+  };
+  return { location: listener.location, obstacle, value, backends: isLocal ? [] : backends, reachesStandIns };
+}
+
+/** Derives a service for each route of each listener, on each address at which clients may reach it. */
+export function deriveProxyServices(context: DeriveContext): readonly DerivedEntry[] {
+  const vips = listProxyAddresses(context);
+  const entries = context.cluster.directors.flatMap((director) =>
+    (director.proxy?.listeners ?? []).flatMap((listener) => {
       const { address, port, protocol, location, routes } = listener;
       const served = vips.filter((vip) => listensOn(listener, vip));
       const isForeign = address && !served[0] && !isLoopback(address) && !findNodeByAddress(context, address.text);
       if (!routes[0] && served[0])
         context.notes.warn(location, `port ${port}: it serves only statistics or a health page`);
+      const services = routes.map((route) => describeRoute(route, listener, director, context));
       // Without any backend, it may be on an address of the director that the lab does not know.
       return (isForeign && routes.some(({ backend }) => backend) ? [address] : served).flatMap((vip) =>
-        routes.map(({ request, backend }) => {
-          const obstacle = isForeign
-            ? `no VRRP instance manages ${vip.text}, and no director has it`
-            : (listener.obstacle ?? (backend && findBackendObstacle(backend, director, context)));
-          const findNames = (servers: readonly BackendServer[]) => [
-            ...new Set(servers.flatMap((s) => findBackendNode(s, director, context)?.name ?? [])),
-          ];
-          const backends = findNames(backend?.servers ?? []);
-          const areAllUsed =
-            backend?.usesAllServers &&
-            !listener.mayRefuse &&
-            backends.length <= MAX_REQUIRED_SERVERS &&
-            !backend.servers.some((s) => s.isSpare);
-          const hasOwnServers = backend?.servers.some((s) =>
-            hasUserServer(findBackendNode(s, director, context) ?? getNode(context, director), s),
-          );
-          const isLocal = backends.includes(director) && backends.length === 1;
-          const usesTls = listener.usesTls || (listener.isTransparent && backend?.forwardsTls);
-          const isHttp = !listener.isTransparent || !hasOwnServers;
-          const scheme = usesTls ? 'https' : 'http';
-          const value = {
-            vip: vip.text,
-            port,
-            protocol,
-            app: protocol === 'tcp' && isHttp ? scheme : undefined,
-            request: (request.host ?? request.path) ? request : undefined,
-            response: hasOwnServers || !isHttp ? undefined : buildPortExpectation(backend, request.path, proxy),
-            servers:
-              areAllUsed && backends[0] && !hasOwnServers && !isLocal && protocol === 'tcp' ? backends : undefined,
-          };
-          return {
-            subject: `${protocol} ${formatEndpoint(vip.text, port)}`,
-            location,
-            obstacle,
-            value,
-            backends: isLocal ? [] : backends,
-            reachesStandIns: backends.length > 0 && !hasOwnServers && protocol === 'tcp',
-          };
-        }),
+        services.map((service) => ({
+          ...service,
+          section: 'services' as const,
+          subject: `${protocol} ${formatEndpoint(vip.text, port)}`,
+          obstacle: isForeign ? `no VRRP instance manages ${vip.text}, and no director has it` : service.obstacle,
+          value: { vip: vip.text, ...service.value },
+        })),
       );
     }),
   );
-  const getKey = ({ subject, value: { request } }: (typeof entries)[number]) =>
-    `${subject} ${request?.host} ${request?.path ?? '/'}`;
-  const unique = entries.filter((entry, i) => entries.findIndex((other) => getKey(other) === getKey(entry)) === i);
-  return unique.map((entry, i) => {
-    const { protocol, port } = entry.value;
-    const count = unique.slice(0, i).filter(({ value }) => value.port === port && value.protocol === protocol).length;
-    return {
-      ...entry,
-      section: 'services',
-      name: `port${port}${protocol === 'udp' ? 'udp' : ''}${count > 0 ? `-${count + 1}` : ''}`,
-    };
-  });
+  const unique = uniqueBy(entries, (e) => `${e.subject} ${e.value.request?.host} ${e.value.request?.path ?? '/'}`);
+  return withNames(unique, ({ value }) => `port${value.port}${value.protocol === 'udp' ? 'udp' : ''}`);
 }
 
 /** Returns what a node must serve as a backend of the proxies. */
@@ -167,8 +185,7 @@ export function buildBackend(node: LabNode, context: DeriveContext): NodeExtensi
     [server, server.check ?? []].flat().map((port) => ({ ...port, host: server.host })),
   );
   const isLocal = node.kind === 'director';
-  const getKey = ({ port, protocol, host }: (typeof all)[number]) => `${port} ${protocol === 'udp'} ${isLocal && host}`;
-  const ports = all.filter((port, i) => all.findIndex((other) => getKey(other) === getKey(port)) === i);
+  const ports = uniqueBy(all, ({ port, protocol, host }) => `${port} ${protocol === 'udp'} ${isLocal && host}`);
   if (!ports[0]) return {};
   if (!isLocal)
     return {

@@ -12,34 +12,33 @@ import {
   getVrrpMemberNames,
   hasAddress,
   listServices,
-  requireDefined,
 } from '../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
-import type { Expectation, FaultStep, Step } from '../../core/model/step.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import { type Expectation, type FaultStep, listStepFaults, type Step } from '../../core/model/step.ts';
 import type { Dependency, ScriptObservation } from '../../core/model/user-files.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
 import { createStopFault } from '../../nodes/faults/fault.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { findServerProgram, maxServerRemovalMs } from '../../nodes/faults/server-effects.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../nodes/stand-ins.ts';
-import type { ImportedDirector } from '../import/directors.ts';
-import { listTakeoverPrograms } from '../import/directors.ts';
+import { type ImportedDirector, listTakeoverPrograms } from '../import/cluster.ts';
 import type { CheckerConfig } from '../keepalived/config-model.ts';
 import { matchesLabService } from '../keepalived/custom-configs.ts';
-import { getCommandProgram, stripShell } from '../keepalived/statements.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
+import { getScriptPath } from '../keepalived/statements.ts';
+import { isOnSegments } from '../resolve/routing.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
-import type { DeriveContext } from './context.ts';
-import { hasUnmanagedVip } from './context.ts';
-import { checksApplication } from './health.ts';
+import { type DeriveContext, isGuessedLink } from './context.ts';
 import { MAIL_SINK } from './nodes.ts';
 import { getStandInPath } from './scripts.ts';
+import { checksApplication, hasUnmanagedVip } from './services.ts';
 
 /** Stopping a server takes two cycles of its health check, so large clusters get a sample. */
 const MAX_STOPPED_SERVERS = 4;
@@ -98,18 +97,8 @@ function listSteps(context: ScenarioContext): readonly Step[] {
 function createFaultStep(lab: Lab, text: string, options: Partial<FaultStep> = {}): readonly FaultStep[] {
   const fault = parseFault(text, lab);
   if (!fault.ok || validateFaultProgram(lab, fault.value)) return [];
-  return [
-    {
-      kind: 'fault',
-      faults: [fault.value],
-      flows: 1,
-      expectsSameServer: false,
-      during: [],
-      healed: [],
-      repeat: 1,
-      ...options,
-    },
-  ];
+  const defaults = { flows: 1, expectsSameServer: false, during: [], healed: [], repeat: 1 };
+  return [{ kind: 'fault', faults: [fault.value], ...defaults, ...options }];
 }
 
 function expectCommand(node: string, command: string, title: string, timeoutMs = 0): Expectation {
@@ -184,7 +173,7 @@ function groupByPossibleMaster({ vrrp }: Lab): ReturnType<typeof groupByMaster> 
 
 /** Asks for the VIPs that no statement assigns. Nothing replies, so the lab fails as the real cluster would. */
 function buildUnmanagedVipSteps({ cluster, lab }: ScenarioContext): readonly Step[] {
-  const vips = cluster.services.flatMap(({ config }) => (hasUnmanagedVip(config, cluster) ? config.vip.text : []));
+  const vips = cluster.services.filter((service) => hasUnmanagedVip(service, cluster)).map(({ vip }) => vip.text);
   return [...new Set(vips)].flatMap((address) => {
     const from = lab.nodes.find((node) => node.kind !== 'director' && findSubnetLink(node, address))?.name;
     return from === undefined ? [] : ({ kind: 'arp', address, from, replies: 1 } as const);
@@ -209,48 +198,37 @@ function listRoutedRequests(lab: Lab): readonly Expectation[] {
 
 /** Lists the real servers that have a health check, with the program whose failure it notices. Otherwise it notices that of the host. */
 function listCheckedServers({ cluster, lab, standIns }: ScenarioContext) {
-  return cluster.services
-    .filter(({ config }) =>
-      lab.services.some((s) => s.health && s.vip === config.vip.text && s.protocol === config.protocol),
-    )
-    .flatMap(({ config }) =>
-      config.realServers.flatMap((server) => {
-        const node = findNodeByAddress(lab, server.address.text);
-        const service = lab.services.find(
-          (s) =>
-            s.vip === config.vip.text &&
-            s.protocol === config.protocol &&
-            (s.port === config.port || config.port === 0),
-        );
-        if (!node || !service?.health || server.weight === 0) return [];
-        const checksProgram = !server.checkers[0] || server.checkers.some((c) => checksApplication(c, config, server));
-        const program = checksProgram && !node.container ? findServerProgram(lab, service, node.name) : undefined;
-        // A director's trackers may react to its programs too.
-        if (node.kind === 'director' && (!program || lab.vrrp.some((v) => v.trackerDelayMs !== undefined))) return [];
-        // A check of another port, or the stand-in of a script, fails once the server runs no program at all.
-        const needsPort = ({ kind, target }: CheckerConfig) =>
-          kind === 'misc'
-            ? config.protocol === 'tcp' &&
-              [...standIns.values()].flat().includes(getStandInPath(getCommandProgram(stripShell(target))) ?? '')
-            : ['tcp', 'http', 'ssl', 'dns'].includes(kind);
-        const all = node.kind !== 'director' && server.checkers.some(needsPort) ? listNodePrograms(lab, node) : [];
-        return {
-          node: node.name,
-          service,
-          program,
-          programs: program ? [program] : all,
-          isChecked: server.checkers.length > 0,
-        };
-      }),
+  return cluster.services.flatMap((config) => {
+    const { vip, protocol, port, realServers } = config;
+    const service = lab.services.find(
+      (s) => s.vip === vip.text && s.protocol === protocol && (s.port === port || port === 0),
     );
+    return realServers.flatMap((server) => {
+      const node = findNodeByAddress(lab, server.address.text);
+      if (!node || !service?.health || server.weight === 0) return [];
+      const checksProgram = !server.checkers[0] || server.checkers.some((c) => checksApplication(c, config, server));
+      const program = checksProgram && !node.container ? findServerProgram(lab, service, node.name) : undefined;
+      // A director's trackers may react to its programs too.
+      if (node.kind === 'director' && (!program || lab.vrrp.some((v) => v.trackerDelayMs !== undefined))) return [];
+      // A check of another port, or the stand-in of a script, fails once the server runs no program at all.
+      const needsPort = ({ kind, target }: CheckerConfig) =>
+        kind === 'misc'
+          ? protocol === 'tcp' && runsStandIn(target, [...standIns.values()].flat())
+          : ['tcp', 'http', 'ssl', 'dns'].includes(kind);
+      const all = node.kind !== 'director' && server.checkers.some(needsPort) ? listNodePrograms(lab, node) : [];
+      const programs = program ? [program] : all;
+      return { node: node.name, service, program, programs, isChecked: server.checkers.length > 0 };
+    });
+  });
+}
+
+function runsStandIn(command: string, standIns: readonly string[] = []): boolean {
+  return standIns.includes(getStandInPath(getScriptPath(command)) ?? '');
 }
 
 /** Takes a sample, and reports what it leaves out. */
-function sampleServers<T extends { readonly node: string }>(
-  servers: readonly T[],
-  { notes }: ScenarioContext,
-): readonly T[] {
-  const distinct = servers.filter(({ node }, i) => servers.findIndex((other) => other.node === node) === i);
+function sampleServers<T extends { readonly node: string }>(servers: readonly T[], notes: ImportNotes): readonly T[] {
+  const distinct = uniqueBy(servers, ({ node }) => node);
   // The last server of a list is the likeliest to differ from the others.
   const sample =
     distinct.length > MAX_STOPPED_SERVERS
@@ -268,11 +246,8 @@ function sampleServers<T extends { readonly node: string }>(
 function buildServerSteps(context: ScenarioContext): readonly Step[] {
   const { lab, notes } = context;
   const servers = listCheckedServers(context);
-  const sample = sampleServers(
-    servers.toSorted((a, b) => Number(a.isChecked) - Number(b.isChecked)),
-    context,
-  );
-  return sample.flatMap(({ node }) => {
+  const sorted = servers.toSorted((a, b) => Number(a.isChecked) - Number(b.isChecked));
+  return sampleServers(sorted, notes).flatMap(({ node }) => {
     const own = servers.filter((server) => server.node === node);
     const program = own.every((server) => server.program === own[0]?.program) ? own[0]?.program : undefined;
     for (const { service } of own.filter((server) => !server.program))
@@ -348,7 +323,7 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
   const servers = [...backends.values()]
     .flatMap((nodes) => nodes.map((node, index) => ({ node, index, isUnchecked: isUncheckedBackend(node, context) })))
     .sort((a, b) => Number(b.isUnchecked) - Number(a.isUnchecked) || a.index - b.index);
-  const backendSteps = sampleServers(servers, context).flatMap(({ node: name, isUnchecked }) => {
+  const backendSteps = sampleServers(servers, notes).flatMap(({ node: name, isUnchecked }) => {
     const node = getNode(lab, name);
     const program =
       node.kind === 'director' ? 'backend' : listNodePrograms(lab, node).length === 1 && listNodePrograms(lab, node)[0];
@@ -367,9 +342,7 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
     if (!proxy || !(masters[0] ? masters.includes(name) : i === 0)) return [];
     const target = `${name}/${proxy.program}`;
     const options = masters[0] ? {} : ({ outage: 'until-healed' } as const);
-    const missing = [...config.trackers.values()].find(({ target: command }) =>
-      standIns.get(name)?.includes(getStandInPath(getCommandProgram(stripShell(command))) ?? ''),
-    );
+    const missing = [...config.trackers.values()].find((tracker) => runsStandIn(tracker.target, standIns.get(name)));
     const isAccepted = accepted.includes(`hung ${proxy.program}`);
     if (missing ?? isAccepted)
       notes.warn(
@@ -391,6 +364,8 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
   const groups = groupByPossibleMaster(lab);
   const reloaded = groups[0]?.[0] ?? getDirectors(lab).find(({ keepalived }) => keepalived)?.name;
   const requests = listRoutedRequests(lab);
+  const backendNodes = [...backends.values()].flat();
+  const servers = [...lab.services.flatMap((s) => s.realServers.map((r) => r.node)), ...backendNodes];
   if (!groups[0] && lab.vrrp[0]) notes.warn(undefined, `failover: no other director has instance ${lab.vrrp[0].name}`);
   if (groups[0] && !listServices(lab)[0] && !requests[0])
     notes.warn(
@@ -400,25 +375,18 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
   return [
     ...(listServices(lab)[0] ? createFaultStep(lab, `reload:${reloaded}/${KEEPALIVED}`) : []),
     ...groups.flatMap(([master, instances]) => {
-      const { config } = requireDefined(
-        cluster.directors.find(({ name }) => name === master),
-        master,
-      );
+      const { staticAddresses = [] } = cluster.directors.find(({ name }) => name === master)?.config ?? {};
       const node = getNode(lab, master);
       // A master that is also a backend takes that with it, and the other proxies need time to notice.
-      const removalMs = [...backends.values()].flat().includes(master) ? (lab.proxyTimers?.timeoutMs ?? 0) : 0;
+      const removalMs = backendNodes.includes(master) ? (lab.proxyTimers?.timeoutMs ?? 0) : 0;
       const options = removalMs > 0 ? { outage: removalMs + Math.max(...instances.map(maxMasterChangeMs)) } : {};
       const cuts = [...new Set(node.interfaces.map(({ segment }) => segment))].flatMap((segment) => {
         const tracks = (v: VrrpInstance) =>
           v.segment === segment || v.track.some((t) => 'segment' in t && t.segment === segment);
-        const servers = [
-          ...lab.services.flatMap((s) => s.realServers.map((r) => r.node)),
-          ...[...backends.values()].flat(),
-        ];
-        const leadsToServers = servers.some((name) => getNode(lab, name).interfaces.some((i) => i.segment === segment));
+        const leadsToServers = servers.some((name) => isOnSegments(getNode(lab, name), [segment]));
         const isKnown =
-          !context.isGuessedLink(master, segment) ||
-          config.staticAddresses.some(({ address }) =>
+          !isGuessedLink(context.source, master, segment) ||
+          staticAddresses.some(({ address }) =>
             node.interfaces.some((i) => i.segment === segment && i === findSubnetLink(node, address.text)),
           );
         if (!instances.some(tracks) && leadsToServers && !isKnown)
@@ -442,15 +410,8 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
       });
       // One failover shows the timers of an instance. The steps above show what each other master tracks.
       if (!lab.vrrp.some((vrrp) => getMaster(vrrp) === master)) return cuts;
-      const notifications = instances.flatMap((vrrp) => listNotifications(vrrp, context));
-      return [
-        ...cuts,
-        ...createFaultStep(lab, `kill:${master}`, {
-          ...options,
-          during: [...notifications, ...requests],
-          healed: requests,
-        }),
-      ];
+      const during = [...instances.flatMap((vrrp) => listNotifications(vrrp, context)), ...requests];
+      return [...cuts, ...createFaultStep(lab, `kill:${master}`, { ...options, during, healed: requests })];
     }),
   ];
 }
@@ -475,15 +436,12 @@ function expectStrandedServices(
 }
 
 /** Expects the stand-ins of the notify scripts to have run on the backup that takes over, and its mail. */
-function listNotifications(
-  vrrp: VrrpInstance,
-  { lab, cluster, standIns, notes }: ScenarioContext,
-): readonly Expectation[] {
+function listNotifications(vrrp: VrrpInstance, { lab, cluster, standIns, notes }: ScenarioContext): Expectation[] {
   const members = cluster.sharedInstances.find(({ name }) => name === vrrp.name)?.members ?? [];
   const [master, backup] = vrrp.members.map(({ node }) => members.find(({ director }) => director === node));
   if (!master || !backup || vrrp.members[1]?.priority === vrrp.members[2]?.priority) return [];
   const { director, instance } = backup;
-  const [[unmatched], programs] = [listTakeoverPrograms(master, cluster), listTakeoverPrograms(backup, cluster)];
+  const [[unmatched], programs] = [listTakeoverPrograms(master), listTakeoverPrograms(backup)];
   if (unmatched && !programs[0])
     notes.warn(
       unmatched.statement.location,

@@ -5,13 +5,23 @@ import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
-import type { NodeExtension } from '../../nodes/stand-ins.ts';
-import { canSupplyProgram, createFile, LOGGING_SCRIPT, SAFE_NAME, SAFE_PATH } from '../../nodes/stand-ins.ts';
-import type { Cluster } from '../import/cluster.ts';
-import type { ImportedDirector, SharedVrrpInstance } from '../import/directors.ts';
+import {
+  canSupplyProgram,
+  createFile,
+  LOGGING_SCRIPT,
+  type NodeExtension,
+  SAFE_NAME,
+  SAFE_PATH,
+} from '../../nodes/stand-ins.ts';
+import type { Cluster, ImportedDirector } from '../import/cluster.ts';
 import { isBalancerConfig } from '../import/formats.ts';
 import { type ConfigFolder, toUserFile } from '../import/local-files.ts';
-import type { RealServerConfig, ReferencedProgram, TrackerConfig } from '../keepalived/config-model.ts';
+import type {
+  RealServerConfig,
+  ReferencedProgram,
+  TrackedItemConfig,
+  TrackerConfig,
+} from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getTrackerKey } from '../keepalived/read-vrrp.ts';
 import { explainUnexecutable, needsBashAsSh, SOCKET_REDIRECTION, splitCommand } from '../keepalived/script-format.ts';
@@ -93,14 +103,13 @@ function collectFiles(
 }
 
 /** A use of a program, with the real server that a health check is for. */
-interface Call extends Omit<UserScript, 'node' | 'name'> {
-  readonly program: ReferencedProgram;
+interface Call extends ReferencedProgram, Omit<UserScript, 'node' | 'name'> {
   readonly command: string;
   readonly tracker?: TrackerConfig;
   readonly server?: RealServerConfig & { readonly protocol: string };
 }
 
-function listCalls({ name, config }: ImportedDirector, { sharedInstances }: Cluster): readonly Call[] {
+function listCalls({ name, config }: ImportedDirector, cluster: Cluster): readonly Call[] {
   const servers = config.services.flatMap(({ realServers, protocol }) =>
     realServers.map((server) => ({ ...server, protocol })),
   );
@@ -109,10 +118,10 @@ function listCalls({ name, config }: ImportedDirector, { sharedInstances }: Clus
     const [keyword, first = '', ...rest] = statement.tokens;
     const role = ({ script: 'tracker', misc_path: 'check' } as const)[keyword ?? ''] ?? 'notify';
     const command = role === 'notify' ? first : [first, ...rest].join(' ');
-    const call = { program, role, command, argv: splitCommand(command), instances: [] } as const;
+    const call = { ...program, role, command, argv: splitCommand(command), instances: [] } as const;
     const tracker = [...config.trackers.values()].find(({ location }) => location === statement.location);
     if (role === 'tracker') {
-      const instances = tracker ? listTrackingInstances(tracker, name, sharedInstances) : [];
+      const instances = tracker ? listTrackingInstances(tracker, name, cluster) : [];
       return tracker && instances[0] ? { ...call, tracker, instances } : [];
     }
     const server = servers.find(({ checkers }) =>
@@ -128,15 +137,11 @@ function listCalls({ name, config }: ImportedDirector, { sharedInstances }: Clus
   });
 }
 
-function listTrackingInstances(
-  tracker: TrackerConfig,
-  director: string,
-  instances: readonly SharedVrrpInstance[],
-): readonly string[] {
-  const tracks = ({ instance }: SharedVrrpInstance['members'][number]) =>
-    instance.tracked.some((item) => getTrackerKey(item) === getTrackerKey(tracker));
-  return instances
-    .filter(({ members }) => members.some((m) => m.director === director && tracks(m)))
+/** Lists the instances in which a director tracks something. */
+function listTrackingInstances(tracker: TrackerConfig, director: string, { sharedInstances }: Cluster): string[] {
+  const isTracker = (item: TrackedItemConfig) => getTrackerKey(item) === getTrackerKey(tracker);
+  return sharedInstances
+    .filter(({ members }) => members.some((m) => m.director === director && m.instance.tracked.some(isTracker)))
     .map(({ name }) => name);
 }
 
@@ -161,69 +166,57 @@ function renderStandIn(calls: readonly Call[], proxy: ProxyConfig | undefined): 
 
 /** Plans the programs of a director's keepalived.conf, and reports each stand-in. */
 export function planScripts(director: ImportedDirector, node: LabNode, context: DeriveContext): ScriptPlan {
-  const { name, config, proxy } = director;
+  const { config, proxy } = director;
   const { notes, accepted, cluster } = context;
-  const calls = listCalls(director, cluster);
-  const own = collectFiles(
-    calls.map(({ program }) => program.path),
-    context.openFolder(config.file),
-  );
-  const files = { ...own, ...node.files };
-  const getName = ({ program: { path }, tracker }: Call) => (files[path] || !tracker ? path : tracker.name);
-  const isAccepted = (call: Call) => accepted.includes(`script ${getName(call)}`);
-  const isMissing = (call: Call) =>
-    files[call.program.path]
-      ? isAccepted(call)
-      : !isProgramAvailable(call.program.path) && !SOCKET_REDIRECTION.test(call.command);
-  const missing = calls.filter((call) => isMissing(call) && getStandInPath(call.program.path));
-  for (const { program } of missing.filter((call) => !isAccepted(call))) {
-    const reason = context.openFolder(config.file).explainUnreadable(program.path);
-    if (reason) notes.addError(program.statement.location, reason);
-  }
-  const standIns = missing.map(({ program: { path, statement }, role }) => {
+  const folder = context.openFolder(config.file);
+  const listed = listCalls(director, cluster);
+  const paths = listed.map(({ path }) => path);
+  const own = collectFiles(paths, folder);
+  const calls = listed.map((call) => {
+    const { path, tracker, command, argv } = call;
+    const file = node.files[path] ?? own[path];
+    const name = file || !tracker ? path : tracker.name;
+    const isAccepted = accepted.includes(`script ${name}`);
+    const isMissing = file ? isAccepted : !isProgramAvailable(path) && !SOCKET_REDIRECTION.test(command);
+    // A shell that is named before a script can run it in any case.
+    const executed = argv[0] === path ? file : undefined;
+    const defect = executed && explainUnexecutable(readFileText(executed));
+    const lacksPermission = executed && (executed.mode & 0o111) === 0;
+    return { ...call, file, name, isAccepted, isMissing, defect, lacksPermission };
+  });
+  const missing = calls.filter(({ isMissing, path }) => isMissing && getStandInPath(path));
+  const standIns = missing.map(({ path, statement, role, isAccepted }) => {
+    const reason = !isAccepted && folder.explainUnreadable(path);
+    if (reason) notes.addError(statement.location, reason);
     const effect = {
       tracker: `fails on demand${proxy ? `, and without ${proxy.program}` : ''}`,
       check: 'only tests that the server is reachable',
       notify: 'logs its calls',
     }[role];
     notes.replace(statement.location, `${path}, by a script that ${effect}`);
-    const text = renderStandIn(
-      missing.filter(({ program }) => program.path === path),
-      proxy,
-    );
-    return [getStandInPath(path) ?? '', createFile(text, 0o755)] as const;
+    const uses = missing.filter((call) => call.path === path);
+    return [getStandInPath(path) ?? '', createFile(renderStandIn(uses, proxy), 0o755)] as const;
   });
-  const supplied = calls.filter((call) => !isMissing(call) && !isAccepted(call));
-  // A shell that is named before a script can run it in any case.
-  const findDefect = ({ program: { path }, argv }: Call) =>
-    argv[0] === path && files[path] ? explainUnexecutable(readFileText(files[path])) : undefined;
-  const lacksPermission = ({ program: { path }, argv }: Call) =>
-    argv[0] === path && files[path] && (files[path].mode & 0o111) === 0;
-  for (const { program } of supplied.filter(lacksPermission))
+  const supplied = calls.filter(({ isMissing, isAccepted }) => !isMissing && !isAccepted);
+  for (const { path, statement } of supplied.filter(({ lacksPermission }) => lacksPermission))
     notes.remark(
-      program.statement.location,
-      `${program.path} is not executable, so keepalived will not run it; if it is executable on your machine, run chmod +x on your copy`,
+      statement.location,
+      `${path} is not executable, so keepalived will not run it; if it is executable on your machine, run chmod +x on your copy`,
     );
   // Commands that only change the director, such as `ip address add`, show their effect in the scenario.
-  const isObserved = (call: Call) =>
-    !findDefect(call) &&
-    !lacksPermission(call) &&
-    (files[call.program.path] || call.tracker || (call.server && call.command.includes(call.server.address.text)));
-  for (const {
-    program: { statement, path },
-  } of supplied.filter(({ role }) => role === 'notify'))
+  const observed = supplied
+    .filter(({ defect, lacksPermission }) => !defect && !lacksPermission)
+    .filter(
+      ({ file, tracker, server, command }) => file || tracker || (server && command.includes(server.address.text)),
+    );
+  for (const { path, statement } of supplied.filter(({ role }) => role === 'notify'))
     notes.warn(
       statement.location,
       `the effect of ${statement.tokens[0]}: ${path} runs, but nothing checks what it does`,
     );
-  const shell = supplied.find(({ command, program }) =>
-    needsBashAsSh(command, files[program.path] && readFileText(files[program.path])),
-  );
+  const shell = supplied.find(({ command, file }) => needsBashAsSh(command, file && readFileText(file)));
   if (shell)
-    notes.replace(
-      shell.program.statement.location,
-      "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script",
-    );
+    notes.replace(shell.statement.location, "/bin/sh, by bash as on Red Hat; Debian's dash cannot run this script");
   const watched = planWatchedItems(director, context);
   return {
     extension: {
@@ -233,29 +226,22 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
         ...config.programs.flatMap((program) => adaptProgramPath(program, notes)),
       ],
     },
-    scripts: supplied.filter(isObserved).map((call) => ({
-      node: name,
-      role: call.role,
-      name: getName(call),
-      argv: call.argv,
-      instances: call.instances,
-    })),
+    scripts: observed.map(({ role, name, argv, instances }) => ({ node: node.name, role, name, argv, instances })),
     supplies: [
       ...watched.supplies,
-      ...supplied.flatMap(({ program: { path } }): Supply | [] =>
-        needsSupply(path) && !files[path] ? { kind: 'program', path } : [],
+      ...supplied.flatMap(({ path, file }): Supply | [] =>
+        needsSupply(path) && !file ? { kind: 'program', path } : [],
       ),
     ],
     dependencies: [
       ...watched.dependencies,
       ...missing.flatMap(({ tracker, instances }) =>
-        tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, node: name } : [],
+        tracker ? { instances, fault: `write:NODE=${getFlagFile(tracker)}`, node: node.name } : [],
       ),
     ],
-    findings: supplied.flatMap((call): FileFinding | [] => {
-      const defect = findDefect(call);
-      const actual = `keepalived on ${name} cannot execute it, and counts that as success: ${defect}`;
-      return defect ? { id: 'script.works', subject: `script ${getName(call)}`, verdict: 'failed', actual } : [];
+    findings: supplied.flatMap(({ name, defect }): FileFinding | [] => {
+      const actual = `keepalived on ${node.name} cannot execute it, and counts that as success: ${defect}`;
+      return defect ? { id: 'script.works', subject: `script ${name}`, verdict: 'failed', actual } : [];
     }),
     standIns: standIns.map(([path]) => path),
   };
@@ -265,7 +251,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
 function planWatchedItems({ name, config, proxy }: ImportedDirector, context: DeriveContext) {
   const { cluster, notes, proxyProcess = proxy?.program } = context;
   const items = [...config.trackers.values()]
-    .map((tracker) => ({ ...tracker, instances: listTrackingInstances(tracker, name, cluster.sharedInstances) }))
+    .map((tracker) => ({ ...tracker, instances: listTrackingInstances(tracker, name, cluster) }))
     .filter(({ instances }) => instances[0]);
   const processes = items.filter(({ kind, target }) => kind === 'process' && SAFE_NAME.test(target));
   const files = items.filter(({ kind, target }) => kind === 'file' && SAFE_PATH.test(target));

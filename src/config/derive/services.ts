@@ -1,6 +1,8 @@
 // The virtual servers and SNAT rules of keepalived.conf and of ipvsadm rules.
 
 import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import type { App, ServedProtocol } from '../../core/model/keywords.ts';
 import {
   findNodeByAddress,
   findSubnetLink,
@@ -11,61 +13,76 @@ import {
 } from '../../core/model/lookup.ts';
 import type { Page } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
-import type { Address } from '../../core/net/cidr.ts';
-import { formatEndpoint, formatSubnet, isLoopback, parseSubnet, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, formatEndpoint, formatSubnet, isLoopback, subnetContains } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { DPVS_OPTION_KEYS } from '../../nodes/drivers/driver.ts';
 import { formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
-import type { Cluster } from '../import/cluster.ts';
-import { describeVirtualServer } from '../import/cluster.ts';
-import type { ImportedDirector } from '../import/directors.ts';
-import { listOwnServers } from '../import/directors.ts';
+import { type Cluster, describeVirtualServer, type ImportedDirector, isLocalOnlyService } from '../import/cluster.ts';
 import { toUserFile } from '../import/local-files.ts';
-import { getCoveringSubnet, inferSnatRules } from '../import/snat.ts';
-import type { RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
+import { getCoveringSubnet, inferSnatRules, isInRange } from '../import/snat.ts';
+import {
+  type CheckerConfig,
+  type CheckerKind,
+  type ImportBlocker,
+  includesAddress,
+  isVipUnmanaged,
+  type RealServerConfig,
+  type VirtualServerConfig,
+} from '../keepalived/config-model.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
 import { getPortDevice } from '../keepalived/read-dpvs.ts';
-import { getCommonTunnel } from '../keepalived/read-service.ts';
+import { findTrafficBlocker, getCommonTunnel } from '../keepalived/read-service.ts';
 import { formatLabDuration } from '../keepalived/statements.ts';
-import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
-import { findDeviceSegment, findInstanceObstacle, findServiceObstacle } from './context.ts';
-import { buildImportedHealth, inferServiceApp } from './health.ts';
+import { listLinkSubnets } from '../resolve/links.ts';
+import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment } from './context.ts';
+import { findInstanceObstacle } from './vrrp.ts';
 
 export function deriveVirtualServices(context: DeriveContext): readonly DerivedEntry[] {
   const { cluster } = context;
-  const unknownMarks = new Set(cluster.directors.flatMap(({ config }) => config.marks));
-  const services = cluster.services.map(({ name, config }): DerivedEntry => {
-    const { vip, port, protocol, mark, location } = config;
+  const services = cluster.services.map((service): DerivedEntry => {
+    const { name, vip, port, protocol, mark, location } = service;
     const subject = formatTableEntryKey(
       mark === undefined
         ? { protocol, address: vip.text, port }
         : { protocol: 'fwm', address: String(mark), port: 0, family: vip.family },
     );
-    const blocker = findServiceObstacle(config, cluster);
-    const obstacle = blocker?.text ?? listExpectedPages(config, context).find(({ problem }) => problem)?.problem;
-    const identity = { vip: vip.text, port, protocol };
-    return {
-      section: 'services',
-      name,
-      subject,
-      location: blocker?.location ?? location,
-      obstacle,
-      value: obstacle ? identity : { ...identity, ...buildService(config, context) },
-    };
+    const blocker = findServiceObstacle(service, cluster);
+    const obstacle = blocker?.text ?? listExpectedPages(service, context).find(({ problem }) => problem)?.problem;
+    const value = { vip: vip.text, port, protocol, ...(!obstacle && buildService(service, context)) };
+    return { section: 'services', name, subject, location: blocker?.location ?? location, obstacle, value };
   });
   const obstacle = 'no service of the lab file has this `mark`, so its packets are unknown';
-  return [
-    ...services,
-    ...[...unknownMarks].map(
-      (mark): DerivedEntry => ({
-        section: 'services',
-        name: `mark${mark}`,
-        subject: `fwm ${mark}`,
-        location: undefined,
-        value: {},
-        obstacle,
-      }),
-    ),
+  for (const mark of new Set(cluster.directors.flatMap(({ config }) => config.marks)))
+    services.push({ section: 'services', name: `mark${mark}`, subject: `fwm ${mark}`, obstacle, value: {} });
+  return services;
+}
+
+/** Explains why no lab can test a virtual server, whatever its topology. */
+export function findServiceObstacle(service: VirtualServerConfig, cluster: Cluster): ImportBlocker | undefined {
+  const configs = cluster.directors.map(({ config }) => config);
+  const owner = cluster.sharedInstances.find(({ instance }) => includesAddress(instance.vips, service.vip));
+  const isCrossFamilyTunnel = service.realServers.some(
+    (r) => r.address.family !== service.vip.family && modes[r.mode].forwardingPath.outer !== 'none',
+  );
+  const reasons = [
+    service.importBlocker ?? findTrafficBlocker(service),
+    hasUnmanagedVip(service, cluster) && 'no VRRP instance manages its address',
+    isCrossFamilyTunnel && 'a lab has no tunnel between IPv4 and IPv6',
+    isLocalOnlyService(configs, service) &&
+      'each director forwards it to a different single server, probably itself, but a lab requires the same real servers on all directors',
+    findFailingHealthCheck(service),
+    owner &&
+      findInstanceObstacle(owner) &&
+      `its VIP belongs to instance "${owner.instance.name}", which cannot be tested`,
+    getCommonTunnel(service) === 'unknown' &&
+      'a lab supports one tunnel type per service: ipip, gre, or gue on port 6080',
   ];
+  const reason = reasons.find(Boolean) || undefined;
+  return typeof reason === 'string' ? { location: service.location, text: reason } : reason;
+}
+
+export function hasUnmanagedVip(service: VirtualServerConfig, { directors }: Cluster): boolean {
+  return directors.every(({ config, derived }) => derived || isVipUnmanaged(config, service));
 }
 
 function buildService(service: VirtualServerConfig, context: DeriveContext): Entry {
@@ -132,11 +149,7 @@ export function listUsedLips(
   return [...all].filter((lip) => findSubnetLink(node, lip) && services.some((service) => isUsedBy(lip, service)));
 }
 
-function buildRealServer(
-  realServer: RealServerConfig,
-  service: VirtualServerConfig,
-  context: DeriveContext,
-): readonly [string, unknown] {
+function buildRealServer(realServer: RealServerConfig, service: VirtualServerConfig, context: DeriveContext) {
   const { address, port, mode, weight, limit } = realServer;
   const node = findNodeByAddress(context, address.text);
   const sharesNode = service.realServers.some(
@@ -146,17 +159,17 @@ function buildRealServer(
     mode: mode === service.mode ? undefined : mode,
     port: sharesNode || port === service.port ? undefined : port,
     address: node && getNodeAddresses(node).length > 1 ? address.text : undefined,
-    limit: limit?.lower === undefined ? limit?.upper : { upper: limit.upper, lower: limit.lower },
+    limit: limit?.lower === undefined ? limit?.upper : limit,
   };
   const name = node?.name ?? 'unknown';
   const hasOptions = Object.values(options).some((value) => value !== undefined);
-  return [sharesNode ? `${name}:${port}` : name, hasOptions ? { weight, ...options } : weight];
+  return [sharesNode ? `${name}:${port}` : name, hasOptions ? { weight, ...options } : weight] as const;
 }
 
 /** Returns the health check and the settings that depend on it. */
 function buildHealthSettings(service: VirtualServerConfig, context: DeriveContext): Entry {
   const { quorum, sorry, haSuspendLocation, alpha, omega } = service;
-  const health = buildImportedHealth(service, context.notes);
+  const health = buildHealth(service, context.notes);
   if (!health) {
     const dependents = {
       quorum: quorum && service.location,
@@ -191,24 +204,18 @@ interface ExpectedPage {
 }
 
 /** Lists the pages that a service's health checks expect, and that neither the default page nor `pages` provides. */
-export function listExpectedPages(
-  { realServers, location }: VirtualServerConfig,
-  context: DeriveContext,
-): readonly ExpectedPage[] {
-  return realServers.flatMap(({ address, checkers }) => {
+export function listExpectedPages(service: VirtualServerConfig, context: DeriveContext): readonly ExpectedPage[] {
+  return service.realServers.flatMap(({ address, checkers }) => {
     const node = findNodeByAddress(context, address.text);
+    if (node?.programs || node?.container) return [];
     return checkers
       .flatMap(({ pages }) => pages)
       .flatMap(({ path: url, status, digest, regex }): ExpectedPage | [] => {
         const path = url.replace(/\?.*/, '');
-        if (
-          !(status ?? digest ?? regex) ||
-          node?.programs ||
-          node?.container ||
-          node?.pages?.some((page) => page.path === path)
-        )
-          return [];
-        const file = digest ? context.openFolder(location.file).find(path.replace(/\/$/, '/index.html')) : undefined;
+        if (!(status ?? digest ?? regex) || node?.pages?.some((page) => page.path === path)) return [];
+        const file = digest
+          ? context.openFolder(service.location.file).find(path.replace(/\/$/, '/index.html'))
+          : undefined;
         // A match must not end with the body (findings/keepalived-regex-needs-following-byte.sh).
         const text = findMatchingText(regex ?? '')?.concat(regex ? '\n' : '');
         const content = digest ? file && toUserFile(file) : text;
@@ -229,83 +236,204 @@ export function listExpectedPages(
 export function deriveSnatRules(context: DeriveContext): readonly DerivedEntry[] {
   const { cluster, nodes, notes } = context;
   const assigned = nodes.flatMap((node) =>
-    getLinks(node).flatMap((link) =>
-      link.addresses.flatMap((a) => parseSubnet(`${a.address}/${a.prefix}`) ?? []).map((subnet) => ({ node, subnet })),
-    ),
-  );
-  const findHost: Parameters<typeof inferSnatRules>[2] = (subnet, range, side) =>
-    assigned.find(({ node, subnet: { address } }) => {
-      const isInRange = !range || (range.first.value <= address.value && address.value <= range.last.value);
-      return (
-        node.kind === 'host' &&
-        node.serve.length > 0 === (side === 'outside') &&
-        subnetContains(subnet, address) &&
-        isInRange
-      );
-    })?.subnet.address;
-  const configs = cluster.directors.flatMap(({ name, config }) =>
-    config.snat.map((rule) => ({ ...rule, director: name })),
+    getLinks(node)
+      .flatMap(listLinkSubnets)
+      .map((subnet) => ({ node, subnet })),
   );
   const findSubnet = (address: Address) => assigned.find(({ subnet }) => subnetContains(subnet, address))?.subnet;
-  return inferSnatRules(configs, findSubnet, findHost, notes).map(
-    ({ name, director, config, protocols, inside, outside }) => {
-      const { source, destination, iif, oif, to, location, alphaCheck } = config;
-      const { ports = new Map(), tree = [] } = cluster.directors.find((d) => d.name === director)?.config ?? {};
-      const findSegment = (port: string | undefined) =>
-        port && findDeviceSegment(context, director, getPortDevice(ports, port));
-      if (tree[0] && findNodeByAddress(context, to.text))
-        notes.assume(location, `${director} always has ${to.text}, with a port pool (sapool)`);
-      const value = {
-        from: formatSubnet(getCoveringSubnet(source)),
-        to: to.text,
-        out: findSegment(oif),
-        in: findSegment(iif),
-        destination: destination && formatSubnet(getCoveringSubnet(destination)),
-        protocols,
-        inside: findNodeByAddress(context, inside.text)?.name,
-        outside: findNodeByAddress(context, outside.text)?.name,
-        health: alphaCheck && { misc: alphaCheck.command, interval: formatLabDuration(alphaCheck.intervalMs) },
-        alpha: alphaCheck && true,
-      };
-      return { section: 'snat', name, subject: `snat ${name}`, location, value };
-    },
-  );
+  const findHost: Parameters<typeof inferSnatRules>[2] = (subnet, range, side) =>
+    assigned
+      .filter(({ node }) => node.kind === 'host' && node.serve.length > 0 === (side === 'outside'))
+      .map((host) => host.subnet.address)
+      .find((address) => subnetContains(subnet, address) && (!range || isInRange(address, range)));
+  const rules = inferSnatRules(cluster, findSubnet, findHost, notes);
+  return rules.map(({ name, director, config, protocols, inside, outside }) => {
+    const { source, destination, iif, oif, to, location, alphaCheck } = config;
+    const { ports = new Map(), tree = [] } = cluster.directors.find((d) => d.name === director)?.config ?? {};
+    const findSegment = (port: string | undefined) =>
+      port && findDeviceSegment(context, director, getPortDevice(ports, port));
+    if (tree[0] && findNodeByAddress(context, to.text))
+      notes.assume(location, `${director} always has ${to.text}, with a port pool (sapool)`);
+    const value = {
+      from: formatSubnet(getCoveringSubnet(source)),
+      to: to.text,
+      out: findSegment(oif),
+      in: findSegment(iif),
+      destination: destination && formatSubnet(getCoveringSubnet(destination)),
+      protocols,
+      inside: findNodeByAddress(context, inside.text)?.name,
+      outside: findNodeByAddress(context, outside.text)?.name,
+      health: alphaCheck && { misc: alphaCheck.command, interval: formatLabDuration(alphaCheck.intervalMs) },
+      alpha: alphaCheck && true,
+    };
+    return { section: 'snat', name, subject: `snat ${name}`, location, value };
+  });
 }
 
 /** The port on which directors without services or a proxy respond, so that the lab can measure their failovers. */
 function findProbePort({ services }: Cluster): number {
   let port = 80;
-  while (services.some(({ config }) => config.port === port)) port++;
+  while (services.some((service) => service.port === port)) port++;
   return port;
 }
 
 /** Derives a service on each VIP that a client can reach. A director that is its own real server responds on that port instead. */
 export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly DerivedEntry[] {
-  const configs = cluster.directors.map(({ config }) => config);
   const isRouter = nodes.some(({ kind, serve }) => kind === 'client' && serve[0]);
   const targets = cluster.sharedInstances
-    .filter((shared) => !findInstanceObstacle(shared, cluster))
+    .filter((shared) => !findInstanceObstacle(shared))
     // Routers need not accept packets for their VIPs. For other directors, only no_accept says that this is intended.
     .filter(({ instance }) => !instance.noAcceptLocation || !(isRouter || instance.keywordLocations.has('no_accept')))
     .flatMap(({ instance }) => instance.vips)
     .filter(
       ({ address, dev }) => dev !== 'lo' && nodes.some((n) => n.kind === 'client' && findSubnetLink(n, address.text)),
     )
-    .filter(
-      ({ address }) => !cluster.services.some(({ config }) => config.vip.text === address.text && config.port === 0),
-    );
+    .filter(({ address }) => !cluster.services.some(({ vip, port }) => vip.text === address.text && port === 0));
   return targets.map(({ address, location }, i) => {
-    const local = configs
-      .flatMap((config) => listOwnServers(config, configs))
-      .find(({ service }) => service.vip.text === address.text);
+    const local = cluster.ownServers.find(({ service }) => service.vip.text === address.text);
     const port = local?.service.port ?? findProbePort(cluster);
-    const value = { vip: address.text, port, app: 'http' };
+    const [subject, value] = [`tcp ${formatEndpoint(address.text, port)}`, { vip: address.text, port, app: 'http' }];
     return {
       section: 'services',
       name: `vip${i + 1}`,
-      subject: `tcp ${formatEndpoint(address.text, port)}`,
+      subject,
       location,
       value,
+      probePort: local?.server.port ?? port,
     };
   });
+}
+
+/** Finds a health check that would take a service's real servers down in the lab, and explains why. */
+function findFailingHealthCheck(service: VirtualServerConfig): ImportBlocker | undefined {
+  const text = 'HTTP_GET uses a port on which another check expects another protocol';
+  for (const realServer of service.realServers)
+    for (const check of realServer.checkers) {
+      if (check.importBlocker) return check.importBlocker;
+      if (check.kind === 'smtp' && !checksServicePort(check, realServer))
+        return { location: check.statement.location, text: 'lab servers speak SMTP only on the service port' };
+      if (check.kind === 'http' && checksApplication(check, service, realServer) && inferServiceApp(service))
+        return { location: check.statement.location, text };
+    }
+  return undefined;
+}
+
+function checksServicePort(check: CheckerConfig, realServer: RealServerConfig): boolean {
+  return check.port === undefined || check.port === realServer.port;
+}
+
+/** Returns whether a health check contacts the application. A TCP_CHECK of a UDP service does not, even on its port. */
+export function checksApplication(check: CheckerConfig, { protocol }: VirtualServerConfig, server: RealServerConfig) {
+  if (check.kind === 'misc' || check.kind === 'ping' || !checksServicePort(check, server)) return false;
+  return check.kind === 'dns' || protocol === (check.kind === 'udp' ? 'udp' : 'tcp');
+}
+
+/** SNMP traps, syslog, NetFlow, IPFIX, sFlow, StatsD and GELF. */
+const ONE_WAY_PORTS = [162, 514, 2055, 4739, 6343, 8125, 12_201];
+
+/** Infers the application protocol, mostly from the health checks on the service port. Returns undefined for HTTP. */
+export function inferServiceApp({ protocol, port, realServers, ops, mode }: VirtualServerConfig): App | undefined {
+  const kinds = realServers.flatMap((realServer) =>
+    realServer.checkers.filter((c) => checksServicePort(c, realServer)).map((c) => c.kind),
+  );
+  if (kinds.includes('ssl') && protocol === 'tcp') return 'https';
+  if (kinds.includes('smtp') && protocol === 'tcp') return 'smtp';
+  if (kinds.includes('dns')) return 'dns';
+  // One-packet scheduling keeps no entry with which the director could translate a reply.
+  const losesReplies = ops && protocol === 'udp' && modes[mode].forwardingPath.replySender === 'director';
+  const hasOneWayServers = realServers.length > 0 && realServers.every((r) => ONE_WAY_PORTS.includes(r.port));
+  return losesReplies && (ONE_WAY_PORTS.includes(port) || hasOneWayServers) ? 'syslog' : undefined;
+}
+
+/**
+ * Builds a service's `health` value, if it has a check. A lab file supports a single check shared by all real
+ * servers. Anything else becomes a custom check with only its timing, and a warning explains why.
+ */
+function buildHealth(service: VirtualServerConfig, notes: ImportNotes): object | undefined {
+  const { realServers } = service;
+  const checks = realServers.flatMap((r) => r.checkers);
+  if (!checks[0]) return undefined;
+  const [health, ...others] = realServers.flatMap((r) => r.checkers.map((check) => buildChecker(check, service, r)));
+  const foreign = checks.find((c) => c.kind === 'smtp' || c.statement.tokens[0] === 'BFD_CHECK');
+  const reason = [
+    realServers.some((r) => r.checkers.length === 0) && 'some real servers have none',
+    realServers.some((r) => r.checkers.length > 1) && 'a real server has several',
+    foreign && `a lab file has no ${foreign.statement.tokens[0]}`,
+    others.some((other) => !isDeepStrictEqual(other, health)) && 'it differs between the real servers',
+  ].find(Boolean);
+  if (!reason) return health;
+  notes.warn(checks[0].statement.location, `health check: ${reason}; its timing is checked, but not its requests`);
+  const timeout = formatLabDuration(getLongest(checks, 'timeoutMs'));
+  const pages = Math.max(...checks.map((check) => check.pages.length));
+  return { custom: pages > 1 ? { timeout, pages } : timeout, ...buildCommonFields(checks, realServers) };
+}
+
+function getLongest(checks: readonly CheckerConfig[], key: Extract<keyof CheckerConfig, `${string}Ms`>): number {
+  return Math.max(...checks.map((check) => check[key] ?? 0));
+}
+
+/** Builds the fields that all kinds of health check have, without defaults. Of several checks, the slowest counts. */
+function buildCommonFields(checks: readonly CheckerConfig[], servers: readonly RealServerConfig[]): object {
+  const [intervalMs, warmupMs] = [getLongest(checks, 'intervalMs'), getLongest(checks, 'warmupMs')];
+  const [retry, retryDelayMs] = [Math.max(...checks.map((check) => check.retry)), getLongest(checks, 'retryDelayMs')];
+  return {
+    interval: formatLabDuration(intervalMs),
+    retry: retry === 1 ? undefined : retry,
+    retry_delay: retryDelayMs === 1000 ? undefined : formatLabDuration(retryDelayMs),
+    warmup: warmupMs <= intervalMs ? undefined : formatLabDuration(warmupMs),
+    inhibit: servers.every(({ inhibit }) => inhibit) || undefined,
+  };
+}
+
+/** What a real server must serve on the port of a health check, unless that is plain TCP. */
+const CHECKER_PROTOCOLS: Partial<Record<CheckerKind, ServedProtocol>> = { ssl: 'tls', dns: 'dns', udp: 'udp' };
+
+/**
+ * Returns the additional ports a real server must serve for its health checks, as `PORT/PROTOCOL`. keepalived connects
+ * to them even if the lab file does not describe the checks.
+ */
+export function listHealthCheckPorts(service: VirtualServerConfig, realServer: RealServerConfig): readonly string[] {
+  return realServer.checkers.flatMap(({ kind, port = realServer.port }) => {
+    const protocol = CHECKER_PROTOCOLS[kind] ?? 'tcp';
+    const isServicePort = port === realServer.port && (protocol === 'tls' ? 'tcp' : protocol) === service.protocol;
+    return kind === 'misc' || kind === 'ping' || isServicePort ? [] : `${port}/${protocol}`;
+  });
+}
+
+function buildChecker(check: CheckerConfig, service: VirtualServerConfig, realServer: RealServerConfig): object {
+  const overTcp = ['tcp', 'http', 'ssl'].includes(check.kind) && service.protocol !== 'tcp';
+  // Services with the same mark share one check, which may use the port of any of them.
+  const hasExplicitPort = check.port !== undefined && (check.port !== realServer.port || service.mark !== undefined);
+  const defaultPort = overTcp ? realServer.port : undefined;
+  return {
+    ...buildProbe(check, realServer),
+    timeout: ['tcp', 'udp', 'ping'].includes(check.kind) ? undefined : formatLabDuration(check.timeoutMs),
+    port: hasExplicitPort ? check.port : defaultPort,
+    ...buildCommonFields([check], [realServer]),
+  };
+}
+
+function buildProbe(check: CheckerConfig, realServer: RealServerConfig): object {
+  switch (check.kind) {
+    case 'tcp':
+    case 'udp':
+    case 'ping':
+      return { [check.kind]: formatLabDuration(check.timeoutMs) };
+    case 'http':
+    case 'ssl':
+      return { [check.kind]: check.pages.map(({ path, host, status, digest }) => ({ path, host, status, digest })) };
+    case 'dns':
+      return { dns: { name: check.target, type: check.type } };
+    default: {
+      const command = check.target
+        .split(/(\s+)/)
+        .map((token) =>
+          token
+            .replaceAll(realServer.address.text, '{address}')
+            .replace(new RegExp(`(^|:)${realServer.port}$`), '$1{port}'),
+        )
+        .join('');
+      return { misc: check.dynamic ? { script: command, dynamic: true } : command };
+    }
+  }
 }

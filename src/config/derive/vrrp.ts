@@ -1,13 +1,17 @@
 import { getNode } from '../../core/model/lookup.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
-import type { SharedVrrpInstance } from '../import/directors.ts';
-import { findHighestPriorityMember, getInstanceDevice } from '../import/directors.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import {
+  findHighestPriorityMember,
+  getInstanceDevice,
+  listTakeoverPrograms,
+  type SharedVrrpInstance,
+} from '../import/cluster.ts';
 import type { TrackedItemConfig } from '../keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey } from '../keepalived/read-vrrp.ts';
 import { formatLabDuration } from '../keepalived/statements.ts';
-import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
-import { findDeviceSegment, findInstanceObstacle } from './context.ts';
+import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment } from './context.ts';
 
 /** RFC 3768 §5.2.2. */
 const DEFAULT_MULTICAST_GROUP = '224.0.0.18';
@@ -17,7 +21,7 @@ export function deriveInstances(context: DeriveContext): readonly DerivedEntry[]
   return context.cluster.sharedInstances.map((shared) => {
     const { name, instance } = shared;
     for (const text of describeDerivedBackup(shared, context)) context.notes.assume(instance.location, text);
-    const obstacle = findInstanceObstacle(shared, context.cluster);
+    const obstacle = findInstanceObstacle(shared);
     return {
       section: 'vrrp',
       name,
@@ -59,9 +63,8 @@ function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): Entr
   const { preempt, preemptDelayMs } = preferred?.instance ?? instance;
   const formatDelay = (ms: number) => (ms > 0 ? formatLabDuration(ms) : undefined);
   const ipvlan = members.flatMap((m) => (m.instance.ipvlan === undefined ? [] : [[m.director, m.instance.ipvlan]]));
-  const tracks = instance.tracked
-    .map((item) => buildTrack(item, shared, context))
-    .filter((track) => track !== undefined);
+  const tracks = instance.tracked.flatMap((item) => buildTrack(item, shared, context) ?? []);
+  const addresses = vips.map(({ address, prefix }) => [address.text, prefix] as const);
   return {
     on,
     id: instance.id,
@@ -69,11 +72,7 @@ function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): Entr
     advert: formatLabDuration(instance.advertIntervalMs),
     password: isVersion3 ? undefined : instance.password,
     priorities: Object.fromEntries(members.map((m) => [m.director, m.priority])),
-    addresses: [
-      ...new Map(
-        vips.map(({ address: { text }, prefix }) => [text, prefix === undefined ? text : `${text}/${prefix}`]),
-      ).values(),
-    ],
+    addresses: [...new Map(addresses)].map(([text, prefix]) => (prefix === undefined ? text : `${text}/${prefix}`)),
     unicast: instance.peers.length > 0 || undefined,
     group: instance.peers[0] || instance.group === DEFAULT_MULTICAST_GROUP ? undefined : instance.group,
     preempt: alwaysPreempts ? undefined : preempt && formatDelay(preemptDelayMs),
@@ -87,18 +86,12 @@ function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): Entr
     vmac: vmac && (vmac === 'all' || 'xmit_base'),
     promote: (instance.promote && !vmac && !ipvlan[0]) || undefined,
     ipvlan: ipvlan[0] && Object.fromEntries(ipvlan),
-    track: tracks.filter(
-      (track, i) => !track['segment'] || tracks.findIndex((other) => other['segment'] === track['segment']) === i,
-    ),
+    track: uniqueBy(tracks, (track) => track.segment ?? track),
   };
 }
 
-function buildTrack(
-  item: TrackedItemConfig,
-  { members }: SharedVrrpInstance,
-  context: DeriveContext,
-): Entry | undefined {
-  const { trackers = new Map() } = context.cluster.directors.find((d) => d.name === members[0]?.director)?.config ?? {};
+function buildTrack(item: TrackedItemConfig, { members }: SharedVrrpInstance, context: DeriveContext) {
+  const trackers = members[0]?.config.trackers ?? new Map();
   // Weights do not affect an address owner.
   const weight =
     (!members.some((m) => m.priority === VRRP_OWNER_PRIORITY) && getTrackedWeight(item, trackers)) || undefined;
@@ -117,6 +110,7 @@ function buildTrack(
     weight,
   };
 }
+
 /** A derived backup takes over for every weight, so the lab cannot show that the real backup would not. */
 function describeDerivedBackup({ instance, members }: SharedVrrpInstance, { cluster }: DeriveContext): string[] {
   const backup = members.find((m) => cluster.directors.some(({ name, derived }) => derived && name === m.director));
@@ -128,4 +122,11 @@ function describeDerivedBackup({ instance, members }: SharedVrrpInstance, { clus
       ? [`${backup.director} preempts; if your backup has nopreempt too, no tracker's weight can move the VIP`]
       : []),
   ];
+}
+
+/** An instance without VIPs only makes sense if a notify script moves an address, as in a cloud. */
+export function findInstanceObstacle({ instance, members }: SharedVrrpInstance): string | undefined {
+  const hasScript = members.some((member) => listTakeoverPrograms(member).length > 0);
+  if (instance.vips.length > 0 || (hasScript && members.length > 1)) return instance.importBlocker?.text;
+  return `it has no virtual addresses, and ${hasScript ? 'no other director shares its name or ID' : 'no script runs when a director becomes master'}`;
 }

@@ -2,40 +2,43 @@
 
 import { basename, dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import type { Mode } from '../../core/model/keywords.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
-import { formatEndpoint, isLinkLocal } from '../../core/net/cidr.ts';
+import { type Address, formatEndpoint, isLinkLocal, isLoopback } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/stand-ins.ts';
-import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
+import {
+  type ConfiguredAddress,
+  type DirectorConfig,
+  includesAddress,
+  listVips,
+  type RealServerConfig,
+  type VirtualServerConfig,
+  type VrrpInstanceConfig,
+} from '../keepalived/config-model.ts';
 import { createNodeFileSource } from '../keepalived/files.ts';
 import { ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
-import { preprocessConfigFrom } from '../keepalived/preprocessor.ts';
+import { type PreprocessedConfig, preprocessConfigFrom } from '../keepalived/preprocessor.ts';
 import { type HostContext, readDirectorConfig } from '../keepalived/read-director.ts';
+import { findLastStatement, getScriptPath, stripDeviceAlias } from '../keepalived/statements.ts';
 import { readHaproxyConfig } from '../proxy/haproxy.ts';
 import { readNginxConfig } from '../proxy/nginx.ts';
 import type { ProxyConfig, ProxyProgram } from '../proxy/proxy-config.ts';
-import {
-  buildImportedDirectors,
-  type DirectorSource,
-  groupVrrpInstances,
-  type ImportedDirector,
-  isLocalOnlyService,
-  listTakeoverPrograms,
-  type SharedVrrpInstance,
-} from './directors.ts';
 import type { MachineFacts } from './facts.ts';
 import { ConfigFolder } from './local-files.ts';
 
 /** A service with its name in the lab. */
-export interface NamedVirtualServer {
+interface NamedVirtualServer extends VirtualServerConfig {
   readonly name: string;
-  readonly config: VirtualServerConfig;
 }
 
 export interface Cluster {
   readonly directors: readonly ImportedDirector[];
   readonly sharedInstances: readonly SharedVrrpInstance[];
+  /** The addresses of those instances. */
+  readonly vips: readonly ConfiguredAddress[];
   readonly services: readonly NamedVirtualServer[];
+  readonly ownServers: readonly (LocalServer & { readonly director: string })[];
   readonly machines: readonly MachineFacts[];
 }
 
@@ -51,15 +54,18 @@ export function buildCluster(
   reportSharedSources(given, notes);
   reportSharedLips(given, notes);
   const directors = buildImportedDirectors(sources, machines);
-  const configs = directors.filter((d) => !d.derived).map((d) => d.config);
-  const cluster = {
-    directors,
-    sharedInstances: groupVrrpInstances(directors, notes),
-    services: nameServices(configs, notes),
-    machines,
-  };
-  reportMissingTakeoverScripts(cluster, notes);
-  return cluster;
+  const configs = directors.map(({ config }) => config);
+  const sharedInstances = groupVrrpInstances(directors, notes);
+  const vips = sharedInstances.flatMap(({ instance }) => instance.vips);
+  const services = nameServices(
+    directors.flatMap(({ config, derived }) => (derived ? [] : config)),
+    notes,
+  );
+  const ownServers = directors.flatMap(({ name, config }) =>
+    listOwnServers(config, configs).map((local) => ({ ...local, director: name })),
+  );
+  for (const shared of sharedInstances) reportMissingTakeoverScripts(shared, notes);
+  return { directors, sharedInstances, vips, services, ownServers, machines };
 }
 
 /** Reads the files of a proxy. Returns undefined if one is unreadable, which `notes` then says. */
@@ -72,14 +78,14 @@ export function readProxy(
   const openFolder = (path: string) => new ConfigFolder(path, allowOutside);
   const files = paths.flatMap((path) => {
     const result = openFolder(path).read(path);
-    if (result.ok) notes.addInput(path, result.value.bytes.toString());
+    if (result.ok) notes.inputs.set(path, result.value.bytes.toString());
     else notes.addFileError(path, result.error);
     return result.ok ? result.value : [];
   });
   const [main] = files;
   if (!main || files.length < paths.length) return undefined;
-  const { find, findAll } = openFolder(main.path);
-  return program === 'haproxy' ? readHaproxyConfig(files, find) : readNginxConfig(main, find, findAll);
+  const folder = openFolder(main.path);
+  return program === 'haproxy' ? readHaproxyConfig(files, folder) : readNginxConfig(main, folder);
 }
 
 /** Returns a peer of a director, given the text that `derivePeerConfigs` made for it. */
@@ -88,8 +94,7 @@ export function readPeer({ config, proxy }: DirectorSource, text: string, contex
   const notes = new ImportNotes();
   const files = createNodeFileSource({ keepalived: createFile(text), files: {} }, '');
   const conf = preprocessConfigFrom(files, config.file, context, notes);
-  const peer = readDirectorConfig(conf, context, notes);
-  return { conf, config: peer, proxy, configId: undefined, environment: [], derived: true };
+  return { conf, config: readDirectorConfig(conf, context, notes), proxy, derived: true };
 }
 
 /** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
@@ -105,9 +110,8 @@ function reportEmpty({ file, services, instances, snat }: DirectorConfig, notes:
 }
 
 function reportMissingLips({ driver, script, tree, services }: DirectorConfig, notes: ImportNotes): void {
-  for (const service of services.filter(
-    (s) => driver && (script || tree[0]) && modes[s.mode].needsLips && s.lips.length === 0,
-  ))
+  if (!driver || !(script || tree[0])) return;
+  for (const service of services.filter(({ mode, lips }) => modes[mode].needsLips && !lips[0]))
     notes.remark(
       service.location,
       `${describeVirtualServer(service)} has no LIP, so DPVS cannot connect to its real servers; add laddr_group_name, or ipvsadm --add-laddr`,
@@ -116,19 +120,19 @@ function reportMissingLips({ driver, script, tree, services }: DirectorConfig, n
 
 /** Rejects directors that claim the same own address, as happens when a file is copied to the backup unchanged. */
 function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNotes): void {
-  const vips = sources.flatMap(({ config }) => config.instances.flatMap((i) => i.vips.map((vip) => vip.address.text)));
+  const vips = sources.flatMap(({ config }) => listVips(config));
   const owners = new Map<string, DirectorConfig>();
   for (const { config } of sources)
     for (const { source, priority, keywordLocations, location } of config.instances) {
       const unicastSource = keywordLocations.get('unicast_src_ip');
-      if (source && unicastSource && vips.includes(source.text))
+      if (source && unicastSource && includesAddress(vips, source))
         notes.addError(
           unicastSource,
           priority === VRRP_OWNER_PRIORITY
             ? `${source.text} is both a VIP and the address of its owner. That is valid, but a lab cannot model it; test a copy with a separate VIP`
             : `${source.text} is a VIP, which a backup does not have; use the director's own address`,
         );
-      if (!source || vips.includes(source.text) || isLinkLocal(source)) continue;
+      if (!source || includesAddress(vips, source) || isLinkLocal(source)) continue;
       const owner = owners.get(source.text) ?? config;
       owners.set(source.text, owner);
       if (owner !== config)
@@ -165,27 +169,40 @@ function countSafeguards({ realServers, sorry }: VirtualServerConfig): number {
  * with the most safeguards applies, so that a director without one of them fails the test.
  */
 function nameServices(directors: readonly DirectorConfig[], notes: ImportNotes): readonly NamedVirtualServer[] {
-  const named = new Map<string, NamedVirtualServer>();
-  const counts = new Map<string, number>();
-  for (const config of directors.flatMap(({ services }) => services)) {
-    const key = describeVirtualServer(config);
-    const known = named.get(key);
-    if (known) {
-      const [used, other] =
-        countSafeguards(config) > countSafeguards(known.config) ? [config, known.config] : [known.config, config];
-      named.set(key, { ...known, config: used });
-      const conflict = describeDifference(used, other);
-      const { file, line } = used.location;
-      const text = `${key} ${conflict}; using the definition at ${basename(dirname(file))}/${basename(file)}:${line}`;
-      if (conflict && !isLocalOnlyService(directors, config)) notes.remark(other.location, text);
-      continue;
-    }
-    const stem = `${config.protocol.replaceAll(/[^a-z]/g, '') || 'service'}${config.port}`;
-    const count = (counts.get(stem) ?? 0) + 1;
-    counts.set(stem, count);
-    named.set(key, { name: count === 1 ? stem : `${stem}-${count}`, config });
+  const chosen = new Map<string, VirtualServerConfig>();
+  for (const service of directors.flatMap(({ services }) => services)) {
+    const key = describeVirtualServer(service);
+    const known = chosen.get(key) ?? service;
+    const [used, other] = countSafeguards(service) > countSafeguards(known) ? [service, known] : [known, service];
+    chosen.set(key, used);
+    const conflict = describeDifference(used, other);
+    const { file, line } = used.location;
+    const text = `${key} ${conflict}; using the definition at ${basename(dirname(file))}/${basename(file)}:${line}`;
+    if (conflict && !isLocalOnlyService(directors, service)) notes.remark(other.location, text);
   }
-  return [...named.values()];
+  return withNames([...chosen.values()], (s) => `${s.protocol.replaceAll(/[^a-z]/g, '') || 'service'}${s.port}`);
+}
+
+/** Names each item. Names that repeat are numbered: `tcp80`, `tcp80-2`. */
+export function withNames<T>(items: readonly T[], getName: (item: T) => string): (T & { readonly name: string })[] {
+  const counts = new Map<string, number>();
+  return items.map((item) => {
+    const name = getName(item);
+    const count = (counts.get(name) ?? 0) + 1;
+    counts.set(name, count);
+    return { ...item, name: count === 1 ? name : `${name}-${count}` };
+  });
+}
+
+/** Lists the addresses that a service forwards to: its real servers, and its sorry server unless that is the director. */
+export function listServers({ realServers, sorry, mode }: VirtualServerConfig): { address: Address; mode: Mode }[] {
+  return [...realServers, ...(sorry && !isLoopback(sorry.address) ? [{ address: sorry.address, mode }] : [])];
+}
+
+/** Lists the servers of all backends of the directors' proxies, by address or host name. */
+export function listBackendHosts({ directors }: Cluster): readonly string[] {
+  const backends = directors.flatMap(({ proxy }) => proxy?.backends ?? []);
+  return [...new Set(backends.flatMap(({ servers }) => servers.map(({ host }) => host)))];
 }
 
 /** Returns what differs between a service's definitions on two directors. */
@@ -200,13 +217,265 @@ function describeDifference(a: VirtualServerConfig, b: VirtualServerConfig): str
 }
 
 /** Rejects an instance without VIPs whose address only some of its directors can take over. */
-function reportMissingTakeoverScripts(input: Cluster, notes: ImportNotes): void {
-  for (const { members } of input.sharedInstances.filter(({ instance }) => instance.vips.length === 0)) {
-    const idle = members.filter((member) => listTakeoverPrograms(member, input).length === 0);
-    for (const { director, instance } of idle.length < members.length ? idle : [])
-      notes.addError(
-        instance.location,
-        `instance "${instance.name}" has no virtual addresses, and ${director} runs no script when it becomes master; add the notify script of its peer`,
-      );
+function reportMissingTakeoverScripts({ members, instance: { vips } }: SharedVrrpInstance, notes: ImportNotes): void {
+  const idle = members.filter((member) => !listTakeoverPrograms(member)[0]);
+  for (const { director, instance } of !vips[0] && idle.length < members.length ? idle : [])
+    notes.addError(
+      instance.location,
+      `instance "${instance.name}" has no virtual addresses, and ${director} runs no script when it becomes master; add the notify script of its peer`,
+    );
+}
+
+/**
+ * A real server that is presumably the director itself. Database pairs often use such a virtual server as a tracker: a
+ * notify_down script stops keepalived when that server fails.
+ */
+interface LocalServer {
+  readonly service: VirtualServerConfig;
+  readonly server: RealServerConfig;
+  /** The device of the VRRP instance that has the service's VIP. */
+  readonly device: string | undefined;
+  /** The program that `notify_down` runs. */
+  readonly program: string;
+}
+
+/** Lists the single real servers that have a `notify_down` script, and health checks that a web server can pass. */
+export function findLocalServers({ services, instances }: DirectorConfig): readonly LocalServer[] {
+  return services.flatMap((service) => {
+    const [server, other] = service.realServers;
+    const instance = instances.find(({ vips }) => includesAddress(vips, service.vip));
+    if (!server || other || !instance || service.protocol !== 'tcp') return [];
+    const command = findLastStatement(server.statement.block ?? [], 'notify_down')?.tokens[1];
+    const canPass = server.checkers.every((c) => c.kind === 'tcp' && (c.port ?? server.port) === server.port);
+    // With unicast, the director's address comes from the instance.
+    const isOwn = isLoopback(server.address) || instance.source?.text === server.address.text;
+    const isElsewhere = (instance.source ?? instance.peers[0]) && !isOwn;
+    if (command === undefined || server.checkers.length === 0 || !canPass || isElsewhere) return [];
+    return { service, server, device: instance.device, program: getScriptPath(command) };
+  });
+}
+
+/** The files of a director. */
+export interface DirectorSource {
+  readonly config: DirectorConfig;
+  /** Its keepalived.conf with the included files, if it has one. */
+  readonly conf?: PreprocessedConfig | undefined;
+  readonly proxy?: ProxyConfig | undefined;
+  /** The name in `@` conditionals, if it cannot be the node's name. */
+  readonly configId?: string | undefined;
+  /** The `NAME=VALUE` pairs that its configuration uses. */
+  readonly environment?: readonly string[];
+  /** Set if its configuration was derived from that of the first director. */
+  readonly derived?: true;
+}
+
+/** A director in the imported lab. */
+export interface ImportedDirector extends DirectorSource {
+  readonly name: string;
+  readonly machine: MachineFacts | undefined;
+  /** The director's addresses and their devices, inferred from its configuration or those of its peers. */
+  readonly knownAddresses: readonly DeviceAddress[];
+}
+
+type DeviceAddress = { readonly address: Address; readonly dev: string };
+
+/** A VRRP instance and its member directors. */
+export interface SharedVrrpInstance {
+  readonly name: string;
+  readonly instance: VrrpInstanceConfig;
+  readonly members: InstanceMember[];
+}
+
+interface InstanceMember {
+  readonly director: string;
+  /** The configuration of that director. */
+  readonly config: DirectorConfig;
+  readonly priority: number;
+  readonly instance: VrrpInstanceConfig;
+}
+
+/** Returns the member with the highest priority. The first one wins a tie. */
+export function findHighestPriorityMember({ members }: SharedVrrpInstance): InstanceMember | undefined {
+  return members.toSorted((a, b) => b.priority - a.priority)[0];
+}
+
+/**
+ * Returns whether each director forwards a service to a different single server, presumably itself. This is common for
+ * database pairs, where keepalived monitors only the local instance.
+ */
+export function isLocalOnlyService(
+  configs: readonly DirectorConfig[],
+  { vip, port, protocol }: VirtualServerConfig,
+): boolean {
+  const serversByDirector = configs.map((d) =>
+    d.services
+      .filter((s) => s.vip.text === vip.text && s.port === port && s.protocol === protocol)
+      .flatMap((s) => s.realServers),
+  );
+  const machines = serversByDirector.flat().map(({ address }, i) => (isLoopback(address) ? i : address.text));
+  return (
+    serversByDirector.length > 1 &&
+    serversByDirector.every((realServers) => realServers.length === 1) &&
+    new Set(machines).size === serversByDirector.length
+  );
+}
+
+/** Lists a director's local servers, except those that the other directors forward to as well. */
+function listOwnServers(config: DirectorConfig, configs: readonly DirectorConfig[]): readonly LocalServer[] {
+  return findLocalServers(config).filter(({ service }) => isLocalOnlyService(configs, service));
+}
+
+/** Returns an instance's device, without any alias suffix. */
+export function getInstanceDevice({ device }: Pick<VrrpInstanceConfig, 'device'>): string {
+  return stripDeviceAlias(device ?? 'eth0');
+}
+
+/** Returns whether two instances of different directors are meant to be the same one, even if their IDs differ. */
+function isSameInstance(a: VrrpInstanceConfig, b: VrrpInstanceConfig): boolean {
+  if (a.vips.length + b.vips.length === 0) return a.id === b.id || a.name === b.name;
+  const routable = a.vips.filter((v) => !isLinkLocal(v.address));
+  return (
+    (a.id === b.id && a.name === b.name) ||
+    (a.id === b.id ? a.vips : routable).some(({ address }) => includesAddress(b.vips, address))
+  );
+}
+
+/** Names the directors of the lab, and finds their addresses and machines. */
+function buildImportedDirectors(
+  sources: readonly DirectorSource[],
+  machines: readonly MachineFacts[],
+): readonly ImportedDirector[] {
+  const configs = sources.map((source) => source.config);
+  const taken = configs.map(({ host }) => host);
+  const unmatchedMachines = [...machines];
+  return sources.map((source, i): ImportedDirector => {
+    const { config, configId, derived } = source;
+    const name = config.host ?? findUnusedName('lb', taken, i + 1);
+    taken.push(name);
+    const knownAddresses = [
+      ...inferAddresses(config, configs),
+      ...listOwnServers(config, configs)
+        .map((local) => ({ address: local.server.address, dev: getInstanceDevice(local) }))
+        .filter(({ address }) => !isLoopback(address)),
+    ];
+    const machine =
+      unmatchedMachines.find((m) => m.name === config.host) ??
+      unmatchedMachines.find((m) => m.addresses.some((a) => includesAddress(knownAddresses, a.address))) ??
+      unmatchedMachines.find(
+        (m) => m.name === name || m.name === configId || (!derived && config.file.includes(m.name)),
+      ) ??
+      (i === 0 && sources.slice(1).every((s) => s.derived)
+        ? unmatchedMachines.find((m) => !isServer(m, configs))
+        : undefined);
+    if (machine) unmatchedMachines.splice(unmatchedMachines.indexOf(machine), 1);
+    const addresses = [...knownAddresses, ...(machine?.addresses ?? [])].map((a) => a.address);
+    return { ...source, name, config: resolveLoopbackServers(config, addresses), machine, knownAddresses };
+  });
+}
+
+/** Replaces real servers at 127.0.0.1 or ::1 with the director's address. */
+function resolveLoopbackServers(config: DirectorConfig, addresses: readonly Address[]): DirectorConfig {
+  const services = config.services.map((service) => {
+    const localAddress = addresses.find((a) => a.family === service.vip.family);
+    if (!localAddress || !service.realServers.some((r) => isLoopback(r.address))) return service;
+    const realServers = service.realServers.map((r) => (isLoopback(r.address) ? { ...r, address: localAddress } : r));
+    return { ...service, realServers, importBlocker: undefined };
+  });
+  return { ...config, services };
+}
+
+function isServer({ addresses }: MachineFacts, configs: readonly DirectorConfig[]): boolean {
+  return configs.some((d) => d.services.some((s) => s.realServers.some((r) => includesAddress(addresses, r.address))));
+}
+
+/**
+ * Infers a director's addresses from its source address setting, or else from the one address that all of its peers
+ * list.
+ */
+function inferAddresses(config: DirectorConfig, configs: readonly DirectorConfig[]): readonly DeviceAddress[] {
+  // Without VRRP, a VIP that is a real server on another port is the director's own address, as with a node port.
+  if (config.instances.length === 0) {
+    const servers = config.services.flatMap((s) => s.realServers);
+    const own = config.services.find(
+      ({ vip, port }) => !isLoopback(vip) && servers.some((r) => r.address.text === vip.text && r.port !== port),
+    );
+    return own ? [{ address: own.vip, dev: 'eth0' }] : [];
   }
+  return config.instances.flatMap((instance) => {
+    const dev = getInstanceDevice(instance);
+    if (instance.source) return [{ address: instance.source, dev }];
+    const others = configs
+      .filter((d) => d !== config)
+      .flatMap((d) => d.instances.filter((i) => isSameInstance(i, instance)));
+    const isOnlyTheirs = ({ address }: (typeof instance.peers)[number]) =>
+      others.every((o) => includesAddress(o.peers, address)) && !includesAddress(instance.peers, address);
+    const [only, second] = (others[0]?.peers ?? []).filter(isOnlyTheirs);
+    return only && !second ? [{ address: only.address, dev }] : [];
+  });
+}
+
+/** Returns the VRRP instances of the lab, each with its members. */
+function groupVrrpInstances(directors: readonly ImportedDirector[], notes: ImportNotes): readonly SharedVrrpInstance[] {
+  const instances: SharedVrrpInstance[] = [];
+  for (const director of directors)
+    for (const instance of director.config.instances) {
+      const existing = instances.find(
+        (s) => isSameInstance(s.instance, instance) && !s.members.some((m) => m.director === director.name),
+      );
+      const member = { director: director.name, config: director.config, priority: instance.priority, instance };
+      if (existing) {
+        reportDifferences(existing.instance, instance, notes);
+        existing.members.push(member);
+      } else instances.push({ name: makeUniqueName(instance.name, instances), instance, members: [member] });
+    }
+  return instances;
+}
+
+function makeUniqueName(name: string, instances: readonly { readonly name: string }[]): string {
+  const sanitized = name.replaceAll(/[^A-Za-z0-9_-]/g, '_').slice(0, 28);
+  const baseName = /^[A-Za-z]/.test(sanitized) ? sanitized : `VI_${sanitized}`.slice(0, 28);
+  for (let n = 1; ; n++) {
+    const candidate = n === 1 ? baseName : `${baseName}_${n}`;
+    if (!instances.some((s) => s.name === candidate)) return candidate;
+  }
+}
+
+/** Warns about instance settings that differ between two directors, because the lab has only one value for each. */
+function reportDifferences(a: VrrpInstanceConfig, b: VrrpInstanceConfig, notes: ImportNotes): void {
+  const getSettings = ({ id, advertIntervalMs, version = 2, authentication, password, preempt, vips }: typeof a) => ({
+    virtual_router_id: id,
+    advert_int: advertIntervalMs / 1000,
+    version,
+    authentication,
+    auth_pass: a.authentication === b.authentication && password,
+    nopreempt: !preempt,
+    virtual_ipaddress: vips
+      .map(({ address }) => address.text)
+      .sort()
+      .join(', '),
+  });
+  const others: Record<string, unknown> = getSettings(b);
+  for (const [keyword, value] of Object.entries(getSettings(a))) {
+    const detail =
+      keyword === 'auth_pass'
+        ? "; using the first director's setting"
+        : ` (${value} and ${others[keyword]}); using ${value}`;
+    if (value !== others[keyword])
+      notes.remark(b.location, `instance "${b.name}": ${keyword} differs between the directors${detail}`);
+  }
+}
+
+/** Lists the programs that a director runs when it becomes master of an instance. */
+export function listTakeoverPrograms({ config, instance }: InstanceMember): DirectorConfig['programs'] {
+  const owners = [`vrrp_instance ${instance.name}`, `vrrp_sync_group ${instance.sync}`];
+  return config.programs.filter(
+    ({ statement, owner }) => ['notify', 'notify_master'].includes(statement.tokens[0] ?? '') && owners.includes(owner),
+  );
+}
+
+/** Returns the first of the names PREFIX1, PREFIX2 and so on that is not taken. */
+export function findUnusedName(prefix: string, taken: readonly (string | undefined)[], first = 1): string {
+  let number = first;
+  while (taken.includes(`${prefix}${number}`)) number++;
+  return `${prefix}${number}`;
 }

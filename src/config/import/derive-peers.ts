@@ -1,10 +1,16 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
-import type { ConfigStatement, DirectorConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
+import {
+  type ConfigStatement,
+  type DirectorConfig,
+  includesAddress,
+  isVipUnmanaged,
+  listVips,
+  type VrrpInstanceConfig,
+} from '../keepalived/config-model.ts';
 import { readGroupEntry } from '../keepalived/read-dpvs.ts';
 import { getTrackedWeight } from '../keepalived/read-vrrp.ts';
-import { isVipUnmanaged } from '../keepalived/unmanaged-vip.ts';
-import { findLocalServers } from './directors.ts';
+import { findLocalServers } from './cluster.ts';
 import type { MachineFacts } from './facts.ts';
 
 /** How far below the given director its peer is, unless a tracker has a smaller weight. */
@@ -16,17 +22,15 @@ const PRIORITY_STEP = 10;
  * @param counterparts For each peer that is a node already, its address for each of the given director's.
  */
 export function derivePeerConfigs(
-  tree: readonly ConfigStatement[],
   config: DirectorConfig,
   machines: readonly MachineFacts[],
   counterparts: readonly ReadonlyMap<string, string>[] = [],
 ): readonly string[] {
-  const { instances, services } = config;
-  const floating = instances.flatMap((i) => i.vips.map((v) => v.address.text));
+  const { tree, instances, services } = config;
   // A lab cannot fail over a VIP that is routed to the director by other means.
-  const isRouted = services.some((s) => !floating.includes(s.vip.text) && !isVipUnmanaged(config, s));
+  const isRouted = services.some((s) => !includesAddress(listVips(config), s.vip) && !isVipUnmanaged(config, s));
   const unicastCount = Math.max(0, ...instances.map((instance) => listOtherPeers(instance).length));
-  const addresses = new AddressPlan(tree, machines, config.lips);
+  const addresses = new AddressPlan(config, machines);
   for (const [index, pairs] of counterparts.entries())
     for (const [own, peer] of pairs) addresses.assign(own, index, peer);
   const length = counterparts.length || unicastCount || Number(instances.length > 0 && !isRouted);
@@ -103,9 +107,8 @@ function listOwnServerAddresses(config: DirectorConfig): readonly Address[] {
   return [...findLocalServers(config).map(({ server }) => server.address), ...listFixedSnatAddresses(config)];
 }
 
-function listFixedSnatAddresses({ instances, snat }: DirectorConfig): readonly Address[] {
-  const floating = instances.flatMap((i) => i.vips.map((v) => v.address.text));
-  return snat.map(({ to }) => to).filter(({ text }) => !floating.includes(text));
+function listFixedSnatAddresses(config: DirectorConfig): readonly Address[] {
+  return config.snat.map(({ to }) => to).filter((to) => !includesAddress(listVips(config), to));
 }
 
 function listOtherPeers({ peers, source }: VrrpInstanceConfig): readonly Address[] {
@@ -120,11 +123,7 @@ function getPriorityStep({ tracked, priority }: VrrpInstanceConfig, { trackers }
 }
 
 /** Turns the given director's addresses in a statement of an instance into those of its peer, and the reverse. */
-function swapAddresses(
-  statement: ConfigStatement,
-  instance: VrrpInstanceConfig,
-  { index, addresses }: Peer,
-): ConfigStatement {
+function swapAddresses(statement: ConfigStatement, instance: VrrpInstanceConfig, { index, addresses }: Peer) {
   const peer = listOtherPeers(instance)[index];
   const replace = (target: ConfigStatement, getText: (address: Address) => string | undefined) => ({
     ...target,
@@ -149,7 +148,7 @@ class AddressPlan {
   readonly #chosen = new Map<string, string>();
   readonly #machines: readonly MachineFacts[];
 
-  constructor(tree: readonly ConfigStatement[], machines: readonly MachineFacts[], lips: readonly Address[]) {
+  constructor({ tree, lips }: DirectorConfig, machines: readonly MachineFacts[]) {
     this.#machines = machines;
     const known = machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]);
     const words = renderStatements(tree).split(/[\s/]+/);
@@ -175,7 +174,7 @@ class AddressPlan {
 
   /** Returns the given director's address towards a peer: from the facts if they have one, or else an unused one. */
   findOwnAddress(peer: Address, { peers, vips, device }: VrrpInstanceConfig): string {
-    const isOther = ({ text }: Address) => [...peers, ...vips].some(({ address }) => address.text === text);
+    const isOther = (address: Address) => includesAddress([...peers, ...vips], address);
     const known = this.#machines
       .flatMap((machine) => machine.addresses)
       .find(({ address, dev }) => dev === device && address.family === peer.family && !isOther(address));

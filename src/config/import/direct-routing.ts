@@ -2,12 +2,10 @@
 
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
 import { type Address, getHostPrefix, parseDestination, subnetContains } from '../../core/net/cidr.ts';
-import type { VirtualServerConfig } from '../keepalived/config-model.ts';
+import { listVips, type VirtualServerConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
-import type { Cluster } from './cluster.ts';
-import type { ImportedDirector } from './directors.ts';
+import { type Cluster, type ImportedDirector, listServers } from './cluster.ts';
 import type { MachineFacts } from './facts.ts';
-import { listServers } from './infer-servers.ts';
 
 /** Adds an error for each DR service that cannot work on the machine of a director. */
 export function reportBrokenDirectRouting({ directors }: Cluster, notes: ImportNotes): void {
@@ -27,8 +25,7 @@ function explainUnreachable(
 ): string | undefined {
   // ip(8) does not show the addresses and routes of DPVS.
   if (!machine || config.driver) return undefined;
-  const floating = config.instances.flatMap(({ vips }) => vips);
-  const configured = [...floating, ...config.staticAddresses].flatMap(({ address, prefix }) =>
+  const configured = [...listVips(config), ...config.staticAddresses].flatMap(({ address, prefix }) =>
     prefix === undefined ? [] : { address, prefix },
   );
   const sources = [...machine.addresses, ...configured].filter((subnet) => subnetContains(subnet, server));

@@ -2,6 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   type Address,
+  getHostPrefix,
   isLinkLocal,
   isLoopback,
   parseAddress,
@@ -9,9 +10,9 @@ import {
   parseSubnet,
   type Subnet,
 } from '../../core/net/cidr.ts';
-import { IMPORT_LIMITS, readConfigFile } from '../keepalived/files.ts';
-import { type FirewallMark, parseFirewallMarks } from '../keepalived/marks.ts';
+import { describeImportLimit, IMPORT_LIMITS, readConfigFile } from '../keepalived/files.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
+import type { FirewallMark } from '../keepalived/read-endpoints.ts';
 import { attempt } from '../safe-read.ts';
 
 /** A machine's addresses, routes and firewall marks. */
@@ -41,7 +42,7 @@ export function readMachineFacts(folder: string, notes: ImportNotes): readonly M
       continue;
     }
     const text = result.value.bytes.toString();
-    notes.addInput(file, text);
+    notes.inputs.set(file, text);
     const facts = machines.get(machine) ?? { addresses: [], routes: [], onLink: [], marks: [] };
     machines.set(machine, facts);
     const marks = parseFirewallMarks(text, (line, reason) => notes.warn({ file, line }, reason));
@@ -115,4 +116,67 @@ function convertIpJson(text: string): string {
     gateway === undefined ? `${dst} dev ${ifname}` : `${dst} via ${gateway}`,
   ]);
   return lines.join('\n');
+}
+
+/**
+ * Parses the rules that mark packets by destination address (MARK in iptables-extensions(8), `meta mark set` in
+ * nft(8)). Calls `warn` for ports that are skipped.
+ */
+function parseFirewallMarks(text: string, warn: (line: number, reason: string) => void): FirewallMark[] {
+  return text.split('\n').flatMap((line, i): FirewallMark[] => {
+    if (PARTIAL_MATCH.test(line.replace(/ -m comment --comment ("[^"]*"|\S+)/, ''))) return [];
+    const rule = / -j MARK /.test(line) ? parseIptablesRule(line) : parseNftRule(line);
+    const mark = Number(rule.mark?.replace(/\/.*$/, '')); // without the mask
+    if (!Number.isInteger(mark) || mark <= 0) return [];
+    const readPorts = (token: string) => {
+      const ports = expandPortRange(token);
+      const limit = describeImportLimit(IMPORT_LIMITS.range, 'ports in one range');
+      const reason = /^\d/.test(token) ? limit : 'only numeric ports are supported';
+      if (ports.length === 0) warn(i + 1, `ports ${token} of mark ${mark} were not imported: ${reason}`);
+      return ports;
+    };
+    const ports = rule.ports === undefined ? [undefined] : splitList(rule.ports).flatMap(readPorts);
+    const vips = splitList(rule.to).flatMap((token) => parseHostAddress(token) ?? []);
+    return vips.flatMap((vip) => ports.map((port) => ({ mark, vip, port, protocol: rule.protocol })));
+  });
+}
+
+/** Conditions that restrict a rule to some clients or packets. A lab can only mark all of them. */
+const PARTIAL_MATCH =
+  / (-s|--src|--source|--match-set|--sports?|--source-ports?|! --d\S+|--tcp-flags|--probability|--every|--hashlimit\S*|--ctstate) |\bsaddr\b|\bsport\b|\bdport !=|\bnumgen\b|\blimit rate\b/;
+
+/** The fields extracted from a firewall rule. */
+type MarkRule = Readonly<Record<'mark' | 'to' | 'protocol' | 'ports', string | undefined>>;
+
+function parseIptablesRule(line: string): MarkRule {
+  const optionValue = (pattern: string) => new RegExp(`(?<!!) (?:${pattern})[ =](\\S+)`).exec(line)?.[1];
+  return {
+    mark: optionValue('--set-x?mark'),
+    to: optionValue('-d|--dst|--destination'),
+    protocol: optionValue('-p|--protocol'),
+    ports: optionValue('--dports?|--destination-ports?'),
+  };
+}
+
+function parseNftRule(line: string): MarkRule {
+  const [, to] = /\bip6? daddr (\{[^}]*\}|[0-9a-f]\S*)/.exec(line) ?? [];
+  const [, portProtocol, ports] = /\b(tcp|udp|sctp) dport (\{[^}]*\}|\S+)/.exec(line) ?? [];
+  const protocol = portProtocol ?? /\b(?:l4proto|protocol|nexthdr) (tcp|udp|sctp)\b/.exec(line)?.[1];
+  return { mark: /\bmark set (\S+)/.exec(line)?.[1], to, protocol, ports };
+}
+
+function splitList(text: string | undefined): readonly string[] {
+  return (text ?? '').split(/[{},\s]+/).filter((token) => token !== '');
+}
+
+function parseHostAddress(token: string): Address | undefined {
+  const { address = parseAddress(token), prefix } = parseSubnet(token) ?? {};
+  return address && (prefix === undefined || prefix === getHostPrefix(address.family)) ? address : undefined;
+}
+
+/** Reads a port or a range: `8000:8010`, in nft `8000-8010`. */
+function expandPortRange(token: string): readonly number[] {
+  const [, from, to = from] = /^(\d+)(?:[:-](\d+))?$/.exec(token) ?? [];
+  const count = Number(to) - Number(from) + 1;
+  return count >= 1 && count <= IMPORT_LIMITS.range ? Array.from({ length: count }, (_, i) => Number(from) + i) : [];
 }

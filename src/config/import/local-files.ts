@@ -12,9 +12,6 @@ export interface LocalFile extends FileContent {
   readonly path: string;
 }
 
-/** Finds the user's copy of a file, given its path on the director. */
-export type FileFinder = (path: string) => LocalFile | undefined;
-
 /** Reads the files next to one of the user's configuration files. Others need `allowOutside`. */
 export class ConfigFolder {
   readonly #folder: string;
@@ -30,18 +27,17 @@ export class ConfigFolder {
     return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
   }
 
-  /** Looks for a file under its full path, and then under ever shorter ends of it, down to its name. */
-  readonly find: FileFinder = (path) => this.#listPlaces(path).flatMap((place) => this.#tryRead(place))[0];
+  /** Finds the user's copy of a director's file: under its full path, or ever shorter ends of it, down to its name. */
+  find(path: string): LocalFile | undefined {
+    return this.#readAll(this.#listPlaces(path))[0];
+  }
 
   /** Like `find`, for a path whose last part may have wildcards. The keys are the paths on the director. */
-  readonly findAll = (pattern: string): ReadonlyMap<string, LocalFile> => {
-    const found = pattern.includes('*')
-      ? this.#listPlaces(pattern)
-          .flatMap(expandGlob)
-          .flatMap((place) => this.#tryRead(place))
-      : [this.find(pattern) ?? []].flat();
+  findAll(pattern: string): ReadonlyMap<string, LocalFile> {
+    const places = this.#listPlaces(pattern);
+    const found = pattern.includes('*') ? this.#readAll(places.flatMap(expandGlob)) : this.#readAll(places).slice(0, 1);
     return new Map(found.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
-  };
+  }
 
   /** Returns why a file that is there cannot be read, such as a link that leads out of the folder. */
   explainUnreadable(path: string): string | undefined {
@@ -57,9 +53,8 @@ export class ConfigFolder {
     return parts.slice(0, count).map((_, i) => join(this.#folder, ...parts.slice(i)));
   }
 
-  #tryRead(path: string): readonly LocalFile[] {
-    const result = this.read(path);
-    return result.ok ? [result.value] : [];
+  #readAll(paths: readonly string[]): readonly LocalFile[] {
+    return paths.map((path) => this.read(path)).flatMap((result) => (result.ok ? result.value : []));
   }
 }
 

@@ -1,21 +1,35 @@
 import { dirname, relative, resolve, sep } from 'node:path';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, formatAddress, isLoopback, parseAddress, subnetContains } from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
-import type { DirectorConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
-import { type FirewallMark, markAnyAddress } from '../keepalived/marks.ts';
+import {
+  type DirectorConfig,
+  includesAddress,
+  listVips,
+  type VirtualServerConfig,
+} from '../keepalived/config-model.ts';
+import { tryReadConfigText } from '../keepalived/files.ts';
 import { ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
-import { mapHostsToNodeNames, type PreprocessedConfig, preprocessConfig } from '../keepalived/preprocessor.ts';
-import { createEmptyConfig, readDirectorConfig } from '../keepalived/read-director.ts';
+import { type PreprocessedConfig, preprocessConfig } from '../keepalived/preprocessor.ts';
+import { createEmptyConfig, type HostContext, readDirectorConfig } from '../keepalived/read-director.ts';
 import { toPortAddress } from '../keepalived/read-dpvs.ts';
-import { buildCluster, type Cluster, describeVirtualServer, readPeer, readProxy } from './cluster.ts';
+import { type FirewallMark, markAnyAddress } from '../keepalived/read-endpoints.ts';
+import {
+  buildCluster,
+  type Cluster,
+  type DirectorSource,
+  describeVirtualServer,
+  findUnusedName,
+  readPeer,
+  readProxy,
+} from './cluster.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
 import { reportBrokenDirectRouting } from './direct-routing.ts';
-import type { DirectorSource } from './directors.ts';
 import { type MachineFacts, readMachineFacts } from './facts.ts';
 import { describeForeignFormat, detectProxyProgram } from './formats.ts';
-import { containsIpvsadmRules, readIpvsadmRules, tryReadConfigText } from './read-rules.ts';
-import { guessSubnet } from './segments.ts';
+import { containsIpvsadmRules, readIpvsadmRules } from './read-rules.ts';
+import { guessSubnet } from './topology.ts';
 
 /** 192.0.2.0 and 2001:db8::, which are reserved for documentation (RFC 5737, RFC 3849). */
 const DOCUMENTATION_NETWORKS = { 4: 0xc000_0200n, 6: 0x2001_0db8n << 96n } as const;
@@ -52,7 +66,7 @@ function listCandidateVips(service: VirtualServerConfig, configs: readonly Direc
   const { family } = server.address;
   const subnet = guessSubnet(server.address, []);
   const isBesideServers = modes[server.mode].forwardingPath.replySender === 'real-server';
-  const floating = configs.flatMap(({ instances }) => instances.flatMap(({ vips }) => vips.map((vip) => vip.address)));
+  const floating = configs.flatMap(listVips).map(({ address }) => address);
   const rank = (vip: Address) => Number(subnetContains(subnet, vip) !== isBesideServers);
   if (floating.length > 0) return floating.filter((vip) => vip.family === family).sort((a, b) => rank(a) - rank(b));
   const network = isBesideServers ? subnet.address.value : DOCUMENTATION_NETWORKS[family];
@@ -81,23 +95,16 @@ export interface EnvironmentValue {
   readonly value: string;
 }
 
-/** What the topology of an import is inferred from. */
-export interface ImportInput extends Cluster {
-  /** The firewall rules of `fwmark` services, and whether they are assumed because there are no facts. */
-  readonly marks: readonly FirewallMark[];
-  readonly assumesMarks: boolean;
-}
-
 /** Reads the files of an import. Returns undefined if they have errors, which `notes` then lists. */
-export function readImportInput(request: ImportRequest, notes: ImportNotes): ImportInput | undefined {
+export function readImportInput(request: ImportRequest, notes: ImportNotes): Cluster | undefined {
   const findProgram = (file: string) => detectProxyProgram(tryReadConfigText(file, request) ?? '');
   const own = { ...request, files: request.files.filter((file) => !findProgram(file)) };
   const machines = request.facts === undefined ? [] : readMachineFacts(request.facts, notes);
   // A rule that is missing from the facts may be the user's bug, so the lab must not supply it.
-  const assumesMarks = request.facts === undefined;
-  const marks = assumesMarks
-    ? assumeFirewallMarks((rules) => readSources(own, rules, new ImportNotes()).map(({ config }) => config))
-    : collectMarks(machines);
+  const marks =
+    request.facts === undefined
+      ? assumeFirewallMarks((rules) => readSources(own, rules, new ImportNotes()).map(({ config }) => config))
+      : collectMarks(machines);
   const sources = readSources(own, marks, notes);
   // An included file is not a separate director.
   const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.localPath)) ?? []));
@@ -106,15 +113,11 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Imp
   const given = addProxies(selectDirectors(topLevel, notes), request.files.filter(findProgram), request, notes);
   if (notes.diagnostics.count > 0) return undefined;
   const [first, second] = given;
-  const peers =
-    first && !second
-      ? derivePeerConfigs(first.config.tree, first.config, machines).map((text) =>
-          readPeer(first, text, { host: undefined, marks }),
-        )
-      : [];
+  const texts = first && !second ? derivePeerConfigs(first.config, machines) : [];
+  const peers = first ? texts.map((text) => readPeer(first, text, { host: undefined, marks })) : [];
   const cluster = buildCluster([...given, ...peers], machines, notes);
   reportBrokenDirectRouting(cluster, notes);
-  return notes.diagnostics.count > 0 ? undefined : { ...cluster, marks, assumesMarks };
+  return notes.diagnostics.count > 0 ? undefined : cluster;
 }
 
 /** Rejects the file of a second keepalived process that only balances, which would otherwise become a director without the VIP. */
@@ -122,9 +125,7 @@ function reportSplitDirector(sources: readonly DirectorSource[], notes: ImportNo
   const configs = sources.flatMap(({ conf, config }) => (conf ? config : []));
   for (const { file, services } of configs.filter(({ instances }) => !instances[0])) {
     const owner = configs.find(
-      (other) =>
-        !other.services[0] &&
-        other.instances.some(({ vips }) => vips.some((v) => services.some((s) => s.vip.text === v.address.text))),
+      (other) => !other.services[0] && services.some((s) => includesAddress(listVips(other), s.vip)),
     );
     if (owner)
       notes.addFileError(
@@ -154,9 +155,7 @@ function addProxies(
     -relative(dirname(config.file), dirname(path))
       .split(sep)
       .filter((part) => part === '..').length;
-  const directors = sources[0]
-    ? sources
-    : [{ config: createEmptyConfig(first), conf: undefined, configId: undefined, environment: [], derived: false }];
+  const directors = sources[0] ? sources : [{ config: createEmptyConfig(first) }];
   return directors.map((source, i) => {
     const near = paths.filter((path) =>
       directors.every((other) => getCloseness(path, source) >= getCloseness(path, other)),
@@ -184,41 +183,29 @@ function addProxies(
 
 function readSources(request: ImportRequest, marks: readonly FirewallMark[], notes: ImportNotes): DirectorSource[] {
   const sources: DirectorSource[] = [];
-  for (const file of request.files) {
-    const earlierHosts = new Map(
-      sources.flatMap(({ configId, config: { host } }) => (host ? [[configId ?? host, host]] : [])),
-    );
-    sources.push(...readDirectorsFromFile(file, { ...request, marks, earlierHosts }, notes));
-  }
+  for (const file of request.files) sources.push(...readDirectorsFromFile(file, sources, { ...request, marks }, notes));
   return sources;
 }
 
 /** Collects the distinct firewall marks. Directors in a cluster usually have the same rules. */
 function collectMarks(machines: readonly MachineFacts[]): readonly FirewallMark[] {
   const marks = machines.flatMap((m) => m.marks);
-  return [...new Map(marks.map((m) => [`${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`, m])).values()];
+  return uniqueBy(marks, (m) => `${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`);
 }
 
-/** Reads a file as one director, or as one director per host if it has `@host` conditionals. */
+const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
+
+/** Reads a file as one director, or with `@host` conditionals as one for each host that is not among the `earlier` ones. */
 function readDirectorsFromFile(
   file: string,
-  {
-    allowOutside,
-    environment: values = [],
-    marks,
-    earlierHosts,
-  }: Pick<ImportRequest, 'allowOutside' | 'environment'> & {
-    readonly marks: readonly FirewallMark[];
-    /** Maps the host names from earlier files to their node names. */
-    readonly earlierHosts: ReadonlyMap<string, string>;
-  },
+  earlier: readonly DirectorSource[],
+  { allowOutside, environment: values = [], marks }: ImportRequest & Pick<HostContext, 'marks'>,
   notes: ImportNotes,
 ): readonly DirectorSource[] {
   const text = tryReadConfigText(file, { allowOutside }) ?? '';
   if (containsIpvsadmRules(text)) {
-    notes.addInput(file, text);
-    const config = readIpvsadmRules(file, text, marks, notes);
-    return [{ config, conf: undefined, configId: undefined, environment: [], derived: false }];
+    notes.inputs.set(file, text);
+    return [{ config: readIpvsadmRules(file, text, marks, notes) }];
   }
   const foreignFormat = describeForeignFormat(text);
   if (foreignFormat !== undefined) {
@@ -241,24 +228,28 @@ function readDirectorsFromFile(
       config: readDirectorConfig(conf, { host: node, marks }, notes),
       configId: host === node ? undefined : host,
       environment: environment.filter((pair) => conf.environmentUses.has(pair.replace(/=.*/s, ''))),
-      derived: false,
     };
   };
   const baseConfig = preprocessConfig(file, { allowOutside, host: undefined, environment }, notes);
   if (notes.diagnostics.count > 0) return [];
   if (baseConfig.hosts.length === 0) return [toSource(baseConfig)];
   // The machines of a cluster often have copies of one file.
-  const duplicateHosts = baseConfig.hosts.filter((host) => earlierHosts.has(host));
+  const isKnown = (host: string) => earlier.some(({ configId, config }) => (configId ?? config.host) === host);
+  const duplicateHosts = baseConfig.hosts.filter(isKnown);
   if (duplicateHosts.length > 0)
     notes.remark(
       baseConfig.lines[0]?.location,
       `already configured by an earlier file, so ignored here: ${duplicateHosts.join(' and ')}`,
     );
-  const hosts = baseConfig.hosts.filter((host) => host !== '' && !earlierHosts.has(host));
-  const renames = mapHostsToNodeNames(hosts, [...earlierHosts.values()]);
-  return hosts.map((host) =>
-    toSource(preprocessConfig(file, { allowOutside, host, environment }, notes), host, renames.get(host) ?? host),
-  );
+  const hosts = baseConfig.hosts.filter((host) => host !== '' && !isKnown(host));
+  const taken = [...earlier.map(({ config }) => config.host), ...hosts];
+  return hosts.map((host) => {
+    const lowerCase = host.toLowerCase();
+    const isUsable = NODE_NAME.test(lowerCase) && (lowerCase === host || !taken.includes(lowerCase));
+    const node = isUsable ? lowerCase : findUnusedName('lb', taken);
+    taken.push(node);
+    return toSource(preprocessConfig(file, { allowOutside, host, environment }, notes), host, node);
+  });
 }
 
 /**

@@ -4,26 +4,27 @@ import { requireDefined } from '../../core/model/lookup.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { pluralize } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { stripShellComments } from '../../core/util/shell.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { findModeByMethodName, getForwardingMethod } from '../../nodes/drivers/methods.ts';
 import type {
   ConfiguredAddress,
   DirectorConfig,
-  ImportBlocker,
   RealServerConfig,
   VirtualServerConfig,
 } from '../keepalived/config-model.ts';
-import { IMPORT_LIMITS, readConfigFile, resolveConfigFolder } from '../keepalived/files.ts';
-import {
-  ALL_PORTS_MARK_REASON,
-  type FirewallMark,
-  resolveMarkedPorts,
-  UNKNOWN_MARK_REASON,
-} from '../keepalived/marks.ts';
+import { IMPORT_LIMITS } from '../keepalived/files.ts';
 import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
+import { stripConfigComment, tokenizeConfigLine } from '../keepalived/parser.ts';
 import { createEmptyConfig } from '../keepalived/read-director.ts';
-import { explainUntestableOptions, toDpvsOptions, toPortAddress, toSnatConfig } from '../keepalived/read-dpvs.ts';
+import { toDpvsOptions, toPortAddress, toSnatConfig } from '../keepalived/read-dpvs.ts';
+import {
+  type Endpoint,
+  explainUnresolvedMark,
+  type FirewallMark,
+  listMarkedEndpoints,
+} from '../keepalived/read-endpoints.ts';
 import {
   LIMIT_TOO_LOW_REASON,
   parseTunnelOptions,
@@ -32,7 +33,6 @@ import {
   toPrefixLength,
 } from '../keepalived/read-service.ts';
 import { readOption } from '../keepalived/statements.ts';
-import { stripConfigComment, tokenizeConfigLine } from '../keepalived/tokenizer.ts';
 
 /** One command of a script or transcript. */
 interface ScriptLine {
@@ -397,12 +397,6 @@ export function containsIpvsadmRules(text: string): boolean {
   );
 }
 
-/** Returns undefined if the file is unreadable. The error is reported later, when the file is parsed. */
-export function tryReadConfigText(file: string, options: { readonly allowOutside: boolean }): string | undefined {
-  const result = readConfigFile(file, options.allowOutside ? undefined : resolveConfigFolder(file));
-  return result.ok ? result.value.bytes.toString('utf8') : undefined;
-}
-
 /**
  * Reads a director from `ipvsadm-save -n`, `ipvsadm -Sn` or `ipvsadm -Ln` output, or from a list or script of ipvsadm
  * commands.
@@ -446,7 +440,7 @@ export function readIpvsadmRules(
     services,
     staticAddresses: addresses.filter((address) => !isVip(address)),
     gateways,
-    lips: [...new Map(lips.map(({ address }) => [address.text, address])).values()],
+    lips: uniqueBy(lips, ({ address }) => address.text).map(({ address }) => address),
     portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
     snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
     script: script || undefined,
@@ -474,12 +468,17 @@ function readSnat({ rule, servers }: TableEntry, notes: ImportNotes) {
   return toSnatConfig((key) => fields.get(key), targets, rule.location, notes);
 }
 
-function readDpvsOptions({ rule: { options }, lists }: TableEntry, ipsets: DpipSetup['ipsets']) {
+/** Reads the DPVS options of a service, and finds an option or access list that a lab file cannot state. */
+function readDpvsOptions({ rule: { options, service, location }, lists }: TableEntry, ipsets: DpipSetup['ipsets']) {
   const readList = (name: 'blklst' | 'whtlst') =>
     [...lists.values()]
       .flatMap((rule) => rule.options[name] ?? [])
       .flatMap((entry) => (entry.startsWith('ipset:') ? (ipsets.get(entry.slice('ipset:'.length)) ?? []) : entry));
-  return toDpvsOptions({
+  const { dpvs, importBlocker } = toDpvsOptions(location, {
+    protocol: service?.protocol,
+    scheduler: options.scheduler,
+    hashTarget: options['hash-target'],
+    quic: 'quic' in options,
     synproxy: options.synproxy === 'enable',
     expiresQuiescent: 'expire-quiescent' in options,
     passiveHealth: options['dest-check'] === 'default',
@@ -488,22 +487,15 @@ function readDpvsOptions({ rule: { options }, lists }: TableEntry, ipsets: DpipS
     deny: readList('blklst'),
     allow: readList('whtlst'),
   });
-}
-
-/** Finds an option or access list of a service that a lab file cannot state. */
-function findImportBlocker({ rule, lists }: TableEntry, ipsets: DpipSetup['ipsets']): ImportBlocker | undefined {
-  for (const { options, location } of lists.values()) {
+  const blockers = [...lists.values()].flatMap(({ options, location }) => {
     const [, name] = /^ipset:(.*)/.exec(options.blklst ?? options.whtlst ?? '') ?? [];
-    if (name !== undefined && !ipsets.get(name)?.every((entry) => parseSubnet(entry) ?? parseAddress(entry)))
-      return { location, text: `this file does not define the ipset ${name} as a list of addresses and subnets` };
-  }
-  const { options, service } = rule;
-  const { 'dest-check': check = 'default', 'proxy-protocol': proxyProtocol, 'hash-target': hashTarget } = options;
-  const stated = { protocol: service?.protocol, scheduler: options.scheduler, proxyProtocol, hashTarget };
-  const text = ['default', 'disable'].includes(check)
-    ? explainUntestableOptions({ ...stated, quic: 'quic' in options })
-    : `the lab tests --dest-check default, not ${check}`;
-  return text === undefined ? undefined : { location: rule.location, text };
+    if (name === undefined || ipsets.get(name)?.every((entry) => parseSubnet(entry) ?? parseAddress(entry))) return [];
+    return { location, text: `this file does not define the ipset ${name} as a list of addresses and subnets` };
+  });
+  const { 'dest-check': check = 'default' } = options;
+  if (!['default', 'disable'].includes(check))
+    blockers.push({ location, text: `the lab tests --dest-check default, not ${check}` });
+  return { dpvs, importBlocker: blockers[0] ?? importBlocker };
 }
 
 /** Unlike that of kernel LVS, DPVS's `ipvsadm -E` keeps the options that it does not name, except for two. */
@@ -564,14 +556,11 @@ function parseServerEndpoint(rule: Rule, servicePort: number) {
 }
 
 /** Returns a service's address and port, or the endpoints that its firewall mark covers. */
-function resolveEndpoints(
-  { service, options }: Rule,
-  marks: readonly FirewallMark[],
-): readonly Pick<VirtualServerConfig, 'vip' | 'port' | 'protocol' | 'mark'>[] {
+function listEndpoints({ service, options }: Rule, marks: readonly FirewallMark[]): readonly Endpoint[] {
   const { target = '', protocol = '' } = service ?? {};
   if (protocol === 'mark') {
     const ownFamily = marks.filter(({ vip }) => (vip.family === 6) === 'ipv6' in options);
-    return resolveMarkedPorts(ownFamily, Number(target), { port: undefined, protocol: undefined });
+    return listMarkedEndpoints(ownFamily, Number(target));
   }
   const endpoint = parseEndpoint(target);
   return endpoint ? [{ vip: endpoint.address, port: endpoint.port, protocol, mark: undefined }] : [];
@@ -586,11 +575,9 @@ function readServices(
 ): readonly VirtualServerConfig[] {
   const { rule, servers } = entry;
   const { options, location, service } = rule;
-  const endpoints = resolveEndpoints(rule, marks);
+  const endpoints = listEndpoints(rule, marks);
   if (endpoints.length === 0) {
-    const markReason = marks.some((m) => m.mark === Number(service?.target))
-      ? ALL_PORTS_MARK_REASON
-      : UNKNOWN_MARK_REASON;
+    const markReason = explainUnresolvedMark(marks, Number(service?.target));
     const reason =
       service?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
     notes.warn(location, `${rule.text} was not imported: ${reason}`);
@@ -598,31 +585,23 @@ function readServices(
   if (options.pe !== undefined)
     notes.warn(location, '--pe was not imported: the lab identifies connections by address');
   const { scheduler = 'wlc', persistent, netmask } = options;
-  return endpoints.map(({ vip, port, protocol, mark }) => {
-    const realServers = [...servers.values()].map((server) => readRealServer(server, port, notes));
+  return endpoints.map((endpoint) => {
+    const realServers = [...servers.values()].map((server) => readRealServer(server, endpoint.port, notes));
     return {
       location,
-      vip,
-      port,
-      protocol,
-      mark,
+      ...endpoint,
       // IPVS stores the method per real server.
       mode: realServers[0]?.mode ?? DEFAULT_MODE,
       scheduler,
       ...readHashFlags(scheduler, options['sched-flags']?.split(',') ?? []),
       persistence: persistent ? { timeoutMs: 1000 * Number(persistent), mask: toPrefixLength(netmask) } : undefined,
       ops: 'ops' in options,
-      dpvs: readDpvsOptions(entry, ipsets),
+      ...readDpvsOptions(entry, ipsets),
       lips: readLips(entry).map(({ address }) => address),
       realServers,
       intervalMs: 0,
-      quorum: undefined,
-      hysteresis: undefined,
       alpha: false,
-      haSuspendLocation: undefined,
       omega: false,
-      sorry: undefined,
-      importBlocker: findImportBlocker(entry, ipsets),
     };
   });
 }

@@ -8,29 +8,30 @@ import { MODES } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
-import { findServiceObstacle } from '../derive/context.ts';
+import { findServiceObstacle } from '../derive/services.ts';
 import type { Diagnostic } from '../diagnostic.ts';
+import { includesAddress } from '../keepalived/config-model.ts';
 import { ImportNotes, type ImportWarning } from '../keepalived/notes.ts';
 import { listensOn } from '../proxy/proxy-config.ts';
 import { findLimitViolation } from '../source.ts';
-import { describeVirtualServer, type NamedVirtualServer } from './cluster.ts';
-import {
-  findHighestPriorityMember,
-  type ImportedDirector,
-  includesAddress,
-  type SharedVrrpInstance,
-} from './directors.ts';
-import type { InferredServer } from './infer-servers.ts';
-import { type ImportInput, type ImportRequest, readImportInput } from './read-input.ts';
-import { type AddressAssignment, locateAddress } from './segments.ts';
+import { type Cluster, describeVirtualServer, findHighestPriorityMember, type ImportedDirector } from './cluster.ts';
+import { type ImportRequest, readImportInput } from './read-input.ts';
 import type { SnatSide } from './snat.ts';
-import { type InferredTopology, TopologyBuilder } from './topology.ts';
+import {
+  type AddressAssignment,
+  type InferredServer,
+  type InferredTopology,
+  locateAddress,
+  TopologyBuilder,
+} from './topology.ts';
 
-interface ImportContext {
-  readonly input: ImportInput;
+/** The address family that the directors route between their segments, if they are routers. */
+type RoutedFamily = 4 | 6 | undefined;
+
+/** A cluster with only the services that a lab can test, and its network. */
+interface ImportContext extends Cluster {
   readonly topology: InferredTopology;
-  readonly services: readonly NamedVirtualServer[];
-  readonly instances: readonly SharedVrrpInstance[];
+  readonly routedFamily: RoutedFamily;
   /** Returns the path under which the lab file refers to a file. */
   readonly refer: (file: string) => string;
 }
@@ -63,40 +64,39 @@ function toMapping(entries: readonly (readonly [string, unknown])[]): object | u
   return entries[0] && Object.fromEntries(entries);
 }
 
-function renderImportedLab(input: ImportInput, request: ImportRequest, notes: ImportNotes): string {
-  const services = input.services.filter(({ config }) => !findServiceObstacle(config, input));
-  const topology = new TopologyBuilder(input, services).build(notes);
+function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: ImportNotes): string {
+  const services = cluster.services.filter((service) => !findServiceObstacle(service, cluster));
+  const topology = new TopologyBuilder(cluster, services).build(notes);
   const refer = (file: string) => {
     const path = relative(request.folder ?? '/', resolve(file));
     if (request.folder === undefined) return resolve(file);
     return path.startsWith('../') ? path : `./${path}`;
   };
-  const context = { input, topology, services, instances: input.sharedInstances, refer };
+  const tested = { ...cluster, services };
+  const context = { ...tested, topology, routedFamily: findRoutedFamily(tested, topology, notes), refer };
   const segments = topology.segments.flatMap((s) =>
     renderEntry(s.name, unwrapSingle(s.subnets.map(formatSubnet)), s.guesses),
   );
-  const marked = input.services.flatMap(({ name, config: { vip, port, protocol, mark } }) => {
+  const marked = cluster.services.flatMap(({ name, vip, port, protocol, mark }) => {
     const guess = `a firewall rule marks the packets of ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
-    return mark === undefined
-      ? []
-      : renderEntry(name, { vip: vip.text, port, protocol, mark }, input.assumesMarks ? [guess] : []);
+    const guesses = request.facts === undefined ? [guess] : [];
+    return mark === undefined ? [] : renderEntry(name, { vip: vip.text, port, protocol, mark }, guesses);
   });
   const source = request.files.map((file) => basename(file)).join(', ');
   const sections = [
     [...renderEntry('lab', request.lab), ...renderEntry('source', source), 'from_files: true'],
     renderSection('segments', segments),
-    renderSection('nodes', renderNodes(context, notes)),
+    renderSection('nodes', renderNodes(context)),
     renderSection('services', marked),
   ];
   return `${sections.flatMap((lines) => (lines[0] ? lines.join('\n') : [])).join('\n\n')}\n`;
 }
 
-function renderNodes(context: ImportContext, notes: ImportNotes): readonly string[] {
+function renderNodes(context: ImportContext): readonly string[] {
   const { clients, router, backendRouters, servers, directors } = context.topology;
-  const routedFamily = findRoutedFamily(context, notes);
   const gateway = router[0] && { kind: 'switch', ...buildInterfaces(router) };
   return [
-    ...clients.flatMap((client, i) => renderClient(client, routedFamily, i > 0, context)),
+    ...clients.flatMap((client, i) => renderClient(client, i > 0, context)),
     ...renderEntry('gw', gateway, describeGuessedAddresses(router, 'the router')),
     ...backendRouters.flatMap(({ front, back, via }, i) => {
       const subnets = back.map((a) => formatSubnet(a.subnet)).join(' and ');
@@ -106,21 +106,17 @@ function renderNodes(context: ImportContext, notes: ImportNotes): readonly strin
         ...describeGuessedAddresses([front, ...back], 'this router'),
       ]);
     }),
-    ...context.input.directors.flatMap((director) => renderDirector(director, routedFamily, context)),
-    ...[...new Set(servers.values())].flatMap((server) =>
-      directors.has(server.name) ? [] : renderServer(server, context),
-    ),
+    ...context.directors.flatMap((director) => renderDirector(director, context)),
+    ...servers.flatMap((server) => (directors.has(server.name) ? [] : renderServer(server, context))),
     ...renderSnatHosts(context),
   ];
 }
 
 type Client = InferredTopology['clients'][number];
-/** The address family that the directors route between their segments, if they are routers. */
-type RoutedFamily = 4 | 6 | undefined;
 
 /** Lists the VRRP addresses on a client's subnets. */
-function listNearbyVips({ assignments }: Client, { instances }: ImportContext) {
-  return instances.flatMap((shared) =>
+function listNearbyVips({ assignments }: Client, { sharedInstances }: Cluster) {
+  return sharedInstances.flatMap((shared) =>
     shared.instance.vips.flatMap(({ address, dev }) =>
       dev !== 'lo' && assignments.some(({ subnet }) => subnetContains(subnet, address)) ? { shared, address } : [],
     ),
@@ -128,15 +124,13 @@ function listNearbyVips({ assignments }: Client, { instances }: ImportContext) {
 }
 
 /** Directors without services count as routers if they track no program, and have different instances on different segments. */
-function findRoutedFamily(context: ImportContext, notes: ImportNotes): RoutedFamily {
-  const { topology, services, instances, input } = context;
-  const [[near] = [], ...others] = topology.clients
-    .map((client) => listNearbyVips(client, context))
-    .filter((vips) => vips[0]);
+function findRoutedFamily(cluster: Cluster, topology: InferredTopology, notes: ImportNotes): RoutedFamily {
+  const { services, sharedInstances: instances, directors } = cluster;
+  const [[near] = [], ...others] = topology.clients.map((c) => listNearbyVips(c, cluster)).filter((vips) => vips[0]);
   const far = others
     .flat()
     .find(({ shared, address }) => shared !== near?.shared && address.family === near?.address.family);
-  if (!far || services[0] || topology.snat[0] || input.directors.some(({ proxy }) => proxy)) return undefined;
+  if (!far || services[0] || topology.snat[0] || directors.some(({ proxy }) => proxy)) return undefined;
   if (!instances.some(({ instance }) => instance.tracked.some(({ kind }) => kind === 'script' || kind === 'process')))
     return far.address.family;
   notes.warn(
@@ -146,27 +140,21 @@ function findRoutedFamily(context: ImportContext, notes: ImportNotes): RoutedFam
   return undefined;
 }
 
-function renderClient(
-  client: Client,
-  routedFamily: RoutedFamily,
-  isFar: boolean,
-  context: ImportContext,
-): readonly string[] {
+function renderClient(client: Client, isFar: boolean, context: ImportContext): readonly string[] {
   const { name, assignments } = client;
-  const { topology, input } = context;
+  const { topology, directors, sharedInstances, routedFamily } = context;
   const vips = listNearbyVips(client, context);
   const gateways = routedFamily
     ? vips.flatMap(({ address }) => (address.family === routedFamily ? address : [])).slice(0, 1)
     : topology.router.filter((a) => a.segment === assignments[0]?.segment).map((a) => a.address);
   const isTarget = routedFamily && isFar && gateways[0];
-  const listeners = input.directors.flatMap(({ proxy }) => proxy?.listeners ?? []);
+  const listeners = directors.flatMap(({ proxy }) => proxy?.listeners ?? []);
   const isServed = ({ shared, address }: (typeof vips)[number]) =>
     listeners[0]
       ? listeners.some((listener) => listensOn(listener, address))
       : !shared.instance.keywordLocations.has('no_accept');
   // Every client must reach a service, which a node on a heartbeat link cannot.
-  const isClient =
-    gateways[0] ?? (!topology.snat[0] && (vips.some(isServed) || (listeners[0] && !context.instances[0])));
+  const isClient = gateways[0] ?? (!topology.snat[0] && (vips.some(isServed) || (listeners[0] && !sharedInstances[0])));
   const node = {
     kind: isClient ? 'client' : 'host',
     ...buildInterfaces(assignments),
@@ -177,27 +165,21 @@ function renderClient(
   return renderEntry(name, node, isTarget ? [guess] : []);
 }
 
-function renderDirector(
-  director: ImportedDirector,
-  routedFamily: RoutedFamily,
-  context: ImportContext,
-): readonly string[] {
-  const { input, topology, services, instances, refer } = context;
-  const { name, config, conf, proxy, derived } = director;
+function renderDirector(director: ImportedDirector, context: ImportContext): readonly string[] {
+  const { directors, topology, services, vips, routedFamily, refer } = context;
+  const { name, config, conf, proxy, derived, environment = [] } = director;
   const assignments = topology.directors.get(name) ?? [];
-  const original = derived ? input.directors[0]?.name : undefined;
-  const floating = instances.flatMap(({ instance }) => instance.vips.map((vip) => vip.address.text));
+  const original = derived ? directors[0]?.name : undefined;
   const fixed = services
-    .map((s) => s.config.vip.text)
-    .filter((vip) => !config.portAddresses.some(({ address }) => address.text === vip))
-    .filter((vip) => !services.some(({ config: s }) => s.vip.text === vip && addsAddressWithDpip(s.quorum?.up ?? '')))
-    .filter((vip) => !floating.includes(vip) && !assignments.some((a) => a.address.text === vip));
+    .filter(({ vip }) => !includesAddress([...config.portAddresses, ...vips, ...assignments], vip))
+    .map(({ vip }) => vip.text)
+    .filter((vip) => !services.some((s) => s.vip.text === vip && addsAddressWithDpip(s.quorum?.up ?? '')));
   const segments = topology.segments.filter((segment) => assignments.some((a) => a.segment === segment));
   const devices = segments.flatMap(({ name: segment, devices }) =>
     devices.has(name) ? [[segment, devices.get(name) ?? ''] as const] : [],
   );
   const virtualPorts = devices.flatMap(([, device]) => /^(bond.*|.*\.\d+)\.kni$/.exec(device)?.[1] ?? []);
-  const routes = listDirectorRoutes(director, context);
+  const routes = listDirectorRoutes(director, topology);
   const guessedLips = (topology.lips.get(name) ?? [])
     .map(({ text }) => text)
     .filter((lip) => !config.lips.some(({ text }) => text === lip));
@@ -232,7 +214,7 @@ function renderDirector(
     ...renderEntry('config_id', director.configId),
     ...renderEntry(
       'environment',
-      toMapping(director.environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)])),
+      toMapping(environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)])),
     ),
     ...links,
     ...renderEntry('interface_names', hasDefaultNames ? undefined : toMapping(devices)),
@@ -259,12 +241,12 @@ function renderServer(server: InferredServer, context: ImportContext): readonly 
 }
 
 /** Adds an inside and an outside host for each SNAT rule. A host that several rules share is named after the first. */
-function renderSnatHosts({ topology: { segments, snat, directors }, instances }: ImportContext): readonly string[] {
+function renderSnatHosts({ topology: { segments, snat, directors }, vips }: ImportContext): readonly string[] {
   return snat.flatMap((rule) => {
     const { name, director, inside, outside, config } = rule;
     const buildHost = (address: Address, isRouted: boolean) => {
       const [{ segment, subnet } = { segment: undefined, subnet: undefined }] = locateAddress(segments, address);
-      const gateway = [...instances.flatMap(({ instance }) => instance.vips), ...(directors.get(director) ?? [])].find(
+      const gateway = [...vips, ...(directors.get(director) ?? [])].find(
         (candidate) => isRouted && subnet && subnetContains(subnet, candidate.address),
       );
       return {
@@ -291,15 +273,12 @@ function unwrapSingle<T>(items: readonly T[]): T | readonly T[] | undefined {
 
 type RouteEntry = readonly [destination: string, gateway: string];
 
-function listDirectorRoutes(
-  { name, machine, config }: ImportedDirector,
-  { topology }: ImportContext,
-): readonly RouteEntry[] {
+function listDirectorRoutes({ name, machine, config }: ImportedDirector, topology: InferredTopology): RouteEntry[] {
   const subnets = (topology.directors.get(name) ?? []).map((a) => a.subnet);
   // A DPVS script that has routes and names its clients must reach them without the lab's default route.
   const namesClients = config.tree.length === 0 && config.services.some(({ dpvs }) => dpvs.allow);
   const scriptGateways = namesClients ? config.gateways : [];
-  const routes = [
+  return [
     ...[4, 6]
       .filter((family) => !scriptGateways.some((gateway) => gateway.family === family))
       .flatMap((family) => topology.router.find((a) => a.address.family === family && subnets.includes(a.subnet)) ?? [])
@@ -311,18 +290,14 @@ function listDirectorRoutes(
       .filter((r) => r.to !== 'default' && subnets.some((subnet) => subnetContains(subnet, r.via)))
       .map((r): RouteEntry => [r.to, r.via.text]),
   ];
-  return routes;
 }
 
 /** Chooses a server's default routes from the machine facts, or else from the forwarding modes of its services. */
-function inferReturnRoutes(
-  server: InferredServer,
-  { input, topology, services, instances }: ImportContext,
-): { readonly routes: readonly RouteEntry[]; readonly guesses: readonly string[] } {
-  const machine = input.machines.find((m) => m.addresses.some((a) => includesAddress(server.assignments, a.address)));
-  const masters = instances.flatMap((s) => findHighestPriorityMember(s)?.director ?? []);
+function inferReturnRoutes(server: InferredServer, context: ImportContext) {
+  const { directors, machines, topology, services, sharedInstances, vips } = context;
+  const machine = machines.find((m) => m.addresses.some((a) => includesAddress(server.assignments, a.address)));
+  const masters = sharedInstances.flatMap((s) => findHighestPriorityMember(s)?.director ?? []);
   const directorAddresses = [...masters, ...topology.directors.keys()].flatMap((d) => topology.directors.get(d) ?? []);
-  const vips = instances.flatMap((s) => s.instance.vips.map((v) => v.address));
   const usedModes = MODES.filter((m) => server.modes.has(m));
   const directReplyMode = usedModes.find((m) => modes[m].forwardingPath.replySender === 'real-server');
   const lips = usedModes.some((m) => modes[m].needsLips) ? [...topology.lips.values()].flat() : [];
@@ -333,7 +308,7 @@ function inferReturnRoutes(
     const findOnSubnet = (list: readonly AddressAssignment[]) => list.find((a) => a.subnet === subnet)?.address;
     const director = findOnSubnet(directorAddresses);
     const router = findOnSubnet(topology.router);
-    const localVips = vips.filter((vip) => subnetContains(subnet, vip));
+    const localVips = vips.map((v) => v.address).filter((vip) => subnetContains(subnet, vip));
     const actualGateway = machine?.routes.find((r) => r.to === 'default' && subnetContains(subnet, r.via))?.via;
     let gateway = [...localVips, director, router].find((a) => a && a.text === actualGateway?.text);
     // NAT replies must pass through the director, and so must replies to a LIP on another subnet.
@@ -342,14 +317,14 @@ function inferReturnRoutes(
       lips.some((lip) => lip.family === address.family && !subnetContains(subnet, lip));
     if (!gateway && repliesViaDirector) {
       const failoverGateway =
-        localVips.find((vip) => !services.some((s) => s.config.vip.text === vip.text)) ??
+        localVips.find((vip) => !services.some((s) => s.vip.text === vip.text)) ??
         localVips[0] ??
         findOnSubnet(topology.backendRouters.flatMap((r) => r.back));
       gateway = failoverGateway ?? director;
       if (!gateway) continue;
       const { name } = server;
       guesses.push(
-        failoverGateway || input.directors.length === 1
+        failoverGateway || directors.length === 1
           ? `${name}'s default gateway is ${gateway.text}, so that its replies return through the director`
           : `${name}'s gateway is a director's fixed address, which does not fail over: no VRRP instance has an address in ${formatSubnet(subnet)}`,
       );
@@ -397,8 +372,8 @@ export interface ImportResult {
 /** Infers a topology for the user's files. Fails if they contain errors. */
 export function importLab(request: ImportRequest): Result<ImportResult, readonly Diagnostic[]> {
   const notes = new ImportNotes();
-  const input = readImportInput(request, notes);
-  const yaml = input && renderImportedLab(input, request, notes);
+  const cluster = readImportInput(request, notes);
+  const yaml = cluster && renderImportedLab(cluster, request, notes);
   const violation = yaml && findLimitViolation(yaml);
   if (violation)
     notes.addFileError(request.files[0] ?? '', `${violation.message}; import a subset of the configuration`);

@@ -1,8 +1,16 @@
 import { type Address, getHostPrefix, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
-import type { AddressRange, ConfiguredAddress, DirectorConfig, SnatConfig } from '../keepalived/config-model.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import {
+  type AddressRange,
+  type ConfiguredAddress,
+  type DirectorConfig,
+  isNextTo,
+  type SnatConfig,
+} from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getPortDevice, toPortAddress } from '../keepalived/read-dpvs.ts';
 import { toAddress } from '../keepalived/read-endpoints.ts';
+import type { Cluster } from './cluster.ts';
 
 /** An SNAT rule of the lab, with the two hosts that test it. */
 export interface InferredSnatRule {
@@ -23,6 +31,10 @@ export function getCoveringSubnet({ first, last }: AddressRange): Subnet {
   return toNetwork({ address: first, prefix: getHostPrefix(first.family) - hostBits });
 }
 
+export function isInRange({ value }: Address, { first, last }: AddressRange): boolean {
+  return first.value <= value && value <= last.value;
+}
+
 /** Returns an address of a range that is not the first of a network. */
 function getSampleAddress({ first, last }: AddressRange): Address {
   return first.value < last.value ? toAddress(first.value + 1n, first) : first;
@@ -38,9 +50,7 @@ export function listSnatAddresses(config: DirectorConfig): readonly ConfiguredAd
   const configured = [...staticAddresses, ...portAddresses, ...floating];
   return snat.flatMap(({ source, destination, iif, oif, to, location }) => {
     const inside = getSampleAddress(source);
-    const known = configured.find(({ address, prefix = address.family === 4 ? 24 : 64 }) =>
-      subnetContains(toNetwork({ address, prefix }), inside),
-    );
+    const known = configured.find((candidate) => isNextTo(candidate, inside));
     const otherPort = [...ports.values(), 'dpdk0', 'dpdk1'].find((port) => port !== oif) ?? oif;
     const insideDevice = iif === undefined && known?.dev ? known.dev : getPortDevice(ports, iif ?? otherPort);
     const outside = [to, ...(destination ? [getSampleAddress(destination)] : [])];
@@ -66,51 +76,43 @@ function coversSnatRule(outer: InferredSnatRule, inner: InferredSnatRule): boole
 
 /** Groups the services that differ only in their protocol, and chooses their hosts. Warns about those without room for one. */
 export function inferSnatRules(
-  configs: readonly (SnatConfig & { readonly director: string })[],
+  { directors }: Cluster,
   findSubnet: (address: Address) => Subnet | undefined,
   findAddress: (subnet: Subnet, range: AddressRange | undefined, side: SnatSide) => Address | undefined,
   notes: ImportNotes,
 ): readonly InferredSnatRule[] {
   const getKey = ({ source, destination, iif, oif, to }: SnatConfig) =>
     [source.first, source.last, destination?.first, destination?.last, to].map((a) => a?.text).join() + [iif, oif];
+  const configs = directors.flatMap(({ name, config }) => config.snat.map((rule) => ({ ...rule, director: name })));
   const rules: InferredSnatRule[] = [];
   const findHost = (side: SnatSide, sample: Address, range?: AddressRange) => {
     const subnet = findSubnet(sample);
-    const isInRange = ({ value }: Address) => range && range.first.value <= value && value <= range.last.value;
     // The hosts of earlier rules may have filled a small range.
-    return (subnet && findAddress(subnet, range, side)) ?? rules.map((rule) => rule[side]).find(isInRange);
+    const earlier = rules.map((rule) => rule[side]).find((address) => range && isInRange(address, range));
+    return (subnet && findAddress(subnet, range, side)) ?? earlier;
   };
-  for (const config of configs) {
+  for (const config of uniqueBy(configs, getKey)) {
     const group = configs.filter((other) => getKey(other) === getKey(config));
-    if (group[0] !== config) continue;
     const { source, destination, to, director } = config;
     const inside = findHost('inside', getSampleAddress(source), source);
     const outside = findHost('outside', destination ? getSampleAddress(destination) : to, destination);
     const protocols = [...new Set(group.map((c) => c.protocol))];
     const [alphaCheck] = group.flatMap((c) => c.alphaCheck ?? []).toSorted((a, b) => b.intervalMs - a.intervalMs);
     const name = `snat${rules.length + 1}`;
-    if (inside && outside)
-      rules.push({ name, director, config: { ...config, alphaCheck }, protocols, inside, outside });
-    else notes.warn(config.location, 'this SNAT service was not imported: its ranges have no free address for a host');
-  }
-  warnAboutSeparateSubnets(rules, findSubnet, notes);
-  return rules;
-}
-
-/** The lab puts an outside host next to every SNAT address, so it cannot tell a second uplink from a mistyped address. */
-function warnAboutSeparateSubnets(
-  rules: readonly InferredSnatRule[],
-  findSubnet: (address: Address) => Subnet | undefined,
-  notes: ImportNotes,
-): void {
-  for (const [i, rule] of rules.entries()) {
-    const { to, location } = rule.config;
+    const rule = inside && outside && { name, director, config: { ...config, alphaCheck }, protocols, inside, outside };
+    if (!rule) {
+      notes.warn(config.location, 'this SNAT service was not imported: its ranges have no free address for a host');
+      continue;
+    }
+    // The lab puts an outside host next to every SNAT address, so it cannot tell a second uplink from a mistyped address.
     const subnet = findSubnet(to);
-    const peer = rules.slice(0, i).find((other) => other.director !== rule.director && coversSnatRule(rule, other));
+    const peer = rules.find((other) => other.director !== director && coversSnatRule(rule, other));
     if (peer && subnet && !subnetContains(subnet, peer.config.to))
       notes.warn(
-        location,
+        config.location,
         `SNAT address ${to.text} is not on the subnet of ${peer.director}'s ${peer.config.to.text}; check that your network routes both, which the lab assumes`,
       );
+    rules.push(rule);
   }
+  return rules;
 }

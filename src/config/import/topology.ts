@@ -3,31 +3,247 @@ import { modes, requiresDirectorAsGateway, requiresSharedLink } from '../../core
 import {
   type Address,
   formatSubnet,
+  getHostPrefix,
+  getHostRange,
+  isInNetwork,
+  isLinkLocal,
   isLoopback,
   parseAddress,
+  parseSubnet,
   type Subnet,
   subnetContains,
+  subnetsOverlap,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import type { VirtualServerConfig } from '../keepalived/config-model.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import type { NamedVirtualServer } from './cluster.ts';
-import { type ImportedDirector, includesAddress } from './directors.ts';
-import { type InferredServer, inferServers, listServers } from './infer-servers.ts';
-import type { ImportInput } from './read-input.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import {
-  AddressAllocator,
-  type AddressAssignment,
-  addClientSegment,
-  addGuessedSubnet,
-  findInferredSegment,
-  findUnusedSubnet,
-  type InferredSegment,
-  inferSegments,
-  locateAddress,
-  nameSegments,
-} from './segments.ts';
-import { type InferredSnatRule, inferSnatRules } from './snat.ts';
+  type AddressRange,
+  DEFAULT_PREFIX,
+  includesAddress,
+  type VirtualServerConfig,
+} from '../keepalived/config-model.ts';
+import type { ImportNotes } from '../keepalived/notes.ts';
+import { toAddress } from '../keepalived/read-endpoints.ts';
+import { stripDeviceAlias, TUNNEL_DEVICE } from '../keepalived/statements.ts';
+import {
+  type Cluster,
+  findUnusedName,
+  getInstanceDevice,
+  type ImportedDirector,
+  listBackendHosts,
+  listServers,
+  type SharedVrrpInstance,
+} from './cluster.ts';
+import { type InferredSnatRule, inferSnatRules, listSnatAddresses } from './snat.ts';
+
+/** A segment of the lab, with the devices that are on it. */
+interface InferredSegment {
+  name: string;
+  readonly subnets: Subnet[];
+  /** Explanations of anything that was guessed. */
+  readonly guesses: string[];
+  /** Maps each director to its device on this segment. */
+  readonly devices: Map<string, string>;
+}
+
+/** A node's address on a segment. */
+export interface AddressAssignment {
+  readonly segment: InferredSegment;
+  readonly subnet: Subnet;
+  readonly address: Address;
+  readonly isGuessed: boolean;
+  /** Whether the machine is known to have no address in this subnet. */
+  readonly isAbsentOnMachine?: boolean;
+}
+
+const MAX_PREFIX = { 4: 30, 6: 126 } as const;
+
+/** Finds the segment that contains an address. */
+function findInferredSegment(segments: readonly InferredSegment[], address: Address) {
+  return segments.find(({ subnets }) => subnets.some((subnet) => subnetContains(subnet, address)));
+}
+
+/** Returns a known address with its segment and subnet, or nothing if no segment has it. */
+export function locateAddress(segments: readonly InferredSegment[], address: Address): AddressAssignment[] {
+  const segment = findInferredSegment(segments, address);
+  const subnet = segment?.subnets.find((s) => subnetContains(s, address));
+  return segment && subnet ? [{ segment, subnet, address, isGuessed: false }] : [];
+}
+
+/** Guesses the subnet of an address, shrinking it to avoid overlap with known subnets. */
+export function guessSubnet(address: Address, known: readonly Subnet[]): Subnet {
+  let prefix: number = DEFAULT_PREFIX[address.family];
+  const candidate = () => toNetwork({ address, prefix });
+  while (prefix < MAX_PREFIX[address.family] && known.some((s) => subnetsOverlap(s, candidate()))) prefix++;
+  return candidate();
+}
+
+/** One device of a director, and what is known of the subnets on it. */
+interface Attachment {
+  readonly director: string;
+  readonly dev: string;
+  readonly subnets: Subnet[];
+  readonly hostAddresses: { readonly address: Address; readonly label: string }[];
+  readonly instances: Set<string>;
+}
+
+/**
+ * Groups the directors' devices into segments by shared subnet or VRRP instance. `vips` holds the addresses that do not
+ * permanently belong to a machine.
+ */
+function inferSegments({ directors, sharedInstances }: Cluster, vips: ReadonlySet<string>): InferredSegment[] {
+  const attachments = directors.flatMap((director) => collectAttachments(director, sharedInstances, vips));
+  const known = attachments.flatMap((e) => e.subnets);
+  const groups = groupBySegment(attachments).map((group) => {
+    const subnets: Subnet[] = [];
+    for (const subnet of group.flatMap((e) => e.subnets).sort((a, b) => a.prefix - b.prefix))
+      if (!subnets.some((s) => subnetsOverlap(s, subnet))) subnets.push(subnet);
+    const devices = new Map(group.map((e) => [e.director, e.dev]));
+    const segment: InferredSegment = { name: '', subnets, guesses: [], devices };
+    return { segment, hostAddresses: group.flatMap((e) => e.hostAddresses) };
+  });
+  const segments = groups.map(({ segment }) => segment);
+  for (const { segment, hostAddresses } of groups)
+    for (const { address, label } of hostAddresses)
+      if (!findInferredSegment(segments, address)) known.push(addGuessedSubnet(segment, address, label, known));
+  return segments;
+}
+
+/** Gives a segment the subnet that an address suggests, and records the guess. `label` says what the address is. */
+function addGuessedSubnet(segment: InferredSegment, address: Address, label: string, known: Subnet[]): Subnet {
+  const subnet = guessSubnet(address, known);
+  segment.subnets.push(subnet);
+  segment.guesses.push(`${formatSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
+  return subnet;
+}
+
+function collectAttachments(
+  director: ImportedDirector,
+  sharedInstances: readonly SharedVrrpInstance[],
+  vips: ReadonlySet<string>,
+): readonly Attachment[] {
+  const attachments = new Map<string, Attachment>();
+  const getAttachment = (alias: string): Attachment => {
+    const dev = stripDeviceAlias(alias);
+    const blank = { director: director.name, dev, subnets: [], hostAddresses: [], instances: new Set<string>() };
+    const attachment = attachments.get(dev) ?? blank;
+    attachments.set(dev, attachment);
+    return attachment;
+  };
+  const isHostAddress = (address: Address, prefix: number) => prefix >= getHostPrefix(address.family) - 1;
+  const add = (dev: string, label: string, address: Address, prefix = getHostPrefix(address.family)) => {
+    const { hostAddresses, subnets } = getAttachment(dev);
+    // A link-local address does not identify a segment.
+    if (isLinkLocal(address)) return;
+    if (isHostAddress(address, prefix)) hostAddresses.push({ address, label });
+    else subnets.push(toNetwork({ address, prefix }));
+  };
+  for (const { address, prefix, dev } of director.machine?.addresses ?? [])
+    if (!isHostAddress(address, prefix) || !vips.has(address.text)) add(dev, 'the address', address, prefix);
+  for (const { members, name } of sharedInstances) {
+    const instance = members.find((m) => m.director === director.name)?.instance;
+    if (!instance) continue;
+    const device = getInstanceDevice(instance);
+    getAttachment(device).instances.add(name);
+    // Linux answers ARP requests for a VIP on the tunnel device too, so clients reach it on the instance's link.
+    for (const { address, prefix, dev = device } of instance.vips.filter((v) => v.dev !== 'lo'))
+      add(dev === TUNNEL_DEVICE ? device : dev, 'the VIP', address, prefix);
+    for (const item of instance.tracked) if (item.kind === 'interface' && item.name !== 'lo') getAttachment(item.name);
+    for (const { address } of instance.peers) getAttachment(device).hostAddresses.push({ address, label: 'the peer' });
+  }
+  for (const { address, dev } of director.knownAddresses)
+    getAttachment(dev).hostAddresses.unshift({ address, label: 'the address' });
+  const { config } = director;
+  const fixed = [...config.staticAddresses, ...config.portAddresses, ...listSnatAddresses(config)];
+  for (const { address, prefix, dev = 'eth0' } of fixed) add(dev, 'the address', address, prefix);
+  return [...attachments.values()];
+}
+
+function groupBySegment(attachments: readonly Attachment[]): readonly (readonly Attachment[])[] {
+  const groups: Attachment[][] = [];
+  const isBlank = (e: Attachment) => e.instances.size + e.subnets.length + e.hostAddresses.length === 0;
+  const reaches = (a: Attachment, b: Attachment) =>
+    a.subnets.some((s) => b.hostAddresses.some((l) => subnetContains(s, l.address)));
+  const areNeighbours = (a: Attachment, b: Attachment) =>
+    a.subnets.length + b.subnets.length === 0 &&
+    reaches({ ...a, subnets: a.hostAddresses.map(({ address }) => guessSubnet(address, [])) }, b);
+  const shareSegment = (a: Attachment, b: Attachment) =>
+    a.director !== b.director &&
+    ([...a.instances].some((i) => b.instances.has(i)) ||
+      (a.dev === b.dev && (isBlank(a) || isBlank(b) || areNeighbours(a, b))) ||
+      a.subnets.some((s) => b.subnets.some((t) => subnetsOverlap(s, t))) ||
+      a.hostAddresses.some((x) => b.hostAddresses.some((y) => x.address.text === y.address.text)) ||
+      reaches(a, b) ||
+      reaches(b, a));
+  for (const attachment of attachments) {
+    const connected = groups.filter((g) => g.some((e) => shareSegment(e, attachment)));
+    for (const group of connected) groups.splice(groups.indexOf(group), 1);
+    groups.push([...connected.flat(), attachment]);
+  }
+  return groups;
+}
+
+/** Returns the first candidate that does not overlap any segment. */
+function findUnusedSubnet(candidates: readonly string[], segments: readonly InferredSegment[]): Subnet {
+  const used = segments.flatMap((seg) => seg.subnets);
+  const unused = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !used.some((o) => subnetsOverlap(o, s)));
+  if (!unused) throw new Error('every candidate overlaps a subnet of the lab');
+  return unused;
+}
+
+/** Names each segment `front` (has one of `vips`), `back` or `far` (has no directors). A single one is named `lan`. */
+function nameSegments(segments: readonly InferredSegment[], vips: readonly Address[]): void {
+  const unnamed = segments.filter(({ name }) => name === '');
+  const count = { front: 0, back: 0, far: 0 };
+  for (const segment of unnamed) {
+    const side = vips.some((vip) => findInferredSegment([segment], vip)) ? 'front' : 'back';
+    const kind = segment.devices.size === 0 ? 'far' : side;
+    count[kind]++;
+    segment.name = unnamed.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
+  }
+}
+
+/** The host ID from which allocation counts down in a large IPv6 subnet. */
+const MAX_IPV6_HOST_ID = 0xfffen;
+
+const CLIENT_SUBNETS = {
+  4: ['198.51.100.0/24', '203.0.113.0/24', '192.0.2.0/24'],
+  6: ['2001:db8:ffff::/64', 'fd00:ffff::/64'],
+} as const;
+
+/** Adds the segment of a client that is behind the router to `segments`, and returns the addresses of both on it. */
+function addClientSegment(segments: InferredSegment[], services: readonly VirtualServerConfig[]) {
+  const families = [...new Set(services.map((s) => s.vip.family))].sort();
+  const denied = services.flatMap(({ dpvs }) => dpvs.deny ?? []);
+  const countDenied = (cidr: string) => denied.filter((entry) => isInNetwork(entry.replace(/\/.*/, ''), cidr)).length;
+  const guesses = ['the client network is unknown; assuming that clients are behind a router'];
+  const segment: InferredSegment = { name: 'outside', subnets: [], guesses, devices: new Map() };
+  const client: AddressAssignment[] = [];
+  const gateway: AddressAssignment[] = [];
+  for (const family of families) {
+    // The client must be on the allow list, if there is one.
+    const allowed = services
+      .flatMap(({ dpvs }) => dpvs.allow ?? [])
+      .flatMap((entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? [])
+      .find((address) => address.family === family && !findInferredSegment(segments, address));
+    const known = segments.flatMap((seg) => seg.subnets);
+    const candidates = CLIENT_SUBNETS[family].toSorted((a, b) => countDenied(a) - countDenied(b));
+    const subnet = allowed ? guessSubnet(allowed, known) : findUnusedSubnet(candidates, segments);
+    const getHost = (id: bigint) => toAddress(subnet.address.value + id, subnet.address);
+    segment.subnets.push(subnet);
+    client.push({ segment, subnet, address: allowed ?? getHost(10n), isGuessed: false });
+    gateway.push({ segment, subnet, address: getHost(allowed?.text === getHost(1n).text ? 2n : 1n), isGuessed: false });
+  }
+  segments.push(segment);
+  return { client, gateway };
+}
+
+/** A machine behind the directors: a real server or a sorry server. */
+export interface InferredServer {
+  readonly name: string;
+  readonly assignments: AddressAssignment[];
+  readonly modes: Set<Mode>;
+}
 
 /** A router between the directors and NAT real servers that sends replies to the current master. */
 interface BackendRouter {
@@ -47,8 +263,8 @@ export interface InferredTopology {
   readonly backendRouters: readonly BackendRouter[];
   /** One behind the router, or one on each segment of the directors if there are no services. */
   readonly clients: readonly { readonly name: string; readonly assignments: readonly AddressAssignment[] }[];
-  /** The real servers, sorry servers and backends of proxies, by address. */
-  readonly servers: ReadonlyMap<string, InferredServer>;
+  /** The real servers, sorry servers and backends of proxies. */
+  readonly servers: readonly InferredServer[];
   /** The host names of backends, by the address that the lab gives them. */
   readonly hostnames: ReadonlyMap<string, string>;
   readonly lips: ReadonlyMap<string, readonly Address[]>;
@@ -67,45 +283,42 @@ function needsGateway(mode: Mode): boolean {
 
 /** Infers the lab's network from all known addresses. */
 export class TopologyBuilder {
-  readonly #input: ImportInput;
+  readonly #cluster: Cluster;
   readonly #services: readonly VirtualServerConfig[];
   /** The real and sorry servers of those services. */
   readonly #servers: ReturnType<typeof listServers>;
-  readonly #allocator = new AddressAllocator();
+  readonly #usedAddresses = new Set<string>();
   readonly #vips: readonly Address[];
   #segments: InferredSegment[] = [];
   readonly #routed = new Set<InferredSegment>();
   /** Segments behind a backend router, mapped to that router's gateway. */
   readonly #backendGateways = new Map<InferredSegment, Address>();
 
-  constructor(input: ImportInput, services: readonly NamedVirtualServer[]) {
-    this.#input = input;
-    this.#services = services.map((s) => s.config);
+  constructor(cluster: Cluster, services: readonly VirtualServerConfig[]) {
+    this.#cluster = cluster;
+    this.#services = services;
     this.#servers = this.#services.flatMap(listServers);
     this.#vips = [
-      ...input.sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
-      ...input.services.map((s) => s.config.vip),
+      ...cluster.sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
+      ...cluster.services.map((s) => s.vip),
       // A proxy without VRRP is reached at the director's own addresses.
-      ...input.directors.flatMap(({ proxy, config }) =>
+      ...cluster.directors.flatMap(({ proxy, config }) =>
         proxy && !config.instances[0] ? config.staticAddresses.map((a) => a.address) : [],
       ),
     ];
   }
 
   build(notes: ImportNotes): InferredTopology {
-    const { directors, sharedInstances, machines, services } = this.#input;
-    const serverAddresses = services.flatMap(({ config }) => listServers(config).map(({ address }) => address));
-    const hosts = [
-      ...new Set(directors.flatMap(({ proxy }) => proxy?.backends.flatMap((b) => b.servers.map((s) => s.host)) ?? [])),
-    ];
+    const { directors, sharedInstances, machines, services } = this.#cluster;
+    const hosts = listBackendHosts(this.#cluster);
     const backends = hosts
       .flatMap((host) => parseAddress(host) ?? [])
       .filter((address) => !isLoopback(address) && !this.#vips.some(({ text }) => text === address.text));
-    this.#allocator.reserve([
+    const known = [
       ...backends,
       ...directors.flatMap(({ config }) => config.bfdSessions.map(({ peer }) => peer)),
       ...this.#vips,
-      ...serverAddresses,
+      ...services.flatMap(listServers).map(({ address }) => address),
       ...directors.flatMap((p) => [
         ...p.knownAddresses.map((o) => o.address),
         ...p.config.lips,
@@ -116,9 +329,10 @@ export class TopologyBuilder {
       ]),
       ...machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]),
       ...sharedInstances.flatMap((s) => s.instance.peers.map((p) => p.address)),
-    ]);
+    ];
+    for (const { text } of known) this.#usedAddresses.add(text);
     const vips = new Set(this.#vips.filter((vip) => !this.#findFact(vip) || this.#isFloating(vip)).map((v) => v.text));
-    this.#segments = inferSegments(directors, sharedInstances, vips);
+    this.#segments = inferSegments(this.#cluster, vips);
     this.#placeVips();
     const knownSegments = [...this.#segments];
     this.#placeServers();
@@ -148,8 +362,8 @@ export class TopologyBuilder {
         (near ? this.#allocate(near.segment, near.subnet) : []).map(({ address }) => ({ host, address })),
       );
     const allBackends = [...backends, ...named.map(({ address }) => address)];
-    const servers = inferServers(this.#services, allBackends, machines, this.#segments, directorAddresses);
-    const serverLinks = [...servers.values()].flatMap((s) => s.assignments);
+    const servers = this.#inferServers(allBackends, directorAddresses);
+    const serverLinks = servers.flatMap((s) => s.assignments);
     const others = [...router, ...gateway, ...backendRouters.map((r) => r.front), ...client, ...serverLinks];
     const extraAddresses = this.#populateSwitchedSegments(new Set(others.map((p) => p.segment)));
     const [routerExtras, clientExtras] = router[0] ? [extraAddresses, []] : [[], extraAddresses];
@@ -166,20 +380,50 @@ export class TopologyBuilder {
       hostnames: new Map(named.map(({ host, address }) => [address.text, host])),
       lips: this.#assignLips(directorAddresses),
       snat: inferSnatRules(
-        directors.flatMap(({ name, config }) => config.snat.map((rule) => ({ ...rule, director: name }))),
+        this.#cluster,
         (address) => locateAddress(this.#segments, address)[0]?.subnet,
-        (subnet, range) => this.#allocator.allocate(subnet, range),
+        (subnet, range) => this.#allocateAddress(subnet, range),
         notes,
       ),
     };
   }
 
+  /** Returns the node of each real server, sorry server and backend. Addresses of one machine, or of a director, share a node. */
+  #inferServers(backends: readonly Address[], directorAddresses: InferredTopology['directors']): InferredServer[] {
+    const servers = new Map<string, InferredServer>();
+    const nodes: InferredServer[] = [];
+    const createServer = (address: Address, prefix: string): InferredServer => {
+      const [director] = [...directorAddresses].find(([, assignments]) => includesAddress(assignments, address)) ?? [];
+      const name = director ?? `${prefix}${nodes.filter((node) => node.name.startsWith(prefix)).length + 1}`;
+      const server = { name, assignments: [], modes: new Set<Mode>() };
+      if (director === undefined) nodes.push(server);
+      return server;
+    };
+    const add = (address: Address, mode: Mode | undefined, prefix: string) => {
+      const { addresses = [] } =
+        this.#cluster.machines.find((machine) => includesAddress(machine.addresses, address)) ?? {};
+      const server =
+        servers.get(address.text) ??
+        nodes.find(({ assignments }) => assignments.some((a) => includesAddress(addresses, a.address))) ??
+        createServer(address, prefix);
+      if (!includesAddress(server.assignments, address))
+        server.assignments.push(...locateAddress(this.#segments, address));
+      if (mode) server.modes.add(mode);
+      servers.set(address.text, server);
+    };
+    for (const { realServers } of this.#services) for (const { address, mode } of realServers) add(address, mode, 'rs');
+    for (const { sorry, mode } of this.#services)
+      if (sorry && !isLoopback(sorry.address) && !servers.has(sorry.address.text)) add(sorry.address, mode, 'sorry');
+    for (const address of backends) add(address, undefined, 'rs');
+    return [...new Set(servers.values())];
+  }
+
   #isFloating(address: Address): boolean {
-    return this.#input.sharedInstances.some(({ instance }) => includesAddress(instance.vips, address));
+    return includesAddress(this.#cluster.vips, address);
   }
 
   #findFact({ text }: Address) {
-    return this.#input.machines.flatMap((m) => m.addresses).find(({ address }) => address.text === text);
+    return this.#cluster.machines.flatMap((m) => m.addresses).find(({ address }) => address.text === text);
   }
 
   #findSegment(address: Address): InferredSegment | undefined {
@@ -193,9 +437,9 @@ export class TopologyBuilder {
   /** Puts VIPs with no known device on a new segment. Loopback VIPs, which kube-proxy creates, need no segment. */
   #placeVips(): void {
     let segment: InferredSegment | undefined;
-    for (const { vip } of this.#input.services.map((s) => s.config)) {
+    for (const { vip } of this.#cluster.services) {
       if (this.#findSegment(vip) || isLoopback(vip)) continue;
-      segment ??= this.#addSegment(this.#input.directors);
+      segment ??= this.#addSegment(this.#cluster.directors);
       this.#guessSubnet(segment, vip, 'the VIP');
     }
   }
@@ -208,11 +452,10 @@ export class TopologyBuilder {
   }
 
   /** Connects the directors that are not on a segment yet, each with its first unused ethN name. */
-  #attach(segment: InferredSegment, directors = this.#input.directors): void {
+  #attach(segment: InferredSegment, directors = this.#cluster.directors): void {
     for (const { name } of directors.filter((director) => !segment.devices.has(director.name))) {
-      let index = 0;
-      while (this.#segments.some(({ devices }) => devices.get(name) === `eth${index}`)) index++;
-      segment.devices.set(name, `eth${index}`);
+      const taken = this.#segments.map(({ devices }) => devices.get(name));
+      segment.devices.set(name, findUnusedName('eth', taken, 0));
     }
   }
 
@@ -231,7 +474,7 @@ export class TopologyBuilder {
         if (this.#findSegment(address)) continue;
         const emptySegment = isTunnelled(mode) ? undefined : this.#findEmptySegment();
         const via = !isTunnelled(mode) && !emptySegment && this.#isFloatingGateway(service.vip, address, mode);
-        const segment = emptySegment ?? this.#addSegment(isTunnelled(mode) || via ? [] : this.#input.directors);
+        const segment = emptySegment ?? this.#addSegment(isTunnelled(mode) || via ? [] : this.#cluster.directors);
         this.#guessSubnet(segment, address, 'the real server');
         if (isTunnelled(mode)) this.#routed.add(segment);
         if (via) this.#backendGateways.set(segment, service.vip);
@@ -267,7 +510,7 @@ export class TopologyBuilder {
    * not if there is only one director or the server's actual gateway is known.
    */
   #isFloatingGateway(vip: Address, server: Address, mode: Mode): boolean {
-    if (this.#input.directors.length < 2 || this.#findFact(server) || !needsGateway(mode)) return false;
+    if (this.#cluster.directors.length < 2 || this.#findFact(server) || !needsGateway(mode)) return false;
     return vip.family === server.family && this.#isFloating(vip) && this.#findSegment(vip) !== undefined;
   }
 
@@ -279,7 +522,7 @@ export class TopologyBuilder {
 
   /** Locates the distinct addresses that are on an accepted segment. */
   #locate(addresses: readonly Address[], accepts: (segment: InferredSegment) => boolean): AddressAssignment[] {
-    const distinct = [...new Map(addresses.map((address) => [address.text, address])).values()];
+    const distinct = uniqueBy(addresses, ({ text }) => text);
     return distinct.flatMap((address) => locateAddress(this.#segments, address)).filter((a) => accepts(a.segment));
   }
 
@@ -308,7 +551,7 @@ export class TopologyBuilder {
   /** Assigns addresses to the router that connects clients, directors and real servers that reply directly. */
   #assignRouterAddresses(directorAddresses: readonly AddressAssignment[]): readonly AddressAssignment[] {
     if (this.#services.length === 0) return [];
-    const { machines, directors } = this.#input;
+    const { machines, directors } = this.#cluster;
     const gateways = [
       ...machines.flatMap((m) => m.routes.map((r) => r.via)),
       ...directors.flatMap((d) => d.config.gateways),
@@ -345,8 +588,24 @@ export class TopologyBuilder {
       .flatMap((segment) => segment.subnets.slice(0, 1).flatMap((subnet) => this.#allocate(segment, subnet)));
   }
 
+  /** Allocates the highest free address in a subnet, and in `range` if given. Returns undefined if there is none. */
+  #allocateAddress(subnet: Subnet, range?: AddressRange): Address | undefined {
+    const network = toNetwork(subnet).address;
+    const hostBits = BigInt(getHostPrefix(network.family) - subnet.prefix);
+    const highest = network.value + (network.family === 6 && hostBits > 16n ? MAX_IPV6_HOST_ID : (1n << hostBits) - 2n);
+    const first = range && range.first.value > network.value ? range.first.value : network.value + 1n;
+    const last = range && range.last.value < highest ? range.last.value : highest;
+    for (let value = last; value >= first; value--) {
+      const address = toAddress(value, network);
+      if (this.#usedAddresses.has(address.text)) continue;
+      this.#usedAddresses.add(address.text);
+      return address;
+    }
+    return undefined;
+  }
+
   #allocate(segment: InferredSegment, subnet: Subnet): readonly AddressAssignment[] {
-    const address = this.#allocator.allocate(subnet);
+    const address = this.#allocateAddress(subnet);
     return address ? [{ segment, subnet, address, isGuessed: true }] : [];
   }
 
@@ -356,13 +615,14 @@ export class TopologyBuilder {
     const subnets = new Set(servers.flatMap((r) => locateAddress(this.#segments, r.address).map((p) => p.subnet)));
     const used = new Set<string>();
     const lips = new Map<string, readonly Address[]>();
-    for (const { name, config } of servers[0] ? this.#input.directors : []) {
+    for (const { name, config } of servers[0] ? this.#cluster.directors : []) {
       const isNearby = (lip: Address) => directorAddresses.get(name)?.some((p) => subnetContains(p.subnet, lip));
-      const distinct = [...new Map(config.lips.map((lip) => [lip.text, lip])).values()];
-      const configured = distinct.filter((lip) => !used.has(lip.text) && isNearby(lip));
+      const configured = uniqueBy(config.lips, ({ text }) => text).filter(
+        (lip) => !used.has(lip.text) && isNearby(lip),
+      );
       for (const { text } of configured) used.add(text);
       const withoutLip = [...subnets].filter((s) => !configured.some((lip) => subnetContains(s, lip)));
-      lips.set(name, [...configured, ...withoutLip.flatMap((s) => this.#allocator.allocate(s) ?? [])]);
+      lips.set(name, [...configured, ...withoutLip.flatMap((s) => this.#allocateAddress(s) ?? [])]);
     }
     return lips;
   }

@@ -1,6 +1,6 @@
 import type { DriverName, Mode } from '../../core/model/keywords.ts';
 import type { ConnectionLimit, DpvsServiceOptions, TunnelOptions } from '../../core/model/service.ts';
-import type { Address } from '../../core/net/cidr.ts';
+import { type Address, subnetContains } from '../../core/net/cidr.ts';
 import type { ConfigLocation } from './notes.ts';
 
 /** A keyword with its arguments and optional block. */
@@ -208,15 +208,15 @@ export interface VirtualServerConfig {
   readonly lips: readonly Address[];
   readonly realServers: readonly RealServerConfig[];
   readonly intervalMs: number;
-  readonly quorum: { readonly weight: number; readonly up?: string; readonly down?: string } | undefined;
+  readonly quorum?: { readonly weight: number; readonly up?: string; readonly down?: string } | undefined;
   /** The margin above the quorum needed to gain it, and below the quorum needed to lose it. */
-  readonly hysteresis: { readonly weight: number; readonly location: ConfigLocation } | undefined;
+  readonly hysteresis?: { readonly weight: number; readonly location: ConfigLocation } | undefined;
   /** With `alpha`, servers start as down. With `omega`, quorum_down also runs at shutdown. */
   readonly alpha: boolean;
   readonly omega: boolean;
   /** The ha_suspend statement, if effective. It suspends health checks on a director that does not have the VIP. */
-  readonly haSuspendLocation: ConfigLocation | undefined;
-  readonly sorry: { readonly address: Address; readonly port: number; readonly location: ConfigLocation } | undefined;
+  readonly haSuspendLocation?: ConfigLocation | undefined;
+  readonly sorry?: { readonly address: Address; readonly port: number; readonly location: ConfigLocation } | undefined;
   /** Set if the service cannot be imported. */
   readonly importBlocker: ImportBlocker | undefined;
 }
@@ -277,3 +277,31 @@ export interface CheckerConfig {
 
 /** A tunnel encapsulation: undefined for plain IP-in-IP, or `unknown` if a lab file cannot express it. */
 export type ImportedTunnel = TunnelOptions | 'unknown' | undefined;
+
+/** The prefix length assumed when only an address is known. */
+export const DEFAULT_PREFIX = { 4: 24, 6: 64 } as const;
+
+/** Returns whether an address is on the subnet of a configured one, which is guessed if that has no prefix length. */
+export function isNextTo({ address, prefix }: ConfiguredAddress, other: Address): boolean {
+  return subnetContains({ address, prefix: prefix ?? DEFAULT_PREFIX[address.family] }, other);
+}
+
+/** Returns whether one of the items has an address. */
+export function includesAddress(items: readonly { readonly address: Address }[], { text }: Address): boolean {
+  return items.some(({ address }) => address.text === text);
+}
+
+/** Lists the addresses of all VRRP instances of a director. */
+export function listVips({ instances }: Pick<DirectorConfig, 'instances'>): readonly ConfiguredAddress[] {
+  return instances.flatMap(({ vips }) => vips);
+}
+
+/**
+ * Returns whether no statement puts a service's VIP on the director, although clients must resolve it: it is in the
+ * subnet of a VRRP address. A VIP in another subnet may be routed to the director.
+ */
+export function isVipUnmanaged(config: DirectorConfig, { vip, mark, quorum }: VirtualServerConfig): boolean {
+  const isAssigned = includesAddress([...listVips(config), ...config.staticAddresses], vip);
+  if (isAssigned || mark !== undefined || quorum?.up !== undefined) return false;
+  return listVips(config).some((floating) => isNextTo(floating, vip));
+}

@@ -9,7 +9,7 @@ import { createFile } from '../../nodes/stand-ins.ts';
 import type { RealServerConfig, VirtualServerConfig } from './config-model.ts';
 import { readNodeConfig } from './custom-configs.ts';
 import { KEEPALIVED_CONF_DIR } from './files.ts';
-import { type FirewallMark, markAnyAddress } from './marks.ts';
+import { type FirewallMark, markAnyAddress } from './read-endpoints.ts';
 import { findLastStatement, readStringArg } from './statements.ts';
 
 /** Values by keepalived.conf keyword. A value is undefined if the configuration does not determine it. */

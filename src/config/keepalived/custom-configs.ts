@@ -6,10 +6,10 @@ import { listStepFaults } from '../../core/model/step.ts';
 import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import type { DirectorConfig, VirtualServerConfig } from './config-model.ts';
 import { createNodeFileSource } from './files.ts';
-import type { FirewallMark } from './marks.ts';
 import { ImportNotes } from './notes.ts';
 import { type LoadedConfigFile, type PreprocessedConfig, preprocessConfigFrom } from './preprocessor.ts';
 import { readDirectorConfig } from './read-director.ts';
+import type { FirewallMark } from './read-endpoints.ts';
 
 /** The directors' parsed custom configurations and their source files. */
 export interface CustomConfigs {

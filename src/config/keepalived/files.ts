@@ -79,6 +79,12 @@ export function readConfigFile(path: string, rootDir: string | undefined): Resul
   return readFileSafely(path, { rootDir, maxBytes: IMPORT_LIMITS.bytes });
 }
 
+/** Returns the text of a file that the user has named. If it is unreadable, that is reported when it is parsed. */
+export function tryReadConfigText(file: string, { allowOutside }: { readonly allowOutside: boolean }) {
+  const result = readConfigFile(file, allowOutside ? undefined : resolveConfigFolder(file));
+  return result.ok ? result.value.bytes.toString() : undefined;
+}
+
 /** Reads from a director's custom keepalived.conf and `files`. `folder` contains the lab file. */
 export function createNodeFileSource(
   { keepalived, files }: Pick<LabNode, 'keepalived' | 'files'>,
@@ -141,9 +147,5 @@ function compileGlob(glob: string): RegExp | undefined {
   const [first = '', ...others] = pieces;
   const end = others.pop();
   const middle = others.map((piece, i) => `(?=([^/]*?${piece}))\\${i + 1}`).join('');
-  try {
-    return new RegExp(`^${first}${middle}${end === undefined ? '' : `[^/]*${end}`}$`);
-  } catch {
-    return undefined;
-  }
+  return attempt(() => new RegExp(`^${first}${middle}${end === undefined ? '' : `[^/]*${end}`}$`));
 }

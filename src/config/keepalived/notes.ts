@@ -50,10 +50,6 @@ export class ImportNotes {
   readonly inputs = new Map<string, string>();
   readonly #warnings = new Map<string, ImportWarning>();
 
-  addInput(path: string, text: string): void {
-    this.inputs.set(path, text);
-  }
-
   /** Adds an error at a specific line. */
   addError(location: ConfigLocation, message: string, source?: string): void {
     this.diagnostics.add(() => createLineDiagnostic(location, message, source));
@@ -65,28 +61,28 @@ export class ImportNotes {
   }
 
   /** Records a note. Duplicates are ignored. */
-  add(note: ImportWarning): void {
+  #add(note: ImportWarning): void {
     this.#warnings.set(`${note.location ? formatConfigLocation(note.location) : ''} ${note.text}`, note);
   }
 
   /** Records something that the lab does not test. */
   warn(location: ConfigLocation | undefined, text: string): void {
-    this.add({ kind: 'untested', location, text });
+    this.#add({ kind: 'untested', location, text });
   }
 
   /** Records something that a stand-in replaces. */
   replace(location: ConfigLocation | undefined, text: string): void {
-    this.add({ kind: 'replaced', location, text });
+    this.#add({ kind: 'replaced', location, text });
   }
 
   /** Records something that the lab assumes about the user's machines. */
   assume(location: ConfigLocation | undefined, text: string): void {
-    this.add({ kind: 'assumed', location, text });
+    this.#add({ kind: 'assumed', location, text });
   }
 
   /** Records how keepalived or ipvsadm reads a line, where that may be unexpected. */
   remark(location: ConfigLocation | undefined, text: string): void {
-    this.add({ kind: 'remark', location, text });
+    this.#add({ kind: 'remark', location, text });
   }
 
   /** Records a keyword that keepalived does not accept. */

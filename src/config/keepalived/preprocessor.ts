@@ -8,10 +8,7 @@ import {
   KEEPALIVED_CONF_DIR,
 } from './files.ts';
 import { type ConfigLocation, type ImportNotes, toDisplayPath } from './notes.ts';
-import { stripConfigComment, trimAsciiWhitespace } from './tokenizer.ts';
-
-/** The parameters defined so far, by name. */
-type ConfigVariables = Map<string, string>;
+import { type ConfigLine, stripConfigComment, trimAsciiWhitespace } from './parser.ts';
 
 /** A line `$NAME=VALUE`. */
 const DEFINITION = /^\$([A-Za-z_][A-Za-z0-9_]*)=(.*)$/s;
@@ -26,7 +23,7 @@ const MAX_EXPANSION_DEPTH = 32;
  * Expands parameters recursively, leaving undefined ones as they are. Returns undefined if the line becomes too long or
  * a parameter is recursive.
  */
-function expandConfigVariables(line: string, variables: ConfigVariables): string | undefined {
+function expandConfigVariables(line: string, variables: ReadonlyMap<string, string>): string | undefined {
   let text = line;
   for (let round = 0; round < MAX_EXPANSION_DEPTH; round++) {
     if (!text.includes('$')) return text;
@@ -87,12 +84,6 @@ function expandSequence([name = '', ...args]: readonly string[], base: 10 | 16):
   const rounds: (readonly (readonly [string, string])[])[] = [];
   for (let n = start; step > 0 ? n <= end : n >= end; n += step) rounds.push([[name, n.toString(base)]]);
   return rounds;
-}
-
-/** A non-empty line with comments removed and parameters expanded. */
-export interface ConfigLine {
-  readonly text: string;
-  readonly location: ConfigLocation;
 }
 
 /** A configuration file and its contents. */
@@ -161,7 +152,8 @@ class Preprocessor {
   readonly files: LoadedConfigFile[] = [];
   readonly hosts = new Set<string>();
   readonly environmentUses = new Map<string, ConfigLocation>();
-  readonly #variables: ConfigVariables = new Map();
+  /** The parameters defined so far, by name. */
+  readonly #variables = new Map<string, string>();
   readonly #files: ConfigFileSource;
   readonly #host: string | undefined;
   readonly #notes: ImportNotes;
@@ -191,7 +183,7 @@ class Preprocessor {
       return;
     }
     this.files.push({ localPath, originalPath, bytes: result.value });
-    this.#notes.addInput(localPath, result.value.toString());
+    this.#notes.inputs.set(localPath, result.value.toString());
     const parentDir = this.#variables.get('_PWD');
     this.#variables.set('_PWD', dirname(originalPath));
     const raw = result.value.toString().split(/\r?\n/);
@@ -294,33 +286,4 @@ class Preprocessor {
         this.readFile(file, chain);
     }
   }
-}
-
-const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
-
-/**
- * Maps each host name that is not a valid node name to a replacement: its lower-case form if possible, otherwise lb1,
- * lb2 and so on.
- */
-export function mapHostsToNodeNames(
-  hosts: readonly string[],
-  reservedNames: readonly string[],
-): ReadonlyMap<string, string> {
-  const taken = new Set([...reservedNames, ...hosts.filter((host) => NODE_NAME.test(host))]);
-  const renames = new Map<string, string>();
-  for (const host of hosts) {
-    if (NODE_NAME.test(host)) continue;
-    const lowerCase = host.toLowerCase();
-    const name = NODE_NAME.test(lowerCase) && !taken.has(lowerCase) ? lowerCase : findFreeDirectorName(taken);
-    taken.add(name);
-    renames.set(host, name);
-  }
-  return renames;
-}
-
-/** Returns the first unused name of the form lbN, starting at N = `from`. */
-export function findFreeDirectorName(taken: ReadonlySet<string>, from = 1): string {
-  let number = from;
-  while (taken.has(`lb${number}`)) number++;
-  return `lb${number}`;
 }

@@ -29,73 +29,63 @@ const KINDS: Readonly<Record<string, CheckerKind>> = {
 /** Default retry counts that differ from 1 (keepalived.conf(5)). */
 const DEFAULT_RETRIES: Readonly<Partial<Record<CheckerKind, number>>> = { dns: 3, misc: 0 };
 
-/** Settings that a checker inherits from its virtual or real server. */
-export interface CheckerDefaults {
-  readonly timeoutMs: number;
-  /** The virtual server's interval, even if the checker has another (misc_check_thread in check/check_misc.c). */
-  readonly scriptTimeoutMs: number;
-  readonly retry: number | undefined;
-  readonly retryDelayMs: number | undefined;
-  readonly intervalMs: number;
-  readonly warmupMs: number | undefined;
-  readonly host: string | undefined;
-  /** The addresses of the service's real servers. */
-  readonly addresses: readonly string[];
+/** The settings that a virtual server passes on to its real servers, and those to their checkers. */
+interface CheckerSettings extends Pick<CheckerConfig, 'intervalMs' | 'timeoutMs'> {
+  readonly retry?: number | undefined;
+  readonly retryDelayMs?: number | undefined;
+  readonly warmupMs?: number | undefined;
+  readonly host?: string | undefined;
 }
 
-/** Overrides the inherited settings with those of a virtual_server or real_server. */
-export function readCheckerDefaults<T extends Partial<CheckerDefaults>>(
-  block: Block,
-  inherited: T,
-  notes: ImportNotes,
-) {
+/** keepalived's defaults for delay_loop and connect_timeout. */
+export const CHECKER_DEFAULTS: CheckerSettings = { intervalMs: 60_000, timeoutMs: 5000 };
+
+/** Overrides the inherited settings with those of a virtual_server, a real_server or a checker of this `kind`. */
+export function readCheckerSettings(block: Block, inherited: CheckerSettings, notes: ImportNotes, kind?: CheckerKind) {
+  const readMs = (keyword: string) => readDurationArgMs(block, notes, keyword);
   return {
-    ...inherited,
-    intervalMs: readDurationArgMs(block, notes, 'delay_loop') ?? inherited.intervalMs ?? DEFAULT_DELAY_LOOP_MS,
-    timeoutMs: readDurationArgMs(block, notes, 'connect_timeout') ?? inherited.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
-    retry: readNumberArg(block, notes, 'retry') ?? inherited.retry,
-    retryDelayMs: readDurationArgMs(block, notes, 'delay_before_retry') ?? inherited.retryDelayMs,
-    warmupMs: readDurationArgMs(block, notes, 'warmup') ?? inherited.warmupMs,
+    intervalMs: readMs('delay_loop') ?? inherited.intervalMs,
+    timeoutMs: readMs(kind === 'misc' ? 'misc_timeout' : 'connect_timeout') ?? inherited.timeoutMs,
+    retry: readNumberArg(block, notes, 'retry', ...(isWebCheck(kind) ? ['nb_get_retry'] : [])) ?? inherited.retry,
+    retryDelayMs: readMs('delay_before_retry') ?? inherited.retryDelayMs,
+    warmupMs: readMs('warmup') ?? inherited.warmupMs,
     host: readStringArg(block, 'virtualhost') ?? inherited.host,
   };
 }
 
-/** keepalived's default connection timeout. */
-const DEFAULT_CONNECT_TIMEOUT_MS = 5000;
-/** keepalived's default health check interval. */
-export const DEFAULT_DELAY_LOOP_MS = 60_000;
+function isWebCheck(kind: CheckerKind | undefined): boolean {
+  return kind === 'http' || kind === 'ssl';
+}
 
-/** Reads the checkers of a real server. */
-export function readCheckers(serverBlock: Block, defaults: CheckerDefaults, notes: ImportNotes): CheckerConfig[] {
+/** Reads the checkers of a real server. `addresses` are those of all real servers of its service. */
+export function readCheckers(
+  serverBlock: Block,
+  service: CheckerSettings & { readonly addresses: readonly string[] },
+  notes: ImportNotes,
+): CheckerConfig[] {
+  const server = readCheckerSettings(serverBlock, service, notes);
   return serverBlock.flatMap((statement) => {
     const { tokens, location, block = [] } = statement;
     const [keyword = ''] = tokens;
     const kind = KINDS[keyword];
     if (kind === undefined) return [];
     reportUnsupportedKeywords(keyword, block, notes);
-    const isWeb = kind === 'http' || kind === 'ssl';
-    const isScript = kind === 'misc';
-    const readMs = (name: string) => readDurationArgMs(block, notes, name);
-    const intervalMs = readMs('delay_loop') ?? defaults.intervalMs;
-    const retry = readNumberArg(block, notes, 'retry', ...(isWeb ? ['nb_get_retry'] : [])) ?? defaults.retry;
-    const fixedRetryDelayMs = isWeb ? 3000 : 1000;
+    // A script has the virtual server's interval to finish, whatever its own (misc_check_thread in check/check_misc.c).
+    const inherited = kind === 'misc' ? { ...server, timeoutMs: service.intervalMs } : server;
+    const { host, ...timers } = readCheckerSettings(block, inherited, notes, kind);
+    const fixedRetryDelayMs = isWebCheck(kind) ? 3000 : 1000;
     const command = findLastStatement(block, 'misc_path')?.tokens.slice(1).join(' ') ?? '';
     const urls = findStatements(block, 'url');
-    const blocker = explainUnpassable(keyword, block, defaults.addresses);
+    const blocker = explainUnpassable(keyword, block, service.addresses);
     return {
       kind,
       statement,
-      intervalMs,
-      timeoutMs: isScript
-        ? (readMs('misc_timeout') ?? defaults.scriptTimeoutMs)
-        : (readMs('connect_timeout') ?? defaults.timeoutMs),
-      retry: retry ?? DEFAULT_RETRIES[kind] ?? 1,
-      retryDelayMs:
-        readMs('delay_before_retry') ?? defaults.retryDelayMs ?? (kind === 'dns' ? intervalMs : fixedRetryDelayMs),
-      warmupMs: readMs('warmup') ?? defaults.warmupMs,
+      ...timers,
+      retry: timers.retry ?? DEFAULT_RETRIES[kind] ?? 1,
+      retryDelayMs: timers.retryDelayMs ?? (kind === 'dns' ? timers.intervalMs : fixedRetryDelayMs),
       port: readNumberArg(block, notes, 'connect_port'),
-      target: isScript ? command : (readStringArg(block, 'name') ?? '.'),
-      pages: isWeb ? readUrls(urls, readStringArg(block, 'virtualhost') ?? defaults.host) : [],
+      target: kind === 'misc' ? command : (readStringArg(block, 'name') ?? '.'),
+      pages: isWebCheck(kind) ? readUrls(urls, host) : [],
       type: (readStringArg(block, 'type') ?? 'SOA').toUpperCase(),
       dynamic: isKeywordEnabled(block, 'misc_dynamic'),
       contentRequirements: findStatements(flattenTree(urls), 'digest', 'regex', 'regex_no_match', 'status_code')

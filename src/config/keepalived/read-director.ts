@@ -1,26 +1,33 @@
 import { type Address, parseAddress } from '../../core/net/cidr.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
-import type { Block, ConfigStatement, DirectorConfig, MailServerConfig, ReferencedProgram } from './config-model.ts';
+import {
+  type Block,
+  type ConfigStatement,
+  type DirectorConfig,
+  includesAddress,
+  listVips,
+  type MailServerConfig,
+  type ReferencedProgram,
+} from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
-import type { FirewallMark } from './marks.ts';
 import { ImportNotes } from './notes.ts';
+import { parseConfigTree } from './parser.ts';
 import type { PreprocessedConfig } from './preprocessor.ts';
 import { readDpvsNetwork } from './read-dpvs.ts';
+import type { FirewallMark } from './read-endpoints.ts';
 import { findReferencedMarks, readVirtualServers } from './read-service.ts';
 import { readSyncGroups, readTrackers, readVrrpGlobals, readVrrpInstance } from './read-vrrp.ts';
 import {
   findLastStatement,
   findStatements,
   flattenTree,
-  getCommandProgram,
+  getScriptPath,
   isKeywordEnabled,
   listChildren,
   readAddressBlock,
   readOption,
   readStringArg,
-  stripShell,
 } from './statements.ts';
-import { parseConfigTree } from './tree.ts';
 
 /** Keywords whose argument is a program to run. `misc_path` is part of a health check. */
 const PROGRAM_KEYWORDS =
@@ -73,7 +80,7 @@ export function readDirectorConfig(
     staticAddresses: readAddressBlock(listChildren(tree, 'static_ipaddress'), notes),
     checkSources: findStatements(statements, 'bindto')
       .flatMap(({ tokens }) => parseAddress(tokens[1] ?? '') ?? [])
-      .filter(({ text }) => !instances.some(({ vips }) => vips.some(({ address }) => address.text === text))),
+      .filter((source) => !includesAddress(listVips({ instances }), source)),
     gateways: findGateways([...tree, ...listChildren(tree, 'vrrp_instance')]),
     ...readDpvsNetwork(driver ? tree : [], notes),
     timeouts:
@@ -114,7 +121,7 @@ function findGateways(block: Block): readonly Address[] {
 
 function readReferencedProgram(statement: ConfigStatement, owner: string): readonly ReferencedProgram[] {
   const [keyword = '', ...words] = statement.tokens;
-  const path = PROGRAM_KEYWORDS.test(keyword) ? getCommandProgram(stripShell(words.join(' '))) : '';
+  const path = PROGRAM_KEYWORDS.test(keyword) ? getScriptPath(words.join(' ')) : '';
   return path === '' ? [] : [{ path, statement, owner }];
 }
 

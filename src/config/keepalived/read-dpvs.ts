@@ -5,17 +5,9 @@ import { PROXY_VERSIONS } from '../../core/model/keywords.ts';
 import type { DpvsServiceOptions } from '../../core/model/service.ts';
 import { type Address, getHostPrefix, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type {
-  Block,
-  ConfigStatement,
-  ConfiguredAddress,
-  DirectorConfig,
-  ImportBlocker,
-  SnatConfig,
-  VirtualServerConfig,
-} from './config-model.ts';
+import type { Block, ConfigStatement, ConfiguredAddress, DirectorConfig, SnatConfig } from './config-model.ts';
 import type { ConfigLocation, ImportNotes } from './notes.ts';
-import { DEFAULT_DELAY_LOOP_MS } from './read-checker.ts';
+import { CHECKER_DEFAULTS } from './read-checker.ts';
 import { expandAddressRange, parseAddressRange } from './read-endpoints.ts';
 import {
   findLastStatement,
@@ -30,7 +22,9 @@ import {
 const MIN_ESTABLISHED_SECONDS = 1;
 const MAX_ESTABLISHED_SECONDS = 3600;
 
-/** The keyword that defines a group, and the one with which a service refers to it. */
+/** The keyword that defines a group of addresses, and the one with which a service refers to it. */
+type GroupKind = readonly [keyword: string, reference: string];
+
 const ACCESS_GROUPS = [
   ['deny_address_group', 'daddr_group_name'],
   ['allow_address_group', 'waddr_group_name'],
@@ -45,7 +39,7 @@ export function readGroupEntry({ tokens: [text = ''] }: ConfigStatement): readon
 }
 
 /** Returns the lines of the group that a service refers to. */
-function findGroupEntries(block: Block, tree: Block, [keyword, reference]: readonly [string, string]): Block {
+function findGroupEntries(block: Block, tree: Block, [keyword, reference]: GroupKind): Block {
   return findStatements(tree, keyword)
     .filter(({ tokens }) => tokens[1] === readStringArg(block, reference))
     .flatMap((group) => group.block ?? []);
@@ -96,7 +90,8 @@ function readAlphaCheck(block: Block, notes: ImportNotes): SnatConfig['alphaChec
   const check = findLastStatement(findLastStatement(block, 'real_server')?.block ?? [], 'MISC_CHECK')?.block ?? [];
   const command = readStringArg(check, 'misc_path');
   if (command === undefined || !isKeywordEnabled(block, 'alpha')) return undefined;
-  return { command, intervalMs: readDurationArgMs([...block, ...check], notes, 'delay_loop') ?? DEFAULT_DELAY_LOOP_MS };
+  const intervalMs = readDurationArgMs([...block, ...check], notes, 'delay_loop') ?? CHECKER_DEFAULTS.intervalMs;
+  return { command, intervalMs };
 }
 
 /** Builds an SNAT rule from the fields of a match, named as in `ipvsadm -H`. Warns if a lab cannot test it. */
@@ -125,16 +120,13 @@ export function toSnatConfig(
   return [];
 }
 
-/** Reads the DPVS options of a `virtual_server` block, and the LIPs of its group. */
-export function readDpvsOptions(
-  block: Block,
-  tree: Block,
-  notes: ImportNotes,
-): Pick<VirtualServerConfig, 'dpvs' | 'lips'> {
-  const readGroup = (group: readonly [string, string]) =>
+/** Reads the DPVS options of a `virtual_server` and the LIPs of its group, and finds what a lab file cannot state. */
+export function readDpvsOptions({ block = [], location }: ConfigStatement, tree: Block, notes: ImportNotes) {
+  const isIpset = ({ tokens }: ConfigStatement) => tokens[0]?.startsWith('ipset:');
+  const readGroup = (group: GroupKind) =>
     findGroupEntries(block, tree, group).flatMap((entry) => {
       const addresses = readGroupEntry(entry);
-      if (addresses.length === 0 && !entry.tokens[0]?.startsWith('ipset:'))
+      if (addresses.length === 0 && !isIpset(entry))
         notes.warn(entry.location, `${entry.tokens[0]}: the lab cannot tell which addresses these are`);
       return addresses;
     });
@@ -150,7 +142,11 @@ export function readDpvsOptions(
       timeout.location,
       `keepalived raises this timeout to ${MIN_ESTABLISHED_SECONDS} s, after which idle connections are reset; remove the line for the default`,
     );
-  const dpvs = toDpvsOptions({
+  const { dpvs, importBlocker } = toDpvsOptions(location, {
+    protocol: readStringArg(block, 'protocol')?.toLowerCase(),
+    scheduler: readStringArg(block, 'lb_algo', 'lvs_sched'),
+    hashTarget: readStringArg(block, 'hash_target'),
+    quic: findLastStatement(block, 'quic') !== undefined,
     synproxy: synproxy !== undefined,
     expiresQuiescent: findLastStatement(block, 'expire_quiescent_conn') !== undefined,
     timeoutSeconds: isTooShort ? String(MIN_ESTABLISHED_SECONDS) : timeout?.tokens[1],
@@ -158,23 +154,25 @@ export function readDpvsOptions(
     deny,
     allow,
   });
-  return { dpvs, lips: readGroup(LIP_GROUP) };
+  const ipset = ACCESS_GROUPS.flatMap((group) => findGroupEntries(block, tree, group)).find(isIpset);
+  const text = `this file does not define the addresses of ${ipset?.tokens[0]}`;
+  return {
+    dpvs,
+    lips: readGroup(LIP_GROUP),
+    importBlocker: ipset ? { location: ipset.location, text } : importBlocker,
+  };
 }
 
 /** Rejects an access list that DPVS would not apply as written. */
-function reportIneffectiveGroup(
-  block: Block,
-  tree: Block,
-  [keyword, reference]: readonly [string, string],
-  notes: ImportNotes,
-): void {
+function reportIneffectiveGroup(block: Block, tree: Block, kind: GroupKind, notes: ImportNotes): void {
+  const [keyword, reference] = kind;
   const { tokens: [, name] = [], location } = findLastStatement(block, reference) ?? {};
   const names = findStatements(tree, keyword).flatMap(({ tokens }) => tokens[1] ?? []);
   if (location && name !== undefined && !names.includes(name)) {
     const hint = `define it or remove this line${didYouMean(name, names)}`;
     notes.addError(location, `there is no ${keyword} "${name}", so DPVS would admit every client; ${hint}`);
   }
-  for (const entry of findGroupEntries(block, tree, [keyword, reference])) {
+  for (const entry of findGroupEntries(block, tree, kind)) {
     const { address, prefix = 0 } = parseSubnet(entry.tokens[0] ?? '') ?? {};
     if (address && prefix < getHostPrefix(address.family))
       notes.addError(
@@ -186,6 +184,10 @@ function reportIneffectiveGroup(
 
 /** The options of a service as keepalived.conf and ipvsadm state them. */
 interface StatedOptions {
+  readonly protocol: string | undefined;
+  readonly scheduler: string | undefined;
+  readonly hashTarget: string | undefined;
+  readonly quic: boolean;
   readonly synproxy: boolean;
   readonly expiresQuiescent: boolean;
   readonly passiveHealth?: boolean;
@@ -195,10 +197,11 @@ interface StatedOptions {
   readonly allow: readonly string[];
 }
 
-export function toDpvsOptions({ deny, allow, ...stated }: StatedOptions): DpvsServiceOptions {
+/** Converts the options of a service to those of a lab, and explains why a lab cannot test them, if it cannot. */
+export function toDpvsOptions(location: ConfigLocation, { deny, allow, ...stated }: StatedOptions) {
   const timeoutSeconds = Math.min(Number.parseInt(stated.timeoutSeconds ?? '', 10), MAX_ESTABLISHED_SECONDS);
   const proxyProtocol = PROXY_VERSIONS.find((version) => version === stated.proxyProtocol?.toLowerCase());
-  return {
+  const dpvs: DpvsServiceOptions = {
     ...(stated.synproxy ? { synproxy: true } : {}),
     ...(stated.expiresQuiescent ? { expiresQuiescent: true } : {}),
     ...(stated.passiveHealth ? { passiveHealth: true } : {}),
@@ -207,36 +210,14 @@ export function toDpvsOptions({ deny, allow, ...stated }: StatedOptions): DpvsSe
     ...(deny.length > 0 ? { deny } : {}),
     ...(allow.length > 0 ? { allow } : {}),
   };
-}
-
-/** Returns why a service with these options cannot be tested, if it cannot. */
-export function explainUntestableOptions(options: {
-  readonly protocol: string | undefined;
-  readonly scheduler: string | undefined;
-  readonly proxyProtocol: string | undefined;
-  readonly hashTarget: string | undefined;
-  readonly quic: boolean;
-}): string | undefined {
-  const { protocol = 'udp', scheduler, proxyProtocol = 'disable', hashTarget, quic } = options;
-  if (protocol === 'udp' && (quic || (scheduler === 'conhash' && hashTarget === 'qid')))
-    return "the service is set up for QUIC, which the lab's clients do not send";
-  return [...PROXY_VERSIONS, 'disable'].includes(proxyProtocol.toLowerCase())
-    ? undefined
-    : `the lab tests the PROXY protocol ${PROXY_VERSIONS.join(' and ')}, not ${proxyProtocol}`;
-}
-
-/** Finds an option or access list of a `virtual_server` that a lab file cannot state. */
-export function findDpvsBlocker({ block = [], location }: ConfigStatement, tree: Block): ImportBlocker | undefined {
-  const ipset = ACCESS_GROUPS.flatMap((group) => findGroupEntries(block, tree, group)).find(({ tokens }) =>
-    tokens[0]?.startsWith('ipset:'),
-  );
-  if (ipset) return { location: ipset.location, text: `this file does not define the addresses of ${ipset.tokens[0]}` };
-  const text = explainUntestableOptions({
-    protocol: readStringArg(block, 'protocol')?.toLowerCase(),
-    scheduler: findLastStatement(block, 'lb_algo', 'lvs_sched')?.tokens[1],
-    proxyProtocol: readStringArg(block, 'proxy_protocol'),
-    hashTarget: readStringArg(block, 'hash_target'),
-    quic: findLastStatement(block, 'quic') !== undefined,
-  });
-  return text === undefined ? undefined : { location, text };
+  const { protocol = 'udp', scheduler, hashTarget, quic, proxyProtocol: version = 'disable' } = stated;
+  const text = [
+    protocol === 'udp' &&
+      (quic || (scheduler === 'conhash' && hashTarget === 'qid')) &&
+      "the service is set up for QUIC, which the lab's clients do not send",
+    !proxyProtocol &&
+      version.toLowerCase() !== 'disable' &&
+      `the lab tests the PROXY protocol ${PROXY_VERSIONS.join(' and ')}, not ${version}`,
+  ].find(Boolean);
+  return { dpvs, importBlocker: text ? { location, text } : undefined };
 }

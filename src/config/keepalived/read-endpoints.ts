@@ -6,73 +6,87 @@ import {
   parseSubnet,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import type { AddressRange, Block, ConfigStatement } from './config-model.ts';
+import type { AddressRange, Block, ConfigStatement, VirtualServerConfig } from './config-model.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
-import {
-  ALL_PORTS_MARK_REASON,
-  type FirewallMark,
-  type FirewallMarkPort,
-  resolveMarkedPorts,
-  UNKNOWN_MARK_REASON,
-} from './marks.ts';
 import type { ImportNotes } from './notes.ts';
 import { findStatements, listChildren, readStringArg } from './statements.ts';
 
-/** A virtual server's address and port. `marked` is set if they come from a firewall rule. */
-export interface ServiceEndpoint {
-  readonly address: Address;
-  readonly port: number;
-  readonly marked?: FirewallMarkPort;
+/** A firewall rule that marks packets to an address. */
+export interface FirewallMark {
+  readonly mark: number;
+  readonly vip: Address;
+  /** Undefined if the rule marks packets to all ports. */
+  readonly port: number | undefined;
+  /** Undefined if the rule marks packets of all protocols. */
+  readonly protocol: string | undefined;
 }
 
-/** The groups and firewall marks that a virtual server can refer to instead of an address. */
-export interface EndpointSources {
-  readonly groups: ReadonlyMap<string, ConfigStatement>;
-  readonly marks: readonly FirewallMark[];
+/** Returns a placeholder rule, with which a mark's service can be read although its address is unknown. */
+export function markAnyAddress(mark: number, port: number | undefined): FirewallMark {
+  return { mark, vip: { text: '0.0.0.0', value: 0n, family: 4 }, port, protocol: undefined };
 }
 
-/** Returns the addresses and ports of a virtual server: its own, or those of its group or firewall mark. */
-export function resolveEndpoints(
-  service: ConfigStatement,
-  { groups, marks }: EndpointSources,
-  notes: ImportNotes,
-): readonly ServiceEndpoint[] {
-  const { tokens, location, block = [] } = service;
-  const [, first, name = ''] = tokens;
-  if (first === 'match') return []; // see readDpvsNetwork
-  if (first === 'group' && !groups.has(name))
-    notes.warn(location, `virtual_server_group "${name}" is not defined; the service was not imported`);
-  const entries = first === 'group' ? (groups.get(name)?.block ?? []) : [{ tokens: tokens.slice(1), location }];
-  return entries.flatMap((entry) =>
-    entry.tokens[0] === 'fwmark' ? resolveMark(entry, block, marks, notes) : parseEndpoints(entry, notes),
-  );
+/** What a virtual server matches. With `mark`, that comes from a firewall rule. */
+export type Endpoint = Pick<VirtualServerConfig, 'vip' | 'port' | 'mark' | 'protocol'>;
+
+/** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
+const DEFAULT_PROTOCOL = 'udp';
+
+/** Returns the endpoints of a mark. Those of the service, `defaults`, apply where a rule matches all ports or protocols. */
+export function listMarkedEndpoints(
+  marks: readonly FirewallMark[],
+  mark: number,
+  defaults: Partial<Pick<FirewallMark, 'port' | 'protocol'>> = {},
+): readonly Endpoint[] {
+  return marks
+    .filter((m) => m.mark === mark)
+    .flatMap(({ vip, port = defaults.port, protocol = defaults.protocol ?? 'tcp' }) =>
+      port === undefined ? [] : { vip, port, mark, protocol },
+    );
 }
 
-/** Resolves `fwmark MARK` to endpoints, taking the default port and protocol from the service's block. */
-function resolveMark(
-  { tokens, location }: ConfigStatement,
-  block: Block,
+/** Explains why a mark has no endpoints. */
+export function explainUnresolvedMark(marks: readonly FirewallMark[], mark: number): string {
+  return marks.some((m) => m.mark === mark)
+    ? 'the firewall marks packets to all ports, and no real server or health check specifies a port'
+    : 'its address and port are defined only by firewall rules; add the output of iptables-save or nft list ruleset to the --facts folder (rules that match only some clients are ignored)';
+}
+
+/** Returns the endpoints of a virtual server: its own, or those of its group or firewall mark. */
+export function readEndpoints(
+  { tokens, location, block = [] }: ConfigStatement,
+  tree: Block,
   marks: readonly FirewallMark[],
   notes: ImportNotes,
-): readonly ServiceEndpoint[] {
-  const mark = Number(tokens[1]);
-  const serverPorts = findStatements(block, 'real_server').map((server) => server.tokens[2]);
-  const checkPorts = listChildren(block, 'real_server').map((check) =>
-    readStringArg(check.block ?? [], 'connect_port'),
-  );
-  const port = [...serverPorts, ...checkPorts].map(Number).find((p) => p > 0);
+): readonly Endpoint[] {
+  const [, first, name = ''] = tokens;
+  if (first === 'match') return []; // see readDpvsNetwork
+  const group = findStatements(tree, 'virtual_server_group').findLast((g) => (g.tokens[1] ?? '') === name);
+  if (first === 'group' && !group)
+    notes.warn(location, `virtual_server_group "${name}" is not defined; the service was not imported`);
   const protocol = readStringArg(block, 'protocol')?.toLowerCase();
-  const endpoints = resolveMarkedPorts(marks, mark, { port, protocol });
-  const allPorts = marks.find((m) => m.mark === mark && m.port === undefined);
-  if (endpoints.length === 0)
-    notes.warn(location, `fwmark ${mark} was not imported: ${allPorts ? ALL_PORTS_MARK_REASON : UNKNOWN_MARK_REASON}`);
-  else if (allPorts)
-    notes.warn(location, `fwmark ${mark} covers all ports of ${allPorts.vip.text}; the lab uses only port ${port}`);
-  return endpoints.map((marked) => ({ address: marked.vip, port: marked.port, marked }));
+  const entries = first === 'group' ? (group?.block ?? []) : [{ tokens: tokens.slice(1), location }];
+  return entries.flatMap((entry) => {
+    if (entry.tokens[0] !== 'fwmark') return parseEndpoints(entry, protocol ?? DEFAULT_PROTOCOL, notes);
+    const [mark, port] = [Number(entry.tokens[1]), findServerPort(block)];
+    const endpoints = listMarkedEndpoints(marks, mark, { port, protocol });
+    const allPorts = marks.find((m) => m.mark === mark && m.port === undefined);
+    const warn = (text: string) => notes.warn(entry.location, `fwmark ${mark} ${text}`);
+    if (endpoints.length === 0) warn(`was not imported: ${explainUnresolvedMark(marks, mark)}`);
+    else if (allPorts) warn(`covers all ports of ${allPorts.vip.text}; the lab uses only port ${port}`);
+    return endpoints;
+  });
+}
+
+/** Returns the first port that a real server of a service names, or else one of their health checks. */
+function findServerPort(block: Block): number | undefined {
+  const serverPorts = findStatements(block, 'real_server').map((server) => server.tokens[2]);
+  const checkPorts = listChildren(block, 'real_server').map(({ block = [] }) => readStringArg(block, 'connect_port'));
+  return [...serverPorts, ...checkPorts].map(Number).find((port) => port > 0);
 }
 
 /** Parses `ADDRESS [PORT]`, where the address may be a range. Like keepalived, skips an invalid one with a warning. */
-function parseEndpoints({ tokens, location }: ConfigStatement, notes: ImportNotes): readonly ServiceEndpoint[] {
+function parseEndpoints({ tokens, location }: ConfigStatement, protocol: string, notes: ImportNotes): Endpoint[] {
   const [text = '', port = '0'] = tokens;
   const range = parseAddressRange(text);
   const addresses = range ? expandAddressRange(range) : [];
@@ -81,7 +95,7 @@ function parseEndpoints({ tokens, location }: ConfigStatement, notes: ImportNote
     notes.warn(location, `"${port}" is not a port; the service was not imported`);
   else if (!range) notes.warn(location, `"${text}" is not an address; the service was not imported`);
   else if (!addresses[0]) notes.warn(location, `range ${text} was not imported: ${limit}`);
-  else return addresses.map((address) => ({ address, port: Number(port) }));
+  else return addresses.map((vip) => ({ vip, port: Number(port), mark: undefined, protocol }));
   return [];
 }
 

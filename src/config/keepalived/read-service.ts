@@ -5,6 +5,7 @@ import { modes } from '../../core/modes/index.ts';
 import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { GUE_PORT, TUNNEL_KINDS } from '../../core/net/packet.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
 import type {
   Block,
@@ -16,11 +17,10 @@ import type {
 } from './config-model.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
-import type { FirewallMark } from './marks.ts';
 import type { ImportNotes } from './notes.ts';
-import { type CheckerDefaults, readCheckerDefaults, readCheckers } from './read-checker.ts';
-import { findDpvsBlocker, readDpvsOptions } from './read-dpvs.ts';
-import { type EndpointSources, resolveEndpoints } from './read-endpoints.ts';
+import { CHECKER_DEFAULTS, readCheckerSettings, readCheckers } from './read-checker.ts';
+import { readDpvsOptions } from './read-dpvs.ts';
+import { type FirewallMark, readEndpoints } from './read-endpoints.ts';
 import {
   findLastStatement,
   findStatements,
@@ -53,8 +53,6 @@ export function getCommonTunnel({ realServers }: Pick<VirtualServerConfig, 'real
   return others.every((t) => JSON.stringify(t) === JSON.stringify(first)) ? first : 'unknown';
 }
 
-/** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
-const DEFAULT_PROTOCOL = 'udp';
 /** The keywords that set the forwarding method (keepalived.conf(5)). */
 const METHOD_KEYWORDS = ['lvs_method', 'lb_kind'];
 const DEFAULT_MODE = requireDefined(findModeByMethodName('NAT'), 'mode of lvs_method NAT');
@@ -69,12 +67,8 @@ export function readVirtualServers(
   marks: readonly FirewallMark[],
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
-  const sources = {
-    marks,
-    groups: new Map(findStatements(tree, 'virtual_server_group').map((g) => [g.tokens[1] ?? '', g])),
-  };
   const services = mergeServices(
-    findStatements(tree, 'virtual_server').flatMap((statement) => readVirtualServer(statement, tree, sources, notes)),
+    findStatements(tree, 'virtual_server').flatMap((statement) => readVirtualServer(statement, tree, marks, notes)),
   );
   const serverAddresses = new Set<string>();
   const firstOverLimit = services.find(({ realServers: servers }) => {
@@ -98,12 +92,10 @@ function mergeServices(services: readonly VirtualServerConfig[]): readonly Virtu
   for (const service of services) {
     const key = `${service.protocol} ${service.vip.text} ${service.port} ${service.mark}`;
     const first = merged.get(key);
-    const servers = new Map<string, RealServerConfig>();
-    for (const server of [...(first?.realServers ?? []), ...service.realServers])
-      if (!servers.has(`${server.address.text} ${server.port}`))
-        servers.set(`${server.address.text} ${server.port}`, server);
+    const servers = [...(first?.realServers ?? []), ...service.realServers];
+    const realServers = uniqueBy(servers, ({ address, port }) => `${address.text} ${port}`);
     const importBlocker = first?.importBlocker ?? service.importBlocker;
-    merged.set(key, { ...(first ?? service), realServers: [...servers.values()], importBlocker });
+    merged.set(key, { ...(first ?? service), realServers, importBlocker });
   }
   return [...merged.values()];
 }
@@ -119,20 +111,20 @@ export function findReferencedMarks(tree: Block): readonly number[] {
 function readVirtualServer(
   statement: ConfigStatement,
   tree: Block,
-  sources: EndpointSources,
+  marks: readonly FirewallMark[],
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
   const { location } = statement;
   const block = omitRejectedZeros(statement, notes);
-  const endpoints = resolveEndpoints(statement, sources, notes);
+  const endpoints = readEndpoints(statement, tree, marks, notes);
   if (endpoints.length === 0) return [];
   reportUnsupportedKeywords('virtual_server', block, notes);
   const { mode, tunnel } = readForwardingMethod(block, { mode: DEFAULT_MODE, tunnel: undefined }, notes);
   const scheduler = readScheduler(block, notes);
   const engine = findLastStatement(block, 'persistence_engine');
   const hysteresis = findLastStatement(block, 'hysteresis');
-  const protocol = readStringArg(block, 'protocol')?.toLowerCase();
-  if (!mentionsKeyword(block, 'protocol') && endpoints.some((p) => !p.marked))
+  const unmarked = endpoints.filter(({ mark }) => mark === undefined);
+  if (!mentionsKeyword(block, 'protocol') && unmarked[0])
     notes.remark(
       location,
       'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service',
@@ -141,14 +133,12 @@ function readVirtualServer(
   const sorry = findLastStatement(block, 'sorry_server');
   const sorryAddress = sorry && readAddressArg(sorry, 1, notes);
   const addresses = findStatements(block, 'real_server').flatMap(({ tokens }) => tokens[1] ?? []);
-  const timers = readCheckerDefaults(block, { addresses }, notes);
-  const { intervalMs } = timers;
-  const defaults = { ...timers, scriptTimeoutMs: intervalMs };
+  const checks = { ...readCheckerSettings(block, CHECKER_DEFAULTS, notes), addresses };
   // Only in a real_server does this keyword take a value.
   const inhibit = findLastStatement(block, 'inhibit_on_failure') !== undefined;
   const weight = readNumberArg(block, notes, 'weight') || 1;
   const realServers = findStatements(block, 'real_server').flatMap(
-    (s) => readRealServer(s, { defaults, inhibit, weight, mode, tunnel }, notes) ?? [],
+    (s) => readRealServer(s, { checks, inhibit, weight, mode, tunnel }, notes) ?? [],
   );
   // keepalived caps the quorum (validate_check_config in check/check_data.c).
   const totalWeight = realServers.reduce((sum, { weight }) => sum + weight, 0);
@@ -156,7 +146,7 @@ function readVirtualServer(
   for (const server of realServers) reportLoopbackTranslation(server.statement, server.mode, notes);
   if (sorry) reportLoopbackTranslation(sorry, mode, notes);
   // keepalived makes a service for all ports persistent, as the kernel requires (validate_check_config).
-  const coversAllPorts = endpoints.some(({ port, marked }) => port === 0 && !marked);
+  const coversAllPorts = unmarked.some(({ port }) => port === 0);
   const persistence =
     readPersistence(block, notes) ??
     (coversAllPorts ? { timeoutMs: DEFAULT_PERSISTENCE_MS, mask: undefined } : undefined);
@@ -165,29 +155,33 @@ function readVirtualServer(
   const flags = block.flatMap(({ tokens: [keyword = ''] }) => (isKeywordEnabled(block, keyword) ? keyword : []));
   const commands = { ...(up !== undefined && { up }), ...(down !== undefined && { down }) };
   const margin = readNumberArg(block, notes, 'hysteresis') ?? 0;
-  return endpoints.map(({ address, port, marked }) => ({
+  const { dpvs, lips, importBlocker } = readDpvsOptions(statement, tree, notes);
+  return endpoints.map((endpoint) => ({
     location,
-    vip: address,
-    port,
-    mark: marked?.mark,
-    protocol: marked?.protocol ?? protocol ?? DEFAULT_PROTOCOL,
+    ...endpoint,
     mode,
     scheduler,
     ...readHashFlags(scheduler, flags),
     persistence,
     persistenceEngine: engine && { name: engine.tokens[1] ?? '', location: engine.location },
     ops: flags.includes('ops'),
-    ...readDpvsOptions(block, tree, notes),
-    realServers: realServers.map((realServer) => applyServicePort(realServer, port)),
-    intervalMs,
+    dpvs,
+    lips,
+    realServers: realServers.map((realServer) => applyServicePort(realServer, endpoint.port)),
+    intervalMs: checks.intervalMs,
     quorum: quorum > 1 || (up ?? down) !== undefined ? { weight: quorum, ...commands } : undefined,
     hysteresis: hysteresis && { weight: margin, location: hysteresis.location },
     alpha: flags.includes('alpha'),
     omega: flags.includes('omega'),
     // ha_suspend does not apply to fwmark services (validate_check_config in check/check_data.c).
-    haSuspendLocation: endpoints.some((p) => p.marked) ? undefined : findLastStatement(block, 'ha_suspend')?.location,
-    sorry: sorryAddress && { address: sorryAddress, port: Number(sorryPort ?? port), location: sorry.location },
-    importBlocker: findImportBlocker(block, realServers) ?? findDpvsBlocker(statement, tree),
+    haSuspendLocation:
+      unmarked.length < endpoints.length ? undefined : findLastStatement(block, 'ha_suspend')?.location,
+    sorry: sorryAddress && {
+      address: sorryAddress,
+      port: Number(sorryPort ?? endpoint.port),
+      location: sorry.location,
+    },
+    importBlocker: findImportBlocker(block, realServers) ?? importBlocker,
   }));
 }
 
@@ -294,16 +288,11 @@ export function findTrafficBlocker({ persistenceEngine, realServers }: VirtualSe
   return undefined;
 }
 
-interface ForwardingSettings {
-  readonly mode: Mode;
-  readonly tunnel: ImportedTunnel;
-}
+type ForwardingSettings = Pick<RealServerConfig, 'mode' | 'tunnel'>;
 
 /** Settings that a real server inherits from its service. */
-interface InheritedSettings extends ForwardingSettings {
-  readonly defaults: CheckerDefaults;
-  readonly inhibit: boolean;
-  readonly weight: number;
+interface InheritedSettings extends ForwardingSettings, Pick<RealServerConfig, 'inhibit' | 'weight'> {
+  readonly checks: Parameters<typeof readCheckers>[1];
 }
 
 /**
@@ -330,7 +319,7 @@ function readForwardingMethod(block: Block, inherited: ForwardingSettings, notes
 
 function readRealServer(
   statement: ConfigStatement,
-  { defaults, inhibit, weight, mode, tunnel }: InheritedSettings,
+  { checks, inhibit, weight, mode, tunnel }: InheritedSettings,
   notes: ImportNotes,
 ): Omit<RealServerConfig, 'port'> | undefined {
   const { tokens } = statement;
@@ -338,7 +327,6 @@ function readRealServer(
   const address = readAddressArg(statement, 1, notes);
   if (!address) return undefined;
   reportUnsupportedKeywords('real_server', block, notes);
-  const checkerDefaults = readCheckerDefaults(block, defaults, notes);
   return {
     statement,
     address,
@@ -347,7 +335,7 @@ function readRealServer(
     weight: readNumberArg(block, notes, 'weight') ?? weight,
     limit: toConnectionLimit(readNumberArg(block, notes, 'uthreshold'), readNumberArg(block, notes, 'lthreshold')),
     inhibit: findLastStatement(block, 'inhibit_on_failure') ? isKeywordEnabled(block, 'inhibit_on_failure') : inhibit,
-    checkers: readCheckers(block, checkerDefaults, notes),
+    checkers: readCheckers(block, checks, notes),
   };
 }
 

@@ -98,6 +98,11 @@ export function stripShell(command: string): string {
   return command.replace(/^\s*(?:\/[\w/]+\/)?(?:ba|da)?sh\s+(?=\/)/, '');
 }
 
+/** Returns the program that a command runs, or the script that it passes to a shell. */
+export function getScriptPath(command: string): string {
+  return getCommandProgram(stripShell(command));
+}
+
 /** Lists the statements at every depth. */
 export function flattenTree(tree: Block): Block {
   return tree.flatMap((statement) => [statement, ...flattenTree(statement.block ?? [])]);

@@ -2,12 +2,21 @@
 
 import { basename, posix } from 'node:path';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
-import { parseAddress } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
-import type { FileFinder, LocalFile } from '../import/local-files.ts';
+import type { ConfigFolder, LocalFile } from '../import/local-files.ts';
 import type { ConfigLocation } from '../keepalived/notes.ts';
-import type { Backend, BackendServer, Listener, ProxyConfig, ProxyRoute, RequiredFile } from './proxy-config.ts';
-import { parseProxyDurationMs, splitEndpoint, TLS_PORTS } from './proxy-config.ts';
+import {
+  type Backend,
+  type BackendServer,
+  type Listener,
+  type ProxyConfig,
+  type ProxyRoute,
+  parseProxyDurationMs,
+  type RequiredFile,
+  readBinding,
+  splitEndpoint,
+  TLS_PORTS,
+} from './proxy-config.ts';
 
 const FOLDER = '/etc/haproxy';
 
@@ -67,30 +76,30 @@ function findLines({ lines }: Pick<Section, 'lines'>, start: RegExp): readonly (
   return lines.map(({ words }) => words).filter((words) => start.test(words.join(' ')));
 }
 
-/** Returns a server's options after those of `default-server`, without the ones that a `no-` option cancels. */
-function listServerOptions(section: Section, own: readonly string[]): readonly string[] {
-  const all = [...findLines(section, /^default-server /).flat(), ...own.slice(3)];
-  return all.filter((option) => !all.includes(`no-${option}`));
+/** Lists the servers of a section. Their options follow those of `default-server`, unless a `no-` option cancels them. */
+function listSectionServers(section: Section) {
+  const defaults = findLines(section, /^default-server /).flat();
+  return section.lines.flatMap(({ words: [keyword, name, endpoint = '', ...own], location }) => {
+    if (keyword !== 'server') return [];
+    const options = [...defaults, ...own].filter((option, _, all) => !all.includes(`no-${option}`));
+    return { name, endpoint, location, options, weight: Number(getValue(options, 'weight') ?? 1) };
+  });
 }
 
 /** Lists the servers of the given files, each with its own options and those of `default-server`. */
 export function listHaproxyServers(files: readonly Pick<LocalFile, 'path' | 'bytes'>[]) {
-  return parseSections(files).flatMap((section) =>
-    section.lines
-      .filter(({ words }) => words[0] === 'server')
-      .map(({ words, location }) => {
-        const options = listServerOptions(section, words);
-        return { name: words[1], location, options, weight: Number(getValue(options, 'weight') ?? 1) };
-      }),
-  );
+  return parseSections(files).flatMap(listSectionServers);
 }
+
+/** The health checks that a web server cannot pass. */
+const OTHER_CHECK = /^(option (mysql|pgsql|redis|ldap|spop|external)-check|option smtpchk|tcp-check expect)/;
 
 function readBackend(section: Section, isTlsForwarded: boolean): Backend {
   const has = (start: RegExp) => findLines(section, start).length > 0;
   const [connect = []] = findLines(section, /^(http|tcp)-check connect/);
-  const servers = findLines(section, /^server /).flatMap((words): BackendServer | [] => {
-    const { host, port: ownPort } = splitEndpoint((words[2] ?? '').replace(/^ipv[46]@/, ''));
-    const options = listServerOptions(section, words);
+  const declared = listSectionServers(section);
+  const servers = declared.flatMap(({ endpoint, options }): BackendServer | [] => {
+    const { host, port: ownPort } = splitEndpoint(endpoint.replace(/^ipv[46]@/, ''));
     const port = ownPort ?? Number(splitEndpoint(findLines(section, /^bind /)[0]?.[1] ?? '').port ?? 80);
     const checkPort = Number(getValue([...options, ...connect], 'port') ?? port);
     const checksTls = options.includes('check-ssl') || connect.includes('ssl') || has(/^option ssl-hello-chk/);
@@ -113,28 +122,21 @@ function readBackend(section: Section, isTlsForwarded: boolean): Backend {
       isSpare: options.includes('backup') || options.includes('disabled') || getValue(options, 'weight') === '0',
     };
   });
-  const [otherCheck] = findLines(
-    section,
-    /^(option (mysql|pgsql|redis|ldap|spop|external)-check|option smtpchk|tcp-check expect)/,
-  );
-  const isChecked = findLines(section, /^server /).some((words) => listServerOptions(section, words).includes('check'));
+  const [otherCheck] = declared.some(({ options }) => options.includes('check')) ? findLines(section, OTHER_CHECK) : [];
   const { pages, obstacle } = readExpectedPages(section);
-  const hasOtherServers = has(/^server-template /) || servers.length < findLines(section, /^server /).length;
+  const obstacles = [
+    obstacle,
+    otherCheck && `its health check (${otherCheck.slice(0, 2).join(' ')}) needs more than a web server`,
+    !servers[0] && (declared[0] || has(/^server-template /)) && 'its servers have no fixed addresses',
+  ];
   return {
     name: section.name,
     servers,
     pages,
-    forwardsTls:
-      servers[0]?.protocol === 'tls' &&
-      !listServerOptions(section, findLines(section, /^server /)[0] ?? []).includes('ssl'),
+    forwardsTls: servers[0]?.protocol === 'tls' && !declared[0]?.options.includes('ssl'),
     usesAllServers:
       !has(/^(balance (first|uri|url_param|hdr|rdp-cookie|hash)|stick |use-server )/) && !has(/^server .* weight /),
-    obstacle:
-      obstacle ??
-      (otherCheck && isChecked
-        ? `its health check (${otherCheck.slice(0, 2).join(' ')}) needs more than a web server`
-        : undefined) ??
-      (hasOtherServers && !servers[0] ? 'its servers have no fixed addresses' : undefined),
+    obstacle: obstacles.find((text) => typeof text === 'string'),
   };
 }
 
@@ -189,13 +191,10 @@ function solveCondition(section: Section, condition: readonly string[]): ProxyRo
 }
 
 /** Returns the rules of `use_backend %[SAMPLE,map(FILE)]`: one for each line of the map (§7.3.1). */
-function readMapRules(
-  expression: string,
-  findFile: FileFinder,
-): readonly { readonly name: string; readonly request: ProxyRoute['request'] }[] {
+function readMapRules(expression: string, folder: ConfigFolder) {
   const [, sample = '', method = '', path = ''] = /^%\[(.*?),map(_\w+)?\(([^,)]+)/.exec(expression) ?? [];
   const key = sample === 'path' ? 'path' : /host|sni/i.test(sample) && 'host';
-  const lines = (key && findFile(path)?.bytes.toString().split('\n').map(splitWords)) || [];
+  const lines = (key && folder.find(path)?.bytes.toString().split('\n').map(splitWords)) || [];
   return lines.flatMap(([pattern = '', name]) => {
     const text = method === '_reg' ? findMatchingText(pattern) : pattern;
     const value = key === 'path' ? text?.replace(/^\/?/, '/') : text;
@@ -206,13 +205,13 @@ function readMapRules(
 function readListeners(
   section: Section,
   findBackend: (name: string) => Backend | undefined,
-  findFile: FileFinder,
+  folder: ConfigFolder,
 ): readonly Listener[] {
   const has = (start: RegExp) => findLines(section, start).length > 0;
   const rules = findLines(section, /^use_backend /)
     .flatMap(([, name = '', ...condition]) => [
       { name, request: solveCondition(section, condition) },
-      ...readMapRules(name, findFile),
+      ...readMapRules(name, folder),
     ])
     .map(({ name, request }) => ({ backend: findBackend(name), request }));
   const fallback = findBackend(
@@ -233,17 +232,15 @@ function readListeners(
         const redirects =
           has(new RegExp(`${redirect}$`)) ||
           (!usesTls && has(new RegExp(String.raw`${redirect} (if ! ?|unless )\{ ssl_fc \}$`)));
-        const isWildcard = ['', '*', '0.0.0.0', '::'].includes(host);
         const ownRoutes = redirects || (!routes[0] && !servesItself) ? [{ request: {}, backend: undefined }] : routes;
-        const obstacles = [
-          words.includes('accept-proxy') && 'it expects the PROXY protocol',
-          getValue(words, 'verify') === 'required' && 'it requires a client certificate',
-          !isWildcard && !parseAddress(host) && `it binds to the name ${host}`,
-          !redirects && rules[0] && !routes[0] && 'the lab cannot tell which request leads to a backend',
-        ];
+        const { address, obstacle } = readBinding(host, {
+          proxyHeader: words.includes('accept-proxy'),
+          clientCertificate: getValue(words, 'verify') === 'required',
+        });
+        const isOpaque = !redirects && rules[0] && !routes[0];
         return {
           location,
-          address: isWildcard ? undefined : parseAddress(host),
+          address,
           families: host === '::' ? [6, ...(words.includes('v6only') ? [] : ([4] as const))] : [4],
           port,
           protocol: 'tcp',
@@ -251,7 +248,7 @@ function readListeners(
           isTransparent: findLines(section, /^mode /).at(-1)?.[1] !== 'http',
           mayRefuse: has(/^((http|tcp)-request .*\b(deny|auth|tarpit|reject|redirect|silent-drop|return)\b|redirect )/),
           routes: ownRoutes,
-          obstacle: obstacles.find((text) => typeof text === 'string'),
+          obstacle: obstacle ?? (isOpaque ? 'the lab cannot tell which request leads to a backend' : undefined),
         };
       }),
     );
@@ -283,30 +280,23 @@ function listRequiredFiles(lines: readonly Line[]): readonly RequiredFile[] {
 
 /** A refused check fails at once. One that cannot connect takes up to another interval (§5.2, inter; §4.2, timeout check). */
 function readTimers(backends: readonly Section[]): ProxyTimers {
-  const options = backends
-    .flatMap((s) => findLines(s, /^server /).map((words) => listServerOptions(s, words)))
-    .filter((o) => o.includes('check'));
+  const checked = backends.flatMap(listSectionServers).filter(({ options }) => options.includes('check'));
+  const delays = checked.map(({ options }) => {
+    const readMs = (keyword: string, defaultMs = 0) => parseProxyDurationMs(getValue(options, keyword), 1) ?? defaultMs;
+    const intervalMs = Math.max(readMs('inter', 2000), readMs('fastinter'), readMs('downinter'));
+    const [fall, rise] = [Number(getValue(options, 'fall') ?? 3), Number(getValue(options, 'rise') ?? 2)];
+    return { downMs: fall * intervalMs, upMs: rise * intervalMs + readMs('slowstart') };
+  });
   const checkTimeoutsMs = backends.flatMap((s) =>
     findLines(s, /^timeout check /).flatMap((words) => parseProxyDurationMs(words[2], 1) ?? []),
   );
-  const getMs = (words: readonly string[], keyword: string, fallback: number) =>
-    Math.max(
-      ...['inter', 'fastinter', 'downinter'].map(
-        (k) => parseProxyDurationMs(getValue(words, k), 1) ?? (k === 'inter' ? 2000 : 0),
-      ),
-    ) * Number(getValue(words, keyword) ?? fallback);
-  return {
-    removalMs: Math.max(0, ...options.map((words) => getMs(words, 'fall', 3))),
-    timeoutMs: Math.max(0, ...options.map((words) => 2 * getMs(words, 'fall', 3))) + Math.max(0, ...checkTimeoutsMs),
-    recoveryMs: Math.max(
-      0,
-      ...options.map((words) => getMs(words, 'rise', 2) + (parseProxyDurationMs(getValue(words, 'slowstart'), 1) ?? 0)),
-    ),
-  };
+  const removalMs = Math.max(0, ...delays.map(({ downMs }) => downMs));
+  const recoveryMs = Math.max(0, ...delays.map(({ upMs }) => upMs));
+  return { removalMs, timeoutMs: 2 * removalMs + Math.max(0, ...checkTimeoutsMs), recoveryMs };
 }
 
 /** Reads HAProxy's files, in the order in which it gets them with `-f`. */
-export function readHaproxyConfig(given: readonly LocalFile[], findFile: FileFinder): ProxyConfig {
+export function readHaproxyConfig(given: readonly LocalFile[], folder: ConfigFolder): ProxyConfig {
   const sections = parseSections(given);
   const lines = [...new Set(sections.flatMap((section) => section.lines))];
   const global = { lines: sections.flatMap((section) => (section.kind === 'global' ? section.lines : [])) };
@@ -323,14 +313,11 @@ export function readHaproxyConfig(given: readonly LocalFile[], findFile: FileFin
     !findLines(section, /^server/)[0] && findLines(section, /^(stats|http-request) /)[0];
   const findBackend = (name: string) =>
     backends[backendSections.findIndex((section) => section.name === name && !servesItself(section))];
-  const own = given.map(
-    (file, i) =>
-      [
-        `${FOLDER}/${i === 0 ? 'haproxy.cfg' : `conf.d/${i}-${basename(file.path).replace(/[^\w.-]/g, '_')}`}`,
-        file,
-      ] as const,
-  );
-  const required = listRequiredFiles(lines).map((file) => ({ ...file, found: findFile(file.path) }));
+  const own = given.map((file, i) => {
+    const name = i === 0 ? 'haproxy.cfg' : `conf.d/${i}-${basename(file.path).replace(/[^\w.-]/g, '_')}`;
+    return [`${FOLDER}/${name}`, file] as const;
+  });
+  const required = listRequiredFiles(lines).map((file) => ({ ...file, found: folder.find(file.path) }));
   const args = [...own.map(([path]) => path), LAB_SETTINGS.path].map((path) => `-f ${path}`).join(' ');
   const chroot = getGlobal('chroot');
   const [log] = findLines({ lines }, /^log \//);
@@ -364,7 +351,7 @@ export function readHaproxyConfig(given: readonly LocalFile[], findFile: FileFin
       ...groups.map((group) => ({ user: 'haproxy', group })),
     ],
     logSocket: log && posix.join(chroot ?? '/', log[1] ?? ''),
-    listeners: frontends.flatMap((section) => readListeners(section, findBackend, findFile)),
+    listeners: frontends.flatMap((section) => readListeners(section, findBackend, folder)),
     backends,
     timers: readTimers(backendSections),
   };

@@ -1,9 +1,8 @@
 // Reads what the topology needs from an nginx.conf and the files that it includes.
 
 import { posix } from 'node:path';
-import { parseAddress } from '../../core/net/cidr.ts';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
-import type { FileFinder, LocalFile } from '../import/local-files.ts';
+import type { ConfigFolder, LocalFile } from '../import/local-files.ts';
 import type { ConfigStatement } from '../keepalived/config-model.ts';
 import { IMPORT_LIMITS } from '../keepalived/files.ts';
 import {
@@ -13,16 +12,19 @@ import {
   isKeywordEnabled,
   readStringArg,
 } from '../keepalived/statements.ts';
-import type {
-  Backend,
-  BackendPort,
-  BackendServer,
-  Listener,
-  ProxyConfig,
-  ProxyRoute,
-  RequiredFile,
+import {
+  type Backend,
+  type BackendPort,
+  type BackendServer,
+  type Listener,
+  type ProxyConfig,
+  type ProxyRoute,
+  parseProxyDurationMs,
+  type RequiredFile,
+  readBinding,
+  splitEndpoint,
+  TLS_PORTS,
 } from './proxy-config.ts';
-import { parseProxyDurationMs, splitEndpoint, TLS_PORTS } from './proxy-config.ts';
 
 const STREAM_MODULE = '/usr/lib/nginx/modules/ngx_stream_module.so';
 
@@ -44,6 +46,9 @@ const FILE_KINDS: ReadonlyMap<string, RequiredFile['kind']> = new Map([
   ['ssl_dhparam', 'dhparam'],
   ['auth_basic_user_file', 'empty'],
 ]);
+
+/** The directives with which a request of the lab's clients may not reach a backend. */
+const DIVERTING_DIRECTIVES = ['deny', 'auth_basic', 'auth_request', 'limit_req', 'if', 'rewrite', 'proxy_cache'];
 
 export function isNginxConfig(text: string): boolean {
   return /^[ \t]*(http|events|stream|server|upstream[ \t]+\S+)\s*\{/m.test(text);
@@ -75,8 +80,10 @@ export function parseDirectives(
   return root;
 }
 
+const PLAIN_TCP: Omit<BackendPort, 'port'> = { protocol: 'tcp', expectsProxyHeader: false };
+
 /** Returns the backend of a `proxy_pass`: an upstream, or a single server. */
-function readBackend(target: string, context: readonly ConfigStatement[], options: Omit<BackendPort, 'port'>): Backend {
+function readBackend(target: string, context: readonly ConfigStatement[], options = PLAIN_TCP): Backend {
   const [, scheme, name = ''] = /^(?:(\w+):\/\/)?([^/]*)/.exec(target) ?? [];
   const { block: upstream } = findStatements(context, 'upstream').find(({ tokens }) => tokens[1] === name) ?? {};
   const entries = upstream ? findStatements(upstream, 'server').map(({ tokens }) => tokens.slice(1)) : [[name]];
@@ -110,10 +117,7 @@ function readHttpRoutes(server: readonly ConfigStatement[], http: readonly Confi
     const [path = '', target] = [tokens.at(-1), readStringArg(block, 'proxy_pass')];
     if (!target || !/^\/[!-~]*$/.test(path) || tokens[1]?.startsWith('~') || findLastStatement(block, 'internal'))
       return [];
-    return {
-      request: { host, path },
-      backend: readBackend(target, http, { protocol: 'tcp', expectsProxyHeader: false }),
-    };
+    return { request: { host, path }, backend: readBackend(target, http) };
   });
   const redirectsAll = findStatements(server, 'rewrite').some(
     ({ tokens: [, pattern = '', target = '', flag = ''] }) =>
@@ -125,75 +129,48 @@ function readHttpRoutes(server: readonly ConfigStatement[], http: readonly Confi
     : [{ request: { host }, backend: undefined }];
 }
 
-function readListeners(context: ConfigStatement): readonly Listener[] {
-  const {
-    tokens: [kind],
-    block: outer = [],
-  } = context;
-  const defaultListen = { tokens: ['listen', '80'], location: context.location };
+function readListeners({ tokens: [kind], block: outer = [], location }: ConfigStatement): readonly Listener[] {
+  const defaultListen = { tokens: ['listen', '80'], location };
   return findStatements(outer, 'server').flatMap(({ block = [] }) => {
     const settings = [...outer, ...block];
     const all = flattenTree(block);
+    const isStatusPage = findLastStatement(all, 'stub_status') && !findLastStatement(all, 'proxy_pass');
     const listens = findStatements(block, 'listen');
-    return (listens[0] ? listens : [defaultListen]).flatMap(
-      ({ tokens: [, endpoint = '', ...options], location }): Listener | [] => {
-        const { host, port = 80 } = splitEndpoint(/^\d+$/.test(endpoint) ? `:${endpoint}` : endpoint);
-        if (endpoint.startsWith('unix:') || options.includes('quic')) return [];
-        const protocol = options.includes('udp') ? 'udp' : 'tcp';
-        const isWildcard = ['', '*', '0.0.0.0', '::'].includes(host);
-        const backendOptions = {
-          protocol: isKeywordEnabled(settings, 'proxy_ssl') ? 'tls' : protocol,
-          expectsProxyHeader: isKeywordEnabled(settings, 'proxy_protocol'),
-        } as const;
-        const target = readStringArg(block, 'proxy_pass');
-        const streamRoutes = [
-          { request: {}, backend: target ? readBackend(target, outer, backendOptions) : undefined },
-        ];
-        const isStatusPage = findLastStatement(all, 'stub_status') && !findLastStatement(all, 'proxy_pass');
-        const obstacles = [
-          options.includes('proxy_protocol') && 'it expects the PROXY protocol',
-          readStringArg(settings, 'ssl_verify_client') === 'on' && 'it requires a client certificate',
-          !isWildcard && !parseAddress(host) && `it binds to the name ${host}`,
-        ];
-        const routes = kind === 'stream' ? streamRoutes : readHttpRoutes(block, outer);
-        return {
-          location,
-          address: isWildcard ? undefined : parseAddress(host),
-          families: host === '::' ? [6] : [4],
-          port,
-          protocol,
-          usesTls: options.includes('ssl'),
-          isTransparent: kind === 'stream',
-          mayRefuse:
-            findLastStatement(
-              [...outer, ...all],
-              'deny',
-              'auth_basic',
-              'auth_request',
-              'limit_req',
-              'if',
-              'rewrite',
-              'proxy_cache',
-            ) !== undefined,
-          routes: isStatusPage ? [] : routes,
-          obstacle: obstacles.find((text) => typeof text === 'string'),
-        };
-      },
-    );
+    return (listens[0] ? listens : [defaultListen]).flatMap(({ tokens, location }): Listener | [] => {
+      const [, endpoint = '', ...options] = tokens;
+      const { host, port = 80 } = splitEndpoint(/^\d+$/.test(endpoint) ? `:${endpoint}` : endpoint);
+      if (endpoint.startsWith('unix:') || options.includes('quic')) return [];
+      const protocol = options.includes('udp') ? 'udp' : 'tcp';
+      const backendOptions = {
+        protocol: isKeywordEnabled(settings, 'proxy_ssl') ? 'tls' : protocol,
+        expectsProxyHeader: isKeywordEnabled(settings, 'proxy_protocol'),
+      } as const;
+      const target = readStringArg(block, 'proxy_pass');
+      const streamRoutes = [{ request: {}, backend: target ? readBackend(target, outer, backendOptions) : undefined }];
+      const routes = kind === 'stream' ? streamRoutes : readHttpRoutes(block, outer);
+      const clientCertificate = readStringArg(settings, 'ssl_verify_client') === 'on';
+      return {
+        location,
+        ...readBinding(host, { proxyHeader: options.includes('proxy_protocol'), clientCertificate }),
+        families: host === '::' ? [6] : [4],
+        port,
+        protocol,
+        usesTls: options.includes('ssl'),
+        isTransparent: kind === 'stream',
+        mayRefuse: findLastStatement([...outer, ...all], ...DIVERTING_DIRECTIVES) !== undefined,
+        routes: isStatusPage ? [] : routes,
+      };
+    });
   });
 }
 
 /** Reads an nginx.conf, or a file for its conf.d. */
-export function readNginxConfig(
-  main: LocalFile,
-  findFile: FileFinder,
-  findFiles: (pattern: string) => ReadonlyMap<string, LocalFile>,
-): ProxyConfig {
+export function readNginxConfig(main: LocalFile, folder: ConfigFolder): ProxyConfig {
   const files = new Map<string, LocalFile | string>([[NGINX_CONF, main]]);
   const missingFiles: RequiredFile[] = [];
   const include = (pattern: string): readonly ConfigStatement[] => {
     const path = posix.resolve(posix.dirname(NGINX_CONF), pattern);
-    const found = [...findFiles(path)];
+    const found = [...folder.findAll(path)];
     if (!found[0] && !path.includes('*')) missingFiles.push({ path, kind: 'own' });
     return found.flatMap(([to, file]) => {
       const isNew = !files.has(to) && file.path !== main.path;
@@ -206,28 +183,23 @@ export function readNginxConfig(
   const root = isMain ? parsed : [{ tokens: ['http'], location: { file: main.path, line: 1 }, block: parsed }];
   if (!isMain) files.set(NGINX_CONF, DEFAULT_MAIN).set('/etc/nginx/conf.d/default.conf', main);
   const all = flattenTree(root);
-  for (const {
-    tokens: [keyword = '', name = ''],
-  } of all) {
+  for (const [keyword = '', name = ''] of all.map(({ tokens }) => tokens)) {
     const [kind, path] = [FILE_KINDS.get(keyword), posix.resolve(posix.dirname(NGINX_CONF), name)];
-    const found = kind && findFile(path);
+    const found = kind && folder.find(path);
     if (found) files.set(path, found);
     else if (kind && !name.includes('$')) missingFiles.push({ path, kind });
   }
   const usesStream = findLastStatement(root, 'stream') !== undefined;
   const loadsModules = /^[^#\n]*(modules-enabled|ngx_stream_module)/m.test(main.bytes.toString());
   // Many builds have the stream module built in. Debian's does not.
-  const settings = [
-    ...(findLastStatement(root, 'daemon') ? [] : ['daemon off;']),
-    ...(usesStream && !loadsModules ? [`load_module ${STREAM_MODULE};`] : []),
-  ];
+  const loadModule = usesStream && !loadsModules ? `load_module ${STREAM_MODULE};` : undefined;
+  if (loadModule) files.set('/etc/nginx/check.conf', `${loadModule}\ninclude ${NGINX_CONF};\n`);
+  const settings = [!findLastStatement(root, 'daemon') && 'daemon off;', loadModule].filter(Boolean);
   const [, user, group] = findLastStatement(root, 'user')?.tokens ?? [];
   const listeners = findStatements(root, 'http', 'stream').flatMap(readListeners);
   const routed = listeners.flatMap(({ routes }) => routes.flatMap(({ backend }) => backend ?? []));
   const others = findStatements(root, 'http').flatMap(({ block = [] }) =>
-    findStatements(flattenTree(block), 'proxy_pass').map(({ tokens: [, target = ''] }) =>
-      readBackend(target, block, { protocol: 'tcp', expectsProxyHeader: false }),
-    ),
+    findStatements(flattenTree(block), 'proxy_pass').map(({ tokens: [, target = ''] }) => readBackend(target, block)),
   );
   const failTimeoutsMs = all.flatMap(({ tokens }) =>
     tokens.flatMap((t) => parseProxyDurationMs(/^fail_timeout=(.*)/.exec(t)?.[1], 1000) ?? []),
@@ -240,12 +212,9 @@ export function readNginxConfig(
     program: 'nginx',
     sources: [main.path],
     command: `/usr/sbin/nginx${settings[0] ? ` -g '${settings.join(' ')}'` : ''}`,
-    check: `nginx -t -q${usesStream && !loadsModules ? ' -c /etc/nginx/check.conf' : ''}`,
+    check: `nginx -t -q${loadModule ? ' -c /etc/nginx/check.conf' : ''}`,
     packages: usesStream ? ['libnginx-mod-stream'] : [],
-    files:
-      usesStream && !loadsModules
-        ? files.set('/etc/nginx/check.conf', `load_module ${STREAM_MODULE};\ninclude ${NGINX_CONF};\n`)
-        : files,
+    files,
     missingFiles,
     folders: [
       ...listPaths('access_log', 'error_log', 'pid').map(posix.dirname),

@@ -1,7 +1,7 @@
 // What a lab needs to know about a proxy's configuration. The proxy itself validates and runs it.
 
 import type { ProxyTimers } from '../../core/model/user-files.ts';
-import type { Address } from '../../core/net/cidr.ts';
+import { type Address, parseAddress } from '../../core/net/cidr.ts';
 import type { LocalFile } from '../import/local-files.ts';
 import type { ConfigLocation } from '../keepalived/notes.ts';
 
@@ -97,18 +97,21 @@ export function splitEndpoint(text: string): { readonly host: string; readonly p
   return { host: host.replace(/^\[(.*)\]$/, '$1'), port: port ? Number(port) : undefined };
 }
 
+const UNITS_MS: Record<string, number> = { us: 0.001, ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
 /** Parses a duration such as `500`, `2s` or `1m`. `unitMs` applies to a plain number. */
 export function parseProxyDurationMs(text: string | undefined, unitMs: number): number | undefined {
   const [, value, unit = ''] = /^(\d+)(us|ms|s|m|h|d)?$/.exec(text ?? '') ?? [];
-  const factors: Readonly<Record<string, number>> = {
-    us: 0.001,
-    ms: 1,
-    s: 1000,
-    m: 60_000,
-    h: 3_600_000,
-    d: 86_400_000,
-  };
-  return value === undefined ? undefined : Number(value) * (factors[unit] ?? unitMs);
+  return value === undefined ? undefined : Number(value) * (UNITS_MS[unit] ?? unitMs);
+}
+
+/** Returns the address of a listener on `host`, and why the lab's clients cannot use one with these needs. */
+export function readBinding(host: string, needs: Record<'proxyHeader' | 'clientCertificate', boolean>) {
+  const isWildcard = ['', '*', '0.0.0.0', '::'].includes(host);
+  const address = isWildcard ? undefined : parseAddress(host);
+  if (needs.proxyHeader) return { address, obstacle: 'it expects the PROXY protocol' };
+  if (needs.clientCertificate) return { address, obstacle: 'it requires a client certificate' };
+  return { address, obstacle: isWildcard || address ? undefined : `it binds to the name ${host}` };
 }
 
 export function listensOn({ address, families }: Listener, vip: Address): boolean {

@@ -5,9 +5,8 @@ import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import type { ConfigStatement } from '../../../src/config/keepalived/config-model.ts';
 import { IMPORT_LIMITS } from '../../../src/config/keepalived/files.ts';
 import { ImportNotes } from '../../../src/config/keepalived/notes.ts';
+import { parseConfigTree, stripConfigComment, tokenizeConfigLine } from '../../../src/config/keepalived/parser.ts';
 import { preprocessConfig } from '../../../src/config/keepalived/preprocessor.ts';
-import { stripConfigComment, tokenizeConfigLine } from '../../../src/config/keepalived/tokenizer.ts';
-import { parseConfigTree } from '../../../src/config/keepalived/tree.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
 
 /** Parses files from a temporary folder, starting with the first. Returns the syntax tree and diagnostics as text. */

@@ -6,7 +6,7 @@ import { readFileText } from '../../../nodes/base/node-config.ts';
 import { listKeepalivedScripts } from '../../../nodes/keepalived/scripts.ts';
 import { getTrackerKey } from '../../keepalived/read-vrrp.ts';
 import { explainUnexecutable } from '../../keepalived/script-format.ts';
-import { getCommandProgram, listChildren, readStringArg, stripShell } from '../../keepalived/statements.ts';
+import { getCommandProgram, getScriptPath, listChildren, readStringArg } from '../../keepalived/statements.ts';
 import {
   getUpstreamConfigs,
   getUpstreamDirectors,
@@ -43,7 +43,7 @@ const scriptWithoutShellRule: LintRule = {
 
 /** Returns the text of the file that a command runs, or an empty string if the lab does not supply it. */
 function readScript({ files }: LabNode, command: string): string {
-  return readFileText(files[getCommandProgram(stripShell(command))]);
+  return readFileText(files[getScriptPath(command)]);
 }
 
 /** Matches a test for a process, whose name is the group. A lint rule cannot run the script. */

@@ -22,8 +22,8 @@ import { modes } from '../../../core/modes/index.ts';
 import { parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getPossibleSuccessors, predictFailovers } from '../../../nodes/faults/failovers.ts';
+import { isVipUnmanaged } from '../../keepalived/config-model.ts';
 import { findLastStatement, findStatements, isKeywordEnabled, readStringArg } from '../../keepalived/statements.ts';
-import { isVipUnmanaged } from '../../keepalived/unmanaged-vip.ts';
 import { compareAdverts } from '../elections.ts';
 import {
   type ElectionCandidate,
