@@ -20,6 +20,7 @@ import {
   type YAMLError,
 } from 'yaml';
 import { fail, ok, type Result } from '../core/errors/result.ts';
+import type { Step } from '../core/model/step.ts';
 import { PASSWORD_KEYWORD, Redactor } from '../core/text/secrets.ts';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLocation } from './diagnostic.ts';
 import { attempt, formatFileSize } from './safe-read.ts';
@@ -222,6 +223,14 @@ function findSourceSecrets(text: string, document: Document): SourceSecrets {
 
 /** The keys and indexes from the document root to a value. */
 export type YamlPath = readonly (string | number)[];
+
+/** Returns the path of a step. A default step has that of the service, SNAT rule or instance that it was generated from. */
+export function getStepPath(step: Step): YamlPath {
+  if (step.indexInFile !== undefined) return ['scenario', step.indexInFile];
+  if (step.kind === 'contract') return ['services', step.service];
+  if (step.kind === 'vrrp') return ['vrrp', step.instance];
+  return step.kind === 'snat' ? ['snat', step.rule] : [];
+}
 
 /** Which part of an entry a diagnostic underlines. */
 export type Anchor = 'key' | 'value';

@@ -24,6 +24,7 @@ import type { Driver, DriverLabView, UnsupportedServiceFeature } from '../../nod
 import { getDriver, getDriversOrDefault } from '../../nodes/drivers/index.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
 import { explainIrreplaceableNode } from '../containers.ts';
+import { getStepPath } from '../source.ts';
 import { NO_CLIENT_MESSAGE } from './app.ts';
 import type { Resolver } from './resolver.ts';
 import { isOnSegments } from './routing.ts';
@@ -198,10 +199,10 @@ export function validateModel(resolver: Resolver, lab: Lab): void {
       if (name === KERNEL_PROGRAM || listNodePrograms(lab, node).includes(name))
         scope.rejectKey(['programs', name], `lvslab already runs "${name}" on ${node.name}; choose another name`);
   }
-  for (const [i, step] of lab.scenario.entries())
+  for (const step of lab.scenario)
     for (const error of listStepFaults(step).flatMap((fault) => validateFaultProgram(lab, fault) ?? [])) {
-      const keys = typeof resolver.raw.scenario?.[i]?.fault === 'string' ? [] : ['inject'];
-      resolver.reject(['scenario', i, 'fault', ...keys], error);
+      const keys = typeof resolver.raw.scenario?.[step.indexInFile ?? 0]?.fault === 'string' ? [] : ['inject'];
+      resolver.reject([...getStepPath(step), 'fault', ...keys], error);
     }
   for (const service of lab.services.filter((s) => s.allow || s.deny)) {
     const address = findClientAddress(lab, service)?.address;

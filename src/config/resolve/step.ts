@@ -79,7 +79,12 @@ export function resolveSteps(resolver: Resolver, lab: StepContext): readonly Ste
     if (probe === false && keyword !== 'run' && keyword !== 'check')
       scope.rejectKey('probe', `"probe" applies only to run and check steps${hint}`);
     if (!step || !usesDriver(lab, driver)) return [];
-    return { ...step, ...(covers && { covers: [covers].flat() }), ...(probe === false && { isUnprobed: true }) };
+    return {
+      ...step,
+      ...(resolver.raw.scenario && { indexInFile: i }),
+      ...(covers && { covers: [covers].flat() }),
+      ...(probe === false && { isUnprobed: true }),
+    };
   });
 }
 

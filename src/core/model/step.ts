@@ -56,24 +56,34 @@ export interface LoadSecond {
   readonly p99Ms?: number;
 }
 
-/** A scenario step. `covers` holds the author's labels for what the step demonstrates. */
-export type Step = { readonly covers?: readonly string[]; readonly isUnprobed?: true } & (
-  | { readonly kind: 'contract'; readonly service: string }
-  | { readonly kind: 'snat'; readonly rule: string }
-  | { readonly kind: 'vrrp'; readonly instance: string }
-  | FaultStep
-  | { readonly kind: 'check'; readonly expect: Expectation }
-  | ({ readonly kind: 'load'; readonly load: Load; readonly durationMs: number } & ServiceSelection)
-  | ({ readonly kind: 'idle'; readonly durationMs: number; readonly flow: FlowOutcome } & ServiceSelection)
-  | { readonly kind: 'persistence'; readonly service: string }
-  | {
-      readonly kind: 'arp';
-      readonly address: string;
-      readonly from: string;
-      /** The number of replies to one request. */
-      readonly replies: number;
-    }
-);
+/** What a step of any kind may have. */
+interface StepBase {
+  /** Its position in the lab file's `scenario`, from 0, where skipped steps count too. Absent if it is not from there. */
+  readonly indexInFile?: number;
+  /** The author's labels for what the step demonstrates. */
+  readonly covers?: readonly string[];
+  readonly isUnprobed?: true;
+}
+
+/** A scenario step. */
+export type Step = StepBase &
+  (
+    | { readonly kind: 'contract'; readonly service: string }
+    | { readonly kind: 'snat'; readonly rule: string }
+    | { readonly kind: 'vrrp'; readonly instance: string }
+    | FaultStep
+    | { readonly kind: 'check'; readonly expect: Expectation }
+    | ({ readonly kind: 'load'; readonly load: Load; readonly durationMs: number } & ServiceSelection)
+    | ({ readonly kind: 'idle'; readonly durationMs: number; readonly flow: FlowOutcome } & ServiceSelection)
+    | { readonly kind: 'persistence'; readonly service: string }
+    | {
+        readonly kind: 'arp';
+        readonly address: string;
+        readonly from: string;
+        /** The number of replies to one request. */
+        readonly replies: number;
+      }
+  );
 
 /** The services that a step's options apply to: those with these names, those of a VIP, or else all. */
 export interface ServiceSelection {

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { type LabSource, parseLabSource } from '../../config/source.ts';
+import { getStepPath, type LabSource, parseLabSource } from '../../config/source.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { declareStepChecks, getStepHandler } from '../steps/plan.ts';
 
@@ -21,21 +21,12 @@ export function findStepLines(file: string, lab: Lab): ReadonlyMap<string, numbe
   const lines = new Map<string, number>();
   const source = tryReadSource(file);
   if (!source) return lines;
-  const hasScenario = Array.isArray((source.value as { scenario?: unknown } | null)?.scenario);
-  for (const [i, step] of lab.scenario.entries()) {
+  for (const step of lab.scenario) {
     const title = getStepHandler(step).title(lab, step);
-    const path = hasScenario ? ['scenario', i] : getImplicitStepPath(step);
-    const line = source.createDiagnostic(path, '').location?.line;
+    const line = source.createDiagnostic(getStepPath(step), '').location?.line;
     if (line !== undefined && !lines.has(title)) lines.set(title, line);
   }
   return lines;
-}
-
-/** Returns the path of the service, SNAT rule or instance that a default step was generated from. */
-function getImplicitStepPath(step: Lab['scenario'][number]): readonly string[] {
-  if (step.kind === 'contract') return ['services', step.service];
-  if (step.kind === 'vrrp') return ['vrrp', step.instance];
-  return step.kind === 'snat' ? ['snat', step.rule] : [];
 }
 
 function tryReadSource(file: string): LabSource | undefined {

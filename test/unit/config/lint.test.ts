@@ -1393,6 +1393,16 @@ describe('linter', () => {
     expect(renderLintReference()).toMatchFileSnapshot('../../../docs/generated/lint.md'));
 });
 
+it.each([
+  ['unsynced', failoverLab('flow: survives')],
+  ['proxy-flow-survives', proxyPairLab('flow: survives')],
+])('%s points to its step after one that is skipped for its driver', (id, lab) => {
+  const steps =
+    '\n  - { run: { on: lb1, command: "true" }, driver: dpvs }\n  - fault: { inject: kill:lb1, flow: survives }\n';
+  const yaml = lab.replace(/(?<=^scenario:).*/ms, steps);
+  expect(lintYaml(yaml)).toContain(`${id} lab.yaml:${yaml.trimEnd().split('\n').length} flow`);
+});
+
 describe.each(listLabNames())('lab %s', (name) => {
   const parsed = readLabFile(findLabFile(name));
   if (!parsed.ok) throw new Error(parsed.error.map(formatDiagnostic).join('\n'));

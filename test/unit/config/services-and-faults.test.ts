@@ -1,4 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { resolveLab } from '../../../src/config/resolve/lab.ts';
+import { parseLabSource } from '../../../src/config/source.ts';
+import { fail } from '../../../src/core/errors/result.ts';
 import { listServices } from '../../../src/core/model/lookup.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 
@@ -153,3 +156,11 @@ it.each([
 ])('a lab with "%s" and a director with "%s" starts unconfigured: %s', (more, keys, expected) =>
   expect(labFromYaml(render({ more }).replace('lb1: { ', `$&${keys}`)).startsUnconfigured).toBe(expected),
 );
+
+it.each(['stop:rs1/mysqld', '{ inject: stop:rs1/mysqld }'])('an error in %s is found after a skipped step', (fault) => {
+  const yaml = render({ step: `{ fault: { inject: kill:lb1 }, driver: dpvs }, { fault: ${fault} }` });
+  const source = parseLabSource('lab.yaml', Buffer.from(yaml));
+  const result = source.ok && resolveLab(source.value, () => fail('does not exist'));
+  const [error] = result && !result.ok ? result.error : [];
+  expect(error?.source?.slice((error.location?.column ?? 1) - 1)).toMatch(/^stop:rs1\/mysqld/);
+});

@@ -148,4 +148,13 @@ describe('step line numbers', () => {
     const [line] = findStepLines(fileWithoutScenario, parsed.value).values();
     expect(readFileSync(fileWithoutScenario, 'utf8').split('\n')[(line ?? 0) - 1]).toMatch(/^ {2}web: /);
   });
+
+  it('count the steps that are skipped for their driver', () => {
+    const file = join(folder, 'lab.yaml');
+    const steps = 'scenario:\n  - { contract: web, driver: dpvs }\n  - contract: web';
+    const text = readFileSync('labs/dr-one-arm/lab.yaml', 'utf8').replace(/^scenario:[\s\S]*/m, '') + steps;
+    writeFileSync(file, text);
+    const parsed = readLab(file);
+    expect(parsed.ok && [...findStepLines(file, parsed.value).values()]).toEqual([text.split('\n').length]);
+  });
 });

@@ -24,6 +24,7 @@ import { formatMs } from '../../../core/net/duration.ts';
 import { getPossibleSuccessors, predictFailovers } from '../../../nodes/faults/failovers.ts';
 import { isVipUnmanaged } from '../../keepalived/config-model.ts';
 import { findLastStatement, findStatements, isKeywordEnabled, readStringArg } from '../../keepalived/statements.ts';
+import { getStepPath } from '../../source.ts';
 import { compareAdverts } from '../elections.ts';
 import {
   type ElectionCandidate,
@@ -279,7 +280,7 @@ const unsyncedRule: LintRule = {
   fix: 'Set `syncdaemon: true` on the VRRP instance (supported by IPVS but not DPVS), or expect connections to break.',
   *find({ lab }) {
     if (lab.vrrp.some((v) => v.syncDaemon)) return;
-    for (const [i, step] of lab.scenario.entries()) {
+    for (const step of lab.scenario) {
       if (step.kind !== 'fault') continue;
       const service = lab.services.find((s) => isSelected(step, s));
       const survives = step.flow === 'survives';
@@ -290,7 +291,8 @@ const unsyncedRule: LintRule = {
         .filter((d) => !canAdoptConnections(d, service));
       const expectation = survives ? 'established connections survive' : 'clients keep their real servers after';
       const message = `${expectation} ${step.faults[0].text} only if connection state is replicated to ${successors.map((d) => d.name).join(' and ')}, but ${successors.some(forwardsInKernel) ? 'no sync daemon runs' : 'DPVS cannot do that'}`;
-      if (successors[0]) yield reportAt(locateKey('scenario', i, 'fault', survives ? 'flow' : 'sticky'), message);
+      if (successors[0])
+        yield reportAt(locateKey(...getStepPath(step), 'fault', survives ? 'flow' : 'sticky'), message);
     }
   },
 };
@@ -322,7 +324,7 @@ const proxyFlowSurvivesRule: LintRule = {
     'A connection to HAProxy, nginx or any other program ends in a socket on that director. The new master has no such socket and resets it. The sync daemon does not help, because it copies only the entries of IPVS (ipvsadm(8), --start-daemon).',
   fix: 'Expect `flow: breaks`, and make the clients reconnect.',
   *find({ lab }) {
-    for (const [i, step] of lab.scenario.entries()) {
+    for (const step of lab.scenario) {
       if (step.kind !== 'fault' || step.flow !== 'survives') continue;
       const [fault] = step.faults;
       const movedVips = predictFailovers(lab, fault).flatMap(({ vrrp }) => vrrp.addresses.map((a) => a.address));
@@ -330,7 +332,7 @@ const proxyFlowSurvivesRule: LintRule = {
         ?.filter((s) => isSelected(step, s) && movedVips.includes(s.vip) && s.protocol === 'tcp')
         .find((s) => listDeclaredPorts(lab, s.vip).some((own) => own.port === s.port && own.protocol === 'tcp'));
       const message = `the connections of ${service?.name} end in a program on ${fault.node}, so they cannot survive ${fault.text}: clients must reconnect`;
-      if (service) yield reportAt(locateKey('scenario', i, 'fault', 'flow'), message);
+      if (service) yield reportAt(locateKey(...getStepPath(step), 'fault', 'flow'), message);
     }
   },
 };
