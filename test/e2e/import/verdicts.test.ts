@@ -144,7 +144,7 @@ it.concurrent.for([
   [
     'other-port',
     { 'a.conf': renderVirtualServer('sorry_server 10.40.0.9 80').replaceAll('connect_timeout 1', 'connect_port 81') },
-    /pass health\.removed[\s\S]*the sorry server of tcp80: the lab cannot make every health check fail/,
+    /pass health\.removed[\s\S]*tcp80 responds, served only by sorry1/,
   ],
   [
     'no-vip',
