@@ -1,16 +1,15 @@
 // npm start: sets up a fresh clone and starts an example cluster.
 import { logStep, runOrExit, setup } from './setup.mjs';
 
+const LAB = 'dr-keepalived';
+const REQUEST = ['bin/lab', 'exec', LAB, 'c1', '--', 'curl', '-s', 'http://10.0.0.100'];
+
 await setup();
-runOrExit(process.execPath, ['bin/lab', 'up', 'fnat-keepalived']);
+runOrExit(process.execPath, ['bin/lab', 'up', LAB]);
 for (let i = 0; i < 2; i++) {
-  logStep('bin/lab exec fnat-keepalived client -- curl -s http://192.168.100.254');
-  runOrExit(
-    process.execPath,
-    ['bin/lab', 'exec', 'fnat-keepalived', 'client', '--', 'curl', '-s', 'http://192.168.100.254'],
-    { stdio: ['ignore', 'inherit', 'inherit'] },
-  );
+  logStep(REQUEST.join(' '));
+  runOrExit(process.execPath, REQUEST, { stdio: ['ignore', 'inherit', 'inherit'] });
 }
 logStep(
-  'the lab is still running. Inspect it with bin/lab inspect fnat-keepalived, test it with bin/lab test fnat-keepalived, or remove it with bin/lab down fnat-keepalived',
+  `the lab is still running. Inspect it with bin/lab inspect ${LAB}, test it with bin/lab test ${LAB}, or remove it with bin/lab down ${LAB}`,
 );

@@ -8,7 +8,7 @@ const folder = setUpLabSuite('tutorial', (name) => name === 'first');
 
 /** Output that someone following the tutorial must see, in order. */
 const EXPECTED_OUTPUT = [
-  'fnat-keepalived up',
+  'dr-keepalived up',
   'VIP 192.168.100.100',
   'verified by vip.arp',
   'first up: 5 nodes',
