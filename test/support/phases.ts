@@ -65,6 +65,8 @@ export interface PhaseOptions {
   readonly windowStartMs?: number;
   /** The clients whose probes have ended or hang. */
   readonly silent?: readonly string[];
+  /** How far the probes' reports are ahead of the capture. */
+  readonly leadMs?: number;
   /** The last time for which there are requests. */
   readonly untilMs?: number;
 }
@@ -78,6 +80,7 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
   const {
     phase: index = 0,
     changeMs = 0,
+    leadMs = 0,
     settledMs,
     edits = [],
     silent = [],
@@ -109,7 +112,7 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
   ];
   const record = () =>
     buildRecording(lab, {
-      entries: entries.filter(({ timeUs }) => timeUs <= 1000 * nowMs).sort((a, b) => a.timeUs - b.timeUs),
+      entries: entries.filter(({ timeUs }) => timeUs <= 1000 * (nowMs + leadMs)).sort((a, b) => a.timeUs - b.timeUs),
       packets: packets.toSorted((a, b) => a.timeUs - b.timeUs),
       nowMs,
     });
@@ -123,7 +126,7 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
     },
     /** Waits for the timeout of the open requests. */
     sync: async () => {
-      const timeUs = 1000 * nowMs;
+      const timeUs = 1000 * (nowMs + leadMs);
       nowMs += 800;
       return { timeUs, silent };
     },

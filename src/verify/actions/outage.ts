@@ -187,8 +187,10 @@ export function createOutageEndAction(phase: Phase, damages: readonly Damage[]):
     );
     const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
     await testbed.waitUntil((recording) => damages.every((damage) => isOver(recording, damage)), timeoutMs);
-    const waitEndUs = testbed.recording.nowUs;
-    const { startUs } = readChange(testbed.recording, phase);
+    const { recording } = testbed;
+    const { startUs } = readChange(recording, phase);
+    // The probes can be ahead of the capture, and their latest requests may be those that ended the wait.
+    const waitEndUs = recording.samples(startUs).reduce((maxUs, s) => Math.max(maxUs, s.timeUs), recording.nowUs);
     const getTimeoutMs = ({ flow, service }: Damage) => {
       const usualMs = getRequestTimeoutMs(
         { latencyMs: (service.latencyMs ?? 0) + getAddedLatencyMs(phase.active) },

@@ -298,6 +298,11 @@ describe('lasting damage', () => {
   });
 });
 
+it('counts the requests that ended the wait under an erratic fault, although the capture lags behind them', async () =>
+  expect(await run({ lasting: 'erratic', budget: undefined }, [], { leadMs: 100 })).toMatchObject({
+    verdict: 'measured',
+  }));
+
 describe('a dead real server that the probe does not use', () => {
   const onlyRs2: SampleEdit = () => ({ server: 'rs2' });
   const runWeights = (step: string, service: string, timeMs: number, weights: number[], edit = onlyRs2) =>
