@@ -37,16 +37,20 @@ scenario:
     covers: [addresses-4, dpip-addr-4, ping-4]
   - run: { on: client, command: '! ping -c1 -W0.3 10.0.0.2' }
     covers: [addresses-4, dpip-addr-4, ping-4]
-  # IPv4 neighbours
+  # IPv4 neighbours. dpip returns before the workers have applied a change (neigh_sync_core in neigh.c).
   - run: { on: lb, command: dpip neigh show, matches: 10\.0\.0\.48 +mac }
     covers: [neighbours-4, neigh-show]
   - run: { on: other, command: ping -c1 -W1 -I 10.0.0.51 10.0.0.1 }
     covers: [neighbours-4, neigh-static]
-  - run: { on: lb, command: 'dpip neigh add 10.0.0.51 lladdr 02:00:00:00:00:01 dev dpdk0 && dpip neigh show', matches: '10\.0\.0\.51 .*02:00:00:00:00:01' }
+  - run: { on: lb, command: 'dpip neigh add 10.0.0.51 lladdr 02:00:00:00:00:01 dev dpdk0' }
+    covers: [neighbours-4, neigh-static]
+  - run: { on: lb, command: 'dpip neigh show', matches: '10\.0\.0\.51 .*02:00:00:00:00:01', within: 3s }
     covers: [neighbours-4, neigh-static]
   - run: { on: other, command: '! ping -c1 -W0.3 -I 10.0.0.51 10.0.0.1' }
     covers: [neighbours-4, neigh-static]
-  - run: { on: lb, command: 'dpip neigh del 10.0.0.51 lladdr 02:00:00:00:00:01 dev dpdk0 && ! dpip neigh show | grep 02:00:00:00:00:01' }
+  - run: { on: lb, command: 'dpip neigh del 10.0.0.51 lladdr 02:00:00:00:00:01 dev dpdk0' }
+    covers: [neighbours-4, neigh-static]
+  - run: { on: lb, command: '! dpip neigh show | grep 02:00:00:00:00:01', within: 3s }
     covers: [neighbours-4, neigh-static]
   - run: { on: other, command: ping -c1 -W1 -I 10.0.0.51 10.0.0.1, within: 5s }
     covers: [neighbours-4, neigh-static]
@@ -111,11 +115,15 @@ scenario:
     covers: [neighbours-6, neigh-show]
   - run: { on: other, command: 'ping -c1 -W1 -I fd00:1::51 fd00:1::1' }
     covers: [neighbours-6, neigh-static]
-  - run: { on: lb, command: 'dpip neigh add fd00:1::51 lladdr 02:00:00:00:00:01 dev dpdk0 && dpip neigh show', matches: 'fd00:1::51 .*02:00:00:00:00:01' }
+  - run: { on: lb, command: 'dpip neigh add fd00:1::51 lladdr 02:00:00:00:00:01 dev dpdk0' }
+    covers: [neighbours-6, neigh-static]
+  - run: { on: lb, command: 'dpip neigh show', matches: 'fd00:1::51 .*02:00:00:00:00:01', within: 3s }
     covers: [neighbours-6, neigh-static]
   - run: { on: other, command: '! ping -c1 -W0.3 -I fd00:1::51 fd00:1::1' }
     covers: [neighbours-6, neigh-static]
-  - run: { on: lb, command: 'dpip neigh del fd00:1::51 lladdr 02:00:00:00:00:01 dev dpdk0 && ! dpip neigh show | grep 02:00:00:00:00:01' }
+  - run: { on: lb, command: 'dpip neigh del fd00:1::51 lladdr 02:00:00:00:00:01 dev dpdk0' }
+    covers: [neighbours-6, neigh-static]
+  - run: { on: lb, command: '! dpip neigh show | grep 02:00:00:00:00:01', within: 3s }
     covers: [neighbours-6, neigh-static]
   - run: { on: other, command: 'ping -c1 -W1 -I fd00:1::51 fd00:1::1', within: 5s }
     covers: [neighbours-6, neigh-static]
