@@ -154,6 +154,7 @@ scenario:
   - run: { on: lb, command: ipvsadm -lnc | grep TCP_EST, within: 2s }
     covers: [ka-omega, ka-restart]
   - run: { on: lb, command: truncate -s0 /run/events && svc stop keepalived }
+    probe: false
     covers: [ka-omega, ka-restart]
   - run: { on: lb, command: 'sort /run/events | paste -sd '' ''', matches: '^hysteresis-down quorum-down$', within: 3s }
     covers: ka-omega
