@@ -98,7 +98,8 @@ function isExpectedServer(recording: Recording, service: Service, name: string, 
   if (!servers || servers.includes(name)) return true;
   if (isDirector(lab, name)) return servers.some((other) => isDirector(lab, other));
   // A proxy may have a spare server, and keep using it until it notices that the usual one is back.
-  const faults = recording.step ? listStepFaults(recording.step) : [];
+  const step = recording.stepAt(timeUs);
+  const faults = step ? listStepFaults(step) : [];
   return !('servers' in service) && faults.some((fault) => servers.includes(fault.node));
 }
 

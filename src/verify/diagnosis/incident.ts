@@ -75,7 +75,7 @@ export class Incident {
 
   constructor(recording: Recording, failure: CheckResult, snapshots: readonly (NodeSnapshot | OfflineSnapshot)[]) {
     const { lab } = recording;
-    const step = recording.step;
+    const step = recording.stepAt();
     this.lab = lab;
     this.recording = recording;
     this.failure = failure;

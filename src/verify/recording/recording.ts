@@ -122,15 +122,16 @@ export class Recording {
     return this.#log.getSamplesSince(sinceUs);
   }
 
-  /** The step that is running. */
-  get step(): Step | undefined {
-    return this.lab.scenario[this.entries('step').at(-1)?.step ?? -1];
+  /** Returns the step that was running at a time; by default, the current one. */
+  stepAt(timeUs = Number.POSITIVE_INFINITY): Step | undefined {
+    return this.lab.scenario[this.entries('step').findLast((entry) => entry.timeUs <= timeUs)?.step ?? -1];
   }
 
   /** Returns the faults of the current step that were active at a time, the oldest first. */
   faultsAt(timeUs = Number.POSITIVE_INFINITY): readonly Fault[] {
     const changes = this.entries('fault').filter((f) => f.timeUs >= this.stepStartUs && f.timeUs <= timeUs);
-    const faults = this.step ? listStepFaults(this.step) : [];
+    const step = this.stepAt();
+    const faults = step ? listStepFaults(step) : [];
     return faults.filter((fault) => changes.findLast(({ spec }) => spec === fault.text)?.healed === false);
   }
 

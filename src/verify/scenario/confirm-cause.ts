@@ -79,7 +79,8 @@ type Trial = () => Promise<string | undefined>;
 
 /** Plans an experiment for a check that has just failed, unless an earlier one covers it. */
 export function addExperiment(experiments: Experiment[], recording: Recording, failure: CheckResult): void {
-  const { lab, step } = recording;
+  const { lab } = recording;
+  const step = recording.stepAt();
   const snapshots = recording.results(snapshotNodesAction).at(-1)?.value;
   const trials = TRIAL_KINDS.filter((kind) => TRIAL_CHECKS[kind].test(failure.id));
   const faults = recording.faultsAt();

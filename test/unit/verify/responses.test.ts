@@ -133,6 +133,18 @@ describe('a response', () => {
   });
 
   it.each([
+    [999, undefined],
+    [1000, foreign('b')],
+  ])('from a spare server at %d ms is judged by the step of that time, not by the current one', (timeMs, expected) => {
+    const lab = createLab('', 'fault: kill:a, fault: kill:c');
+    const entries: RecordingEntry[] = [baseline({ servers: ['a'] }), { kind: 'step', step: 1, timeUs: 1e6 }];
+    const response = { status: 200, server: 'b' };
+    expect(describeUnexpectedResponse(buildRecording(lab, { entries }), getWeb(lab), response, 1000 * timeMs)).toBe(
+      expected,
+    );
+  });
+
+  it.each([
     ['', 503, 'status 503 from a'],
     ['response: { contains: ok }', 503, 'status 503 from a'],
     ['response: { contains: ok }', 200, 'status 200 from a without "ok"'],
