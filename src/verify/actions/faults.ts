@@ -11,7 +11,7 @@ import {
 } from '../../deploy/upgrade.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
-import { findKeepalivedReadyUs, findTimerStartUs } from '../analysis/keepalived-startup.ts';
+import { findKeepalivedReadyUs, findScriptRecoveryUs, findTimerStartUs } from '../analysis/keepalived-startup.ts';
 import { findAdverts, isMuting } from '../analysis/vrrp-sender.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getPreemptionBudget, getRejoinBudget } from '../prediction/budget.ts';
@@ -60,8 +60,13 @@ export function createChangeAction({ fault, heals }: Pick<Phase, 'fault' | 'heal
 export function findElectionStart(recording: Recording, fault: Fault, instances: readonly VrrpInstance[]) {
   const heal = recording.result(createHealAction(fault));
   const timesUs = instances.flatMap((vrrp) => findTimerStartUs(recording, vrrp, fault.node, heal.startUs) ?? []);
-  if (timesUs.length > 0) return { startUs: Math.max(...timesUs), errorMs: 0, isLogged: true };
-  const startUs = Math.max(heal.value.startUs, findKeepalivedReadyUs(recording, fault.node));
+  // A script that the fault made fail keeps the director from preempting, at most until the script's timers expire.
+  const trackedUs = Math.min(
+    findScriptRecoveryUs(recording, fault.node, heal.startUs),
+    heal.value.endUs + 1000 * Math.max(...instances.map(({ trackerDelayMs = 0 }) => trackerDelayMs)),
+  );
+  if (timesUs.length > 0) return { startUs: Math.max(...timesUs, trackedUs), errorMs: 0, isLogged: true };
+  const startUs = Math.max(heal.value.startUs, findKeepalivedReadyUs(recording, fault.node), trackedUs);
   return { startUs, errorMs: Math.max(0, heal.value.endUs - startUs) / 1000, isLogged: false };
 }
 

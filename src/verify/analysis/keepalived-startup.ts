@@ -73,3 +73,21 @@ function findInitialPriorityChange(lines: readonly RecordingEntry<'log'>[], { na
       (timeUs <= completeUs || (timeUs <= deadlineUs && followsScript(i))),
   );
 }
+
+/**
+ * Returns when the tracked scripts that were failing on a director at `sinceUs` had all succeeded again: 0 if none was
+ * failing, and Infinity if one still is.
+ */
+export function findScriptRecoveryUs(recording: Recording, node: string, sinceUs: number): number {
+  const results = recording.logs(node, recording.stepStartUs).flatMap(({ text, timeUs }) => {
+    const [, script, result] = /VRRP_Script\((.+)\) (succeeded|failed|timed_out)/.exec(text) ?? [];
+    return script === undefined ? [] : { script, timeUs, isUp: result === 'succeeded' };
+  });
+  const recoveriesUs = results
+    .filter(({ isUp, timeUs }) => !isUp && timeUs < sinceUs)
+    .map(
+      (failure) =>
+        results.find((r) => r.isUp && r.script === failure.script && r.timeUs > failure.timeUs)?.timeUs ?? Infinity,
+    );
+  return Math.max(0, ...recoveriesUs.filter((timeUs) => timeUs >= sinceUs));
+}

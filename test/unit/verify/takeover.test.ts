@@ -290,6 +290,24 @@ describe('after healing', () => {
     expect(evaluate(createCase('mute:lb1'), [steady('lb1', 4775)], [])).toMatch(/^passed/);
     expect(evaluate(createCase('mute:lb1'), [steady('lb1', 4776)], [])).toMatch(/^failed/);
   });
+  it.each([
+    ['failed', 4000, 7250, 'passed'],
+    ['timed_out', 4000, 7250, 'passed'],
+    ['failed', 4000, 7300, 'failed'],
+    ['succeeded', 4000, 7250, 'failed'],
+    ['failed', 60_000, 63_250, 'failed'],
+  ])(
+    'return.master after a script that %s, and succeeds at %i ms: an advert at %i ms has %s',
+    (result, upMs, ms, verdict) => {
+      const logs = [
+        log('lb1', `VRRP_Script(a) ${result}`, 500),
+        log('lb1', '(VI) Entering BACKUP STATE', 1100),
+        log('lb1', 'VRRP_Script(a) succeeded', upMs),
+      ];
+      const tracked = createCase('cut:lb1', ', track: [{ script: "true", interval: 3s }]');
+      expect(evaluate(tracked, [steady('lb1', ms)], logs)).toMatch(new RegExp(`^${verdict}`));
+    },
+  );
   it('return.master ignores a keepalived process that has been replaced', () =>
     expect(
       evaluate(killed, [steady('lb1', 5250)], [log('lb1', '(VI) Entering BACKUP STATE', 1100), ...restart()]),

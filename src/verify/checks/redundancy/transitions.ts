@@ -62,7 +62,8 @@ export function buildTransitionChecks(phase: Phase): readonly Check[] {
   const maySkipGarp = faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
   const buildFailback = (failover: VrrpFailover) => {
     const { vrrp, from } = failover;
-    const timeoutMs = getPreemptionBudget(failover).ms + (maySkipGarp ? vrrp.garpRefreshMs : 0);
+    const timeoutMs =
+      (vrrp.trackerDelayMs ?? 0) + getPreemptionBudget(failover).ms + (maySkipGarp ? vrrp.garpRefreshMs : 0);
     const announces = !maySkipGarp || vrrp.garpRefreshMs > 0;
     return [
       buildFailbackCheck(fault, failover),
@@ -188,7 +189,7 @@ function buildFailbackCheck(fault: Fault, failover: VrrpFailover): Check {
     id: 'return.master',
     subject: vrrp.name,
     expected: `${from.name} becomes the only master within ${formatMs(election.ms)} of rejoining the election (${election.description})`,
-    waitMs: 2 * totalMs + maxElectionMs(vrrp),
+    waitMs: (vrrp.trackerDelayMs ?? 0) + 2 * totalMs + maxElectionMs(vrrp),
     evaluate: (recording) => {
       recording.requireCollector('log', from.name);
       const healUs = recording.result(createHealAction(fault)).startUs;
