@@ -138,6 +138,7 @@ export async function runPhase(lab: Lab, options: PhaseOptions = {}) {
       return record();
     },
     sync: async () => 1000 * nowMs,
+    requireCapture: () => undefined,
     waitUntil: async (isDone: (recording: Recording) => boolean, timeoutMs: number) => {
       for (const deadlineMs = nowMs + timeoutMs; nowMs < deadlineMs && !isDone(record()); ) nowMs += TICK_MS;
     },

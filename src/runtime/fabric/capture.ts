@@ -141,7 +141,7 @@ export class PacketCapture extends PacketStore {
 
   #addFrame(segment: SegmentCapture, frame: Frame): void {
     if (this.size >= this.#maxPackets) {
-      this.#error ??= `packet capture stopped after ${this.#maxPackets} packets; does the lab have a forwarding loop?`;
+      this.#error ??= `packet capture stopped after ${this.#maxPackets} packets in one step; the lab has a forwarding loop, or the step is too long for so many services`;
       if (this.#program.stdin.writable) this.#program.stdin.end();
       return;
     }

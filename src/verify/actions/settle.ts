@@ -190,7 +190,9 @@ async function waitForCheckers(
     const states = await readServiceCheckers(testbed, services, nodes);
     const checkers = states.flatMap((state) => state.checkers ?? []).filter((c) => !addresses.includes(c.realServer));
     const open = checkers.filter(({ state }) => state === 'pending' || state === 'retrying');
-    if ((await testbed.sync()) >= startUs + 1000 * Math.max(0, ...open.map(maxFirstResultMs))) return checkers;
+    const nowUs = await testbed.sync();
+    testbed.requireCapture();
+    if (nowUs >= startUs + 1000 * Math.max(0, ...open.map(maxFirstResultMs))) return checkers;
     await testbed.clock.sleep(CHECKER_POLL_MS, testbed.signal);
   }
 }

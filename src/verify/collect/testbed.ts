@@ -67,13 +67,18 @@ export class Testbed extends Recorder {
     if (this.#refreshesMonitors) await Promise.all(this.#monitors.map((m) => m.isPrompt || m.refresh(false)));
   }
 
+  /** @throws ObservationError if the packet capture has failed. The recording's time then stands still, so no wait would end. */
+  requireCapture(): void {
+    if (this.captureError) throw new ObservationError(this.captureError);
+  }
+
   /**
    * Waits until the recording satisfies a condition. Returns false on timeout.
    * @throws ObservationError if the packet capture has failed.
    */
   async waitUntil(condition: (recording: Recording) => boolean, timeoutMs: number): Promise<boolean> {
     const isMet = () => {
-      if (this.captureError) throw new ObservationError(this.captureError);
+      this.requireCapture();
       return condition(this.recording);
     };
     const isConfirmed = () => this.refresh().then(isMet);

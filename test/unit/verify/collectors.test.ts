@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
 import { Redactor } from '../../../src/core/text/secrets.ts';
 import { realClock } from '../../../src/core/util/clock.ts';
+import { waitForTimerCycle } from '../../../src/verify/actions/settle.ts';
 import { Testbed } from '../../../src/verify/collect/testbed.ts';
 import { Evidence } from '../../../src/verify/results/evidence.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
@@ -16,7 +17,7 @@ const formatTable = (weight: number, connections = 0) =>
 const formatLogLine = (seconds: number, text: string) => `1970-01-01T00:00:0${seconds}.000123456Z ${text}\r\n`;
 
 /** Starts the collectors of a lab in which only the director runs. The test controls it through `node`. */
-async function startCollectors({ kernel = 'qemu', pressure = 0 } = {}) {
+async function startCollectors({ kernel = 'qemu', pressure = 0, captureError = '' } = {}) {
   const node = { table: formatTable(1), log: formatLogLine(1, 'booted') };
   const streams = new Map<string, PassThrough>();
   const engine = {
@@ -39,7 +40,10 @@ async function startCollectors({ kernel = 'qemu', pressure = 0 } = {}) {
   };
   const running = { lab: oneServerLab(''), nodes: new Map([['lb', { id: 'lb', labels: { [LABEL.kernel]: kernel } }]]) };
   const testbed = new Testbed(engine as never, running as never, new AbortController().signal, {
-    capture: { catchUp: async () => ({ timeUs: 500_000, gaps: [] }), discardBefore: () => undefined } as never,
+    capture: {
+      catchUp: async () => ({ timeUs: 500_000, gaps: [], error: captureError }),
+      discardBefore: () => undefined,
+    } as never,
     evidence: new Evidence(mkdtempSync(join(tmpdir(), 'lvslab-')), new Redactor().addSecret('hunter22')),
     emit: () => undefined,
     bootTimeoutMs: 0,
@@ -67,6 +71,11 @@ describe('the table collector', () => {
     await exit('monitor');
     expect(recording.isCollecting('table', 'lb')).toBe(false);
   });
+});
+
+it('stops waiting for the timers once the capture, and with it the time, has stopped', async () => {
+  const { testbed } = await startCollectors({ captureError: 'packet capture stopped' });
+  await expect(waitForTimerCycle(testbed)).rejects.toThrow('packet capture stopped');
 });
 
 describe('the heartbeat collector', () => {
