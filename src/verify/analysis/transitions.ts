@@ -1,4 +1,4 @@
-// The timelines of a lab: which directors are master, which weights and settings their tables have, and which of them routers use.
+// The timelines of a lab: which directors are master, what their tables say, and which of them routers use.
 
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getRealServerName, getRoutingDomains } from '../../core/model/lookup.ts';
@@ -21,7 +21,7 @@ export interface Transition {
   readonly director: string;
   /** For a weight: the node of the real server, or the address of one that the lab file does not have. */
   readonly server?: string;
-  /** Whether the director became master or a next hop, or the weight rose. */
+  /** Whether the director became master or a next hop, or the weight rose. Always set for a setting. */
   readonly isUp: boolean;
   readonly timeUs: number;
   /** A clause, such as "lb2 became master of VI". */

@@ -20,8 +20,8 @@ struct stream {
 
 /*
  * Like a non-blocking connect(2), but bundles the first message with COOKIE ECHO (RFC 9260 section 5.1). If it followed
- * the handshake, it could arrive during the server's accept(2), where Linux can drop it (docs/known-behaviour.md).
- * Always returns -1, with errno EINPROGRESS if the handshake has started.
+ * the handshake, it could arrive during the server's accept(2), where Linux can drop it
+ * (docs/reference/known-behaviour.md). Always returns -1, with errno EINPROGRESS if the handshake has started.
  */
 int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t to_len, const void *data, size_t len);
 
