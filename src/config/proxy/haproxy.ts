@@ -45,18 +45,18 @@ export function isHaproxyConfig(text: string): boolean {
   );
 }
 
-/** Splits a line into words, without quotes, escapes and its comment (§2.2). */
-function splitWords(text: string): readonly string[] {
-  const words = text.match(/#.*|(?:\\.|"(?:\\.|[^"\\])*"|'[^']*'|[^\s\\#])+/g) ?? [];
-  const unquote = (word: string) => word.replace(/\\([ #\\"'])|["']/g, '$1');
-  return words.flatMap((word) => (word.startsWith('#') ? [] : unquote(word)));
+/** Splits a line into tokens, without quotes, escapes and its comment (§2.2). */
+function tokenizeLine(text: string): readonly string[] {
+  const tokens = text.match(/#.*|(?:\\.|"(?:\\.|[^"\\])*"|'[^']*'|[^\s\\#])+/g) ?? [];
+  const unquote = (token: string) => token.replace(/\\([ #\\"'])|["']/g, '$1');
+  return tokens.flatMap((token) => (token.startsWith('#') ? [] : unquote(token)));
 }
 
 function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[]): readonly Section[] {
   const sections: Section[] = [];
   for (const { path, bytes } of files)
     for (const [i, text] of bytes.toString().split('\n').entries()) {
-      const words = splitWords(text);
+      const words = tokenizeLine(text);
       const [kind = '', name = ''] = words;
       const parent = getValue(words, 'from');
       const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
@@ -194,7 +194,7 @@ function solveCondition(section: Section, condition: readonly string[]): ProxyRo
 function readMapRules(expression: string, folder: ConfigFolder) {
   const [, sample = '', method = '', path = ''] = /^%\[(.*?),map(_\w+)?\(([^,)]+)/.exec(expression) ?? [];
   const key = sample === 'path' ? 'path' : /host|sni/i.test(sample) && 'host';
-  const lines = (key && folder.find(path)?.bytes.toString().split('\n').map(splitWords)) || [];
+  const lines = (key && folder.find(path)?.bytes.toString().split('\n').map(tokenizeLine)) || [];
   return lines.flatMap(([pattern = '', name]) => {
     const text = method === '_reg' ? findMatchingText(pattern) : pattern;
     const value = key === 'path' ? text?.replace(/^\/?/, '/') : text;

@@ -100,25 +100,7 @@ function listWeightRows(lab: Lab, table: ServiceTable): ReadonlyMap<string, Weig
   return rows;
 }
 
-/** Returns how a director's weights differ between two of its tables. */
-function diffWeights(
-  lab: Lab,
-  director: string,
-  before: ServiceTable,
-  after: ServiceTable,
-  timeUs: number,
-): readonly Transition[] {
-  const [oldRows, newRows] = [listWeightRows(lab, before), listWeightRows(lab, after)];
-  return [...new Map([...oldRows, ...newRows])].flatMap(([name, { subject, server }]) => {
-    const [from, to] = [oldRows.get(name)?.weight, newRows.get(name)?.weight];
-    const text = `${director} changed the weight of ${name} from ${from ?? 'none'} to ${to ?? 'none'}`;
-    return from === to
-      ? []
-      : { signal: 'weight', subject, director, server, isUp: (to ?? -1) > (from ?? -1), timeUs, text };
-  });
-}
-
-/** Like `diffWeights`, plus the settings of the services that both tables have, such as their schedulers. */
+/** Returns how two tables of a director differ: in weights, and in the settings of the services that both have. */
 function diffTables(
   lab: Lab,
   director: string,
@@ -126,6 +108,14 @@ function diffTables(
   after: ServiceTable,
   timeUs: number,
 ): readonly Transition[] {
+  const [oldRows, newRows] = [listWeightRows(lab, before), listWeightRows(lab, after)];
+  const weights = [...new Map([...oldRows, ...newRows])].flatMap(([name, { subject, server }]): Transition | [] => {
+    const [from, to] = [oldRows.get(name)?.weight, newRows.get(name)?.weight];
+    const text = `${director} changed the weight of ${name} from ${from ?? 'none'} to ${to ?? 'none'}`;
+    return from === to
+      ? []
+      : { signal: 'weight', subject, director, server, isUp: (to ?? -1) > (from ?? -1), timeUs, text };
+  });
   const settings = lab.services.flatMap((service) => {
     const [from, to] = [before, after]
       .flatMap((table) => findResolvedEntry(table, service) ?? [])
@@ -135,7 +125,7 @@ function diffTables(
     const text = `${director} changed ${keyword} of ${service.name} from ${from[keyword]} to ${to[keyword]}`;
     return { signal: 'setting', subject: service.name, director, isUp: true, timeUs, text } as const;
   });
-  return [...diffWeights(lab, director, before, after, timeUs), ...settings];
+  return [...weights, ...settings];
 }
 
 /** While the probes pause, checks may change a director's table themselves. Only the state that they leave behind counts. */

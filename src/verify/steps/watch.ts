@@ -216,7 +216,7 @@ function getStepRules(lab: Lab, step: Step, index: number): WindowRules {
   };
   const announced: readonly TransitionPattern[] = [
     ...listAnnouncedTransitions(lab, index),
-    // No expectation can announce a setting, and a later contract compares it with the lab file.
+    // No expectation can announce a setting, so a command may change one. Only a later contract would judge that.
     ...(getCheckGroup(lab, index).some(isCommand) ? [{ signal: 'setting' } as const] : []),
   ];
   return {
