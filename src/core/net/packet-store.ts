@@ -31,11 +31,11 @@ export class PacketStore {
       .reduce(mergeByTime, []);
   }
 
-  /** Drops older packets from memory. */
-  discardBefore(beforeUs: number): void {
+  /** Drops older packets from memory. The `control` selection keeps those from `controlBeforeUs` on. */
+  discardBefore(beforeUs: number, controlBeforeUs = beforeUs): void {
     for (const { all, control } of this.#bySegment.values()) {
       this.#size -= all.splice(0, findFirstIndexAt(all, beforeUs)).length;
-      control.splice(0, findFirstIndexAt(control, beforeUs));
+      control.splice(0, findFirstIndexAt(control, controlBeforeUs));
     }
   }
 }

@@ -1,16 +1,16 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type { FrameRef } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { describeMacOwner } from '../../core/model/lookup.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet, TcpPacket } from '../../core/net/packet.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
-import { type Frame, PcapReader } from '../../core/net/pcap.ts';
+import type { Frame } from '../../core/net/pcap.ts';
 import { isRequestFrame } from '../../verify/analysis/hops.ts';
-import { readReportData } from '../../verify/recording/saved-run.ts';
+import { readReportFrames } from '../../verify/recording/saved-run.ts';
 import { getPcapFileName } from '../../verify/results/evidence.ts';
 import type { FrameViewModel } from './data.ts';
-
-const CHUNK_BYTES = 1 << 20;
 
 /** The captured packets that the page needs. */
 export interface ReportPackets {
@@ -53,14 +53,12 @@ function isPlainTcpData(bytes: Buffer): boolean {
   return isTcp && (bytes.readUInt8(47) & 0x06) === 0;
 }
 
-/** Yields the frames of a segment's capture or of its excerpt, up to the first error. */
+/** Yields the frames of a segment's capture, or else of its excerpt, up to the first error. */
 function* readFrames(folder: string, segment: string): Generator<Frame> {
   const name = getPcapFileName(segment);
-  const reader = new PcapReader();
+  const isComplete = [name, `${name}.gz`].some((file) => existsSync(join(folder, file)));
   try {
-    const data = readReportData(folder, name) ?? readReportData(folder, toExcerptName(name)) ?? Buffer.of();
-    for (let offset = 0; offset < data.length; offset += CHUNK_BYTES)
-      yield* reader.push(data.subarray(offset, offset + CHUNK_BYTES));
+    yield* readReportFrames(folder, isComplete ? name : toExcerptName(name));
   } catch {
     // The page is still useful without the rest.
   }

@@ -85,7 +85,7 @@ export function buildTimeline(
 function replayLeniently({ lab, entries, packets }: Observations, nowUs: number): Recording {
   const log = new EntryLog();
   const store = new PacketStore();
-  for (const entry of entries) if (!['step', 'gap', 'collector'].includes(entry.kind)) log.append(entry);
+  for (const entry of entries) if (!['step', 'phase', 'gap', 'collector'].includes(entry.kind)) log.append(entry);
   for (const packet of packets) store.add(packet);
   return new Recording(lab, log, store, { startUs: 0, timeUs: nowUs });
 }

@@ -9,8 +9,8 @@ import type { Engine, ExecStream } from '../engine/engine.ts';
 export type PcapSink = (segment: string, bytes: Buffer) => void;
 
 /**
- * Capturing stops above this many buffered packets. It is nearly twice the most observed in one step (333,000 in 49 s
- * for dr-ospf on a busy machine), but a forwarding loop reaches it in seconds.
+ * Capturing stops above this many buffered packets. That is four minutes of probing a dozen TLS services, more
+ * than one phase of a fault takes, but a forwarding loop reaches it in seconds.
  */
 const MAX_BUFFERED_PACKETS = 600_000;
 
@@ -141,7 +141,7 @@ export class PacketCapture extends PacketStore {
 
   #addFrame(segment: SegmentCapture, frame: Frame): void {
     if (this.size >= this.#maxPackets) {
-      this.#error ??= `packet capture stopped after ${this.#maxPackets} packets in one step; the lab has a forwarding loop, or the step is too long for so many services`;
+      this.#error ??= `packet capture stopped after ${this.#maxPackets} packets in one step or phase; the lab has a forwarding loop, or the wait is too long for so many services`;
       if (this.#program.stdin.writable) this.#program.stdin.end();
       return;
     }

@@ -76,6 +76,12 @@ export class Recorder extends LabExecutor {
     this.#capture.discardBefore(timeUs - packetHistoryUs(this.lab));
   }
 
+  async beginPhase(): Promise<void> {
+    const timeUs = await this.sync();
+    this.record({ kind: 'phase', timeUs });
+    this.#capture.discardBefore(timeUs - packetHistoryUs(this.lab), this.recording.captureStartUs);
+  }
+
   /** Drops older packets and entries from memory. See `EntryLog.discardBefore`. */
   discardBefore(timeUs: number): void {
     this.#capture.discardBefore(timeUs);

@@ -218,7 +218,7 @@ export function explainMissingMark({ snapshots }: Incident, node: string, mark: 
 function explainStaleNeighbour({ lab, instances, recording }: Incident, { frame, from, to }: Hop): readonly Suspect[] {
   const vrrp = instances.find(({ addresses }) => addresses.some(({ address }) => address === frame.dst));
   const [master] = vrrp
-    ? findAdvertSenders(lab, vrrp, recording.packets({ endUs: frame.timeUs - MAX_TRANSIT_US }))
+    ? findAdvertSenders(lab, vrrp, recording.packets({ endUs: frame.timeUs - MAX_TRANSIT_US }, 'control'))
     : [];
   if (!master || master.node.name === to) return [];
   const text = `the next hop for ${frame.dst} is still ${to}, although ${master.node.name} is master`;

@@ -69,6 +69,8 @@ interface EntryFields {
    * packet capture was incomplete.
    */
   checkpoint: { checks: readonly string[]; startUs: number; error?: string };
+  /** A fault step prepares its next injection or recovery. */
+  phase: object;
   /** A fault was injected or healed. `spec` is the fault as the step writes it, and `text` describes the change. */
   fault: { spec: string; text: string; healed: boolean };
   /** A collector started, was stopped on purpose, exited unexpectedly, or was given up because of too much output. */

@@ -33,7 +33,7 @@ export class CaptureGapError extends ObservationError {}
 
 const MIN_PACKET_HISTORY_MS = 10_000;
 
-/** Returns how far before its start a step can see packets: long enough to show who is VRRP master. */
+/** Returns how far before its start a step or phase can see packets: long enough to show who is VRRP master. */
 export function packetHistoryUs({ vrrp }: Lab): number {
   const masterDownMs = vrrp.flatMap((v) => v.members.map((m) => masterDownIntervalMs(v, m.priority)));
   return 1000 * Math.max(MIN_PACKET_HISTORY_MS, 2 * Math.max(...masterDownMs));
@@ -107,7 +107,7 @@ export class Recording {
     return this.entries('step').at(-1)?.timeUs ?? 0;
   }
 
-  /** The earliest time for which `packets` is complete. */
+  /** The earliest time for which `packets` returns the control packets. */
   get captureStartUs(): number {
     return Math.max(this.entries('step')[0]?.timeUs ?? 0, this.stepStartUs - packetHistoryUs(this.lab));
   }
@@ -136,7 +136,8 @@ export class Recording {
   }
 
   /**
-   * Returns the packets of all segments within an inclusive time range, in time order.
+   * Returns the packets of all segments within an inclusive time range, in time order. A fault step sees the control
+   * packets of all its phases, but the others only for the current phase, because they would not fit in memory.
    * @throws CaptureGapError if some are missing.
    */
   packets(
@@ -144,7 +145,8 @@ export class Recording {
     selection?: PacketSelection,
   ): readonly Packet[] {
     const lastUs = Math.min(endUs, this.nowUs);
-    const firstUs = Math.max(startUs, this.captureStartUs);
+    const phase = selection === 'control' ? undefined : this.entries('phase').at(-1);
+    const firstUs = Math.max(startUs, this.captureStartUs, phase ? phase.timeUs - packetHistoryUs(this.lab) : 0);
     const gap = this.entries('gap').find((g) => g.startUs < lastUs && g.timeUs > firstUs);
     if (gap) throw new CaptureGapError(`${gap.count} packets are missing from the capture of ${gap.segment}`);
     return this.#capture.packetsSince(firstUs, lastUs, selection);

@@ -1,16 +1,17 @@
-import { lstatSync, readFileSync } from 'node:fs';
+import { closeSync, lstatSync, openSync, readFileSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import * as z from 'zod';
 import { type Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { Packet } from '../../core/net/packet.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
-import { PcapReader } from '../../core/net/pcap.ts';
+import { type Frame, PcapReader } from '../../core/net/pcap.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getPcapFileName, SAVED_LAB_FILE } from '../results/evidence.ts';
 import { type EntryKind, LOAD_BATCH_SCHEMA, RECORDING_FILE, type RecordingEntry } from './entries.ts';
-import type { PacketSource } from './recording.ts';
+import { type PacketSource, packetHistoryUs, type TimeRange } from './recording.ts';
 
 /** A finished run: the lab with the scenario that ran, and everything that was recorded. */
 export interface SavedRun {
@@ -20,6 +21,9 @@ export interface SavedRun {
 }
 
 const MAX_FILE_BYTES = 500 * 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
+/** About 500 MB of memory. Half an hour of TLS requests has several times as many. */
+const MAX_LOADED_PACKETS = 1_000_000;
 
 const text = z.string();
 const number = z.number();
@@ -28,6 +32,7 @@ const ENTRY_FIELDS: Record<EntryKind, z.ZodRawShape> = {
   step: { step: z.int().nonnegative() },
   action: { name: text, startUs: number, error: text.optional() },
   checkpoint: { checks: z.array(text), startUs: number, error: text.optional() },
+  phase: {},
   fault: { spec: text.default(''), text, healed: z.boolean() },
   window: { startUs: number, silent: z.array(text) },
   pause: { startUs: number, directors: z.array(text) },
@@ -62,31 +67,53 @@ export function parseRecording(content: string): RecordingEntry[] {
 }
 
 /**
- * Loads a run from a lab's report folder. Each file may be compressed as NAME.gz.
+ * Loads a run from a lab's report folder. Each file may be compressed as NAME.gz. If it has more than `maxPackets`, they
+ * are read again for each step that needs them.
  * @throws Failure if a file is missing, invalid or incomplete.
  */
-export function loadSavedRun(folder: string): SavedRun {
-  const lab = readRunFile(folder, SAVED_LAB_FILE, (bytes) => {
-    const value = parseJsonWithSchema(LAB_SCHEMA, bytes.toString());
+export function loadSavedRun(folder: string, maxPackets = MAX_LOADED_PACKETS): SavedRun {
+  const lab = readRunFile(folder, SAVED_LAB_FILE, (name) => {
+    const value = parseJsonWithSchema(LAB_SCHEMA, requireReportData(folder, name).toString());
     if (!value) throw new Error('not a saved lab');
     return value as unknown as Lab;
   });
-  const { entries, end } = readRunFile(folder, RECORDING_FILE, (bytes) => {
-    const entries = parseRecording(bytes.toString());
+  const { entries, end } = readRunFile(folder, RECORDING_FILE, (name) => {
+    const entries = parseRecording(requireReportData(folder, name).toString());
     const end = entries.at(-1);
     if (end?.kind !== 'end') throw new Error('the file is truncated');
     requireCount('valid entries', end.entries, entries.length - 1);
     return { entries, end };
   });
-  const capture = new PacketStore();
-  for (const { name } of lab.segments)
-    readRunFile(folder, getPcapFileName(name), (bytes) => {
-      const frames = new PcapReader().push(bytes);
-      requireCount('frames', end.frames[name], frames.length);
-      const packets = frames.map((frame, i) => parsePacket(frame, name, i + 1));
-      for (const packet of packets.sort((a, b) => a.timeUs - b.timeUs)) capture.add(packet);
+  const isLarge = Object.values(end.frames).reduce((sum, count) => sum + count, 0) > maxPackets;
+  const boundariesUs = isLarge ? entries.flatMap(({ kind, timeUs }) => (kind === 'step' ? timeUs : [])) : [];
+  const loadSteps = (firstUs: number, lastUs: number) => {
+    const startUs = (boundariesUs.findLast((timeUs) => timeUs <= firstUs) ?? 0) - packetHistoryUs(lab);
+    const endUs = boundariesUs.find((timeUs) => timeUs >= lastUs) ?? Infinity;
+    return { startUs, endUs, store: loadPackets(folder, lab, end, { startUs, endUs }) };
+  };
+  let loaded = loadSteps(0, 0);
+  const packetsSince: PacketSource['packetsSince'] = (timeUs, untilUs = Infinity, selection = 'all') => {
+    if (timeUs < loaded.startUs || untilUs > loaded.endUs) loaded = loadSteps(timeUs, untilUs);
+    return loaded.store.packetsSince(timeUs, untilUs, selection);
+  };
+  return { lab, entries, capture: { packetsSince } };
+}
+
+/** @throws Failure unless every capture has the number of frames that the recording states. */
+function loadPackets(folder: string, { segments }: Lab, end: RecordingEntry<'end'>, { startUs, endUs }: TimeRange) {
+  const store = new PacketStore();
+  for (const { name: segment } of segments)
+    readRunFile(folder, getPcapFileName(segment), (name) => {
+      const packets: Packet[] = [];
+      let count = 0;
+      for (const frame of readReportFrames(folder, name)) {
+        count++;
+        if (frame.timeUs >= startUs && frame.timeUs <= endUs) packets.push(parsePacket(frame, segment, count));
+      }
+      requireCount('frames', end.frames[segment], count);
+      for (const packet of packets.sort((a, b) => a.timeUs - b.timeUs)) store.add(packet);
     });
-  return { lab, entries, capture };
+  return store;
 }
 
 function requireCount(what: string, expected: number | undefined, actual: number): void {
@@ -108,11 +135,43 @@ export function readReportData(folder: string, name: string): Buffer | undefined
   return undefined;
 }
 
-function readRunFile<T>(folder: string, name: string, parse: (bytes: Buffer) => T): T {
+function requireReportData(folder: string, name: string): Buffer {
+  const bytes = readReportData(folder, name);
+  if (!bytes) throw new Error('no such file');
+  return bytes;
+}
+
+/**
+ * Yields the frames of the capture NAME or NAME.gz in a report folder. An uncompressed one may have any size.
+ * @throws Error if it is missing or invalid.
+ */
+export function* readReportFrames(folder: string, name: string): Generator<Frame> {
+  const reader = new PcapReader();
+  for (const chunk of readChunks(folder, name)) yield* reader.push(chunk);
+}
+
+function* readChunks(folder: string, name: string): Generator<Buffer> {
+  if (!lstatSync(join(folder, name), { throwIfNoEntry: false })?.isFile()) {
+    const data = requireReportData(folder, name);
+    for (let offset = 0; offset < data.length; offset += CHUNK_BYTES) yield data.subarray(offset, offset + CHUNK_BYTES);
+    return;
+  }
+  const file = openSync(join(folder, name), 'r');
   try {
-    const bytes = readReportData(folder, name);
-    if (!bytes) throw new Error('no such file');
-    return parse(bytes);
+    for (let length = CHUNK_BYTES; length > 0; ) {
+      // Frames are views of their chunk, so it cannot be reused.
+      const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
+      length = readSync(file, chunk);
+      yield chunk.subarray(0, length);
+    }
+  } finally {
+    closeSync(file);
+  }
+}
+
+function readRunFile<T>(folder: string, name: string, read: (name: string) => T): T {
+  try {
+    return read(name);
   } catch (error) {
     throw createReplayFailure(folder, `${name}: ${(error as Error).message}`);
   }

@@ -299,10 +299,11 @@ function planChange(phase: Phase): readonly Action[] {
 /** More series than this hold connections only if the step says what must happen to them. */
 const MAX_HOLDING_SERIES = 16;
 
-/** Speeds up the probes of the series that may see damage, and replaces the held connections that have broken. */
+/** Begins a phase: speeds up the probes of the series that may see damage, and replaces the held connections that have broken. */
 function createProbeStartAction(lab: Lab, { phase, damages }: PhasePlan): Action {
   const { step, active, heals } = phase;
   const run = async (testbed: Testbed) => {
+    await testbed.beginPhase();
     const urgent = [
       ...damages.filter((d) => d.isSelected),
       ...damages.filter((d) => !d.isSelected && hasOutageCheck(d)),

@@ -113,7 +113,7 @@ describe('packet capture', () => {
     const { capture, respond } = await openFakeCapture();
     expect(await respond(...burst(100, PACKET_LIMIT + 1), syncRecord(200))).toMatchObject({
       timeUs: 1,
-      error: `packet capture stopped after ${PACKET_LIMIT} packets in one step; the lab has a forwarding loop, or the step is too long for so many services`,
+      error: `packet capture stopped after ${PACKET_LIMIT} packets in one step or phase; the lab has a forwarding loop, or the wait is too long for so many services`,
     });
     expect(capture.packetsSince(0)).toHaveLength(PACKET_LIMIT);
   });

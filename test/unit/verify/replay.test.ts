@@ -3,6 +3,7 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { listLabNames } from '../../../src/config/discovery.ts';
 import type { CheckResult } from '../../../src/core/events.ts';
+import { loadSavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { getCatalogueLab, getSavedRun } from '../../support/loaded-once.ts';
@@ -13,6 +14,14 @@ const folders = readdirSync(RECORDINGS_FOLDER).map((name) => join(RECORDINGS_FOL
 describe('recordings of real runs', () => {
   it.each(folders)('%s gives the stored results', (folder) =>
     expect(formatResults(replayRun(getSavedRun(folder)))).toMatchFileSnapshot(resolve(folder, RESULTS_FILE)),
+  );
+
+  it.each(['fault.sticky-passed', 'scheduler.mh-failed', 'failover.master-failed', 'dr.return-passed'])(
+    '%s gives the same results if its packets are read step by step',
+    (name) => {
+      const folder = join(RECORDINGS_FOLDER, name);
+      expect(replayRun(loadSavedRun(folder, 0))).toEqual(replayRun(getSavedRun(folder)));
+    },
   );
 
   it('cite frames by number', () =>
