@@ -34,6 +34,8 @@ export interface DerivedEntry {
   readonly backends?: readonly string[];
   /** Whether the lab's own web servers are behind this service of a proxy. */
   readonly reachesStandIns?: boolean;
+  /** See `BlackBoxService.alternateServers`. */
+  readonly alternateServers?: readonly string[];
   /** The port on which the directors themselves respond for it, if they have nothing else to measure. */
   readonly probePort?: number;
   /** Whether the lab file has settings of its own for it, and how those differ from the directors' files. */

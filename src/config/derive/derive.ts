@@ -454,11 +454,14 @@ function completeLab(
       local.delayMs > 0 ? { ...vrrp, trackerDelayMs: Math.max(vrrp.trackerDelayMs ?? 0, local.delayMs) } : vrrp,
     ),
     ...(resolved.blackBoxServices && {
-      blackBoxServices: resolved.blackBoxServices.map((service) =>
-        entries.some((e) => e.name === service.name && e.reachesStandIns)
-          ? { ...service, reachesStandIns: true }
-          : service,
-      ),
+      blackBoxServices: resolved.blackBoxServices.map((service) => {
+        const { reachesStandIns, alternateServers } = entries.find((e) => e.name === service.name) ?? {};
+        return {
+          ...service,
+          ...(reachesStandIns && { reachesStandIns }),
+          ...(alternateServers && { alternateServers }),
+        };
+      }),
     }),
     findings: uniqueBy(findings, ({ id, subject }) => `${id} ${subject}`),
     ...(scripts[0] && { scripts }),

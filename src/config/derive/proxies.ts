@@ -139,7 +139,19 @@ function describeRoute(route: ProxyRoute, listener: Listener, director: Imported
     response: supplied[0] ? undefined : buildPortExpectation(backend, request.path, director.proxy),
     servers: areAllUsed && reachesStandIns && !isLocal ? backends : undefined,
   };
-  return { location: listener.location, obstacle, value, backends: isLocal ? [] : backends, reachesStandIns };
+  const preferred = [...new Set(servers.flatMap(({ node, isSpare }) => (node && !isSpare ? node.name : [])))];
+  const { location } = listener;
+  return { location, obstacle, value, backends: isLocal ? [] : backends, preferred, reachesStandIns };
+}
+
+/**
+ * Lists the nodes that only some directors prefer on a route, as when each has the other rack as its spare. Lists none
+ * if a director has other nodes or prefers fewer, because a failover then changes what the service can do.
+ */
+function listAlternateServers(routes: readonly ReturnType<typeof describeRoute>[]): readonly string[] {
+  const shapes = new Set(routes.map(({ backends, preferred }) => `${backends.toSorted()} ${preferred.length}`));
+  const nodes = shapes.size === 1 ? [...new Set(routes.flatMap(({ preferred }) => preferred))] : [];
+  return nodes.filter((node) => routes.some(({ preferred }) => !preferred.includes(node)));
 }
 
 /** Derives a service for each route of each listener, on each address at which clients may reach it. */
@@ -165,7 +177,17 @@ export function deriveProxyServices(context: DeriveContext): readonly DerivedEnt
       );
     }),
   );
-  const unique = uniqueBy(entries, (e) => `${e.subject} ${e.value.request?.host} ${e.value.request?.path ?? '/'}`);
+  const getKey = ({ subject, value: { request } }: (typeof entries)[number]) =>
+    `${subject} ${request?.host} ${request?.path ?? '/'}`;
+  const unique = uniqueBy(entries, getKey).map((entry) => {
+    const alternateServers = listAlternateServers(entries.filter((other) => getKey(other) === getKey(entry)));
+    if (!alternateServers[0]) return entry;
+    context.notes.assume(
+      entry.location,
+      `the directors prefer different ones of ${formatList(alternateServers)} on purpose`,
+    );
+    return { ...entry, alternateServers };
+  });
   return withNames(unique, ({ value }) => `port${value.port}${value.protocol === 'udp' ? 'udp' : ''}`);
 }
 

@@ -273,14 +273,21 @@ function buildServerSteps(context: ScenarioContext): readonly Step[] {
   });
 }
 
-/** Returns whether two directors' proxies have the same files, except that each may name its own host and addresses. */
+/**
+ * Returns whether two directors' proxies have the same files, except that each may name its own host and addresses, and
+ * its own copy of a certificate that the lab supplies.
+ */
 function haveSameProxyFiles(lab: Lab, a: ImportedDirector, b: ImportedDirector): boolean {
   const [wordsA = [], wordsB = []] = [a, b].map(({ proxy }) =>
     [...(proxy?.files.values() ?? [])].flatMap((file) =>
       (typeof file === 'string' ? file : file.bytes.toString()).split(/\s+/),
     ),
   );
-  const [ownA = [], ownB = []] = [a, b].map(({ name }) => [name, ...getNodeAddresses(getNode(lab, name))]);
+  const [ownA = [], ownB = []] = [a, b].map(({ name, proxy }) => [
+    name,
+    ...getNodeAddresses(getNode(lab, name)),
+    ...(proxy?.missingFiles ?? []).map(({ path }) => path),
+  ]);
   const isSame = (word: string, i: number) =>
     word === wordsB[i] || ownA.some((own, n) => word.replace(own, ownB[n] ?? own) === wordsB[i]);
   return wordsA.length === wordsB.length && wordsA.every(isSame);

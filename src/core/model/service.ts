@@ -131,6 +131,8 @@ export interface BlackBoxService extends Service {
   readonly needsDetection?: true;
   /** Set if a proxy should pass the request to the lab's web servers, whose responses name them. */
   readonly reachesStandIns?: true;
+  /** The nodes that the proxies of some directors prefer, while the others keep them as spares. */
+  readonly alternateServers?: readonly string[];
 }
 
 /** A service that the directors' tables balance over real servers. */

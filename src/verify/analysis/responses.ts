@@ -50,10 +50,11 @@ export function computeBaseline(lab: Lab, service: Service, requests: readonly R
   return { service: service.name, status, servers, ...(isStable && { digests }) };
 }
 
-/** Returns the nodes that must serve a black-box service. Which director responds depends on the master. */
+/** Returns the nodes that must serve a black-box service. Which director or alternate responds depends on the master. */
 export function listExpectedServers(recording: Recording, service: BlackBoxService): readonly string[] {
   const servers = service.servers ?? findBaseline(recording, service)?.servers ?? [];
-  return servers.filter((name) => !isDirector(recording.lab, name));
+  const alternates = service.servers ? [] : (service.alternateServers ?? []);
+  return servers.filter((name) => !isDirector(recording.lab, name) && !alternates.includes(name));
 }
 
 function isDirector(lab: Lab, name: string): boolean {
@@ -97,10 +98,12 @@ function isExpectedServer(recording: Recording, service: Service, name: string, 
   const servers = (service as BlackBoxService).servers ?? findBaseline(recording, service)?.servers;
   if (!servers || servers.includes(name)) return true;
   if (isDirector(lab, name)) return servers.some((other) => isDirector(lab, other));
+  if ('servers' in service) return false;
+  if ((service as BlackBoxService).alternateServers?.includes(name)) return true;
   // A proxy may have a spare server, and keep using it until it notices that the usual one is back.
   const step = recording.stepAt(timeUs);
   const faults = step ? listStepFaults(step) : [];
-  return !('servers' in service) && faults.some((fault) => servers.includes(fault.node));
+  return faults.some((fault) => servers.includes(fault.node));
 }
 
 /** A table is read a moment after it changes. */

@@ -181,6 +181,16 @@ describe('a service without a mode', () => {
     expect(`${verdict}: ${actual}`).toContain(expected);
   });
 
+  it.each([
+    ['bb', 'passed'],
+    ['bc', 'failed'],
+  ])('that used a, for which b is an alternate, has with responses from %s service.servers %s', (servers, verdict) => {
+    const lab = createLab('');
+    const stage = planProxiedServersCheck({ ...getWeb(lab), alternateServers: ['a', 'b'] }, createHealthyState(lab));
+    const entries = [baseline({ servers: ['a'] })];
+    expect(evaluateFirstCheck(lab, stage, [buildServedBatch(servers)], [], entries).verdict).toBe(verdict);
+  });
+
   it('says that it could not test servers that do not name themselves', () => {
     const lab = createLab('');
     const stage = planProxiedServersCheck(getWeb(lab), createHealthyState(lab));

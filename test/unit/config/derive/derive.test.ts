@@ -319,6 +319,30 @@ describe("a backup's own haproxy.cfg", () => {
   it('is not tested again if it differs only in its own name', () =>
     expect(listServerFaults('', '  node lb2')).toEqual(['stop:rs1/nginx']));
 
+  it('is not tested again if it differs only in the name of a certificate that the lab supplies', () => {
+    const render = (name: string) => renderProxy('').replace(':80\n', `:443 ssl crt /etc/ssl/${name}.pem\n`);
+    const fixture = importFixture({
+      ...renderPair((p) => renderInstance(p)),
+      'a.cfg': render('one'),
+      'b.cfg': render('two'),
+    });
+    expect(listImportedSteps(fixture).filter((step) => step.includes('rs1'))).toEqual(['stop:rs1/nginx']);
+  });
+
+  it.each([
+    ['the other server', '22', '21', ['rs1', 'rs2']],
+    ['the same server', '22', '22', undefined],
+    ['fewer servers', 'none', '22', undefined],
+  ])('that prefers %s has alternate servers only if they are equivalent', (_, spareA, spareB, expected) => {
+    const render = (spare: string) => renderProxy('').replace(`.${spare}:80 check`, '$& backup');
+    const { lab } = importFixture({
+      ...renderPair((p) => renderInstance(p)),
+      'a.cfg': render(spareA),
+      'b.cfg': render(spareB),
+    });
+    expect(lab.blackBoxServices?.map(({ alternateServers }) => alternateServers)).toEqual([expected]);
+  });
+
   it('is tested while the preferred master is stopped', () =>
     expect(listServerFaults('', '  node lb2\n  maxconn 50')).toEqual([
       'lb1 stop:rs1/nginx',
@@ -344,7 +368,7 @@ describe('a backend of a proxy', () => {
   const importProxy = (frontend: string, backends = BACKENDS, edit = {}) =>
     importFixture(
       {
-        ...renderPair(renderInstance),
+        ...renderPair((p) => renderInstance(p)),
         'haproxy.cfg': `frontend www\n  mode http\n${frontend}\n  default_backend web\n${backends}`,
       },
       edit,
