@@ -3,12 +3,20 @@
 import { posix } from 'node:path';
 import { findFreeAddresses } from '../core/model/client-addresses.ts';
 import type { Lab } from '../core/model/lab.ts';
-import type { Link } from '../core/model/lookup.ts';
-import { findSubnetLink, getAddressFamily, getDirectors, getLinkSegment, hasAddress } from '../core/model/lookup.ts';
+import {
+  findSubnetLink,
+  getAddressFamily,
+  getDirectors,
+  getLinkSegment,
+  hasAddress,
+  type Link,
+} from '../core/model/lookup.ts';
 import type { LabNode, UserFile, UserProgram } from '../core/model/node.ts';
 import { findAddressOwners } from '../core/model/routing.ts';
 import type { Supply } from '../core/model/user-files.ts';
-import { buildPageFiles, renderNginxConf } from './apps/http.ts';
+import { getHostPrefix } from '../core/net/cidr.ts';
+import { uniqueBy } from '../core/util/lists.ts';
+import { buildPageFiles, type NginxPort, renderNginxConf } from './apps/http.ts';
 import { listNodePrograms } from './faults/enumerate.ts';
 import { HOST_KERNEL } from './kernels/index.ts';
 import { buildNodeConfig } from './provision/build-node-config.ts';
@@ -63,8 +71,7 @@ export function extendNode(node: LabNode, { files, ...lists }: NodeExtension): L
   const getKey = (item: unknown) =>
     (item as { name?: string }).name ?? (item as { path?: string }).path ?? JSON.stringify(item);
   const merged = Object.entries(lists).flatMap(([key, items]) => {
-    const all = [...(node[key as keyof typeof lists] ?? []), ...items];
-    const unique = all.filter((item, i) => all.findIndex((other) => getKey(other) === getKey(item)) === i);
+    const unique = uniqueBy([...(node[key as keyof typeof lists] ?? []), ...items], getKey);
     return items.length === 0 ? [] : [[key, key === 'packages' ? unique.sort() : unique]];
   });
   return { ...node, ...Object.fromEntries(merged), files: { ...files, ...node.files } };
@@ -109,14 +116,13 @@ function withSupply(lab: Lab, supply: Supply): Lab {
       return withHost(lab, supply.address);
     case 'text':
       return extendNodes(lab, () => ({ pageTexts: [supply.text] }));
-    case 'file':
-      if (!supply.linkTo) return onDirectors(() => ({ files: { [supply.path]: createFile(supply.text) } }));
+    case 'file': {
+      const { path, text, linkTo } = supply;
+      if (!linkTo) return onDirectors(() => ({ files: { [path]: createFile(text) } }));
       // /var/run is a link to /run.
-      return onDirectors(() => ({
-        preparation: [
-          `mkdir -p ${posix.dirname(supply.path)}; [ "$(realpath -m ${supply.path})" = ${supply.linkTo} ] || ln -sf ${supply.linkTo} ${supply.path}`,
-        ],
-      }));
+      const link = `[ "$(realpath -m ${path})" = ${linkTo} ] || ln -sf ${linkTo} ${path}`;
+      return onDirectors(() => ({ preparation: [`mkdir -p ${posix.dirname(path)}; ${link}`] }));
+    }
     case 'folder':
       return onDirectors(() => ({ preparation: [`mkdir -p ${supply.path}`] }));
     case 'program':
@@ -166,11 +172,8 @@ function buildProgram(path: string): NodeExtension {
 }
 
 /** A daemon runs as the user of its name, if there is one. A `script_user` of that name may then signal it. */
-export function buildIdleProgram({
-  name,
-  title = name,
-  count = 1,
-}: Omit<Extract<Supply, { kind: 'process' }>, 'kind'>): UserProgram {
+export function buildIdleProgram(supply: Omit<Extract<Supply, { kind: 'process' }>, 'kind'>): UserProgram {
+  const { name, title = name, count = 1 } = supply;
   const path = `${FOLDER}/${name}`;
   const start = `setpriv --reuid=$(id -u ${name} 2> /dev/null || echo 0) bash -c 'exec -a "${title}" ${path} infinity'`;
   const pidFile = `/run/${name}.pid`;
@@ -186,11 +189,7 @@ export function buildIdleProgram({
 }
 
 /** Builds a web server for a director. It is a copy of nginx, so that no script takes it for the user's nginx. */
-export function buildWebServer(
-  node: LabNode,
-  name: string,
-  ports: Parameters<typeof renderNginxConf>[1],
-): NodeExtension {
+export function buildWebServer(node: LabNode, name: string, ports: readonly NginxPort[]): NodeExtension {
   const path = `${FOLDER}/${name}`;
   const files = { ...buildPageFiles(node), [`${path}.conf`]: renderNginxConf(node, ports, `/run/${name}.pid`) };
   const command = `${path} -c ${path}.conf -g 'daemon off; master_process off;'`;
@@ -215,10 +214,8 @@ function withHost(lab: Lab, address: string): Lab {
   const via = subnetLink ? address : own && findFreeAddresses(lab, own, 1)[0];
   if (!link || !own || !via) return lab;
   const number = lab.nodes.length;
-  const addresses = [
-    { address: via, prefix: own.prefix },
-    ...(subnetLink ? [] : [{ address, prefix: family === 4 ? 32 : 128 }]),
-  ];
+  const addresses = [{ address: via, prefix: own.prefix }];
+  if (!subnetLink) addresses.push({ address, prefix: getHostPrefix(family) });
   const mac = `02:ff:00:00:${[number >> 8, number & 255].map((byte) => byte.toString(16).padStart(2, '0')).join(':')}`;
   const host: LabNode = {
     name: `host${number}`,
@@ -235,9 +232,7 @@ function withHost(lab: Lab, address: string): Lab {
     manual: false,
     files: {},
   };
-  const routed = extendNodes(
-    lab,
-    (node) => node.kind === 'director' && !subnetLink && { routes: [{ to: address, via }] },
-  );
+  const routes = subnetLink ? [] : [{ to: address, via }];
+  const routed = extendNodes(lab, (node) => node.kind === 'director' && { routes });
   return { ...routed, nodes: [...routed.nodes, host] };
 }

@@ -9,7 +9,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { Dependency } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, isLoopback, parseAddress } from '../../core/net/cidr.ts';
-import { MSMTPD_PACKAGE } from '../../nodes/apps/servers.ts';
+import { MSMTPD_PACKAGE } from '../../nodes/apps/index.ts';
 import {
   createFile,
   extendNode,

@@ -40,23 +40,15 @@ export interface ServerDefinition {
   readonly startTimeoutMs?: number;
 }
 
+type HttpProbeMode = 'http' | 'https' | 'websocket' | 'download' | 'sctp';
+/** The mode argument of `probe` (images/node/src/probe/probe.c). */
+export type ProbeMode = HttpProbeMode | 'raw' | 'connect' | 'udp' | 'syslog' | 'dns-udp' | 'dns-tcp';
+
 /** How the client tools talk to an app: by HTTP request, DNS query or datagram, or by just reading its banner. */
-export interface AppClientOptions {
+interface AppClientOptions {
   /** Arguments for `request` (images/node/src/request/request.c). */
   readonly requestArgs: readonly string[];
-  /** Mode argument for `probe` (images/node/src/probe/probe.c). */
-  readonly probeMode:
-    | 'http'
-    | 'https'
-    | 'websocket'
-    | 'download'
-    | 'sctp'
-    | 'raw'
-    | 'connect'
-    | 'udp'
-    | 'syslog'
-    | 'dns-udp'
-    | 'dns-tcp';
+  readonly probeMode: ProbeMode;
 }
 
 /** An application behind a service: its server, and how clients use it. */

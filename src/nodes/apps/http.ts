@@ -25,10 +25,7 @@ export const httpApp: AppDefinition = {
       // Faults need KILL to signal processes that have dropped root.
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
       checks: [{ program: PROGRAM, file: NGINX_CONF, command: ['nginx', '-t', '-q'] }],
-      files: {
-        [NGINX_CONF]: renderNginxConf(node, ports),
-        ...buildPageFiles(node),
-      },
+      files: { [NGINX_CONF]: renderNginxConf(node, ports), ...buildPageFiles(node) },
       programs: {
         [PROGRAM]: {
           // Tracked scripts look for the full path, which systemd would put in the command line.
@@ -94,12 +91,12 @@ function renderPage({ path, status, content }: Page, index: number): string {
   return `location = "${path}" { return ${status} ${JSON.stringify(status >= 300 && status < 400 ? content || '/json' : content)}; }`;
 }
 
-/** Renders the configuration of a node's web server. It listens on every address, unless `address` is given. */
-export function renderNginxConf(
-  { name, pages = [], pageTexts = [] }: LabNode,
-  ports: readonly (Pick<ServerPort, 'port' | 'portKind'> & { readonly address?: string | undefined })[],
-  pidFile = '/run/nginx.pid',
-): string {
+/** A port of nginx. It listens on every address, unless `address` is given. */
+export type NginxPort = Pick<ServerPort, 'port' | 'portKind'> & { readonly address?: string | undefined };
+
+/** Renders the configuration of a node's web server. */
+export function renderNginxConf(node: LabNode, ports: readonly NginxPort[], pidFile = '/run/nginx.pid'): string {
+  const { name, pages = [], pageTexts = [] } = node;
   const listeners = ports.flatMap(({ port, portKind, address }) =>
     (address ? [formatEndpoint(address, port)] : [port, `[::]:${port}`]).map(
       (endpoint) => `        listen ${endpoint} ${LISTEN_OPTIONS[portKind]};\n`,

@@ -5,11 +5,8 @@ import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
 import { getServiceApp, getServiceRequest } from './index.ts';
 
 /** Returns why a load cannot be sent to a service, if it cannot. */
-export function findLoadProblem(
-  service: Service,
-  { requestsPerSecond, connections }: Load,
-  durationMs = MIN_LOAD_DURATION_MS,
-) {
+export function findLoadProblem(service: Service, load: Load, durationMs = MIN_LOAD_DURATION_MS): string | undefined {
+  const { requestsPerSecond, connections } = load;
   if (!['http', 'https'].includes(getServiceApp(service).client.probeMode))
     return `load consists of HTTP requests, but service "${service.name}" runs ${service.app} over ${service.protocol}; choose an HTTP service`;
   if (requestsPerSecond > MAX_LOAD.requestsPerSecond || connections > MAX_LOAD.connections)
