@@ -1,21 +1,137 @@
-import { getNode, getPreferredMasters, getService } from '../../core/model/lookup.ts';
-import { KERNEL_PROGRAM } from '../../core/model/step.ts';
+import { type Budget, findLongestBudget, withReason } from '../../core/model/budget.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findVrrpInstanceByAddress,
+  getNode,
+  getPreferredMasters,
+  getService,
+  getServiceVrrpInstances,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
+import { isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import type { Service } from '../../core/model/service.ts';
+import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
+import { getMasterDownBudget, getSkewBudget, getSyncGroup, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
+import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
+import { getRoutingDaemon } from '../frr/domain.ts';
 import { KEEPALIVED } from '../keepalived/conf.ts';
 import {
-  getBlockedLinkAdvertEffect,
-  getCarrierLossAdvertEffect,
-  getLinkRoutingEffect,
-  getNetworkRestartBudget,
-  getNodeDataPlane,
-  getProgramAdvertEffect,
-  getProgramRoutingEffect,
-  getReelectionBudget,
-} from './effects.ts';
-import type { FaultDefinition, FaultParameter } from './fault.ts';
-import { describeFaultLinks, describeFaultTarget, getDeletedVip, targetsEntireNode } from './fault.ts';
+  type AdvertEffect,
+  describeFaultTarget,
+  type FaultDefinition,
+  type FaultParameter,
+  getDeletedVip,
+  type RoutingEffect,
+  targetsEntireNode,
+} from './fault.ts';
+
+/**
+ * Returns the director's data plane if the fault targets that program. Without it, the director drops out of VRRP and
+ * OSPF.
+ */
+export function getTargetedDataPlane(lab: Lab, fault: Fault): DataPlane | undefined {
+  const dataPlane = getNodeDataPlane(lab, fault);
+  return fault.program !== undefined && dataPlane?.program === fault.program ? dataPlane : undefined;
+}
+
+export function getNodeDataPlane(lab: Pick<Lab, 'nodes'>, fault: Fault): DataPlane | undefined {
+  const node = getNode(lab, fault.node);
+  return node.driver ? getDriver(node).dataPlane?.(node) : undefined;
+}
+
+/**
+ * Returns the effect of a blocked link on an instance's adverts. Backups only take over if adverts stop for every
+ * instance in the sync group.
+ */
+function getBlockedLinkAdvertEffect(fault: Fault, vrrp: VrrpInstance, lab: Lab): AdvertEffect {
+  return getSyncGroup(lab.vrrp, vrrp).every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'continue';
+}
+
+/** Returns the effect of a failed link on a director in a routing domain. */
+function getLinkRoutingEffect(fault: Fault, domain: RoutingDomain): RoutingEffect {
+  return fault.segments.some((s) => domain.segments.includes(s)) ? 'silent' : 'unchanged';
+}
+
+/**
+ * Returns the effect of carrier loss on an instance's adverts. Instances that track the link stop too, along with their
+ * sync groups.
+ */
+function getCarrierLossAdvertEffect(fault: Fault, vrrp: VrrpInstance, lab: Lab): AdvertEffect {
+  const isAffected = (v: VrrpInstance) =>
+    fault.segments.includes(v.segment) ||
+    v.track.some((t) => 'segment' in t && t.weight === 0 && fault.segments.includes(t.segment));
+  return getSyncGroup(lab.vrrp, vrrp).some(isAffected) ? 'stop' : 'continue';
+}
+
+/**
+ * Returns the effect on adverts when a director's program exits or hangs. `direct` applies to keepalived and the
+ * kernel. `dataPlane` applies if keepalived monitors the data plane; otherwise it simply cannot send.
+ */
+function getProgramAdvertEffect(lab: Lab, fault: Fault, effect: Record<'direct' | 'dataPlane', AdvertEffect>) {
+  const { program } = fault;
+  if (program === undefined || program === KEEPALIVED || program === KERNEL_PROGRAM) return effect.direct;
+  const dataPlane = getTargetedDataPlane(lab, fault);
+  if (!dataPlane) return 'continue';
+  return dataPlane.detection ? effect.dataPlane : 'stop';
+}
+
+/**
+ * Returns what routing neighbours observe when a director or one of its programs exits or hangs. A failed node goes
+ * silent. A routing daemon has `daemonEffect`, and keeps announcing its routes without zebra. Without its
+ * data plane, the director withdraws its routes or goes silent.
+ */
+function getProgramRoutingEffect(lab: Lab, fault: Fault, domain: RoutingDomain, daemonEffect: RoutingEffect) {
+  if (isStatic(domain)) return targetsEntireNode(fault) || fault.program === 'bfdd' ? 'silent' : 'unchanged';
+  // A graceful shutdown stops the routing daemon too, but possibly after the data plane that it sends through.
+  if (fault.kind === 'stop' && fault.program === undefined && !getNodeDataPlane(lab, fault)) return 'notified';
+  if (targetsEntireNode(fault)) return 'silent';
+  const dataPlane = getTargetedDataPlane(lab, fault);
+  if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
+  const daemon = (isBgp(domain) && domain.program) || getRoutingDaemon(domain);
+  if (fault.program !== daemon) return 'unchanged';
+  // When bgpd exits, the kernel closes its connections.
+  return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;
+}
+
+/**
+ * Returns the instances that drop their addresses and elect a master again: the one with the VIP, and its sync group
+ * (set_vrrp_backup in keepalived's core/keepalived_netlink.c).
+ */
+export function findReelectingInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
+  const vrrp = findVrrpInstanceByAddress(lab, getDeletedVip(fault));
+  if (!vrrp || !getDriver(getNode(lab, fault.node)).restoresDeletedVips) return [];
+  return getSyncGroup(lab.vrrp, vrrp);
+}
+
+/**
+ * Returns how long a service may be down after a VIP is deleted. The master resigns and then waits for its skew time,
+ * as the backups do, so any of them may win.
+ */
+function getReelectionBudget(fault: Fault, service: Service, lab: Lab): Budget | undefined {
+  const instances = findReelectingInstances(lab, fault);
+  if (!getServiceVrrpInstances(lab, service).some((vrrp) => instances.includes(vrrp))) return undefined;
+  return getNewElectionBudget(instances, getSkewBudget);
+}
+
+/**
+ * Returns how long a service may be down after a director's links were restarted. A master cannot resign over a link that
+ * is down, and returns as a backup, so every member waits for its master down interval.
+ */
+function getNetworkRestartBudget({ node }: Fault, service: Service, lab: Lab): Budget | undefined {
+  const instances = getServiceVrrpInstances(lab, service).filter((vrrp) => getVrrpMemberNames(vrrp).includes(node));
+  const led = instances.filter((vrrp) => getPreferredMasters(vrrp).some((m) => m.node === node));
+  const lossless = instances[0] && { ms: 0, description: 'a backup carries no traffic' };
+  return getNewElectionBudget(led, getMasterDownBudget) ?? lossless;
+}
+
+/** Returns the longest time that any member of these instances waits before it takes over. */
+function getNewElectionBudget(instances: readonly VrrpInstance[], getWait: typeof getSkewBudget): Budget | undefined {
+  const longest = findLongestBudget(instances.flatMap((v) => v.members.map((m) => getWait(v, m.priority))));
+  return longest && withReason('new election', longest);
+}
 
 /** The predictions for a fault that causes no failover, and whose effect no configured timer bounds. */
 const DEFAULTS = {
@@ -32,25 +148,24 @@ function define(definition: Omit<FaultDefinition, keyof typeof DEFAULTS> & Parti
   return { ...DEFAULTS, ...definition };
 }
 
+/** Returns the `describe` of a fault on links, from clauses about "lb1 on lan" and the amount. */
+function describeLinks(describe: (links: string, amount: string) => readonly [injected: string, healed: string]) {
+  return ({ node, segments, amount = '' }: Fault) => describe(`${node} on ${segments.join(' and ')}`, amount);
+}
+
 /**
  * Defines a fault that shapes a node's outgoing traffic. `effectTemplate` completes "traffic from NODE on SEGMENT ...",
  * with `%` for the amount.
  */
-function defineShapingFault({
-  effectTemplate,
-  ...definition
-}: Required<Pick<FaultDefinition, 'summary' | 'amount' | 'netem'>> &
-  Partial<FaultDefinition> & {
-    readonly effectTemplate: string;
-  }): FaultDefinition {
-  return define({
-    ...definition,
-    targetKind: 'links',
-    describe: (f) => [
-      `traffic from ${describeFaultLinks(f)} ${effectTemplate.replace('%', f.amount ?? '')}`,
-      `traffic from ${describeFaultLinks(f)} is no longer shaped`,
-    ],
-  });
+function defineShapingFault(
+  effectTemplate: string,
+  definition: Required<Pick<FaultDefinition, 'summary' | 'amount' | 'netem'>> & Partial<FaultDefinition>,
+): FaultDefinition {
+  const describe = describeLinks((links, amount) => [
+    `traffic from ${links} ${effectTemplate.replace('%', amount)}`,
+    `traffic from ${links} is no longer shaped`,
+  ]);
+  return define({ ...definition, targetKind: 'links', describe });
 }
 
 const BITS_PER_UNIT: Readonly<Record<string, number>> = { bit: 1, kbit: 1e3, mbit: 1e6, gbit: 1e9 };
@@ -69,8 +184,9 @@ const PARSERS = {
 /** Defines a numeric fault parameter with an inclusive range. */
 function defineRange(
   quantity: keyof typeof PARSERS,
-  { defaultValue, min, max }: { readonly defaultValue: string; readonly min: string; readonly max: string },
+  range: Record<'defaultValue' | 'min' | 'max', string>,
 ): FaultParameter {
+  const { defaultValue, min, max } = range;
   const parse = PARSERS[quantity];
   return {
     expects: `a ${quantity} such as ${defaultValue} (${min} to ${max})`,
@@ -84,30 +200,31 @@ const validateTcpServer: NonNullable<FaultDefinition['validate']> = ({ kind, nod
     ? undefined
     : `${kind} only affects TCP, and "${node}" is not a real server of a TCP service`;
 
+/** What `kill` and `stop` have in common: the node or the program exits, and is restarted. */
+const EXIT = {
+  targetKind: 'node or program',
+  getServerEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
+  isHarmlessOnBackup: true,
+  staysMaster: () => false,
+  getNodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
+} satisfies Partial<FaultDefinition>;
+
 /** The definition of every kind of fault. Each also needs an injector in `deploy/faults/injectors.ts`. */
 export const faultDefinitions = {
   kill: define({
-    targetKind: 'node or program',
+    ...EXIT,
     summary: 'power off the node, or send SIGKILL to the program',
     describe: (f) => [`${describeFaultTarget(f)} is killed`, `${describeFaultTarget(f)} is restarted`],
     getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'resign' }),
     getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent'),
-    getServerEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
-    isHarmlessOnBackup: true,
-    staysMaster: () => false,
-    getNodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
   }),
   stop: define({
-    targetKind: 'node or program',
+    ...EXIT,
     summary: 'shut down the node gracefully, or send SIGTERM to the program',
     describe: (f) => [`${describeFaultTarget(f)} is stopped`, `${describeFaultTarget(f)} is restarted`],
     getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'resign', dataPlane: 'resign' }),
     // On SIGTERM, ospfd and ospf6d flush their LSAs, and bgpd closes its sessions.
     getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'notified'),
-    getServerEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
-    isHarmlessOnBackup: true,
-    staysMaster: () => false,
-    getNodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
   }),
   hang: define({
     targetKind: 'program',
@@ -125,10 +242,8 @@ export const faultDefinitions = {
   disable: define({
     targetKind: 'program',
     summary: 'kill the program, and keep scripts from starting it again',
-    validate: ({ program }) =>
-      program === KERNEL_PROGRAM || program === KEEPALIVED
-        ? `disable does not apply to ${program}; use kill`
-        : undefined,
+    validate: ({ program = '' }) =>
+      [KERNEL_PROGRAM, KEEPALIVED].includes(program) ? `disable does not apply to ${program}; use kill` : undefined,
     describe: (f) => [
       `${describeFaultTarget(f)} is killed and cannot restart`,
       `${describeFaultTarget(f)} is restarted`,
@@ -183,11 +298,8 @@ export const faultDefinitions = {
   cut: define({
     targetKind: 'links',
     summary: 'take the link down in both directions',
-    describe: (f) => [
-      `the link of ${describeFaultLinks(f)} is cut`,
-      `the link of ${describeFaultLinks(f)} is restored`,
-    ],
-    getAdvertEffect: (f, vrrp, lab) => getCarrierLossAdvertEffect(f, vrrp, lab.vrrp),
+    describe: describeLinks((links) => [`the link of ${links} is cut`, `the link of ${links} is restored`]),
+    getAdvertEffect: getCarrierLossAdvertEffect,
     dropsPeerCarrier: true,
     getRoutingEffect: getLinkRoutingEffect,
     getServerEffect: () => 'silent',
@@ -198,10 +310,7 @@ export const faultDefinitions = {
   mute: define({
     targetKind: 'links',
     summary: 'drop all traffic from the node; incoming traffic is unaffected',
-    describe: (f) => [
-      `traffic from ${describeFaultLinks(f)} is dropped`,
-      `traffic from ${describeFaultLinks(f)} is restored`,
-    ],
+    describe: describeLinks((links) => [`traffic from ${links} is dropped`, `traffic from ${links} is restored`]),
     getAdvertEffect: getBlockedLinkAdvertEffect,
     getRoutingEffect: getLinkRoutingEffect,
     getServerEffect: () => 'silent',
@@ -211,10 +320,7 @@ export const faultDefinitions = {
   deaf: define({
     targetKind: 'links',
     summary: 'drop all traffic to the node; outgoing traffic is unaffected',
-    describe: (f) => [
-      `traffic to ${describeFaultLinks(f)} is dropped`,
-      `traffic to ${describeFaultLinks(f)} is restored`,
-    ],
+    describe: describeLinks((links) => [`traffic to ${links} is dropped`, `traffic to ${links} is restored`]),
     getRoutingEffect: getLinkRoutingEffect,
     getServerEffect: () => 'silent',
     maySkipGarpOnRecovery: () => true,
@@ -224,10 +330,10 @@ export const faultDefinitions = {
     targetKind: 'links',
     amount: defineRange('duration', { defaultValue: '500ms', min: '1ms', max: '1440m' }),
     summary: 'toggle the link down and up at the given interval',
-    describe: (f) => [
-      `the link of ${describeFaultLinks(f)} flaps every ${f.amount}`,
-      `the link of ${describeFaultLinks(f)} stops flapping`,
-    ],
+    describe: describeLinks((links, amount) => [
+      `the link of ${links} flaps every ${amount}`,
+      `the link of ${links} stops flapping`,
+    ]),
     maySkipGarpOnRecovery: () => true,
   }),
   partition: define({
@@ -253,41 +359,38 @@ export const faultDefinitions = {
     targetKind: 'links',
     amount: defineRange('percentage', { defaultValue: '10%', min: '0.0001%', max: '100%' }),
     summary: 'drop a percentage of the frames to and from the node',
-    describe: (f) => [
-      `${describeFaultLinks(f)} has ${f.amount} packet loss`,
-      `${describeFaultLinks(f)} no longer has packet loss`,
-    ],
+    describe: describeLinks((links, amount) => [
+      `${links} has ${amount} packet loss`,
+      `${links} no longer has packet loss`,
+    ]),
   }),
   mtu: define({
     targetKind: 'links',
     amount: defineRange('size', { defaultValue: '1400', min: '576', max: '9000' }),
     summary: 'drop packets of more bytes than this to and from the node, without an ICMP error',
-    describe: (f) => [
-      `${describeFaultLinks(f)} loses packets over ${f.amount} bytes`,
-      `${describeFaultLinks(f)} no longer loses large packets`,
-    ],
+    describe: describeLinks((links, amount) => [
+      `${links} loses packets over ${amount} bytes`,
+      `${links} no longer loses large packets`,
+    ]),
   }),
-  duplicate: defineShapingFault({
+  duplicate: defineShapingFault('has % of its frames duplicated', {
     summary: 'duplicate a percentage of the frames from the node',
     amount: defineRange('percentage', { defaultValue: '10%', min: '0.0001%', max: '100%' }),
-    effectTemplate: 'has % of its frames duplicated',
     netem: (percentage) => `duplicate ${percentage}`,
   }),
-  delay: defineShapingFault({
+  delay: defineShapingFault('is delayed by %', {
     // A request takes two round trips, and each can pass the node twice.
     getAddedLatencyMs: ({ amount = '' }) => 4 * PARSERS.duration(amount),
     summary: 'delay traffic from the node',
     // Older versions of tc pass the delay as 32-bit ticks, which overflow at 274 s.
     amount: defineRange('duration', { defaultValue: '50ms', min: '1ms', max: '4m' }),
-    effectTemplate: 'is delayed by %',
     netem: (time) => `delay ${parseDuration(time)}ms`,
   }),
-  rate: defineShapingFault({
+  rate: defineShapingFault('is limited to %', {
     isErratic: true,
     summary: "limit the node's outgoing bandwidth",
     // netem counts bytes per second, and treats 0 as unlimited.
     amount: defineRange('rate', { defaultValue: '1mbit', min: '8bit', max: '1000gbit' }),
-    effectTemplate: 'is limited to %',
     netem: (rate) => `rate ${rate}`,
   }),
   poison: define({
@@ -321,20 +424,17 @@ export const faultDefinitions = {
       const { kind, programs = [] } = getNode(lab, node);
       const canReload =
         program === KEEPALIVED ? kind === 'director' : programs.some((p) => p.name === program && p.configPaths);
-      return canReload
-        ? undefined
-        : 'reload only applies to keepalived on a director, and to programs that have `reload`';
+      if (canReload) return undefined;
+      return 'reload only applies to keepalived on a director, and to programs that have `reload`';
     },
     isOneShot: true,
     summary:
       'reload keepalived or a program; for keepalived in a scenario, `with: FILE` supplies a different configuration',
-    describe: ({ node, program, configFile }) =>
-      configFile
-        ? [
-            `keepalived on ${node} is reloaded with ${configFile.path}`,
-            `keepalived on ${node} is reloaded with its original configuration`,
-          ]
-        : [`${program} on ${node} is reloaded`, `${program} on ${node} is reloaded again`],
+    describe({ node, program, configFile }) {
+      if (!configFile) return [`${program} on ${node} is reloaded`, `${program} on ${node} is reloaded again`];
+      const reloaded = `keepalived on ${node} is reloaded with`;
+      return [`${reloaded} ${configFile.path}`, `${reloaded} its original configuration`];
+    },
     losslessReason: 'a reload must not interrupt the service',
     isHarmlessOnBackup: true,
   }),
@@ -348,11 +448,8 @@ export const faultDefinitions = {
       const refusal = `cannot restart the network of "${fault.node}"`;
       if (getNode(lab, fault.node).container)
         return `${refusal} because it is a custom container, with routes that the lab does not know`;
-      const dataPlane = getNodeDataPlane(lab, fault);
-      return (
-        dataPlane &&
-        `${refusal} because ${dataPlane.program} drives its interfaces; use stop:${fault.node}/${dataPlane.program}`
-      );
+      const program = getNodeDataPlane(lab, fault)?.program;
+      return program && `${refusal} because ${program} drives its interfaces; use stop:${fault.node}/${program}`;
     },
   }),
   delvip: define({

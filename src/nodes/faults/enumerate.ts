@@ -1,9 +1,8 @@
-import { type Failure, usageError } from '../../core/errors/failure.ts';
+import { usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Fault, FaultKind } from '../../core/model/step.ts';
-import { KERNEL_PROGRAM, runsCustomCommand } from '../../core/model/step.ts';
+import { type Fault, type FaultKind, KERNEL_PROGRAM, runsCustomCommand } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { buildNodeConfig } from '../provision/build-node-config.ts';
 import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
@@ -35,10 +34,9 @@ export function validateFaultProgram(lab: Lab, { kind, node: name, program }: Fa
  */
 export function parseFaultOrThrow(lab: Lab, text: string): Fault {
   const parsed = parseFault(text, lab);
-  if (!parsed.ok) throw createInvalidFaultFailure(parsed.error);
-  const diagnostic = validateFaultProgram(lab, parsed.value);
-  if (diagnostic !== undefined) throw createInvalidFaultFailure(diagnostic);
-  return parsed.value;
+  const problem = parsed.ok ? validateFaultProgram(lab, parsed.value) : parsed.error;
+  if (parsed.ok && problem === undefined) return parsed.value;
+  throw usageError('invalid-fault', `${problem}`, '`lab fault` lists every kind of fault');
 }
 
 /** Lists every valid fault of one kind by generating candidates and filtering them through the parser. */
@@ -65,8 +63,4 @@ function listTargets(lab: Lab, node: LabNode): readonly string[] {
     ...segments.map((segment) => `${node.name}@${segment}`),
     ...lab.nodes.filter((n) => n.kind === 'director' && n !== node).map((n) => `${node.name}+${n.name}`),
   ];
-}
-
-function createInvalidFaultFailure(diagnostic: string): Failure {
-  return usageError('invalid-fault', diagnostic, '`lab fault` lists every kind of fault');
 }

@@ -7,16 +7,14 @@ import {
   getService,
   isPointToPoint,
 } from '../../core/model/lookup.ts';
-import type { Interface, LabNode } from '../../core/model/node.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
-import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
-import { getSyncGroup, skewTimeMs } from '../../core/model/vrrp.ts';
+import { getSyncGroup, skewTimeMs, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../drivers/driver.ts';
 import { getDriver } from '../drivers/index.ts';
-import { faultDefinitions } from './definitions.ts';
-import { getNodeDataPlane, getTargetedDataPlane } from './effects.ts';
+import { faultDefinitions, getNodeDataPlane, getTargetedDataPlane } from './definitions.ts';
 import { targetsEntireNode } from './fault.ts';
 
 /** The expected failover of a VRRP instance during a fault. */
@@ -72,11 +70,10 @@ function mayWinElection(vrrp: VrrpInstance, best: VrrpMember, other: VrrpMember)
  * Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault cuts.
  */
 function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
-  if (!faultDefinitions[fault.kind].dropsPeerCarrier || !getNode(lab, other).carrier) return false;
+  const { dropsPeerCarrier, getAdvertEffect } = faultDefinitions[fault.kind];
+  if (!dropsPeerCarrier || !getNode(lab, other).carrier) return false;
   const segments = fault.segments.filter((s) => isPointToPoint(lab, s, [fault.node, other]));
-  return (
-    segments.length > 0 && faultDefinitions[fault.kind].getAdvertEffect({ ...fault, segments }, vrrp, lab) === 'stop'
-  );
+  return segments.length > 0 && getAdvertEffect({ ...fault, segments }, vrrp, lab) === 'stop';
 }
 
 /**
@@ -84,10 +81,10 @@ function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: s
  * highest priority. In a tie it is the fault's target, which is made master beforehand.
  */
 export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[] {
-  return lab.vrrp.flatMap((vrrp): VrrpFailover[] => {
+  return lab.vrrp.flatMap((vrrp): VrrpFailover | [] => {
     const best = getPreferredMasters(vrrp).find((m) => m.node === fault.node);
     const candidates = vrrp.members.filter((m) => m !== best && !losesCarrierAsPeer(lab, fault, vrrp, m.node));
-    const [successor] = candidates;
+    const [successor, ...others] = candidates;
     if (!best || !successor) return [];
     const adverts = faultDefinitions[fault.kind].getAdvertEffect(fault, vrrp, lab);
     if (adverts !== 'stop' && adverts !== 'resign') return [];
@@ -99,23 +96,19 @@ export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[
     const failsBack = remainsMaster
       ? vrrp.members.indexOf(best) < vrrp.members.indexOf(successor)
       : vrrp.preempt && getPreferredMasters(vrrp).length === 1;
-    return [
-      {
-        ...(dataPlane ? { dataPlane } : {}),
-        ...(linkUpDetection ? { linkUpDetection } : {}),
-        vrrp,
-        syncGroup: getSyncGroup(lab.vrrp, vrrp).filter((v) => v.members.some((m) => m.node === best.node)),
-        from: getNode(lab, best.node),
-        to: getNode(lab, successor.node),
-        alternatives: candidates
-          .filter((m) => m !== successor && mayWinElection(vrrp, successor, m))
-          .map((m) => getNode(lab, m.node)),
-        failsBack,
-        yields: remainsMaster && !failsBack,
-        restarts: restartsKeepalived(lab, fault, vrrp),
-        resigned: adverts === 'resign',
-      },
-    ];
+    return {
+      ...(dataPlane ? { dataPlane } : {}),
+      ...(linkUpDetection ? { linkUpDetection } : {}),
+      vrrp,
+      syncGroup: getSyncGroup(lab.vrrp, vrrp).filter((v) => v.members.some((m) => m.node === best.node)),
+      from: getNode(lab, best.node),
+      to: getNode(lab, successor.node),
+      alternatives: others.filter((m) => mayWinElection(vrrp, successor, m)).map((m) => getNode(lab, m.node)),
+      failsBack,
+      yields: remainsMaster && !failsBack,
+      restarts: restartsKeepalived(lab, fault, vrrp),
+      resigned: adverts === 'resign',
+    };
   });
 }
 
@@ -176,45 +169,40 @@ function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain)
   if (definition.targetKind !== 'links' || definition.getServerEffect(fault) !== 'silent') return [];
   const node = getNode(lab, fault.node);
   const services = domain.services.map((s) => getService(lab, s));
+  const findInterfaceTo = (address: string) =>
+    node.interfaces.find((i) => i.name === findSubnetLink(node, address)?.name);
   const isLost = ({ vip, realServers, health, quorum }: VirtualService) =>
     health !== undefined &&
     quorum?.down?.includes(vip) === true &&
-    realServers.every((r) => fault.segments.includes(findInterfaceTo(node, r.address)?.segment ?? ''));
+    realServers.every((r) => fault.segments.includes(findInterfaceTo(r.address)?.segment ?? ''));
   const lost = services.filter(isLost);
   return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
 }
 
-/** Finds the node's interface on the same subnet as an address. */
-function findInterfaceTo(node: LabNode, address: string): Interface | undefined {
-  return node.interfaces.find((i) => i.name === findSubnetLink(node, address)?.name);
-}
-
 /** Predicts the route withdrawals that a fault causes. */
 export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[] {
-  return getRoutingDomains(lab).flatMap((domain): Withdrawal[] => {
+  return getRoutingDomains(lab).flatMap((domain): Withdrawal | [] => {
     if (!domain.members.includes(fault.node)) return [];
     const routing = faultDefinitions[fault.kind].getRoutingEffect(fault, domain, lab);
     // A director cannot withdraw a static route, and without BFD the router does not notice its failure either.
     if (isStatic(domain) && (!domain.bfd || routing !== 'silent')) return [];
     if (routing === 'unchanged') {
       const quorum = findServicesLosingQuorum(lab, fault, domain);
-      return quorum.length === 0 ? [] : [{ domain, from: fault.node, notified: true, detectedByBfd: true, quorum }];
+      return quorum.length === 0 ? [] : { domain, from: fault.node, notified: true, detectedByBfd: true, quorum };
     }
     const dataPlane = getTargetedDataPlane(lab, fault);
     const exits = ['kill', 'stop'].includes(fault.kind) && !dataPlane;
     // bgpd keeps the routes after a closed connection or an expired hold time (RFC 8538 §4), but not if BFD ends the session.
     const timesOut = routing === 'silent-bfd-up' || (routing === 'silent' && !domain.bfd);
     const restartTimeMs = isBgp(domain) && (exits || timesOut) ? domain.restartTimeMs : undefined;
-    return [
-      {
-        ...(dataPlane ? { dataPlane } : {}),
-        ...(restartTimeMs && { restartTimeMs, keepsForwarding: exits && !targetsEntireNode(fault) }),
-        domain,
-        from: fault.node,
-        notified: routing === 'notified',
-        detectedByBfd: routing !== 'silent-bfd-up',
-        ...(getDriver(getNode(lab, fault.node)).announces === 'routes' && { redistributes: true }),
-      },
-    ];
+    return {
+      ...(dataPlane ? { dataPlane } : {}),
+      ...(restartTimeMs && { restartTimeMs, keepsForwarding: exits && !targetsEntireNode(fault) }),
+      domain,
+      from: fault.node,
+      notified: routing === 'notified',
+      detectedByBfd: routing !== 'silent-bfd-up',
+      ...(getDriver(getNode(lab, fault.node)).announces === 'routes' && { redistributes: true }),
+    };
   });
 }

@@ -128,11 +128,6 @@ export function targetsEntireNode({ program }: Fault): boolean {
   return program === undefined || program === KERNEL_PROGRAM;
 }
 
-/** Describes the links that a fault targets: "lb1 on lan". */
-export function describeFaultLinks({ node, segments }: Fault): string {
-  return `${node} on ${segments.join(' and ')}`;
-}
-
 /** Returns the address that a `delvip` fault deletes, in canonical form. */
 export function getDeletedVip({ amount = '' }: Fault): string {
   return parseAddress(amount)?.text ?? amount;

@@ -3,8 +3,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
-import type { FaultDefinition, FaultTargetKind } from './fault.ts';
-import { getAnnouncingDomains } from './fault.ts';
+import { type FaultDefinition, type FaultTargetKind, getAnnouncingDomains } from './fault.ts';
 
 const TARGET_SYNTAX: Readonly<Record<FaultTargetKind, string>> = {
   node: 'NODE',
@@ -42,11 +41,12 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   const [, kind = '', name = '', other, program, segment, amount] = FAULT_PATTERN.exec(text) ?? [];
   if (kind === '') return fail(`invalid fault "${text}"; expected a form such as ${formatFaultSyntax('kill')}`);
   const faultKind = FAULT_KINDS.find((k) => k === kind);
-  if (!faultKind)
-    return fail(
-      `unknown fault "${kind}"${didYouMean(kind, FAULT_KINDS) || `; available faults: ${FAULT_KINDS.join(', ')}`}`,
-    );
+  if (!faultKind) {
+    const hint = didYouMean(kind, FAULT_KINDS) || `; available faults: ${FAULT_KINDS.join(', ')}`;
+    return fail(`unknown fault "${kind}"${hint}`);
+  }
   const definition = faultDefinitions[faultKind];
+  const { targetKind } = definition;
   const usageHint = `use ${formatFaultSyntax(faultKind)}`;
   const node = nodes.find((n) => n.name === name);
   const names = nodes.map((n) => n.name);
@@ -54,23 +54,20 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   if (!node || missing) return fail(`unknown node "${missing}"${didYouMean(missing ?? name, names)}`);
   // Every alternative of the syntax is a node, followed by at most one separator and name.
   const separators = [other && '+', program && '/', segment && '@'].filter(Boolean).join('');
-  const forms = TARGET_SYNTAX[definition.targetKind].split(' or ').map((form) => form.replace(/[A-Z]/g, ''));
+  const forms = TARGET_SYNTAX[targetKind].split(' or ').map((form) => form.replace(/[A-Z]/g, ''));
   if (!forms.includes(separators) || other === name) return fail(`invalid ${faultKind} fault "${text}"; ${usageHint}`);
   const nodeSegments = [...new Set(node.interfaces.map((i) => i.segment))];
   const targetSegments = segment?.split('+') ?? nodeSegments;
   const unattached = targetSegments.find((s) => !nodeSegments.includes(s));
   if (unattached !== undefined)
     return fail(`"${name}" has no interface on segment "${unattached}"${didYouMean(unattached, nodeSegments)}`);
-  if (definition.targetKind === 'director' && node.kind !== 'director') return fail(`"${name}" is not a director`);
+  if (targetKind === 'director' && node.kind !== 'director') return fail(`"${name}" is not a director`);
   const announces = getAnnouncingDomains(lab, name).length > 0;
-  if (definition.targetKind === 'routing director' && !announces)
+  if (targetKind === 'routing director' && !announces)
     return fail(`"${name}" does not announce any VIP over OSPF or BGP with FRR`);
   const serves = services.some((s) => s.realServers.some((r) => r.node === name));
-  if (
-    (definition.targetKind === 'server' && !serves) ||
-    (definition.targetKind === 'server or routing director' && !serves && !announces)
-  )
-    return fail(`"${name}" is not a real server of any service`);
+  const mustServe = targetKind === 'server' || (targetKind === 'server or routing director' && !announces);
+  if (mustServe && !serves) return fail(`"${name}" is not a real server of any service`);
   if (amount !== undefined && !definition.amount) return fail(`${faultKind} does not take a value; ${usageHint}`);
   const effectiveAmount = amount ?? definition.amount?.defaultValue;
   if (definition.amount && (effectiveAmount === undefined || !definition.amount.isValid(effectiveAmount)))
@@ -79,7 +76,7 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
     text,
     kind: faultKind,
     node: name,
-    segments: definition.targetKind === 'links' ? targetSegments : [],
+    segments: targetKind === 'links' ? targetSegments : [],
     ...(other === undefined ? {} : { other }),
     ...(program === undefined ? {} : { program }),
     ...(effectiveAmount === undefined ? {} : { amount: effectiveAmount }),

@@ -12,9 +12,7 @@ import { faultDefinitions } from './definitions.ts';
 /** Returns the program that serves a service on one of its real servers, if the node's supervisor runs it. */
 export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualService, node: string): string | undefined {
   const conditions = service.realServers.flatMap((r) => (r.node === node ? `${service.protocol}:${r.port}` : []));
-  const own = getNode(lab, node).programs?.find(({ ready }) =>
-    ready.some((condition) => conditions.includes(condition)),
-  );
+  const own = getNode(lab, node).programs?.find(({ ready }) => conditions.some((c) => ready.includes(c)));
   return own?.name ?? getServiceApp(service).program;
 }
 
@@ -37,13 +35,9 @@ export function listDisabledServers(lab: Lab, service: VirtualService, fault: Fa
   const node = getNode(lab, fault.node);
   const isCutOff = ({ address }: RealServer) =>
     fault.segments.includes(getLinkSegment(node, getEgressLinkOrFirst(node, address)));
-  const isHarmless =
-    effect === 'unbounded' ||
-    leavesServerUnaffected(lab, service, fault) ||
-    (targetKind === 'server' && service.protocol !== 'tcp');
-  return service.realServers.filter(
-    (r) => r.node === node.name && !isHarmless && (targetKind !== 'links' || isCutOff(r)),
-  );
+  if (effect === 'unbounded' || leavesServerUnaffected(lab, service, fault)) return [];
+  if (targetKind === 'server' && service.protocol !== 'tcp') return [];
+  return service.realServers.filter((r) => r.node === node.name && (targetKind !== 'links' || isCutOff(r)));
 }
 
 /** Returns whether the real servers other than those on a node weigh less than the service's quorum. */
@@ -62,11 +56,8 @@ export function isNodeResponsive(fault: Fault): boolean {
  * (inhibit).
  */
 export function pinsClientsToDeadServers(lab: Lab, { health, persistence }: VirtualService): boolean {
-  return (
-    health?.inhibit === true &&
-    persistence !== undefined &&
-    getDirectors(lab).some((d) => getDriver(d).persistsToDrainedServers(d))
-  );
+  if (!health?.inhibit || !persistence) return false;
+  return getDirectors(lab).some((d) => getDriver(d).persistsToDrainedServers(d));
 }
 
 /** Returns how long a health check may take to remove a server that refuses connections. */
