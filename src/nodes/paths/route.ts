@@ -7,8 +7,8 @@ import {
   getAddressFamily,
   getLinkSegment,
   getLinks,
+  getNode,
   getRoutingDomains,
-  getService,
   getVirtualMacs,
   hasAddress,
   type Link,
@@ -16,6 +16,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { findAddressOwners } from '../../core/model/routing.ts';
 import { isBgp, isStatic, listNextHops } from '../../core/model/routing-protocols.ts';
+import { getDomainVips } from '../frr/domain.ts';
 
 const MAX_HOPS = 16;
 
@@ -70,34 +71,24 @@ export function tracePacket(
   from: LabNode,
   to: string,
   packet: PacketAddresses,
-): TracedPath & { readonly end: LabNode } {
+): TracedPath {
   const hops: Hop[] = [];
   let current = from;
   while (hops.length < MAX_HOPS) {
-    if (findAddressOwner(lab, state, to, current)?.name === current.name) return { hops, end: current };
+    if (findAddressOwner(lab, state, to, current)?.name === current.name) return { hops };
     const next = findNextHop(lab, state, current, to);
-    if (!next)
-      return {
-        hops,
-        end: current,
-        open: `the lab file does not define how ${current.name} reaches ${to}; a setup script may add the route`,
-        ...(findEgressLink(current, to) ? {} : { unrouted: { node: current.name, to } }),
-      };
+    if (!next) {
+      const open = `the lab file does not define how ${current.name} reaches ${to}; a setup script may add the route`;
+      return findEgressLink(current, to) ? { hops, open } : { hops, open, unrouted: { node: current.name, to } };
+    }
     const { link, node, address, reason } = next;
     if ('remote' in link) {
-      const outer = { kind: link.kind, src: link.local, dst: link.remote };
-      const tunnelPath = tracePacket(lab, { active: undefined, vip: undefined }, current, link.remote, {
-        ...packet,
-        outer,
-      });
-      hops.push(
-        ...tunnelPath.hops.map((hop, i) =>
-          i === 0 ? { ...hop, reason: `${reason}, through ${link.name}; ${hop.reason}` } : hop,
-        ),
-      );
-      if (tunnelPath.open !== undefined || tunnelPath.hops.length === 0)
-        return { ...tunnelPath, hops, open: tunnelPath.open ?? '' };
-      current = tunnelPath.end;
+      const encapsulated = { ...packet, outer: { kind: link.kind, src: link.local, dst: link.remote } };
+      const tunnel = tracePacket(lab, { active: undefined, vip: undefined }, current, link.remote, encapsulated);
+      const [first, ...others] = tunnel.hops;
+      if (first) hops.push({ ...first, reason: `${reason}, through ${link.name}; ${first.reason}` }, ...others);
+      if (tunnel.open !== undefined || !first) return { ...tunnel, hops, open: tunnel.open ?? '' };
+      current = getNode(lab, (others.at(-1) ?? first).to.node);
       continue;
     }
     const segment = getLinkSegment(current, link);
@@ -113,16 +104,11 @@ export function tracePacket(
     });
     current = node;
   }
-  return { hops, end: current, open: `routing loop at ${current.name} on the path to ${to}` };
+  return { hops, open: `routing loop at ${current.name} on the path to ${to}` };
 }
 
 /** Returns the node that has an address. Among several candidates, prefers the active director, then the first. */
-function findAddressOwner(
-  lab: Lab,
-  { active, vip }: RoutingState,
-  address: string,
-  sender: LabNode,
-): LabNode | undefined {
+function findAddressOwner(lab: Lab, { active, vip }: RoutingState, address: string, sender: LabNode) {
   if (address === vip && active) return active;
   // A local address wins, even if another subnet reuses it.
   if (hasAddress(sender, address)) return sender;
@@ -153,32 +139,18 @@ function findNextHop(lab: Lab, state: RoutingState, current: LabNode, to: string
   const node = findAddressOwner(lab, state, address, current);
   if (!node || node.name === current.name) return undefined;
   const resolution = getAddressFamily(address) === 4 ? 'ARP' : 'neighbour discovery';
-  const delivery =
-    'remote' in link
-      ? `${node.name} is the remote end of the tunnel`
-      : `${node.name} answers ${resolution} for ${address}`;
-  if (connectedLink) return { node, link, address, reason: `${to} is directly connected; ${delivery}` };
+  const delivery = 'remote' in link ? 'is the remote end of the tunnel' : `answers ${resolution} for ${address}`;
   const routeLabel = route?.to === 'default' ? 'the default route' : `the route to ${route?.to}`;
-  const reason =
-    route?.via === undefined
-      ? `${routeLabel} uses ${link.name}; ${delivery}`
-      : `${routeLabel} goes via ${address}; ${delivery}`;
-  return { node, link, address, reason };
+  const nextHop = route?.via === undefined ? `uses ${link.name}` : `goes via ${address}`;
+  const choice = connectedLink ? `${to} is directly connected` : `${routeLabel} ${nextHop}`;
+  return { node, link, address, reason: `${choice}; ${node.name} ${delivery}` };
 }
 
 /** Returns the next hop to a VIP on a router that learns it through OSPF or BGP. */
-function findDynamicNextHop(
-  lab: Lab,
-  { active, vip }: RoutingState,
-  current: LabNode,
-  to: string,
-): NextHop | undefined {
+function findDynamicNextHop(lab: Lab, { active, vip }: RoutingState, current: LabNode, to: string) {
   if (to !== vip || !active) return undefined;
   const domain = getRoutingDomains(lab).find(
-    (d) =>
-      d.routers.includes(current.name) &&
-      d.services.some((s) => getService(lab, s).vip === vip) &&
-      d.members.includes(active.name),
+    (d) => d.routers.includes(current.name) && getDomainVips(lab, d).includes(to) && d.members.includes(active.name),
   );
   if (!domain) return undefined;
   const shared = current.interfaces.find(
@@ -188,7 +160,7 @@ function findDynamicNextHop(
     shared && getLinks(current).find((l) => l.addresses.length > 0 && getLinkSegment(current, l) === shared.segment);
   if (!link || !shared) return undefined;
   const family = getAddressFamily(to);
-  const directorLink = findIngressLink(active, shared.segment, undefined);
+  const directorLink = findIngressLink(active, shared.segment);
   const address = directorLink?.addresses.find((a) => getAddressFamily(a.address) === family)?.address ?? '';
   let protocol = 'BGP';
   if (!isBgp(domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
@@ -204,32 +176,24 @@ function findDynamicNextHop(
  * Returns the link on which a node receives a frame for `address`, preferring one on the segment with a matching
  * subnet. For a node that is only reachable through bridges, matches by subnet alone.
  */
-function findIngressLink(node: LabNode, segment: string, address: string | undefined): Link | undefined {
-  const segmentLinks = getLinks(node).filter((l) => getLinkSegment(node, l) === segment);
-  const subnetMatch =
-    address === undefined ? undefined : findSubnetLink({ ...node, ...partitionLinks(node, segmentLinks) }, address);
-  const fallback = segmentLinks.find((l) => l.addresses.length > 0) ?? segmentLinks.at(-1);
-  return subnetMatch ?? fallback ?? (address === undefined ? undefined : findSubnetLink(node, address));
+function findIngressLink(node: LabNode, segment: string, address?: string): Link | undefined {
+  const isOnSegment = (link: Link) => getLinkSegment(node, link) === segment;
+  const attached = {
+    ...node,
+    interfaces: node.interfaces.filter(isOnSegment),
+    devices: node.devices.filter(isOnSegment),
+  };
+  const fallback = getLinks(attached).find((l) => l.addresses.length > 0) ?? getLinks(attached).at(-1);
+  if (address === undefined) return fallback;
+  return findSubnetLink(attached, address) ?? fallback ?? findSubnetLink(node, address);
 }
 
 /** Returns the nodes that bridge a segment to others. */
 function findBridgeNodes(lab: Lab, segment: string): readonly string[] {
-  return lab.nodes
-    .filter((node) =>
-      node.devices.some(
-        (d) =>
-          d.kind === 'bridge' &&
-          getLinks(node).some((l) => d.over.includes(l.name) && getLinkSegment(node, l) === segment),
-      ),
-    )
-    .map((node) => node.name);
-}
-
-function partitionLinks(node: LabNode, links: readonly Link[]): Pick<LabNode, 'interfaces' | 'devices'> {
-  return {
-    interfaces: node.interfaces.filter((i) => links.includes(i)),
-    devices: node.devices.filter((d) => links.includes(d)),
-  };
+  return lab.nodes.flatMap((node) => {
+    const ports = node.devices.flatMap((d) => (d.kind === 'bridge' ? d.over : []));
+    return getLinks(node).some((l) => ports.includes(l.name) && getLinkSegment(node, l) === segment) ? node.name : [];
+  });
 }
 
 /** Returns the virtual MAC for a VRRP address, if its instance uses one. */

@@ -11,7 +11,6 @@ import {
   buildWalkthroughsByMode,
   type PacketWalkthrough,
   type PathLeg,
-  pickPathFields,
   traceBlackBoxPath,
   truncateAtNode,
 } from '../../nodes/paths/packet-path.ts';
@@ -68,7 +67,7 @@ export function buildSnatWalkthrough(lab: Lab, rule: SnatRule): PacketWalkthroug
   const routing = { active: director, vip: undefined };
   const protocolChecks = rule.protocols.map((protocol) => `snat.${protocol}`);
   const leg = (name: string, description: string, path: TracedPath, ids: readonly string[]): PathLeg => ({
-    ...pickPathFields(path),
+    ...path,
     name,
     direction: name === 'reply' || name === 'answer' ? 'reply' : 'request',
     action: description,
