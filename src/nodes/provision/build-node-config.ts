@@ -2,9 +2,9 @@ import { hasOwnServer } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getForwardingMode, getRealServerPorts } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { runsCustomCommand } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { getPortKind, type ServerDefinition, type ServerPort } from '../apps/app.ts';
 import { getAppServer, getServiceApp, serverDefinitions, serversByProtocol } from '../apps/index.ts';
 import {
@@ -19,79 +19,59 @@ import { getDriver } from '../drivers/index.ts';
 import { buildRoutingConfig } from '../frr/frr-conf.ts';
 import { addPackages, type Image, insertBelowCustomFiles } from '../images/images.ts';
 
-/** Returns the address at which packets for a service reach a real server. */
-function getDestinationAddress(service: VirtualService, realServer: RealServer): string {
-  return modes[getForwardingMode(service, realServer)].forwardingPath.target === 'vip'
-    ? service.vip
-    : realServer.address;
-}
-
 /** A port and the server that listens on it. */
-interface Listener {
+interface Listener extends ServerPort {
   readonly server: ServerDefinition;
-  readonly port: ServerPort;
 }
 
-/** Returns a node's listeners. `balanced` are those behind a service, and `all` adds the node's `serve` list. */
-function getListeners(lab: Lab, node: LabNode): Readonly<Record<'balanced' | 'all', readonly Listener[]>> {
-  const balanced = (node.container === undefined ? lab.services : []).flatMap((s) => {
-    const app = getServiceApp(s);
-    return s.realServers
-      .filter((r) => r.node === node.name)
-      .flatMap((r) =>
-        getRealServerPorts(s, r)
-          .filter((port) => !hasOwnServer(node, s.protocol, port))
-          .map((port): ServerPort => ({ port, portKind: app.portKind, addresses: [getDestinationAddress(s, r)] })),
-      )
-      .map((port) => ({ server: getAppServer(app), port }));
+/** Returns a node's listeners: those behind a service, which have addresses, and then the node's `serve` list. */
+function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
+  const balanced = (node.container === undefined ? lab.services : []).flatMap((service) => {
+    const app = getServiceApp(service);
+    const realServers = service.realServers.filter((r) => r.node === node.name);
+    return realServers.flatMap((r) => {
+      const addresses = [
+        modes[getForwardingMode(service, r)].forwardingPath.target === 'vip' ? service.vip : r.address,
+      ];
+      const ports = getRealServerPorts(service, r).filter((port) => !hasOwnServer(node, service.protocol, port));
+      return ports.map((port) => ({ server: getAppServer(app), port, portKind: app.portKind, addresses }));
+    });
   });
-  const listed = node.serve.map(({ port, protocol, expectsProxyHeader }) => ({
-    server: serversByProtocol[protocol],
-    port: { port, portKind: getPortKind(protocol, expectsProxyHeader), addresses: [] } satisfies ServerPort,
-  }));
-  return { balanced, all: [...balanced, ...listed] };
+  const listed = node.serve.map(({ port, protocol, expectsProxyHeader }) => {
+    const portKind = getPortKind(protocol, expectsProxyHeader);
+    return { server: serversByProtocol[protocol], port, portKind, addresses: [] };
+  });
+  return [...balanced, ...listed];
 }
 
 /** Adds the image layers that a node's servers require. */
 export function withServerImages(baseImage: Image, lab: Lab, node: LabNode): Image {
-  const needed = new Set(getListeners(lab, node).all.map(({ server }) => server));
+  const needed = new Set(getListeners(lab, node).map(({ server }) => server));
   const images = serverDefinitions.flatMap((server) => (needed.has(server) && server.image ? [server.image] : []));
   return images.reduce(insertBelowCustomFiles, baseImage);
 }
 
 /** Configures the servers for a node's services and its `serve` list. */
 export function buildServersConfig(lab: Lab, node: LabNode): NodeConfig {
-  const { balanced, all } = getListeners(lab, node);
-  const backsService = (server: ServerDefinition) => balanced.some((p) => p.server === server);
+  const listeners = getListeners(lab, node);
+  const backsService = (server: ServerDefinition) => listeners.some((l) => l.server === server && l.addresses[0]);
   const buildConfig = (server: ServerDefinition) => {
-    const ports = mergePorts(all.filter((p) => p.server === server).map((p) => p.port));
-    return ports.length > 0 ? [server.buildConfig(node, ports)] : [];
+    const ports = mergePorts(listeners.filter((l) => l.server === server));
+    return ports.length > 0 ? server.buildConfig(node, ports) : {};
   };
-  const serviceConfig = mergeNodeConfigs(serverDefinitions.filter(backsService).flatMap(buildConfig));
-  return mergeNodeConfigs([
-    serviceConfig,
-    startAfter(
-      mergeNodeConfigs(serverDefinitions.filter((s) => !backsService(s)).flatMap(buildConfig)),
-      Object.keys(serviceConfig.programs),
-    ),
-  ]);
-}
-
-/**
- * Delays programs until the service's servers are ready, so that a health check on a separate port cannot pass before
- * the real server can respond.
- */
-function startAfter(config: NodeConfig, after: readonly string[]): NodeConfig {
-  const programs = Object.entries(config.programs).map(([name, program]) => [name, { ...program, after }] as const);
-  return { ...config, programs: Object.fromEntries(programs) };
+  const balanced = mergeNodeConfigs(serverDefinitions.filter(backsService).map(buildConfig));
+  const listed = mergeNodeConfigs(serverDefinitions.filter((s) => !backsService(s)).map(buildConfig));
+  // A health check on a separate port must not pass before the real server can respond.
+  const after = Object.keys(balanced.programs);
+  const delayed = Object.entries(listed.programs).map(([name, program]) => [name, { ...program, after }] as const);
+  return mergeNodeConfigs([balanced, { ...listed, programs: Object.fromEntries(delayed) }]);
 }
 
 /** Merges duplicate ports, combining their addresses. */
 function mergePorts(ports: readonly ServerPort[]): readonly ServerPort[] {
-  const isSamePort = (a: ServerPort, b: ServerPort) => a.portKind === b.portKind && a.port === b.port;
-  const unique = ports.filter((p, i) => ports.findIndex((o) => isSamePort(o, p)) === i);
-  return unique.map((p) => {
-    const matching = ports.filter((o) => isSamePort(o, p));
+  const getKey = ({ portKind, port }: ServerPort) => `${portKind} ${port}`;
+  return uniqueBy(ports, getKey).map((p) => {
+    const matching = ports.filter((other) => getKey(other) === getKey(p));
     const isWildcard = matching.some((o) => o.addresses.length === 0);
     return { ...p, addresses: isWildcard ? [] : [...new Set(matching.flatMap((o) => o.addresses))] };
   });
@@ -101,15 +81,10 @@ function mergePorts(ports: readonly ServerPort[]): readonly ServerPort[] {
 function buildUserProgramsConfig(node: LabNode): Partial<NodeConfig> {
   const { programs = [] } = node;
   const getPath = (name: string) => `/lab/programs/${name}.sh`;
-  const entries = programs.map(({ name, ready, configPaths }): [string, NodeProgram] => [
-    name,
-    {
-      command: withEnvironment(node, ['sh', '-e', getPath(name)]),
-      ready,
-      after: [],
-      ...(configPaths && { configPaths }),
-    },
-  ]);
+  const entries = programs.map(({ name, ready, configPaths }): [string, NodeProgram] => {
+    const command = withEnvironment(node, ['sh', '-e', getPath(name)]);
+    return [name, { command, ready, after: [], ...(configPaths && { configPaths }) }];
+  });
   return {
     files: Object.fromEntries(programs.map(({ name, command }) => [getPath(name), `${toForeground(command)}\n`])),
     programs: Object.fromEntries(entries),
@@ -141,16 +116,11 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const source = node.driver ? getDriver(node).announces : 'addresses';
   const servers = buildServersConfig(lab, node);
   const userPrograms = buildUserProgramsConfig(node);
-  const config = mergeNodeConfigs([
-    buildRoleConfig(lab, node),
-    buildRoutingConfig(lab, node, source),
-    servers,
-    userPrograms,
-    buildRootCapabilities(lab, node),
-  ]);
-  return node.keepalived
-    ? startKeepalivedAfter(config, Object.keys({ ...servers.programs, ...userPrograms.programs }))
-    : config;
+  const role = buildRoleConfig(lab, node);
+  const root = { capabilities: getRootCapabilities(lab, node) };
+  const config = mergeNodeConfigs([role, buildRoutingConfig(lab, node, source), servers, userPrograms, root]);
+  if (!node.keepalived) return config;
+  return startKeepalivedAfter(config, Object.keys({ ...servers.programs, ...userPrograms.programs }));
 }
 
 /** Returns whether a node is left for the user to configure in a shell. */
@@ -168,19 +138,15 @@ function startKeepalivedAfter(config: NodeConfig, programs: readonly string[]): 
 }
 
 /**
- * Lets root write any file, as users expect in a shell. Nodes that run user scripts, programs or commands also get full control
- * of files, processes and ports.
+ * Lets root write any file, as users expect in a shell. Nodes that run user scripts, programs or commands also get full
+ * control of files, processes and ports.
  */
-function buildRootCapabilities(lab: Lab, node: LabNode): Partial<NodeConfig> {
-  const fullCapabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
+function getRootCapabilities(lab: Lab, node: LabNode): readonly string[] {
+  const runsUserCode = node.manual || node.setup || node.programs || node.preparation;
+  if (!runsUserCode && !runsCustomCommand(node, lab.scenario)) return ['DAC_OVERRIDE'];
+  const capabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
   // HAProxy's `chroot` needs this one.
-  if (node.packages?.includes('haproxy')) fullCapabilities.push('SYS_CHROOT');
-  return {
-    capabilities:
-      node.manual || node.setup || node.programs || node.preparation || runsCustomCommand(node, lab.scenario)
-        ? fullCapabilities
-        : ['DAC_OVERRIDE'],
-  };
+  return node.packages?.includes('haproxy') ? [...capabilities, 'SYS_CHROOT'] : capabilities;
 }
 
 function buildRoleConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {

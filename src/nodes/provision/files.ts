@@ -1,12 +1,17 @@
 import { createHash } from 'node:crypto';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getLinks, getNodeAddresses } from '../../core/model/lookup.ts';
+import { getAddressFamily, getLinks, getNodeAddresses, type Link } from '../../core/model/lookup.ts';
 import type { LabNode, Route, UserFile } from '../../core/model/node.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { buildDevicesConfig, buildMtuCommands } from '../base/devices.ts';
-import type { NodeConfig } from '../base/node-config.ts';
-import { buildAddressCommand, LATE_SETUP_FILES, type NodeFile, renderLines } from '../base/node-config.ts';
+import {
+  buildAddressCommand,
+  LATE_SETUP_FILES,
+  type NodeConfig,
+  type NodeFile,
+  renderLines,
+} from '../base/node-config.ts';
 import { getFullKernelScope, type KernelNetworkScope } from '../drivers/driver.ts';
 import { getDriver, requiredHugePagesMb } from '../drivers/index.ts';
 import type { Kernel } from '../kernels/kernel.ts';
@@ -30,23 +35,7 @@ export const FAULT_FILES_FOLDER = '/lab/reload-configs/';
 
 /** Returns the sysctls of a node by name: those that its kind needs, overridden by the lab file's. */
 export function getNodeSysctls(lab: Lab, node: LabNode): Readonly<Record<string, string>> {
-  const usesIpv6 = [...getNodeAddresses(node), ...lab.services.map((s) => s.vip), ...node.routes.map((r) => r.to)].some(
-    (a) => getAddressFamily(a) === 6,
-  );
-  const stack = getNetworkStack(lab, node);
-  return {
-    // In a user's container, only change the interfaces that the lab added.
-    ...(node.container === undefined || usesIpv6
-      ? {
-          'net.ipv6.conf.all.disable_ipv6': usesIpv6 ? '0' : '1',
-          'net.ipv6.conf.default.disable_ipv6': usesIpv6 ? '0' : '1',
-        }
-      : Object.fromEntries(node.interfaces.map((i) => [`net/ipv6/conf/${i.name}/disable_ipv6`, '1']))),
-    ...(usesIpv6 ? { 'net.ipv6.conf.all.accept_dad': '0' } : {}),
-    ...(usesIpv6 && stack.links.length > 0 ? getIpv6LinkSysctls(stack.links) : {}),
-    ...buildNodeConfig(lab, node).sysctls,
-    ...node.sysctls,
-  };
+  return { ...getIpv6Sysctls(lab, node), ...buildNodeConfig(lab, node).sysctls, ...node.sysctls };
 }
 
 /**
@@ -58,7 +47,6 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   const stack = getNetworkStack(lab, node);
   const deviceConfig = stack.devices ? buildDevicesConfig(node) : { modules: [], ip: [] };
   const interfaces = stack.interfaces ? kernel.buildInterfaces(node) : { ip: [], tc: [], offload: [] };
-  const tc = [...interfaces.tc, ...config.tc];
   const sysctls = applyDefaultsToLinks(getNodeSysctls(lab, node), stack.links);
   const names = getLinks(node).map((l) => l.name.replaceAll('.', '\\.'));
   const perLinkSysctl = new RegExp(`^net[./]ipv[46][./](conf|neigh)[./](${names.join('|')})[./]`);
@@ -74,6 +62,8 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
     ...config.ip,
     ...(stack.addresses ? node.routes.filter(({ bfd }) => !bfd).map(buildRouteCommand) : []),
   ];
+  const ipBatch = `${ip.join('\n')}\n`;
+  const linkSysctls = renderSysctls((name) => perLinkSysctl.test(name));
   const hosts = lab.nodes.flatMap((n) => (n.hostnames ? `${getNodeAddresses(n)[0]} ${n.hostnames.join(' ')}` : []));
   const preparation = [
     ...hosts.map((line) => `grep -qxF '${line}' /etc/hosts || echo '${line}' >> /etc/hosts`),
@@ -83,16 +73,16 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   const services = Object.entries(config.programs).map(([name, { after, ready, command }]) =>
     [name, after.join(' '), ready.join(' '), ...command].join('\t'),
   );
+  const setupPath = stack.setup ? SETUP_SCRIPT_PATH : LATE_SETUP_FILES.script;
   return {
     ...config.files,
     ...kernel.files(node, requiredHugePagesMb(node)),
     '/lab/links.batch': renderLines(links),
-    ...buildLinkSetupFiles(
-      `${ip.join('\n')}\n`,
-      renderSysctls((name) => perLinkSysctl.test(name)),
-      stack,
-    ),
-    '/lab/tc.batch': renderLines(tc),
+    // The links are set up either at boot, or after a program has created them.
+    '/lab/ip.batch': stack.interfaces ? ipBatch : '',
+    '/lab/sysctl-links.conf': stack.interfaces ? linkSysctls : '',
+    ...(!stack.interfaces && { [LATE_SETUP_FILES.ip]: ipBatch, [LATE_SETUP_FILES.sysctls]: linkSysctls }),
+    '/lab/tc.batch': renderLines([...interfaces.tc, ...config.tc]),
     '/lab/sysctl.conf': renderSysctls((name) => !perLinkSysctl.test(name)),
     '/lab/services': renderLines(services),
     '/lab/modules': renderLines(kernel.buildModuleCommands([...new Set([...deviceConfig.modules, ...config.modules])])),
@@ -100,9 +90,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
     '/lab/checks': renderLines(config.checks.map((c) => `${c.program}\t${c.file}\t${c.command.join(' ')}`)),
     ...(preparation[0] && { '/lab/prepare.sh': renderLines(preparation) }),
     ...(node.environment && { '/lab/environment': renderLines(node.environment) }),
-    ...(node.setup
-      ? { [stack.setup ? SETUP_SCRIPT_PATH : LATE_SETUP_FILES.script]: node.setup, [SETUP_NAME_PATH]: node.setup.path }
-      : {}),
+    ...(node.setup && { [setupPath]: node.setup, [SETUP_NAME_PATH]: node.setup.path }),
     ...Object.fromEntries(getFaultFiles(lab, node).map((file) => [getFaultFilePath(file), file])),
     ...Object.fromEntries(Object.entries(node.files).map(([path, file]) => [`${STAGING_FOLDER}${path}`, file])),
   };
@@ -113,10 +101,7 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
  * follow `default` if it has an address, or if that sysctl had been written before the link was created, even on the
  * host (devinet_copy_dflt_conf in net/ipv4/devinet.c).
  */
-function applyDefaultsToLinks(
-  sysctls: Readonly<Record<string, string>>,
-  links: KernelNetworkScope['links'],
-): Readonly<Record<string, string>> {
+function applyDefaultsToLinks(sysctls: NodeConfig['sysctls'], links: readonly Link[]): NodeConfig['sysctls'] {
   const normalize = (name: string) => name.replaceAll('/', '.');
   const names = Object.keys(sysctls).map(normalize);
   const inherited = Object.entries(sysctls).flatMap(([name, value]) => {
@@ -130,14 +115,6 @@ function applyDefaultsToLinks(
 export function buildInstalledFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonly<Record<string, NodeFile>> {
   const files = Object.entries(buildNodeFiles(lab, node, kernel));
   return { ...Object.fromEntries(files.filter(([path]) => !path.startsWith(`${STAGING_FOLDER}/`))), ...node.files };
-}
-
-/** Returns the link setup files, applied either at boot or after a program has created the links. */
-function buildLinkSetupFiles(ip: string, sysctls: string, { interfaces }: KernelNetworkScope): NodeConfig['files'] {
-  const late = { [LATE_SETUP_FILES.ip]: ip, [LATE_SETUP_FILES.sysctls]: sysctls };
-  return interfaces
-    ? { '/lab/ip.batch': ip, '/lab/sysctl-links.conf': sysctls }
-    : { '/lab/ip.batch': '', '/lab/sysctl-links.conf': '', ...late };
 }
 
 /** Returns the files that the scenario's faults need on a node. */
@@ -162,17 +139,21 @@ export function getNetworkStack(lab: Lab, node: LabNode): KernelNetworkScope {
 }
 
 /**
- * Returns per-link IPv6 sysctls, which must be set before the link is up. Duplicate address detection is off because it
- * blocks neighbour resolution for up to two seconds. Redirects are ignored because Linux always sends them when
- * forwarding out of the incoming interface, and hosts would then bypass a one-arm director.
+ * Enables IPv6 only on a node that uses it. The per-link sysctls must be set before the link is up. Duplicate address
+ * detection is off because it blocks neighbour resolution for up to two seconds. Redirects are ignored because Linux
+ * always sends them when forwarding out of the incoming interface, and hosts would then bypass a one-arm director.
  */
-function getIpv6LinkSysctls(links: KernelNetworkScope['links']): Readonly<Record<string, string>> {
-  return Object.fromEntries(
-    links.flatMap((l) => [
-      [`net/ipv6/conf/${l.name}/accept_dad`, '0'],
-      [`net/ipv6/conf/${l.name}/accept_redirects`, '0'],
-    ]),
-  );
+function getIpv6Sysctls(lab: Lab, node: LabNode): Readonly<Record<string, string>> {
+  const addresses = [...getNodeAddresses(node), ...lab.services.map((s) => s.vip), ...node.routes.map((r) => r.to)];
+  const setAll = (names: readonly string[], value: string) => Object.fromEntries(names.map((name) => [name, value]));
+  const disable = ['net.ipv6.conf.all.disable_ipv6', 'net.ipv6.conf.default.disable_ipv6'];
+  if (addresses.some((address) => getAddressFamily(address) === 6)) {
+    const folders = getNetworkStack(lab, node).links.map(({ name }) => `net/ipv6/conf/${name}`);
+    const perLink = folders.flatMap((folder) => [`${folder}/accept_dad`, `${folder}/accept_redirects`]);
+    return setAll([...disable, 'net.ipv6.conf.all.accept_dad', ...perLink], '0');
+  }
+  // In a user's container, only change the interfaces that the lab added.
+  return setAll(node.container ? node.interfaces.map((i) => `net/ipv6/conf/${i.name}/disable_ipv6`) : disable, '1');
 }
 
 function buildRouteCommand(route: Route): string {

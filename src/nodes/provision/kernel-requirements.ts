@@ -1,6 +1,7 @@
 import { OPTIONAL_KERNEL_FEATURES, type OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { readFileText } from '../base/node-config.ts';
 import { findCustomStatement } from '../keepalived/conf.ts';
 import { needsModules } from './files.ts';
@@ -14,6 +15,16 @@ export interface KernelRequirement {
 /** Matches a netfilter command that must succeed. Commands guarded by `||`, `&&` or `if` are optional. */
 const NETFILTER_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z-]+)?|nft)\s(?!.*(?:\|\||&&))/;
 
+/**
+ * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs,
+ * process events to track processes, or the right to enter a network namespace.
+ */
+const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp>>> = {
+  netfilter: /^[ \t]*(vrrp_strict|no_accept|strict_mode[ \t]+(?:on|yes|true))\b/m,
+  processes: /^[ \t]*(vrrp_track_process)\b/m,
+  namespaces: /^[ \t]*(net_namespace)\b/m,
+};
+
 const DUMMY_COMMAND = /^[^#]*\btype\s+dummy\b/;
 
 /** Returns whether a node needs modules or features that not every kernel has. */
@@ -26,16 +37,27 @@ export function hasKernelRequirements(lab: Lab, node: LabNode): boolean {
  * script.
  */
 export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelRequirement[] {
-  const requirements: KernelRequirement[] = [
-    ...inferFromServices(lab, node),
-    ...inferFromSchedulers(lab, node),
-    ...node.needs.map((need) => ({ need, reason: 'the lab file requires it' })),
-    ...inferFromKeepalived(node),
-    ...inferFromDevices(node),
-  ];
+  const requirements: KernelRequirement[] = [];
+  const add = (need: OptionalKernelFeature, reason: string) => requirements.push({ need, reason });
+  // An SCTP service requires SCTP on its clients, directors and real servers.
+  const handlesAll = node.kind === 'client' || node.kind === 'director';
+  const services = lab.services.filter((s) => handlesAll || s.realServers.some((r) => r.node === node.name));
+  for (const { name, protocol } of services) if (protocol === 'sctp') add('sctp', `service ${name} uses SCTP`);
+  if (node.serve.some(({ protocol }) => protocol === 'sctp')) add('sctp', 'it serves a port over SCTP');
+  const twosService = lab.services.find((s) => s.scheduler === 'twos');
+  if (twosService && node.kind === 'director') add('twos', `service ${twosService.name} uses it`);
+  for (const need of node.needs) add(need, 'the lab file requires it');
+  for (const need of OPTIONAL_KERNEL_FEATURES) {
+    const keyword = KEEPALIVED_KEYWORDS[need] && findCustomStatement(node, KEEPALIVED_KEYWORDS[need]);
+    if (keyword) add(need, `${node.keepalived?.path} uses ${keyword}`);
+  }
+  const commands = getSetupCommands(node);
+  if (commands.some((line) => DUMMY_COMMAND.test(line))) add('dummy', `${node.setup?.path} creates a dummy device`);
   // A node that needs nothing else runs on the host kernel, and its script has to cope with that kernel's features.
-  if (needsModules(lab, node) || requirements.length > 0) requirements.push(...inferFromSetupScript(node));
-  return requirements.filter((n, i) => requirements.findIndex((other) => other.need === n.need) === i);
+  const [netfilterCommand] = commands.flatMap((line) => NETFILTER_COMMAND.exec(line)?.[1] ?? []);
+  if (netfilterCommand && (requirements.length > 0 || needsModules(lab, node)))
+    add('netfilter', `${node.setup?.path} calls ${netfilterCommand}`);
+  return uniqueBy(requirements, ({ need }) => need);
 }
 
 /** Errors from ip, tc and nft about a missing kernel feature. */
@@ -47,51 +69,6 @@ export function getMissingFeatureHint(log: string, { isGuest }: { readonly isGue
   if (error === undefined) return undefined;
   const umlHint = isGuest ? '' : '`kernel: uml` for a guest kernel, or ';
   return `"${error}": the node's kernel is missing a feature that its script needs. Set ${umlHint}\`kernel: qemu\` for a kernel with all of Debian's modules`;
-}
-
-/** An SCTP service requires SCTP on its clients, directors and real servers. */
-function inferFromServices(lab: Lab, node: LabNode): readonly KernelRequirement[] {
-  const handlesAll = node.kind === 'client' || node.kind === 'director';
-  const service = lab.services.find(
-    (s) => s.protocol === 'sctp' && (handlesAll || s.realServers.some((r) => r.node === node.name)),
-  );
-  const serves = node.serve.some(({ protocol }) => protocol === 'sctp');
-  if (service) return [{ need: 'sctp', reason: `service ${service.name} uses SCTP` }];
-  return serves ? [{ need: 'sctp', reason: 'it serves a port over SCTP' }] : [];
-}
-
-function inferFromSchedulers(lab: Lab, node: LabNode): readonly KernelRequirement[] {
-  const service = lab.services.find((s) => s.scheduler === 'twos');
-  return service && node.kind === 'director' ? [{ need: 'twos', reason: `service ${service.name} uses it` }] : [];
-}
-
-/**
- * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs,
- * process events to track processes, or the right to enter a network namespace.
- */
-const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp>>> = {
-  netfilter: /^[ \t]*(vrrp_strict|no_accept|strict_mode[ \t]+(?:on|yes|true))\b/m,
-  processes: /^[ \t]*(vrrp_track_process)\b/m,
-  namespaces: /^[ \t]*(net_namespace)\b/m,
-};
-
-/** Returns the requirements of a custom keepalived configuration. */
-function inferFromKeepalived(node: LabNode): readonly KernelRequirement[] {
-  return OPTIONAL_KERNEL_FEATURES.flatMap((need) => {
-    const pattern = KEEPALIVED_KEYWORDS[need];
-    const keyword = pattern && findCustomStatement(node, pattern);
-    return keyword === undefined ? [] : [{ need, reason: `${node.keepalived?.path} uses ${keyword}` }];
-  });
-}
-
-function inferFromDevices(node: LabNode): readonly KernelRequirement[] {
-  const addsDummy = getSetupCommands(node).some((line) => DUMMY_COMMAND.test(line));
-  return addsDummy ? [{ need: 'dummy', reason: `${node.setup?.path} creates a dummy device` }] : [];
-}
-
-function inferFromSetupScript(node: LabNode): readonly KernelRequirement[] {
-  const [command] = getSetupCommands(node).flatMap((line) => NETFILTER_COMMAND.exec(line)?.[1] ?? []);
-  return command === undefined ? [] : [{ need: 'netfilter', reason: `${node.setup?.path} calls ${command}` }];
 }
 
 /** Returns the lines of a node's setup script, with continuation lines joined. */
