@@ -7,7 +7,7 @@ import type { KniAddress, LabNode, Lip, Page, ServedPort, UserFile } from '../..
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
 import { DEFAULT_DRIVER, drivers } from '../../nodes/drivers/index.ts';
-import { FRR_CONF } from '../../nodes/frr/user-conf.ts';
+import { FRR_CONF } from '../../nodes/frr/domain.ts';
 import { isBuiltInDeviceName } from '../../nodes/kernels/device-names.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import type { RawLab, RawNode } from '../schema/lab.ts';

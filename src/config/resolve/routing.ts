@@ -27,8 +27,7 @@ import { getHostPrefix, isInNetwork, parseAddress, parseDestination, parseSubnet
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { getRoutingDaemon } from '../../nodes/frr/domain.ts';
-import { FRR_CONF } from '../../nodes/frr/user-conf.ts';
+import { FRR_CONF, getRoutingDaemon } from '../../nodes/frr/domain.ts';
 import {
   type BfdTimers,
   type FrrConfig,

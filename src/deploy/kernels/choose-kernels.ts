@@ -16,8 +16,8 @@ import {
   listAvailableImages,
   requiredHugePagesMb,
 } from '../../nodes/drivers/index.ts';
-import { validateCustomFrr, withCustomFrr } from '../../nodes/frr/custom-frr.ts';
 import { runsFrr } from '../../nodes/frr/domain.ts';
+import { validateCustomFrr, withCustomFrr } from '../../nodes/images/custom-build.ts';
 import {
   getImageTag,
   type Image,
@@ -27,7 +27,7 @@ import {
 } from '../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
 import type { KernelAvailability, KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
-import { buildKernelProbeTarget } from '../../nodes/kernels/probe-target.ts';
+import { buildKernelProbeTarget } from '../../nodes/kernels/kernel.ts';
 import { withPackages, withServerImages } from '../../nodes/provision/build-node-config.ts';
 import { needsModules } from '../../nodes/provision/files.ts';
 import { getKernelRequirements, hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';

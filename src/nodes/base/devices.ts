@@ -3,16 +3,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Link } from '../../core/model/lookup.ts';
 import type { Device, LabNode } from '../../core/model/node.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { BONDING, GRE, IPIP, type KernelModule, type NodeConfig, VLAN } from './node-config.ts';
-
-/** The kernel modules of each kind of device. Every kernel has bridges. */
-const MODULES: Readonly<Record<Device['kind'], readonly KernelModule[]>> = {
-  bond: [BONDING],
-  vlan: [VLAN],
-  bridge: [],
-  gre: [GRE],
-  ipip: [IPIP],
-};
+import { KERNEL_MODULES, type NodeConfig } from './node-config.ts';
 
 /** How often a bond checks the carrier of its slaves. */
 const MIIMON_MS = 50;
@@ -29,7 +20,8 @@ const BOND_MODES = {
 /** Configures a node's bonds, VLANs, bridges and tunnels. These commands run before any link is up. */
 export function buildDevicesConfig(node: LabNode): Pick<NodeConfig, 'modules' | 'ip'> {
   return {
-    modules: node.devices.flatMap((d) => MODULES[d.kind]),
+    // Every kernel has bridges.
+    modules: node.devices.flatMap(({ kind }) => (kind === 'bridge' ? [] : KERNEL_MODULES[kind])),
     ip: node.devices.flatMap((d) => [...buildCreateCommands(d), ...buildMtuCommands(d)]),
   };
 }

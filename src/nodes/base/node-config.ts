@@ -18,19 +18,27 @@ function defineTunnelModule(name: string, type: string, remote: string): KernelM
   return { name, autoloadCommands: [`ip link add probe0 type ${type} remote ${remote}`, 'ip link del probe0'] };
 }
 
-export const BONDING: KernelModule = { name: 'bonding', options: 'max_bonds=0' };
-export const VLAN: KernelModule = { name: '8021q' };
-export const GRE = defineTunnelModule('ip_gre', 'gre', '127.0.0.2');
-/** DPDK uses it to create the KNI device. */
-export const VHOST_NET: KernelModule = { name: 'vhost_net', companions: ['tun'] };
-export const MACVLAN: KernelModule = { name: 'macvlan' };
-export const IPVLAN: KernelModule = { name: 'ipvlan' };
-export const IP6_GRE = defineTunnelModule('ip6_gre', 'ip6gre', '::2');
-/** Foo-over-UDP: receives UDP-encapsulated packets. */
-export const FOU: KernelModule = { name: 'fou' };
-export const FOU6: KernelModule = { name: 'fou6' };
-export const IPIP = defineTunnelModule('ipip', 'ipip', '127.0.0.2');
-export const IP6_TUNNEL = defineTunnelModule('ip6_tunnel', 'ip6tnl', '::2');
+/** The modules that nodes can need. Lists of modules are deduplicated by identity, so each is defined once. */
+export const KERNEL_MODULES = {
+  bond: { name: 'bonding', options: 'max_bonds=0' },
+  vlan: { name: '8021q' },
+  macvlan: { name: 'macvlan' },
+  ipvlan: { name: 'ipvlan' },
+  gre: defineTunnelModule('ip_gre', 'gre', '127.0.0.2'),
+  gre6: defineTunnelModule('ip6_gre', 'ip6gre', '::2'),
+  ipip: defineTunnelModule('ipip', 'ipip', '127.0.0.2'),
+  ipip6: defineTunnelModule('ip6_tunnel', 'ip6tnl', '::2'),
+  /** Foo-over-UDP: receives UDP-encapsulated packets. */
+  fou: { name: 'fou' },
+  fou6: { name: 'fou6' },
+  /** DPDK uses it to create the KNI device. */
+  vhostNet: { name: 'vhost_net', companions: ['tun'] },
+  ipvs: { name: 'ip_vs', autoloadCommands: ['ipvsadm -Ln'] },
+  /** The traffic control modules for Full-NAT and SNAT. They take longer to load than IPVS itself. */
+  tcNat: { name: 'act_ct', companions: ['cls_flower', 'sch_ingress'] },
+  /** The traffic control modules needed to set a mark. */
+  tcMark: { name: 'act_skbedit', companions: ['cls_flower', 'sch_ingress'] },
+} satisfies Record<string, KernelModule>;
 
 /** A file in a node: generated text or a user-supplied file. */
 export type NodeFile = string | UserFile;

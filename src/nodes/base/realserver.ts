@@ -14,12 +14,7 @@ import { GUE_PORT, type TunnelKind } from '../../core/net/packet.ts';
 import {
   ASYMMETRIC_ROUTING_SYSCTLS,
   buildHostAddressCommand,
-  FOU,
-  FOU6,
-  GRE,
-  IP6_GRE,
-  IP6_TUNNEL,
-  IPIP,
+  KERNEL_MODULES,
   type KernelModule,
   mergeNodeConfigs,
   type NodeConfig,
@@ -45,15 +40,15 @@ interface Decapsulator {
   readonly ip?: readonly string[];
 }
 
-const IP_IN_IP = { 4: { device: 'tunl0', modules: [IPIP] }, 6: { device: 'ip6tnl0', modules: [IP6_TUNNEL] } } as const;
+const { ipip, ipip6, gre, gre6, fou, fou6 } = KERNEL_MODULES;
 
 /** By encapsulation and address family. GUE is received on a UDP socket and then handled as IP in IP. */
 const DECAPSULATORS: Readonly<Record<TunnelKind, Readonly<Record<4 | 6, Decapsulator>>>> = {
-  ipip: IP_IN_IP,
-  gre: { 4: { device: 'gre0', modules: [GRE] }, 6: { device: 'ip6gre0', modules: [IP6_GRE] } },
+  ipip: { 4: { device: 'tunl0', modules: [ipip] }, 6: { device: 'ip6tnl0', modules: [ipip6] } },
+  gre: { 4: { device: 'gre0', modules: [gre] }, 6: { device: 'ip6gre0', modules: [gre6] } },
   gue: {
-    4: { ...IP_IN_IP[4], modules: [IPIP, FOU], ip: [`fou add port ${GUE_PORT} gue`] },
-    6: { ...IP_IN_IP[6], modules: [IP6_TUNNEL, FOU, FOU6], ip: [`fou add port ${GUE_PORT} gue -6`] },
+    4: { device: 'tunl0', modules: [ipip, fou], ip: [`fou add port ${GUE_PORT} gue`] },
+    6: { device: 'ip6tnl0', modules: [ipip6, fou, fou6], ip: [`fou add port ${GUE_PORT} gue -6`] },
   },
 };
 
@@ -75,16 +70,20 @@ export function getVipDevice(service: VirtualService): string | undefined {
   return outer === 'none' ? 'lo' : getDecapsulator(service).device;
 }
 
+/** Returns the parts of a service, one for each forwarding mode, of which a node is a real server. */
+function getServedParts(service: VirtualService, { name }: LabNode): readonly VirtualService[] {
+  return splitServiceByMode(service).filter((part) => part.realServers.some((r) => r.node === name));
+}
+
 /** Builds the network configuration that the forwarding modes of its services require on a real server. */
 export function buildRealServerConfig(lab: Lab, node: LabNode): NodeConfig {
-  return mergeNodeConfigs(
-    lab.services.flatMap((service) => {
-      const served = splitServiceByMode(service).filter((s) => s.realServers.some((r) => r.node === node.name));
-      // A sorry server uses the service's default forwarding mode.
-      const isSorryServer = service.sorry?.node === node.name && served.every((s) => s.mode !== service.mode);
-      return [...served, ...(isSorryServer ? [service] : [])].map((s) => buildVipConfig(s, node));
-    }),
-  );
+  const parts = lab.services.flatMap((service) => {
+    const served = getServedParts(service, node);
+    // A sorry server uses the service's default forwarding mode.
+    const isSorryServer = service.sorry?.node === node.name && served.every((s) => s.mode !== service.mode);
+    return isSorryServer ? [...served, service] : served;
+  });
+  return mergeNodeConfigs(parts.map((part) => buildVipConfig(part, node)));
 }
 
 /**
@@ -92,14 +91,8 @@ export function buildRealServerConfig(lab: Lab, node: LabNode): NodeConfig {
  * packets that the active director forwards.
  */
 export function buildHiddenVipConfig(lab: Lab, node: LabNode): NodeConfig {
-  return mergeNodeConfigs(
-    getLocalServices(lab, node)
-      .flatMap(splitServiceByMode)
-      .filter(
-        (s) => findVrrpInstanceByAddress(lab, s.vip) !== undefined && s.realServers.some((r) => r.node === node.name),
-      )
-      .map((s) => buildVipConfig(s, node)),
-  );
+  const floating = getLocalServices(lab, node).filter(({ vip }) => findVrrpInstanceByAddress(lab, vip));
+  return mergeNodeConfigs(floating.flatMap((s) => getServedParts(s, node)).map((part) => buildVipConfig(part, node)));
 }
 
 /**
@@ -107,9 +100,7 @@ export function buildHiddenVipConfig(lab: Lab, node: LabNode): NodeConfig {
  * backup, it would balance the master's packets a second time and might send them back.
  */
 export function findDoubleBalancedInstances(lab: Lab, node: LabNode): readonly VrrpInstance[] {
-  const localServices = getLocalServices(lab, node)
-    .flatMap(splitServiceByMode)
-    .filter((s) => modes[s.mode].forwardingPath.target === 'vip' && s.realServers.some((r) => r.node === node.name));
+  const localServices = getLocalServices(lab, node).filter((s) => getServedParts(s, node).some(getVipDevice));
   return getNodeVrrpInstances(lab, node).filter((v) => localServices.some((s) => v.services.includes(s.name)));
 }
 

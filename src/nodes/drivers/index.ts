@@ -9,7 +9,7 @@ import { kernels } from '../kernels/index.ts';
 import { dpvs } from './dpvs/driver.ts';
 import type { Driver } from './driver.ts';
 import { ipvs } from './ipvs/driver.ts';
-import type { TableTimeouts } from './table-entry.ts';
+import { type TableTimeouts, toTableTimeouts } from './table-entry.ts';
 
 /** Every driver, by its name in a lab file. */
 export const drivers: Readonly<Record<DriverName, Driver>> = { ipvs, dpvs };
@@ -77,15 +77,11 @@ export function describeAbsentDriver(lab: Lab): string | undefined {
 
 /** Returns the lab's connection timeouts rounded up to seconds, or the driver's defaults. */
 export function getEffectiveTimeouts({ timeouts }: Pick<Lab, 'timeouts'>, driver: Driver): TableTimeouts {
-  if (!timeouts) return driver.defaultTimeouts;
-  const { tcpMs, finMs, udpMs } = timeouts;
-  return { tcp: Math.ceil(tcpMs / 1000), fin: Math.ceil(finMs / 1000), udp: Math.ceil(udpMs / 1000) };
+  return timeouts ? toTableTimeouts(timeouts) : driver.defaultTimeouts;
 }
 
 /** Returns the longest time that any director keeps a service's closed connections. */
 export function maxConnectionLingerMs(lab: Lab, service: VirtualService): number {
-  return Math.max(
-    0,
-    ...getLabDrivers(lab).map((driver) => driver.connectionLingerMs(service, getEffectiveTimeouts(lab, driver))),
-  );
+  const getLingerMs = (driver: Driver) => driver.connectionLingerMs(service, getEffectiveTimeouts(lab, driver));
+  return Math.max(0, ...getLabDrivers(lab).map(getLingerMs));
 }

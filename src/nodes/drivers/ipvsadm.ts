@@ -114,9 +114,8 @@ export function parseThresholdColumns([upper, lower]: readonly string[]): Pick<T
 
 /** Reads a real server's counters from a row of `ipvsadm -Ln --stats --exact`, or `--rate`. */
 export function parseCounterColumns(tokens: readonly string[]): TrafficCounters {
-  const [connections = 0, inPackets = 0, outPackets = 0, inBytes = 0, outBytes = 0] = tokens
-    .slice(0, 5)
-    .map(parseInteger);
+  const counters = tokens.slice(0, 5).map(parseInteger);
+  const [connections = 0, inPackets = 0, outPackets = 0, inBytes = 0, outBytes = 0] = counters;
   return { connections, inPackets, outPackets, inBytes, outBytes };
 }
 
@@ -127,40 +126,41 @@ type RealServerDetails = readonly (readonly Partial<TableRealServer>[])[];
  * Merges additional listings into the table. A listing is ignored where it does not line up, which means that the table
  * changed between commands.
  */
-export function mergeTableDetails(
-  { services, ...rest }: ServiceTable,
-  lists: readonly RealServerDetails[],
-): ServiceTable {
-  return {
-    ...rest,
-    services: services.map((service, serviceIndex) => ({
-      ...service,
-      realServers: service.realServers.map((realServer, serverIndex) =>
-        Object.assign(
-          {},
-          realServer,
-          ...lists.map((list) =>
-            list[serviceIndex]?.length === service.realServers.length ? list[serviceIndex]?.[serverIndex] : {},
-          ),
-        ),
-      ),
-    })),
-  };
+export function mergeTableDetails(table: ServiceTable, lists: readonly RealServerDetails[]): ServiceTable {
+  const { services, ...rest } = table;
+  const merged = services.map((service, i) => {
+    const aligned = lists.map((list) => list[i]).filter((rows) => rows?.length === service.realServers.length);
+    const realServers = service.realServers.map((row, j) =>
+      Object.assign({}, row, ...aligned.map((rows) => rows?.[j])),
+    );
+    return { ...service, realServers };
+  });
+  return { ...rest, services: merged };
 }
 
 /** Separates the sections of a script's output. */
 export const MARKER = '--lvslab--';
 
-/** Parses the listings of a whole table: plain, `--stats`, `--rate` and `--thresholds`, then any `--tun-info` and `--timeout`. */
-export function parseTableListings(output: string): ServiceTable {
-  const [table = '', stats = '', rate = '', limits = '', tunnels = '', rest = ''] = output.split(MARKER);
-  const timeouts = parseTimeouts(rest);
-  return mergeTableDetails({ ...parseIpvsadmTable(table), ...(timeouts && { timeouts }) }, [
-    parseRealServerRows(stats, (tokens) => ({ stats: parseCounterColumns(tokens) })),
-    parseRealServerRows(rate, (tokens) => ({ rate: parseCounterColumns(tokens) })),
-    parseRealServerRows(limits, parseThresholdColumns),
-    parseRealServerRows(tunnels, ([, tunnel = '']) => ({ tunnel })),
-  ]);
+/** The listing of `--stats`, `--rate`, `--thresholds` or `--tun-info`. */
+type Listing = 'stats' | 'rate' | 'thresholds' | 'tunnels';
+
+const ROW_PARSERS: Record<Listing, (tokens: readonly string[]) => Partial<TableRealServer>> = {
+  stats: (tokens) => ({ stats: parseCounterColumns(tokens) }),
+  rate: (tokens) => ({ rate: parseCounterColumns(tokens) }),
+  thresholds: parseThresholdColumns,
+  tunnels: ([, tunnel = '']) => ({ tunnel }),
+};
+
+/** Parses the listings of a whole table: the plain one, then the given ones, then any `--timeout`. */
+export function parseTableListings(
+  output: string,
+  listings: readonly Listing[] = ['stats', 'rate', 'thresholds', 'tunnels'],
+): ServiceTable {
+  const [plain = '', ...sections] = output.split(MARKER);
+  const timeouts = parseTimeouts(sections[listings.length] ?? '');
+  const table = { ...parseIpvsadmTable(plain), ...(timeouts && { timeouts }) };
+  const details = listings.map((name, i) => parseRealServerRows(sections[i] ?? '', ROW_PARSERS[name]));
+  return mergeTableDetails(table, details);
 }
 
 /** The rows of `ipvsadm -Lnc` begin with the protocol and the remaining time, or in DPVS with `[core]protocol`. */

@@ -15,16 +15,13 @@ export interface ForwardingMethod {
   readonly longOption: string;
 }
 
-const MASQUERADING: ForwardingMethod = {
-  keepalived: 'NAT',
-  column: 'Masq',
-  option: '-m',
-  longOption: '--masquerading',
+const METHODS = {
+  masquerading: { keepalived: 'NAT', column: 'Masq', option: '-m', longOption: '--masquerading' },
+  gatewaying: { keepalived: 'DR', column: 'Route', option: '-g', longOption: '--gatewaying' },
+  tunnelling: { keepalived: 'TUN', column: 'Tunnel', option: '-i', longOption: '--ipip' },
+  /** DPVS only (see its `ipvsadm --help`). */
+  fullNat: { keepalived: 'FNAT', column: 'FullNat', option: '-b', longOption: '--fullnat' },
 };
-const GATEWAYING: ForwardingMethod = { keepalived: 'DR', column: 'Route', option: '-g', longOption: '--gatewaying' };
-const TUNNELLING: ForwardingMethod = { keepalived: 'TUN', column: 'Tunnel', option: '-i', longOption: '--ipip' };
-/** DPVS only (see its `ipvsadm --help`). */
-const FULL_NAT: ForwardingMethod = { keepalived: 'FNAT', column: 'FullNat', option: '-b', longOption: '--fullnat' };
 
 /** Returns the flags of a hash scheduler, in the order in which ipvsadm prints them. */
 export function getHashFlags({ scheduler, hashesPort, fallsBack }: VirtualService): readonly string[] {
@@ -33,8 +30,8 @@ export function getHashFlags({ scheduler, hashesPort, fallsBack }: VirtualServic
 
 /** Returns the method that implements a forwarding path. */
 export function getForwardingMethod({ source, target, outer }: ForwardingPath): ForwardingMethod {
-  if (target === 'real') return source === 'lip' ? FULL_NAT : MASQUERADING;
-  return outer === 'none' ? GATEWAYING : TUNNELLING;
+  if (target === 'real') return source === 'lip' ? METHODS.fullNat : METHODS.masquerading;
+  return outer === 'none' ? METHODS.gatewaying : METHODS.tunnelling;
 }
 
 /** Looks up a mode by any tool's name for its forwarding method. */

@@ -1,5 +1,5 @@
 import { getAddressFamily, getServicesWithSameMark, splitServiceByMode } from '../../core/model/lookup.ts';
-import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import type { IpvsTimeouts, RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { findModeByMethodName } from './methods.ts';
 
@@ -17,6 +17,11 @@ export interface TableTimeouts {
   readonly tcp: number;
   readonly fin: number;
   readonly udp: number;
+}
+
+/** Rounds a lab's timeouts up to seconds. */
+export function toTableTimeouts({ tcpMs, finMs, udpMs }: IpvsTimeouts): TableTimeouts {
+  return { tcp: Math.ceil(tcpMs / 1000), fin: Math.ceil(finMs / 1000), udp: Math.ceil(udpMs / 1000) };
 }
 
 export interface TableService {
@@ -139,44 +144,30 @@ export function findCandidateEntries(table: ServiceTable, service: VirtualServic
     (s) => s.address === key.address && formatTableEntryKey(s) === formatTableEntryKey(key),
   );
   const isWildcard = (s: TableService) => s.address === service.vip && s.port === 0 && s.protocol === service.protocol;
-  const fallbacks =
-    exact.length === 0 && service.entry === undefined
-      ? [...table.services.filter(isWildcard), ...findFwmarkEntries(table, service)]
-      : [];
-  return (exact.length > 0 ? exact : fallbacks).map((candidate) => {
+  const isExact = exact.length > 0 || service.entry !== undefined;
+  const entries = isExact ? exact : [...table.services.filter(isWildcard), ...findFwmarkEntries(table, service)];
+  return entries.map((candidate) => {
     const entry = resolveLoopbackServer(candidate, service, table.director);
     return { entry, service: alignWithEntry(service, entry) };
   });
 }
 
 /** Replaces 127.0.0.1 or ::1 with the director's address if the director is itself a real server. */
-function resolveLoopbackServer(
-  entry: TableService,
-  service: VirtualService,
-  director: string | undefined,
-): TableService {
+function resolveLoopbackServer(entry: TableService, service: VirtualService, director?: string): TableService {
   const localServer = service.realServers.find((r) => r.node === director);
-  const isLoopbackRow = ({ address }: TableRealServer) => {
-    const parsed = parseAddress(address);
-    return parsed !== undefined && isLoopback(parsed);
-  };
-  if (!localServer || !entry.realServers.some(isLoopbackRow)) return entry;
-  return {
-    ...entry,
-    realServers: entry.realServers.map((row) =>
-      isLoopbackRow(row) ? { ...row, address: localServer.address, loopback: row.address } : row,
-    ),
-  };
+  if (!localServer) return entry;
+  const realServers = entry.realServers.map((row) => {
+    const parsed = parseAddress(row.address);
+    return parsed && isLoopback(parsed) ? { ...row, address: localServer.address, loopback: row.address } : row;
+  });
+  return { ...entry, realServers };
 }
 
 /**
  * Finds fwmark entries that share real servers with a service, ranked by the number shared and then by matching
  * scheduler.
  */
-function findFwmarkEntries(
-  table: ServiceTable,
-  { vip, realServers, scheduler }: VirtualService,
-): readonly TableService[] {
+function findFwmarkEntries(table: ServiceTable, { vip, realServers, scheduler }: VirtualService): TableService[] {
   const countSharedServers = (s: TableService) =>
     s.realServers.filter((t) => realServers.some((r) => r.address === t.address)).length;
   const similarity = (s: TableService) => 2 * countSharedServers(s) + (s.scheduler === scheduler ? 1 : 0);
@@ -217,9 +208,7 @@ function preservesDestinationPort({ protocol, port, persistence }: TableService,
 
 /** Finds a real server's row in a table entry. */
 export function findRealServerRow(entry: TableService, realServer: RealServer): TableRealServer | undefined {
-  const rows = entry.realServers.filter(
-    (row) => row.address === realServer.address || row.loopback === realServer.address,
-  );
+  const rows = entry.realServers.filter(({ address, loopback }) => [address, loopback].includes(realServer.address));
   return (
     rows.find((row) => row.port === getListedPort(realServer)) ??
     rows.find((row) => preservesDestinationPort(entry, row) || row.port === realServer.port)

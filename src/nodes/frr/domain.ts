@@ -1,5 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getDirectors, getRoutingDomains, getService } from '../../core/model/lookup.ts';
+import { getRoutingDomains, getService } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import {
   type BgpDomain,
@@ -9,6 +9,9 @@ import {
   type RoutingDaemon,
   type RoutingDomain,
 } from '../../core/model/routing-protocols.ts';
+
+/** The path of FRR's integrated configuration. */
+export const FRR_CONF = '/etc/frr/frr.conf';
 
 /** The OSPF default of five seconds, capped at the hello interval. */
 export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
@@ -27,11 +30,6 @@ export function runsFrr(lab: Lab, node: LabNode): boolean {
   return node.frr !== undefined || getNodeDomains(lab, node).length > 0;
 }
 
-/** Returns the MED or OSPF cost with which a director announces a domain's VIPs. It is 0 unless it is a standby. */
-export function getStandbyMetric({ standbyRanks }: RoutingDomain, { name }: LabNode): number {
-  return 100 * (standbyRanks?.[name] ?? 0);
-}
-
 /** Returns the daemon that speaks a domain's protocol. */
 export function getRoutingDaemon(domain: BgpDomain | OspfDomain): RoutingDaemon {
   if (isBgp(domain)) return 'bgpd';
@@ -47,19 +45,4 @@ export type AnnouncementSource = 'addresses' | 'routes';
 /** Returns the unique VIPs that a domain announces. */
 export function getDomainVips(lab: Lab, domain: RoutingDomain): readonly string[] {
   return [...new Set(domain.services.map((s) => getService(lab, s).vip))];
-}
-
-/**
- * Returns a router ID that is unique in the lab: a director's LIP (as in the DPVS tutorial), the node's first IPv4
- * address, or an ID derived from its position in the node list.
- */
-export function getRouterId(lab: Lab, node: LabNode): string {
-  const address = node.interfaces
-    .flatMap((i) => i.addresses.map((a) => a.address))
-    .find((a) => getAddressFamily(a) === 4);
-  const lip = getDirectors(lab).includes(node)
-    ? node.lips.find((l) => getAddressFamily(l.address) === 4)?.address
-    : undefined;
-  const position = lab.nodes.indexOf(node) + 1;
-  return lip ?? address ?? `0.0.${position >> 8}.${position & 255}`;
 }

@@ -1,85 +1,77 @@
-import { basename } from 'node:path/posix';
+import { posix } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
 import { getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { announcesVip, isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { mergeNodeConfigs, type NodeConfig, type NodeProgram } from '../base/node-config.ts';
+import { getCustomFrrChecks, hasMgmtd } from '../images/custom-build.ts';
 import {
-  announcesVip,
-  type Bfd,
-  isBgp,
-  isOspf,
-  isStatic,
-  type RoutingDomain,
-  type VipAnnouncement,
-} from '../../core/model/routing-protocols.ts';
-import { parseDestination } from '../../core/net/cidr.ts';
-import { mergeNodeConfigs, type NodeConfig, type NodeProgram, renderLines } from '../base/node-config.ts';
-import { getBgpAnnouncements, renderBfdPeers, renderBgpConf } from './bgp-conf.ts';
-import { getCustomFrrChecks, hasMgmtd } from './custom-frr.ts';
-import { type AnnouncementSource, getDomainVips, getNodeDomains, getRoutingDaemon, runsFrr } from './domain.ts';
-import { getOspfAnnouncements, renderOspfConf } from './ospf-conf.ts';
-import { FRR_CONF, getLoadedMarker, START_SCRIPT, START_SCRIPT_PATH } from './user-conf.ts';
+  type AnnouncementSource,
+  FRR_CONF,
+  getDomainVips,
+  getNodeDomains,
+  getRoutingDaemon,
+  runsFrr,
+} from './domain.ts';
+import {
+  getBgpAnnouncements,
+  getOspfAnnouncements,
+  renderBfdConf,
+  renderBgpConf,
+  renderMonitoredRoutes,
+  renderOspfConf,
+} from './protocols.ts';
 
-function renderBfdProfile(name: string, { multiplier, intervalMs }: Bfd): readonly string[] {
-  return [
-    ` profile ${name}`,
-    `  detect-multiplier ${multiplier}`,
-    `  receive-interval ${intervalMs}`,
-    `  transmit-interval ${intervalMs}`,
-    ' exit',
-  ];
+const START_SCRIPT_PATH = '/lab/start-frr-daemon.sh';
+
+/** Returns the file that shows that a daemon has accepted frr.conf. */
+function getLoadedMarker(daemon: string): string {
+  return `/run/frr/${daemon}.loaded`;
 }
 
-/** Renders the lab file's routes that BFD monitors. staticd installs each gateway while its session is up. */
-function renderMonitoredRoutes({ routes }: LabNode): readonly string[] {
-  return routes.flatMap(({ to, gateways = [], bfd }, i) => {
-    const target = parseDestination(to, 4);
-    if (!bfd || !target) return [];
-    const route = `${target.address.family === 4 ? 'ip' : 'ipv6'} route ${target.address.text}/${target.prefix}`;
-    return [
-      'bfd',
-      ...renderBfdProfile(`route${i}`, bfd),
-      'exit',
-      ...gateways.map((gateway) => `${route} ${gateway} bfd profile route${i}`),
-    ];
-  });
-}
+/**
+ * Runs a daemon and loads frr.conf into it with vtysh, as FRR's frrcommon.sh does after every start. Unlike that script,
+ * it stops a daemon that rejects a statement, so that the node does not start.
+ */
+const START_SCRIPT = `# Usage: start-frr-daemon.sh DAEMON 'DAEMON_TO_CONFIGURE...' COMMAND...
+name=$1 targets=$2
+shift 2
+# The daemons run as root without DAC_OVERRIDE, and could not write to Debian's folder.
+[ -O /var/log/frr ] || { rm -rf /var/log/frr && mkdir -p /var/log/frr; }
+rm -f "/run/frr/$name.vty"
+{
+  until [ -S "/run/frr/$name.vty" ]; do kill -0 $$ || exit; sleep 0.02; done
+  for target in $targets; do
+    vtysh -d "$target" -f ${FRR_CONF} || { kill -KILL $$; exit; }
+  done
+  echo loaded > "${getLoadedMarker('$name')}"
+} &
+exec "$@"
+`;
 
 /** Returns a director's VIP announcements across all its domains, without duplicates. */
 export function getVipAnnouncements(lab: Lab, node: LabNode, source: AnnouncementSource): readonly VipAnnouncement[] {
-  const domains = getNodeDomains(lab, node).filter((domain) => domain.members.includes(node.name));
-  const all = domains.flatMap((domain) => getDomainAnnouncements(lab, domain, node, source));
-  const key = (a: VipAnnouncement) => [...a.parentBlocks, a.line].join('\n');
-  return all.filter((a, i) => all.findIndex((b) => key(a) === key(b)) === i);
-}
-
-function getDomainAnnouncements(
-  lab: Lab,
-  domain: RoutingDomain,
-  node: LabNode,
-  source: AnnouncementSource,
-): readonly VipAnnouncement[] {
-  if (isStatic(domain)) return [];
-  if (node.frr)
-    return node.frr.announcements.filter(
-      (a) => a.daemon === getRoutingDaemon(domain) && getDomainVips(lab, domain).some((vip) => announcesVip(a, vip)),
-    );
-  return isBgp(domain) ? getBgpAnnouncements(lab, domain, source) : getOspfAnnouncements(lab, domain, node, source);
+  const all = getNodeDomains(lab, node).flatMap((domain): readonly VipAnnouncement[] => {
+    if (isStatic(domain) || !domain.members.includes(node.name)) return [];
+    if (node.frr)
+      return node.frr.announcements.filter(
+        (a) => a.daemon === getRoutingDaemon(domain) && getDomainVips(lab, domain).some((vip) => announcesVip(a, vip)),
+      );
+    return isBgp(domain) ? getBgpAnnouncements(lab, domain, source) : getOspfAnnouncements(lab, domain, node, source);
+  });
+  return uniqueBy(all, (a) => [...a.parentBlocks, a.line].join('\n'));
 }
 
 /** Renders the configuration of each FRR daemon on a node, keyed by daemon name. */
 function renderDaemonConfs(lab: Lab, node: LabNode, source: AnnouncementSource): Readonly<Record<string, string>> {
-  const domains = getNodeDomains(lab, node);
-  const lines = getVipAnnouncements(lab, node, source);
-  const renderOspf = (family: 4 | 6) => {
-    const own = domains.filter(isOspf).filter((domain) => domain.family === family);
-    return own[0] && renderOspfConf(lab, node, family, own, lines);
-  };
+  const announcements = getVipAnnouncements(lab, node, source);
   const confs = Object.entries({
     zebra: `hostname ${node.name}\n`,
-    bfdd: domains.some((domain) => domain.bfd) && renderBfdConf(lab, node),
-    ospfd: renderOspf(4),
-    ospf6d: renderOspf(6),
-    bgpd: renderBgpConf(lab, node, domains.filter(isBgp), lines),
+    bfdd: getNodeDomains(lab, node).some((domain) => domain.bfd) && renderBfdConf(lab, node),
+    ospfd: renderOspfConf(lab, node, 4, announcements),
+    ospf6d: renderOspfConf(lab, node, 6, announcements),
+    bgpd: renderBgpConf(lab, node, announcements),
   });
   return Object.fromEntries(confs.flatMap(([daemon, conf]) => (conf ? [[daemon, conf]] : [])));
 }
@@ -106,19 +98,14 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
     ? { [FRR_CONF]: integrated }
     : Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf]));
   const buildProgram = (name: string): NodeProgram => {
-    const command = `env LD_PRELOAD=/usr/local/lib/frrcaps.so /usr/lib/frr/${name} -u root -g frr --log stdout`.split(
-      ' ',
-    );
+    const options = ['-u', 'root', '-g', 'frr', '--log', 'stdout'];
+    const command = ['env', 'LD_PRELOAD=/usr/local/lib/frrcaps.so', `/usr/lib/frr/${name}`, ...options];
     // The vtysh socket.
     const ready = [`/run/frr/${name}.vty`];
     if (name === 'mgmtd') return { command, ready, after: [] };
     // zebra gets its configuration from mgmtd, the others get their interfaces and routes from zebra.
-    if (!integrated)
-      return {
-        command: [...command, '-f', `/etc/frr/${name}.conf`],
-        ready,
-        after: name === 'zebra' ? mgmtd : ['zebra'],
-      };
+    const after = name === 'zebra' ? mgmtd : ['zebra'];
+    if (!integrated) return { command: [...command, '-f', `/etc/frr/${name}.conf`], ready, after };
     // mgmtd has zebra and staticd validate their statements, so it is configured once both are running.
     const targets = name === 'staticd' ? [name, ...mgmtd] : [name];
     return {
@@ -127,15 +114,13 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
       after: [...mgmtd, ...daemons.slice(0, daemons.indexOf(name))],
     };
   };
+  const checks = Object.keys(files).map((file) => ({
+    program: integrated ? 'FRR' : posix.basename(file, '.conf'),
+    file,
+    command: ['vtysh', '-C', '-f', file],
+  }));
   return {
-    checks: [
-      ...getCustomFrrChecks(['mgmtd', ...daemons], lab.builds),
-      ...Object.keys(files).map((file) => ({
-        program: integrated ? 'FRR' : basename(file, '.conf'),
-        file,
-        command: ['vtysh', '-C', '-f', file],
-      })),
-    ],
+    checks: [...getCustomFrrChecks(['mgmtd', ...daemons], lab.builds), ...checks],
     // bgpd listens on port 179.
     capabilities: daemons.includes('bgpd') ? ['NET_BIND_SERVICE'] : [],
     files: { ...files, ...(integrated && { [START_SCRIPT_PATH]: START_SCRIPT }) },
@@ -152,12 +137,4 @@ function renderEcmpSysctls(family: number): string {
   return ['policy = 1', 'fields = 55', 'policy = 3']
     .map((line) => `net.ipv${family}.fib_multipath_hash_${line}\n`)
     .join('');
-}
-
-/** Renders bfdd.conf: one profile per domain that uses BFD, followed by the static peers. */
-function renderBfdConf(lab: Lab, node: LabNode): string {
-  const domains = getNodeDomains(lab, node);
-  const profiles = domains.flatMap(({ name, bfd }) => (bfd ? renderBfdProfile(name, bfd) : []));
-  const peers = domains.flatMap((domain) => (isOspf(domain) ? [] : renderBfdPeers(lab, node, domain)));
-  return renderLines(['bfd', ...profiles, ...peers]);
 }

@@ -1,45 +1,33 @@
 import { closeSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
+import { basename, isAbsolute, join, resolve } from 'node:path';
 import { BUNDLED_BUILD, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
-import type { Image } from './images.ts';
-
-/** A user-specified value. `origin` starts a sentence that the value completes, such as "the lab file specifies". */
-export interface ProgramOverride {
-  readonly value: string;
-  readonly origin: string;
-}
+import { ROUTING_DAEMONS } from '../../core/model/routing-protocols.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
+import { type Image, insertBelowCustomFiles, LIBRARY_CHECK_FILES, NODE_IMAGE } from './images.ts';
 
 /**
  * Resolves the override for a bundled program. The environment variable (which the flag sets) takes precedence over the
  * lab file, and an empty variable selects the bundled program. Returns undefined if there is no override.
+ * @returns The value, and an `origin` that starts a sentence which the value completes: "the lab file specifies".
  */
-export function resolveProgramOverride(
-  variable: string,
-  flag: string,
-  labFileValue: string | undefined,
-): ProgramOverride | undefined {
-  const value = process.env[variable];
-  if (value === '') return undefined;
-  if (value !== undefined) return { value, origin: `${variable} or ${flag} specifies` };
-  return labFileValue === undefined ? undefined : { value: labFileValue, origin: 'the lab file specifies' };
+export function resolveProgramOverride(program: keyof CustomBuilds, builds: CustomBuilds = {}) {
+  // LAB_KEEPALIVED, LAB_FRR or LAB_QEMU
+  const variable = `LAB_${program.toUpperCase()}`;
+  const value = process.env[variable] ?? builds[program];
+  if (value === undefined || process.env[variable] === '') return undefined;
+  return {
+    value,
+    origin: variable in process.env ? `${variable} or --${program} specifies` : 'the lab file specifies',
+  };
 }
 
-/** A replacement for a bundled program: the absolute path of a custom build, or a Debian package version. */
-export interface CustomBuild extends ProgramOverride {
-  readonly isVersion: boolean;
-}
-
-/** Resolves the override for keepalived or FRR. See `resolveProgramOverride`. */
-export function resolveCustomBuild(
-  program: 'keepalived' | 'frr',
-  builds: CustomBuilds | undefined,
-): CustomBuild | undefined {
-  const override = resolveProgramOverride(`LAB_${program.toUpperCase()}`, `--${program}`, builds?.[program]);
+/** Resolves the override for keepalived or FRR: the absolute path of a custom build, or a Debian package version. */
+function resolveCustomBuild(program: 'keepalived' | 'frr', builds: CustomBuilds | undefined) {
+  const override = resolveProgramOverride(program, builds);
   if (!override) return undefined;
-  return PROGRAM_VERSION_PATTERN.test(override.value)
-    ? { ...override, isVersion: true }
-    : { ...override, value: resolve(override.value), isVersion: false };
+  const isVersion = PROGRAM_VERSION_PATTERN.test(override.value);
+  return { ...override, value: isVersion ? override.value : resolve(override.value), isVersion };
 }
 
 /**
@@ -69,12 +57,12 @@ export function formatBuild(build: string): string {
 }
 
 /** Defines an image that installs a given version of a program from a Debian release. */
-export function createDebianImage(parent: Image, program: 'keepalived' | 'frr', version: string): Image {
+function createDebianImage(parent: Image, program: 'keepalived' | 'frr', version: string): Image {
   return { name: 'debian', parent, arguments: { PROGRAM: program, VERSION: version } };
 }
 
 /** Returns whether a path is a file or a folder, following symlinks, or undefined if it is neither. */
-export function getPathKind(path: string): 'file' | 'folder' | undefined {
+function getPathKind(path: string): 'file' | 'folder' | undefined {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats?.isFile()) return 'file';
   return stats?.isDirectory() ? 'folder' : undefined;
@@ -87,33 +75,25 @@ const MAX_DEPTH = 8;
 /** See elf(5). Distinguishes binaries from the wrapper scripts of the same name in a build tree. */
 const ELF_MAGIC = '\x7fELF';
 
-/** Paths of the files of a custom build, keyed by file name. */
-export type BuildArtifacts = Readonly<Record<string, string>>;
-
 /**
  * Searches a folder recursively for the given programs and all shared libraries. The first match for each name wins.
+ * @returns Their paths, keyed by file name.
  */
-export function findBuildArtifacts(folder: string, programs: readonly string[]): BuildArtifacts {
+function findBuildArtifacts(folder: string, programs: readonly string[]): Readonly<Record<string, string>> {
   const found: Record<string, string> = {};
   const scan = (directory: string, depth: number): void => {
     for (const entry of readdirSync(directory, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1))) {
       const path = join(directory, entry.name);
-      if (entry.isDirectory()) {
-        if (depth < MAX_DEPTH) scan(path, depth + 1);
-      } else if (
-        (programs.includes(entry.name) || SONAME_PATTERN.test(entry.name)) &&
-        found[entry.name] === undefined &&
-        getPathKind(path) === 'file' &&
-        isElfFile(path)
-      )
-        found[entry.name] = path;
+      const isWanted = (programs.includes(entry.name) || SONAME_PATTERN.test(entry.name)) && !found[entry.name];
+      if (entry.isDirectory() && depth < MAX_DEPTH) scan(path, depth + 1);
+      else if (isWanted && getPathKind(path) === 'file' && isElfFile(path)) found[entry.name] = path;
     }
   };
   if (getPathKind(folder) === 'folder') scan(folder, 0);
   return found;
 }
 
-export function isElfFile(path: string): boolean {
+function isElfFile(path: string): boolean {
   const file = openSync(path, 'r');
   try {
     const header = Buffer.alloc(ELF_MAGIC.length);
@@ -122,4 +102,85 @@ export function isElfFile(path: string): boolean {
   } finally {
     closeSync(file);
   }
+}
+
+/** Returns an error message if a custom keepalived is configured but cannot be used. */
+export function validateCustomKeepalived(builds?: CustomBuilds): string | undefined {
+  const build = resolveCustomBuild('keepalived', builds);
+  return build && validateKeepalivedBuild(build.value, build.origin);
+}
+
+/** @param build As in `LabNode.builds`. */
+export function validateKeepalivedBuild(build: string, origin = 'the lab file specifies'): string | undefined {
+  if (!isAbsolute(build)) return undefined;
+  const describe = (problem: string) =>
+    `${origin} ${build}, which ${problem}; specify the executable you built (bin/keepalived in the keepalived source tree), a folder that contains it and its libraries, or a version packaged by Debian (2.2.7)`;
+  const kind = getPathKind(build);
+  if (kind === undefined) return describe('does not exist');
+  if (kind === 'folder')
+    return 'keepalived' in listKeepalivedFiles(build) ? undefined : describe('contains no keepalived executable');
+  return isElfFile(build) ? undefined : describe('is not a binary executable (scripts are not supported)');
+}
+
+/** Returns the executable, plus the libraries next to it if `path` is a folder. */
+function listKeepalivedFiles(path: string): Readonly<Record<string, string>> {
+  return getPathKind(path) === 'folder' ? findBuildArtifacts(path, ['keepalived']) : { keepalived: path };
+}
+
+/** Returns the image for a kernel LVS director, including the custom keepalived if one is configured. */
+export function getIpvsDirectorImage(builds?: CustomBuilds): Image {
+  return getKeepalivedImage(resolveCustomBuild('keepalived', builds)?.value ?? BUNDLED_BUILD);
+}
+
+/** @param build As in `LabNode.builds`. */
+export function getKeepalivedImage(build: string): Image {
+  if (build === BUNDLED_BUILD) return NODE_IMAGE;
+  if (!isAbsolute(build)) return createDebianImage(NODE_IMAGE, 'keepalived', build);
+  const customFiles = listKeepalivedFiles(build);
+  return { name: 'keepalived', parent: NODE_IMAGE, customFiles, projectFiles: LIBRARY_CHECK_FILES };
+}
+
+/** The programs of FRR that nodes run. */
+const FRR_PROGRAMS: readonly string[] = ['mgmtd', 'zebra', 'staticd', 'bfdd', ...ROUTING_DAEMONS, 'vtysh'];
+/** Where a custom build is installed. The image links the standard FRR paths to it. */
+const FRR_FOLDER = '/opt/frr';
+/** The first version of FRR with mgmtd, through which zebra gets its configuration. */
+const MGMTD_MIN_VERSION = 9;
+
+/** Returns an error message if a custom FRR build is specified but unusable. */
+export function validateCustomFrr(builds?: CustomBuilds): string | undefined {
+  const custom = resolveCustomBuild('frr', builds);
+  if (custom === undefined || custom.isVersion) return undefined;
+  const prefix = `${custom.origin} ${custom.value}, `;
+  if (getPathKind(custom.value) !== 'folder')
+    return `${prefix}which is not a folder; specify the folder where FRR was built or installed`;
+  const missing = ['mgmtd', 'zebra'].filter((name) => !(name in findBuildArtifacts(custom.value, FRR_PROGRAMS)));
+  if (missing.length === 0) return undefined;
+  return `${prefix}which does not contain ${missing.join(' or ')}; specify the folder where FRR (9.0 or newer) was built or installed, or a version available in Debian (10.3)`;
+}
+
+/** Adds the custom FRR build or version to an image, if one is specified. */
+export function withCustomFrr(image: Image, builds?: CustomBuilds): Image {
+  const custom = resolveCustomBuild('frr', builds);
+  if (custom === undefined) return image;
+  if (custom.isVersion)
+    return insertBelowCustomFiles(image, (parent) => createDebianImage(parent, 'frr', custom.value));
+  const customFiles = findBuildArtifacts(custom.value, FRR_PROGRAMS);
+  return { name: 'frr', parent: image, customFiles, projectFiles: LIBRARY_CHECK_FILES };
+}
+
+/** Returns whether a node's FRR has mgmtd. */
+export function hasMgmtd(builds?: CustomBuilds): boolean {
+  const custom = resolveCustomBuild('frr', builds);
+  return !custom?.isVersion || Number.parseInt(custom.value, 10) >= MGMTD_MIN_VERSION;
+}
+
+/** Returns a start-up check for each custom daemon, so that the dynamic loader reports any missing library. */
+export function getCustomFrrChecks(daemons: readonly string[], builds?: CustomBuilds) {
+  const custom = resolveCustomBuild('frr', builds);
+  const build = custom === undefined || custom.isVersion ? {} : findBuildArtifacts(custom.value, FRR_PROGRAMS);
+  return daemons
+    .filter((name) => build[name] !== undefined)
+    .map((name) => `${FRR_FOLDER}/${name}`)
+    .map((file) => ({ program: 'the node', file, command: scriptCommand('check-frr', file) }));
 }

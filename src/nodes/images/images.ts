@@ -57,19 +57,13 @@ export function insertBelowCustomFiles(image: Image, createLayer: (parent: Image
 
 /** Returns whether an image contains user-supplied programs and therefore must not be shared. */
 export function isCustomImage(image: Image): boolean {
-  return (
-    image.customFiles !== undefined ||
-    image.isCustom === true ||
-    (image.parent !== undefined && isCustomImage(image.parent))
-  );
+  return withAncestors(image).some(({ customFiles, isCustom }) => customFiles !== undefined || isCustom);
 }
 
 /** Lists all files of the build context, with their names in the context and their local paths. */
 export function listBuildFiles(image: Image): readonly { readonly name: string; readonly path: string }[] {
-  const imageFiles = listSourceFiles(getImageFolder(image)).map((name) => ({
-    name,
-    path: join(getImageFolder(image), name),
-  }));
+  const folder = getImageFolder(image);
+  const imageFiles = listSourceFiles(folder).map((name) => ({ name, path: join(folder, name) }));
   return [...imageFiles, ...listCustomFiles(image), ...listProjectFiles(image)];
 }
 
@@ -110,11 +104,8 @@ function hashImageFolder(image: Image): string {
   const cached = folderDigests.get(folder);
   if (cached) return cached;
   const hash = createHash('sha256');
-  for (const file of listSourceFiles(folder))
-    hash
-      .update(`${file}\0`)
-      .update(readFileSync(join(folder, file)))
-      .update('\0');
+  const add = (file: string, content: Buffer) => hash.update(`${file}\0`).update(content).update('\0');
+  for (const file of listSourceFiles(folder)) add(file, readFileSync(join(folder, file)));
   const digest = hash.digest('hex');
   folderDigests.set(folder, digest);
   setTimeout(() => folderDigests.delete(folder), DIGEST_CACHE_MS).unref();

@@ -161,18 +161,25 @@ export function findStartupEndIndex(lines: readonly string[]): number | undefine
   return endIndex < 0 ? undefined : endIndex;
 }
 
+/** Returns the latest message about each subject that has failed and not recovered. Each pattern captures the subject. */
+function findOpenFailures(log: string, failure: RegExp, recovery: RegExp): readonly string[] {
+  const latestMessages = new Map<string, string>();
+  for (const message of readCurrentMessages(log)) {
+    const [, failed] = failure.exec(message) ?? [];
+    const [, recovered] = recovery.exec(message) ?? [];
+    if (failed !== undefined) latestMessages.set(failed, message);
+    if (recovered !== undefined) latestMessages.delete(recovered);
+  }
+  return [...latestMessages.values()];
+}
+
 /** Logged when a track script's exit code changes (vrrp_script_child_thread in vrrp/vrrp_scheduler.c). */
-const SCRIPT_EXIT_CODE = /^Script `(.+)` now returning (\d+)$/;
+const SCRIPT_FAILED = /^Script `(.+)` now returning (?!0$)\d+$/;
+const SCRIPT_SUCCEEDED = /^Script `(.+)` now returning 0$/;
 
 /** Returns the latest log message for each track script that is currently failing. */
 export function findFailingTrackScripts(log: string): readonly string[] {
-  const latestMessages = new Map<string, string>();
-  for (const message of readCurrentMessages(log)) {
-    const [, script, code] = SCRIPT_EXIT_CODE.exec(message) ?? [];
-    if (script !== undefined && code === '0') latestMessages.delete(script);
-    else if (script !== undefined) latestMessages.set(script, message);
-  }
-  return [...latestMessages.values()];
+  return findOpenFailures(log, SCRIPT_FAILED, SCRIPT_SUCCEEDED);
 }
 
 /** Logged with the reason for FAULT: a tracked item, or the instance's interface or address (vrrp/vrrp_track.c). */
@@ -182,14 +189,7 @@ const LEAVING_FAULT = /^\((.+?)\) Entering (BACKUP|MASTER) STATE/;
 
 /** Returns the latest log message for each instance that is currently in FAULT state. */
 export function findFaultStateMessages(log: string): readonly string[] {
-  const latestMessages = new Map<string, string>();
-  for (const message of readCurrentMessages(log)) {
-    const [, failedInstance] = ENTERING_FAULT.exec(message) ?? [];
-    const [, recoveredInstance] = LEAVING_FAULT.exec(message) ?? [];
-    if (failedInstance !== undefined) latestMessages.set(failedInstance, message);
-    if (recoveredInstance !== undefined) latestMessages.delete(recoveredInstance);
-  }
-  return [...latestMessages.values()];
+  return findOpenFailures(log, ENTERING_FAULT, LEAVING_FAULT);
 }
 
 /**

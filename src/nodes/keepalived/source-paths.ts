@@ -1,6 +1,6 @@
 import type { LabNode } from '../../core/model/node.ts';
 import { readFileText } from '../base/node-config.ts';
-import { FRR_CONF } from '../frr/user-conf.ts';
+import { FRR_CONF } from '../frr/domain.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 
 /** Replaces the in-node paths of user files in a message with the paths written in the lab file. */
@@ -24,8 +24,7 @@ const INEFFECTIVE_STATEMENTS = [
 /** Returns whether a warning of keepalived is about a line of a director's files that it ignores without effect. */
 export function concernsIneffectiveStatement(node: LabNode, warning: string): boolean {
   const [, path = KEEPALIVED_CONF, line] = /^\((?:(.+): )?Line (\d+)\) /.exec(warning) ?? [];
-  const text = readFileText(path === KEEPALIVED_CONF ? node.keepalived : node.files[path]).split('\n')[
-    Number(line) - 1
-  ];
+  const lines = readFileText(path === KEEPALIVED_CONF ? node.keepalived : node.files[path]).split('\n');
+  const text = lines[Number(line) - 1];
   return INEFFECTIVE_STATEMENTS.some((pattern) => pattern.test(text?.replace(/[#!].*/, '').trim() ?? ''));
 }

@@ -1,15 +1,12 @@
+// Code shared by guest kernels. A guest kernel runs as a process in the node's container and has one NIC per link
+// (vec1, vec2, ...). vec0 is the management link.
+
 import { DEFAULT_MTU, getInitialMac } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { buildMtuCommands } from '../base/devices.ts';
-import type { KernelModule } from '../base/node-config.ts';
-import { renderLines } from '../base/node-config.ts';
+import { type KernelModule, renderLines } from '../base/node-config.ts';
 import type { InterfaceSetup, Kernel } from './kernel.ts';
-
-/**
- * Code shared by guest kernels. A guest kernel runs as a process in the node's container and has one NIC per link
- * (vec1, vec2, ...). vec0 is the management link.
- */
 
 /** Device names used internally by a guest and its container. */
 const GUEST_DEVICES = /^(plug\d+|vec\d+|tap\d+|wire\d+|mgmt0)$/;
@@ -25,13 +22,6 @@ export function needsVethInterfaces(node: LabNode): boolean {
 /** Returns the name of an interface's veth peer. Setting the peer down removes the interface's carrier. */
 function getVethPeerName(index: number): string {
   return `plug${index}`;
-}
-
-/** Returns the device that controls an interface's carrier, if there is one. */
-function getCarrierDevice(node: LabNode, iface: Interface): string | undefined {
-  return needsVethInterfaces(node)
-    ? getVethPeerName(node.interfaces.findIndex((i) => i.name === iface.name) + 1)
-    : undefined;
 }
 
 /** Creates an interface as a veth pair, and redirects frames between its peer and the guest NIC. */
@@ -55,16 +45,12 @@ function buildVethInterface(iface: Interface, index: number): InterfaceSetup {
 
 /** Returns the commands that create a guest's interfaces. */
 function buildGuestInterfaces(node: LabNode): InterfaceSetup {
-  const setups = node.interfaces.map((iface, i) =>
-    needsVethInterfaces(node)
-      ? buildVethInterface(iface, i + 1)
-      : {
-          ip: [`link set vec${i + 1} name ${iface.name} address ${iface.mac}`],
-          tc: [],
-          // UML's driver cannot transmit GRO-merged packets: it forwards them with a zeroed payload.
-          offload: [iface.name],
-        },
-  );
+  if (!needsVethInterfaces(node)) {
+    const ip = node.interfaces.map(({ name, mac }, i) => `link set vec${i + 1} name ${name} address ${mac}`);
+    // UML's driver cannot transmit GRO-merged packets: it forwards them with a zeroed payload.
+    return { ip, tc: [], offload: node.interfaces.map(({ name }) => name) };
+  }
+  const setups = node.interfaces.map((iface, i) => buildVethInterface(iface, i + 1));
   return {
     ip: setups.flatMap((p) => p.ip),
     tc: setups.flatMap((p) => p.tc),
@@ -84,13 +70,8 @@ interface GuestOptions extends Pick<Kernel, 'name' | 'supportsPassthrough'> {
 const FILE_CAPABILITIES = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER'];
 
 /** Returns the parts of a `Kernel` that all guests share. */
-export function defineGuest({
-  name,
-  supportsPassthrough,
-  formatMemory,
-  chooseTransport,
-  probeTimeoutSeconds,
-}: GuestOptions) {
+export function defineGuest(options: GuestOptions) {
+  const { name, supportsPassthrough, formatMemory, chooseTransport, probeTimeoutSeconds } = options;
   return {
     name,
     supportsPassthrough,
@@ -109,7 +90,10 @@ export function defineGuest({
       return { '/lab/kernel': `${name} ${formatMemory(hugePagesMb)}\n`, '/lab/guest': renderLines(nics) };
     },
     buildInterfaces: buildGuestInterfaces,
-    getCarrierDevice,
+    getCarrierDevice(node, iface) {
+      const index = node.interfaces.findIndex((i) => i.name === iface.name);
+      return needsVethInterfaces(node) ? getVethPeerName(index + 1) : undefined;
+    },
     buildProbeCommand({ modules, scripts, hugePagesMb }) {
       const args = [name, formatMemory(hugePagesMb), String(probeTimeoutSeconds), scripts.join(' ')];
       return scriptCommand('try-guest', ...args, ...modules.map(buildModprobeCommand));

@@ -6,13 +6,7 @@ export const hostKernel: Kernel = {
   name: 'host',
   isGuest: false,
   supportsPassthrough: false,
-  needs: {
-    capabilities: ['NET_ADMIN', 'NET_RAW'],
-    devices: [],
-    tmpfs: {},
-    writableNetSysctls: true,
-    memoryMb: 512,
-  },
+  needs: { capabilities: ['NET_ADMIN', 'NET_RAW'], devices: [], tmpfs: {}, writableNetSysctls: true, memoryMb: 512 },
   estimatedMemoryMb: 20,
   programs: [],
   version: async (hostVersion) => hostVersion,
@@ -21,7 +15,7 @@ export const hostKernel: Kernel = {
   buildModuleCommands: (modules) => modules.flatMap((m) => m.autoloadCommands ?? []),
   files: () => ({}),
   buildInterfaces: (node) => ({ ip: [], tc: [], offload: node.interfaces.map((i) => i.name) }),
-  // a veth whose other end is down has no carrier
+  // A veth whose other end is down has no carrier.
   getCarrierDevice: () => undefined,
   buildProbeCommand: (capabilityProbe) => scriptCommand('try-host', ...capabilityProbe.scripts),
 };

@@ -1,6 +1,7 @@
-import type { KernelName } from '../../core/model/keywords.ts';
+import type { KernelName, OptionalKernelFeature } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
 import type { ContainerRequirements, Interface, LabNode } from '../../core/model/node.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
 import type { KernelModule } from '../base/node-config.ts';
 import type { Image } from '../images/images.ts';
 
@@ -110,4 +111,37 @@ export interface Kernel {
    * created with `needs`.
    */
   buildProbeCommand(capabilityProbe: CapabilityProbe): readonly string[];
+}
+
+/** The description and probe script of each kernel feature. */
+const FEATURE_PROBES: Record<OptionalKernelFeature, { description: string; script: readonly string[] }> = {
+  netfilter: { description: 'iptables and nftables', script: scriptCommand('try-netfilter') },
+  sctp: { description: 'SCTP', script: scriptCommand('try-sctp') },
+  processes: { description: 'process events', script: scriptCommand('try-processes') },
+  dummy: { description: 'dummy devices', script: scriptCommand('try-dummy') },
+  twos: { description: 'the twos scheduler', script: scriptCommand('try-twos') },
+  namespaces: { description: 'network namespaces', script: scriptCommand('try-namespaces') },
+};
+
+/** Combines an optional driver and a node's required features into one probe target. */
+export function buildKernelProbeTarget(
+  driver: KernelProbeTarget | undefined,
+  needs: readonly OptionalKernelFeature[],
+  image: () => Image,
+): KernelProbeTarget {
+  const features = [...new Set(needs)].sort();
+  if (driver && features.length === 0) return driver;
+  const description = features.map((need) => FEATURE_PROBES[need].description).join(', ');
+  const probe = driver?.capabilityProbe;
+  return {
+    name: [driver?.name, ...features].filter(Boolean).join('+'),
+    capabilityProbe: {
+      modules: probe?.modules ?? [],
+      scripts: [...(probe?.scripts ?? []), ...features.flatMap((need) => FEATURE_PROBES[need].script)],
+      successMessage: [probe?.successMessage, `supports ${description}`].filter(Boolean).join('; '),
+      requirementHint: [probe?.requirementHint, `a kernel with ${description} is required`].filter(Boolean).join('; '),
+    },
+    needs: driver?.needs ?? { memoryMb: 0, devices: [] },
+    image: driver ? (builds) => driver.image(builds) : image,
+  };
 }

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { KERNEL_VERSION_PATTERN, STOCK_KERNELS } from '../../core/model/keywords.ts';
 import type { CustomBuilds } from '../../core/model/lab.ts';
-import { type ProgramOverride, resolveProgramOverride } from '../images/custom-build.ts';
+import { resolveProgramOverride } from '../images/custom-build.ts';
 import type { Image } from '../images/images.ts';
 import { defineGuest } from './guest.ts';
 import type { Kernel } from './kernel.ts';
@@ -17,16 +17,12 @@ function formatMemoryArg(hugePagesMb: number | undefined): string {
 /** A node running DPVS with NIC passthrough takes half a minute to boot under TCG. */
 const BOOT_TIMEOUT_MS = 300_000;
 
-function getKernelOverride(builds: CustomBuilds | undefined): ProgramOverride | undefined {
-  return resolveProgramOverride('LAB_QEMU', '--qemu', builds?.qemu);
-}
-
 /**
  * Returns the image options for the kernel set in LAB_QEMU or the lab file: a Debian kernel version, or a folder with
  * bzImage or vmlinux and lib/modules/NAME. The default is Debian's latest kernel.
  */
 function getCustomKernelOptions(builds?: CustomBuilds): Pick<Image, 'arguments' | 'customFiles'> {
-  const override = getKernelOverride(builds);
+  const override = resolveProgramOverride('qemu', builds);
   if (!override || validateCustomKernel(builds) !== undefined) return {};
   if (KERNEL_VERSION_PATTERN.test(override.value)) return { arguments: { KERNEL: override.value } };
   return { arguments: { KERNEL: 'custom' }, customFiles: resolve(override.value) };
@@ -34,7 +30,7 @@ function getCustomKernelOptions(builds?: CustomBuilds): Pick<Image, 'arguments' 
 
 /** Returns an error message if a custom kernel is specified but unusable. */
 function validateCustomKernel(builds?: CustomBuilds): string | undefined {
-  const override = getKernelOverride(builds);
+  const override = resolveProgramOverride('qemu', builds);
   if (!override || STOCK_KERNELS.includes(override.value)) return undefined;
   const stock = `a version available in Debian (${STOCK_KERNELS.join(', ')})`;
   if (KERNEL_VERSION_PATTERN.test(override.value))

@@ -4,7 +4,7 @@ import { findNodeByAddress, getAddressFamily } from '../../core/model/lookup.ts'
 import { isBgp, isOspf, listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getDomainVips } from '../../nodes/frr/domain.ts';
-import { keepsDefaultOspfTimers } from '../../nodes/frr/ospf-conf.ts';
+import { keepsDefaultOspfTimers } from '../../nodes/frr/protocols.ts';
 import { hasNextHops } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';

@@ -43,8 +43,8 @@ import {
   maxServerRemovalMs,
   pinsClientsToDeadServers,
 } from '../../nodes/faults/server-effects.ts';
-import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/bgp-conf.ts';
 import { ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
+import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/protocols.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
 export function countCheckedPages({ probe }: HealthCheck): number {

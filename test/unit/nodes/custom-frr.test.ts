@@ -5,7 +5,7 @@ import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getLabImages, getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
-import { getCustomFrrChecks, validateCustomFrr, withCustomFrr } from '../../../src/nodes/frr/custom-frr.ts';
+import { getCustomFrrChecks, validateCustomFrr, withCustomFrr } from '../../../src/nodes/images/custom-build.ts';
 import { getImageTag, LIBRARY_CHECK_FILES, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 

@@ -5,7 +5,7 @@ import {
   parseDpvsRoutes,
   parseLips,
   sumPortAllocationFailures,
-} from '../../../src/nodes/drivers/dpvs/tables.ts';
+} from '../../../src/nodes/drivers/dpvs/network.ts';
 import {
   mergeTableDetails,
   parseConnections,

@@ -115,9 +115,13 @@ describe('IPVS director', () => {
   it("waits for keepalived's child processes only if its configuration is generated", () => {
     const lb1 = getNode(lab, 'lb1');
     const file = { path: './start.sh', base64: '', mode: 0o755 };
-    expect(getKeepalivedPidFiles(lab, lb1)).toEqual(['/run/keepalived.pid', '/run/vrrp.pid', '/run/checkers.pid']);
+    expect(getKeepalivedPidFiles(lab, lb1, IPVS_DIALECT)).toEqual([
+      '/run/keepalived.pid',
+      '/run/vrrp.pid',
+      '/run/checkers.pid',
+    ]);
     for (const custom of [{ setup: file }, { keepalived: file }, { files: { [KEEPALIVED_CONF]: file } }])
-      expect(getKeepalivedPidFiles(lab, { ...lb1, ...custom })).toEqual(['/run/keepalived.pid']);
+      expect(getKeepalivedPidFiles(lab, { ...lb1, ...custom }, IPVS_DIALECT)).toEqual(['/run/keepalived.pid']);
   });
   it('sets the source address of IPv6 unicast adverts', () => {
     const customLab = labFromYaml(`lab: x

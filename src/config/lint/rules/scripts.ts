@@ -3,7 +3,7 @@
 import { getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
-import { listKeepalivedScripts } from '../../../nodes/keepalived/scripts.ts';
+import { listKeepalivedScripts } from '../../../nodes/keepalived/conf.ts';
 import { getTrackerKey } from '../../keepalived/read-vrrp.ts';
 import { explainUnexecutable } from '../../keepalived/script-format.ts';
 import { getCommandProgram, getScriptPath, listChildren, readStringArg } from '../../keepalived/statements.ts';

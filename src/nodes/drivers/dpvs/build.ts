@@ -2,6 +2,7 @@ import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { ImageDetails, ImageInspector } from '../../../core/model/node.ts';
 import { type Image, NODE_IMAGE } from '../../images/images.ts';
+import type { Driver } from '../driver.ts';
 
 /** Location of the user's DPVS build when LAB_DPVS is not set. */
 const DEFAULT_FOLDER = '/opt/dpvs/bin';
@@ -19,7 +20,7 @@ const LIBRARY_FOLDERS = ['/usr/local/lib', '/usr/lib', '/lib'].flatMap((folder) 
 ]);
 
 /** Base image with the libraries and scripts that any DPVS build needs. */
-export const DPVS_RUNTIME_IMAGE: Image = { name: 'dpvs-runtime', parent: NODE_IMAGE };
+const DPVS_RUNTIME_IMAGE: Image = { name: 'dpvs-runtime', parent: NODE_IMAGE };
 
 /** The source of the user's DPVS build: a local folder or a container image. */
 export type DpvsBuild =
@@ -35,10 +36,6 @@ export function getConfiguredDpvsBuild(): DpvsBuild {
   return /^[./~]/.test(setting) || existsSync(setting)
     ? { kind: 'folder', folder: resolve(setting) }
     : { kind: 'image', reference: setting };
-}
-
-export function isDpvsBuildAbsent(): boolean {
-  return !process.env['LAB_DPVS'] && !existsSync(DEFAULT_FOLDER);
 }
 
 /** Results of image lookups. The value is undefined if the engine does not have the image. */
@@ -57,10 +54,8 @@ export async function inspectDpvsBuild(engine: ImageInspector): Promise<void> {
 export function checkDpvsBuild(build = getConfiguredDpvsBuild()): string | undefined {
   if (build.kind === 'folder') return checkBuildFolder(build.folder);
   const { reference } = build;
-  return imageCache.has(reference) && imageCache.get(reference) === undefined
-    ? `no DPVS build found: LAB_DPVS or --dpvs is set to ${reference}, which is neither a local folder nor an image on the engine; ` +
-        `load the image (docker load, docker pull) or specify the bin folder of your build`
-    : undefined;
+  if (!imageCache.has(reference) || imageCache.get(reference)) return undefined;
+  return `no DPVS build found: LAB_DPVS or --dpvs is set to ${reference}, which is neither a local folder nor an image on the engine; load the image (docker load, docker pull) or specify the bin folder of your build`;
 }
 
 function checkBuildFolder(folder: string): string | undefined {
@@ -82,7 +77,8 @@ function isReadable(file: string): boolean {
 }
 
 /** Returns the director image that contains the user's build. */
-export function getDpvsImage(build = getConfiguredDpvsBuild()): Image {
+function getDpvsImage(): Image {
+  const build = getConfiguredDpvsBuild();
   if (build.kind === 'folder') return { name: 'dpvs', parent: DPVS_RUNTIME_IMAGE, customFiles: build.folder };
   const { id = '', env = {} } = imageCache.get(build.reference) ?? {};
   return {
@@ -99,92 +95,67 @@ export function getDpvsImage(build = getConfiguredDpvsBuild()): Image {
 }
 
 /** Describes where the build comes from. */
-export function describeDpvsBuild(build = getConfiguredDpvsBuild()): string {
+function describeDpvsBuild(): string {
+  const build = getConfiguredDpvsBuild();
   if (build.kind === 'folder') return `folder ${build.folder}`;
   const image = imageCache.get(build.reference);
   return `image ${build.reference}${image ? ` on the engine (${image.id.slice(0, 19)}, ${Math.round(image.bytes / 1e6)} MB)` : ''}`;
 }
 
-/** A known startup failure: a pattern in DPVS's output, and the cause and fix. */
-interface StartFailure {
-  readonly pattern: RegExp;
-  readonly explanation: string;
-}
-
-/** Error messages of DPVS 1.10.2. The first match wins. */
-const FAILURES: readonly StartFailure[] = [
-  {
-    pattern: /error while loading shared libraries: (\S+):/,
-    explanation:
-      'the build needs the library $1, which is missing from the image; link it statically or build for Debian trixie',
-  },
-  {
-    pattern: /Cannot get hugepage information/,
-    explanation: 'DPVS was started without --no-huge, and the container has no huge pages',
-  },
-  {
-    pattern: /IPSET: ipset hash init: no memory|fail to init synproxy: no memory/,
-    explanation: 'DPVS has too little memory (-m); allow 640 MB plus 128 MB per worker',
-  },
-  {
-    pattern: /fail to init conn: no memory|failed to init ipvs: no memory/,
-    explanation: 'the connection pool is larger than the memory allows; set a smaller conn_pool_size',
-  },
-  {
-    pattern: /Cannot init mbuf pool/,
-    explanation: 'the packet pool is larger than the memory allows; set a smaller pktpool_size',
-  },
-  {
-    pattern: /Could not open AF_PACKET socket/,
-    explanation: 'the container is not permitted to open packet sockets; DPVS needs NET_RAW and NET_ADMIN',
-  },
-  {
-    pattern: /(net_af_packet\d+): ioctl failed \(SIOCGIFINDEX\)/,
-    explanation: 'the interface for $1 does not exist in the node',
-  },
-  {
-    pattern: /bad lcore configuration \(error code: -5\)/,
-    explanation: 'dpvs.conf defines a device that has no matching interface',
-  },
-  {
-    pattern: /ports in DPDK RTE \((\d+)\) != ports in dpvs\.conf\(0\)/,
-    explanation: 'dpvs.conf is missing, or defines no device',
-  },
-  {
-    pattern: /ports in DPDK RTE \((\d+)\) != ports in dpvs\.conf\((\d+)\)/,
-    explanation: 'the node has $1 interfaces, but dpvs.conf defines $2 devices; define one per interface',
-  },
-  { pattern: /No dpdk ports found!/, explanation: 'DPVS found no interfaces; a director needs at least one' },
-  {
-    pattern: /lcore_index_init failed \(cause: non-EAL thread lcore\)/,
-    explanation: 'dpvs.conf has more workers than DPVS has threads (--lcores)',
-  },
-  {
-    pattern: /(\S+) supports (\d+) rx-queues and \d+ tx-queues at max, but (\d+) ../,
-    explanation: 'dpvs.conf requests $3 queues on $1, which supports $2; set queue_number $2',
-  },
-  {
-    pattern: /virtio_kni hotplug_add failed|add KNI port fail/,
-    explanation: 'KNI needs /dev/vhost-net, which the node does not have; set kni off',
-  },
-  { pattern: /dpvs is already running/, explanation: 'DPVS is already running in this node' },
-  {
-    pattern: /RSS support requested but not supported by the device/,
-    explanation: 'the NIC does not support receive side scaling (RSS), which DPVS requested',
-  },
-  {
-    pattern: /ended with (signal 4|status 132)/,
-    explanation: 'the build uses instructions that this CPU does not support; build for an older CPU',
-  },
-  {
-    pattern: /fail to bring up (\S+)/,
-    explanation: 'port $1 did not come up; its interface is down or its link is disconnected',
-  },
-  {
-    pattern: /Invalid EAL parameters/,
-    explanation:
-      'DPDK rejected the DPVS options: another DPVS may be running with the same --file-prefix, or two options conflict (such as --in-memory and --no-huge); change them',
-  },
+/** Error messages of DPVS 1.10.2 at startup, each with its cause and fix. The first match wins. */
+const FAILURES: readonly (readonly [pattern: RegExp, explanation: string])[] = [
+  [
+    /error while loading shared libraries: (\S+):/,
+    'the build needs the library $1, which is missing from the image; link it statically or build for Debian trixie',
+  ],
+  [/Cannot get hugepage information/, 'DPVS was started without --no-huge, and the container has no huge pages'],
+  [
+    /IPSET: ipset hash init: no memory|fail to init synproxy: no memory/,
+    'DPVS has too little memory (-m); allow 640 MB plus 128 MB per worker',
+  ],
+  [
+    /fail to init conn: no memory|failed to init ipvs: no memory/,
+    'the connection pool is larger than the memory allows; set a smaller conn_pool_size',
+  ],
+  [/Cannot init mbuf pool/, 'the packet pool is larger than the memory allows; set a smaller pktpool_size'],
+  [
+    /Could not open AF_PACKET socket/,
+    'the container is not permitted to open packet sockets; DPVS needs NET_RAW and NET_ADMIN',
+  ],
+  [/(net_af_packet\d+): ioctl failed \(SIOCGIFINDEX\)/, 'the interface for $1 does not exist in the node'],
+  [/bad lcore configuration \(error code: -5\)/, 'dpvs.conf defines a device that has no matching interface'],
+  [/ports in DPDK RTE \((\d+)\) != ports in dpvs\.conf\(0\)/, 'dpvs.conf is missing, or defines no device'],
+  [
+    /ports in DPDK RTE \((\d+)\) != ports in dpvs\.conf\((\d+)\)/,
+    'the node has $1 interfaces, but dpvs.conf defines $2 devices; define one per interface',
+  ],
+  [/No dpdk ports found!/, 'DPVS found no interfaces; a director needs at least one'],
+  [
+    /lcore_index_init failed \(cause: non-EAL thread lcore\)/,
+    'dpvs.conf has more workers than DPVS has threads (--lcores)',
+  ],
+  [
+    /(\S+) supports (\d+) rx-queues and \d+ tx-queues at max, but (\d+) ../,
+    'dpvs.conf requests $3 queues on $1, which supports $2; set queue_number $2',
+  ],
+  [
+    /virtio_kni hotplug_add failed|add KNI port fail/,
+    'KNI needs /dev/vhost-net, which the node does not have; set kni off',
+  ],
+  [/dpvs is already running/, 'DPVS is already running in this node'],
+  [
+    /RSS support requested but not supported by the device/,
+    'the NIC does not support receive side scaling (RSS), which DPVS requested',
+  ],
+  [
+    /ended with (signal 4|status 132)/,
+    'the build uses instructions that this CPU does not support; build for an older CPU',
+  ],
+  [/fail to bring up (\S+)/, 'port $1 did not come up; its interface is down or its link is disconnected'],
+  [
+    /Invalid EAL parameters/,
+    'DPDK rejected the DPVS options: another DPVS may be running with the same --file-prefix, or two options conflict (such as --in-memory and --no-huge); change them',
+  ],
 ];
 
 /** A DPVS crash, as reported by the node's init process or by a shell. */
@@ -201,9 +172,20 @@ export function explainDpvsStartFailure(output: string): string | undefined {
     return FIRST_LINE.test(output)
       ? 'DPVS crashed while reading dpvs.conf; compare it with the sample configuration of your release'
       : 'DPVS crashed before printing anything: release 1.10.2 seeds the random number generator before DPDK is initialized, which crashes some DPDK releases; move rte_srand after rte_eal_init and rebuild';
-  for (const { pattern, explanation } of FAILURES) {
+  for (const [pattern, explanation] of FAILURES) {
     const match = pattern.exec(output);
     if (match) return explanation.replaceAll(/\$(\d)/g, (_, n: string) => match[Number(n)] ?? '');
   }
   return undefined;
 }
+
+/** The members of the driver that find, check and package the user's build. */
+export const dpvsBuild = {
+  checkBuild: () => checkDpvsBuild(),
+  isBuildAbsent: () => !process.env['LAB_DPVS'] && !existsSync(DEFAULT_FOLDER),
+  inspectBuild: inspectDpvsBuild,
+  describeBuild: describeDpvsBuild,
+  runtime: DPVS_RUNTIME_IMAGE,
+  image: getDpvsImage,
+  explainStartFailure: explainDpvsStartFailure,
+} satisfies Partial<Driver>;

@@ -5,8 +5,9 @@ import type { Interface, LabNode, UserFile } from '../../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../../core/model/routing.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { readFileText } from '../../base/node-config.ts';
-import { type ConfigBlock, renderConfigBlocks } from '../../keepalived/dialect.ts';
+import { type ConfigBlock, renderConfigBlocks } from '../../keepalived/conf.ts';
 import type { ConfigWarnings } from '../driver.ts';
+import { toTableTimeouts } from '../table-entry.ts';
 import { getActiveDpvsPorts, getBonds, getDpvsPort, getKniDevice, isVirtio, kernelHasAddresses } from './scope.ts';
 
 /** The settings that depend on a machine's memory, CPUs and NICs, by path. A block includes its contents. */
@@ -43,30 +44,24 @@ interface ConfLine {
 
 /** Removes comments. Besides `#` and `!`, dpvs.conf has inline ones in angle brackets, such as `<init>`. */
 function tokenize(line: string): readonly string[] {
-  return (
-    line
-      .replace(/[#!].*/, '')
-      .replaceAll(/<[^>]*>/g, ' ')
-      .match(/[{}]|[^\s{}]+/g) ?? []
-  );
+  const statement = line.replace(/[#!].*/, '').replaceAll(/<[^>]*>/g, ' ');
+  return statement.match(/[{}]|[^\s{}]+/g) ?? [];
 }
 
 function parseConf(conf: UserFile): readonly ConfLine[] {
   const blocks: string[] = [];
   let keyword = '';
-  return readFileText(conf)
-    .trimEnd()
-    .split('\n')
-    .map((text) => {
-      const tokens = tokenize(text);
-      const [first, ...values] = tokens.filter((token) => !'{}'.includes(token));
-      // An opening brace may be on the line after its keyword.
-      keyword = first ?? keyword;
-      const path = [...blocks, ...(first !== undefined || tokens.includes('{') ? [keyword] : [])].join(' ');
-      if (tokens.includes('{')) blocks.push(keyword);
-      if (tokens.includes('}')) blocks.pop();
-      return { text, path, value: values.join(' ') };
-    });
+  const lines = readFileText(conf).trimEnd().split('\n');
+  return lines.map((text) => {
+    const tokens = tokenize(text);
+    const [first, ...values] = tokens.filter((token) => !'{}'.includes(token));
+    // An opening brace may be on the line after its keyword.
+    keyword = first ?? keyword;
+    const path = [...blocks, ...(first !== undefined || tokens.includes('{') ? [keyword] : [])].join(' ');
+    if (tokens.includes('{')) blocks.push(keyword);
+    if (tokens.includes('}')) blocks.pop();
+    return { text, path, value: values.join(' ') };
+  });
 }
 
 /** Returns the last value of a setting, which is empty for a switch, or undefined if the file lacks the setting. */
@@ -109,15 +104,12 @@ export function describeOverrides(conf: UserFile): readonly string[] {
     line: lines.findIndex((line) => line.path === path) + 1,
   }));
   const defaults = settings.filter(({ line, path }) => line === 0 && !HARMLESS_DEFAULTS.test(path));
-  return [
-    ...settings
-      .filter(({ line }) => line > 0)
-      .sort((a, b) => a.line - b.line)
-      .map(({ line, keyword, replacement }) => `${conf.path}:${line} ${keyword}, by ${replacement}`),
-    ...(defaults.length > 0
-      ? [`${conf.path}: the defaults of ${defaults.map(({ keyword }) => keyword).join(', ')}, by the lab's values`]
-      : []),
-  ];
+  const keywords = defaults.map(({ keyword }) => keyword).join(', ');
+  const present = settings.filter(({ line }) => line > 0).sort((a, b) => a.line - b.line);
+  const overrides = present.map(
+    ({ line, keyword, replacement }) => `${conf.path}:${line} ${keyword}, by ${replacement}`,
+  );
+  return keywords ? [...overrides, `${conf.path}: the defaults of ${keywords}, by the lab's values`] : overrides;
 }
 
 /** DPVS skips an unknown keyword and replaces an invalid value with its default. It only logs that, as a warning. */
@@ -135,52 +127,31 @@ export function findConfigWarnings(conf: UserFile, log: readonly string[]): Conf
 export const DPVS_CONF = '/etc/dpvs.conf';
 
 /** Defines a port with one RX and one TX queue per worker. */
-function buildDeviceBlock(node: LabNode, iface: Interface, kni: boolean): ConfigBlock {
+function buildDeviceBlock(node: LabNode, { name, mtu }: Interface, kni: boolean): ConfigBlock {
   const queue = [`queue_number ${getWorkerCount(node)}`, 'descriptor_number 256'];
-  return [
-    `<init> device ${getDpvsPort(node, iface.name)}`,
-    [
-      ['rx', [...queue, 'rss all']],
-      ['tx', queue],
-      'promisc_mode',
-      iface.mtu !== undefined && `mtu ${iface.mtu}`,
-      kni && `kni_name ${getKniDevice(node, iface.name)}`,
-    ],
-  ];
+  const options = ['promisc_mode', mtu !== undefined && `mtu ${mtu}`, kni && `kni_name ${getKniDevice(node, name)}`];
+  return [`<init> device ${getDpvsPort(node, name)}`, [['rx', [...queue, 'rss all']], ['tx', queue], ...options]];
 }
 
 /** Dedicated queues are disabled because they require multi-queue NICs. */
 function buildBondBlock(node: LabNode, { name, mode, over }: Bond): ConfigBlock {
   const slaves = over.map((slave) => getDpvsPort(node, slave));
-  return [
-    `<init> bonding ${name}`,
-    [
-      `mode ${mode}`,
-      ...slaves.map((slave) => `slave ${slave}`),
-      `primary ${slaves[0]}`,
-      'options dedicated_queues=off',
-      `kni_name ${getKniDevice(node, name)}`,
-    ],
-  ];
+  const options = [`primary ${slaves[0]}`, 'options dedicated_queues=off', `kni_name ${getKniDevice(node, name)}`];
+  return [`<init> bonding ${name}`, [`mode ${mode}`, ...slaves.map((slave) => `slave ${slave}`), ...options]];
 }
 
 /** The first thread runs the control plane. Every other thread handles one queue on each port. */
-function buildWorkerBlock(cpuId: number, type: 'master' | 'slave', ports: readonly string[]): ConfigBlock {
-  const queue = cpuId - 1;
-  return [
-    `<init> worker cpu${cpuId}`,
-    [
-      `type ${type}`,
-      `cpu_id ${cpuId}`,
-      ...ports.map((port): ConfigBlock => [`port ${port}`, [`rx_queue_ids ${queue}`, `tx_queue_ids ${queue}`]]),
-    ],
-  ];
+function buildWorkerBlock(node: LabNode, cpuId: number): ConfigBlock {
+  const queues = [`rx_queue_ids ${cpuId - 1}`, `tx_queue_ids ${cpuId - 1}`];
+  // Workers serve a bond, not its slaves.
+  const ports = cpuId === 0 ? [] : getActiveDpvsPorts(node).map((port): ConfigBlock => [`port ${port}`, queues]);
+  return [`<init> worker cpu${cpuId}`, [`type ${cpuId === 0 ? 'master' : 'slave'}`, `cpu_id ${cpuId}`, ...ports]];
 }
 
 /** Maps the lab's timeouts to DPVS connection states. DPVS's defaults apply if the lab sets none. */
 function buildTimeoutBlocks({ timeouts }: Lab): Partial<Record<'tcp' | 'udp', ConfigBlock>> {
   if (!timeouts) return {};
-  const [tcp, fin, udp] = [timeouts.tcpMs, timeouts.finMs, timeouts.udpMs].map((ms) => Math.ceil(ms / 1000));
+  const { tcp, fin, udp } = toTableTimeouts(timeouts);
   const closingStates = ['fin_wait', 'time_wait', 'close_wait', 'last_ack'].map((state) => `${state} ${fin}`);
   return {
     tcp: ['timeout', [`established ${tcp}`, ...closingStates]],
@@ -241,31 +212,16 @@ export function renderDpvsConf(lab: Lab, node: LabNode): string {
  * and few connections.
  */
 function buildConfBlocks(lab: Lab, node: LabNode): readonly ConfigBlock[] {
-  const bonds = getBonds(node);
-  // Workers serve a bond, not its slaves.
-  const ports = getActiveDpvsPorts(node);
   const { tcp, udp } = buildTimeoutBlocks(lab);
   const workers = getWorkerCount(node);
   const kni = hasKni(lab, node);
   const forwarding = `forwarding ${routesDirectReplies(lab, node) ? 'on' : 'off'}`;
+  const devices = node.interfaces.map((iface) => buildDeviceBlock(node, iface, kni));
+  const bonds = getBonds(node).map((bond) => buildBondBlock(node, bond));
   return [
     ['global_defs', ['log_level INFO', 'log_async_mode off', `kni ${kni ? 'on' : 'off'}`, 'lldp off']],
-    [
-      'netif_defs',
-      [
-        '<init> pktpool_size 16383',
-        '<init> pktpool_cache 256',
-        ...node.interfaces.map((iface) => buildDeviceBlock(node, iface, kni)),
-        ...bonds.map((b) => buildBondBlock(node, b)),
-      ],
-    ],
-    [
-      'worker_defs',
-      [
-        buildWorkerBlock(0, 'master', []),
-        ...Array.from({ length: workers }, (_, i) => buildWorkerBlock(i + 1, 'slave', ports)),
-      ],
-    ],
+    ['netif_defs', ['<init> pktpool_size 16383', '<init> pktpool_cache 256', ...devices, ...bonds]],
+    ['worker_defs', Array.from({ length: workers + 1 }, (_, cpuId) => buildWorkerBlock(node, cpuId))],
     // Every loop iteration services the timers, so that the clock keeps up although threads sleep (see idle.c).
     ['timer_defs', ['schedule_interval 1']],
     ['neigh_defs', ['<init> unres_queue_length 128', 'timeout 60']],

@@ -12,45 +12,16 @@ import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
 import { parseIpAddrOutput } from '../../base/devices.ts';
 import {
   IPV4_FORWARDING_SYSCTLS,
+  KERNEL_MODULES,
   mergeNodeConfigs,
   type NodeConfig,
   renderLines,
-  VHOST_NET,
-  withEnvironment,
 } from '../../base/node-config.ts';
 import { getDomainVips } from '../../frr/domain.ts';
-import type { Image } from '../../images/images.ts';
-import {
-  buildKeepalivedSetup,
-  getKeepalivedPidFiles,
-  KEEPALIVED,
-  KEEPALIVED_FOLDERS,
-  KEEPALIVED_PID_FILE,
-} from '../../keepalived/conf.ts';
-import type { KeepalivedScope } from '../../keepalived/scripts.ts';
+import { buildKeepalivedSetup } from '../../keepalived/conf.ts';
 import type { BalancerAdmin, DataPlane, DirectorRequirement, Driver, RunInNode } from '../driver.ts';
-import {
-  createServerEditor,
-  MARKER,
-  mergeTableDetails,
-  parseConnections,
-  parseCounterColumns,
-  parseIpvsadmTable,
-  parseRealServerRows,
-  parseTableListings,
-  parseThresholdColumns,
-} from '../ipvsadm.ts';
-import { getForwardingMethod } from '../methods.ts';
-import {
-  checkDpvsBuild,
-  DPVS_RUNTIME_IMAGE,
-  describeDpvsBuild,
-  explainDpvsStartFailure,
-  getDpvsImage,
-  inspectDpvsBuild,
-  isDpvsBuildAbsent,
-} from './build.ts';
-import { buildDpvsServerCommand, buildDpvsSetupCommands } from './commands.ts';
+import { createServerEditor, MARKER, parseConnections, parseIpvsadmTable, parseTableListings } from '../ipvsadm.ts';
+import { dpvsBuild } from './build.ts';
 import {
   closesSynproxyWindow,
   DPVS_CONF,
@@ -61,26 +32,29 @@ import {
   hasKni,
   renderDpvsConf,
 } from './conf.ts';
-import { DPVS_DIALECT, DPVS_ONLY_STATEMENTS } from './dialect.ts';
-import { findNetworkDifferences } from './network.ts';
-import { listServiceOptions, parseAccessLists } from './options.ts';
+import { findNetworkDifferences, type PortAddress, parseDpvsAddresses, sumPortAllocationFailures } from './network.ts';
 import {
+  DPVS_PROGRAM,
   dpvsHasAddresses,
   formatDpdkPortName,
   getActiveDpvsPorts,
-  getKeepalivedServices,
   getKernelLinks,
   getLinkNameForPort,
   isVirtio,
   kernelHasAddresses,
 } from './scope.ts';
-import { getExpectedSnatEntries, getKeepalivedSnatServers } from './snat.ts';
-import { parseDpvsAddresses, sumPortAllocationFailures } from './tables.ts';
+import {
+  buildDpvsServerCommand,
+  buildDpvsSetupCommands,
+  DPVS_DIALECT,
+  DPVS_ONLY_STATEMENTS,
+  getDpvsMethod,
+  getExpectedSnatEntries,
+  listServiceOptions,
+  parseAccessLists,
+} from './services.ts';
 import { validateDpvsDirector, validateDpvsService } from './unsupported.ts';
 
-/** Program names for DPVS and for the script that configures it. */
-const DPVS = 'dpvs';
-const SETUP = 'dpvs-setup';
 /** Exists while DPVS is fully configured. */
 const READY_FILE = '/run/dpvs.ready';
 /** The commands that configure DPVS, one per line. */
@@ -106,21 +80,13 @@ function buildSlowMonitorCommand(intervalMs: number, withRates = false): readonl
 
 /** Polls the one listing that has no counters every 50 ms. Reads the others when it changes, and once per second. */
 const tableMonitor: Driver['tableMonitor'] = {
-  buildCommand(withRates) {
-    return ['monitor', '50', '1000', '2000', withRates ? LIST_TABLE_AND_RATES : LIST_TABLE, ...LIST_RULES];
-  },
-  parse(text) {
-    const [table = '', limits = '', rates] = text.trimStart().split(MARKER);
-    return mergeTableDetails(parseIpvsadmTable(table), [
-      parseRealServerRows(limits, parseThresholdColumns),
-      ...(rates ? [parseRealServerRows(rates, (tokens) => ({ rate: parseCounterColumns(tokens) }))] : []),
-    ]);
-  },
+  buildCommand: (rates) => ['monitor', '50', '1000', '2000', rates ? LIST_TABLE_AND_RATES : LIST_TABLE, ...LIST_RULES],
+  parse: (text) => parseTableListings(text.trimStart(), ['thresholds', 'rate']),
 };
 
 function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   const list = async (...flags: readonly string[]) => parseConnections(await run(['ipvsadm', '-lnc', ...flags]));
-  const readSections = async (command: readonly string[]) => (await run(command)).split(`${MARKER}\n`);
+  const readSections = async (script: readonly string[]) => (await run([...script, MARKER])).split(`${MARKER}\n`);
   return {
     readTable: async () => parseTableListings(await run(scriptCommand('dpvs-table', MARKER))),
     readServers: async () => parseIpvsadmTable(await run(['ipvsadm', '-ln'])),
@@ -130,17 +96,13 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
     listConnections: () => list(),
     listTemplates: () => list('--persistent-conn'),
     listAddresses: async () => {
-      const [kernel = '', dpvs = ''] = await readSections(scriptCommand('dpvs-addresses', MARKER));
-      const dpvsAddresses = parseDpvsAddresses(dpvs).map((a) => ({
-        interface: getLinkNameForPort(node, a.port),
-        address: a.address,
-      }));
-      return [...parseIpAddrOutput(kernel), ...dpvsAddresses];
+      const [kernel = '', dpvs = ''] = await readSections(scriptCommand('dpvs-addresses'));
+      const toAssigned = ({ port, address }: PortAddress) => ({ interface: getLinkNameForPort(node, port), address });
+      return [...parseIpAddrOutput(kernel), ...parseDpvsAddresses(dpvs).map(toAssigned)];
     },
     findDifferences: async (lab) =>
-      findNetworkDifferences(lab, node, await readSections(scriptCommand('dpvs-network', MARKER))),
-    readAccessLists: async (service) =>
-      parseAccessLists(service, await readSections(scriptCommand('dpvs-access', MARKER))),
+      findNetworkDifferences(lab, node, await readSections(scriptCommand('dpvs-network'))),
+    readAccessLists: async (service) => parseAccessLists(service, await readSections(scriptCommand('dpvs-access'))),
     describe: async () => {
       const [version = '', ...details] = (await run(scriptCommand('dpvs-info'))).trim().split('\n');
       return [`DPVS ${version}`, ...details].join(', ');
@@ -183,24 +145,9 @@ function buildSharedInterfaceSysctls(lab: Lab, node: LabNode): Readonly<Record<s
 }
 
 function configureKeepalived(lab: Lab, node: LabNode): Partial<NodeConfig> {
-  const managed: KeepalivedScope = {
-    services: getKeepalivedServices(lab),
-    snat: getKeepalivedSnatServers(lab.snat, node),
-  };
-  const isUnused = managed.services.length + managed.snat.length + getNodeVrrpInstances(lab, node).length === 0;
-  if (node.manual || (node.keepalived === undefined && isUnused)) return {};
-  const options = node.configId ? ['-i', node.configId] : [];
-  return {
-    ...buildKeepalivedSetup(lab, node, DPVS_DIALECT, managed),
-    programs: {
-      [KEEPALIVED]: {
-        command: withEnvironment(node, [KEEPALIVED, '-n', '-l', '-D', '-p', KEEPALIVED_PID_FILE, ...options]),
-        ready: getKeepalivedPidFiles(lab, node, managed),
-        after: [DPVS],
-        configPaths: KEEPALIVED_FOLDERS,
-      },
-    },
-  };
+  const { services, snat } = DPVS_DIALECT.getScope(lab, node);
+  const isNeeded = node.keepalived || services.length + snat.length + getNodeVrrpInstances(lab, node).length > 0;
+  return isNeeded && !node.manual ? buildKeepalivedSetup(lab, node, DPVS_DIALECT) : {};
 }
 
 /** Returns the VIPs that a director announces by OSPF. */
@@ -213,13 +160,13 @@ function getAnnouncedVips(lab: Lab, node: LabNode): readonly string[] {
  * DPVS on packet sockets. It is monitored by dpvs-alive.sh, which keepalived runs every second, and dpvs-setup.sh for OSPF.
  */
 const AF_PACKET_DATA_PLANE: DataPlane = {
-  program: DPVS,
+  program: DPVS_PROGRAM,
   detection: { ms: 2000, description: 'DPVS liveness check every 1 s, timeout 1 s' },
   recovery: { ms: 4000, description: 'restart of DPVS and then keepalived, 4 s' },
 };
 /** DPVS owning the NICs of a guest. keepalived and OSPF send through KNI, which only works while DPVS is running. */
 const VIRTIO_DATA_PLANE: DataPlane = {
-  program: DPVS,
+  program: DPVS_PROGRAM,
   recovery: { ms: 20_000, description: 'restart of DPVS and then keepalived in a guest, 20 s' },
 };
 
@@ -229,7 +176,7 @@ const KNI_REQUIREMENT: DirectorRequirement = {
   devices: ['/dev/vhost-net', '/dev/net/tun'],
   capabilityProbe: {
     modules: [],
-    scripts: [scriptCommand('try-kni')[0]],
+    scripts: scriptCommand('try-kni'),
     successMessage: 'DPVS started with KNI and created the KNI device',
     requirementHint: 'KNI requires /dev/vhost-net and /dev/net/tun on the engine host (modprobe vhost_net tun)',
   },
@@ -241,8 +188,8 @@ function getVirtioRequirement(node: LabNode): DirectorRequirement {
     name: 'ports: virtio',
     devices: [],
     capabilityProbe: {
-      modules: [VHOST_NET],
-      scripts: [scriptCommand('try-virtio')[0]],
+      modules: [KERNEL_MODULES.vhostNet],
+      scripts: scriptCommand('try-virtio'),
       successMessage: 'DPVS started with a virtio port and KNI',
       requirementHint:
         'ports: virtio requires an x86-64 engine host with /dev/net/tun, and a DPVS build that starts on it',
@@ -264,12 +211,7 @@ export const dpvs: Driver = {
   mixedFamilyError: undefined,
   validateService: validateDpvsService,
   validateDirector: validateDpvsDirector,
-  checkBuild: () => checkDpvsBuild(),
-  isBuildAbsent: isDpvsBuildAbsent,
-  runtime: DPVS_RUNTIME_IMAGE,
-  image: (): Image => getDpvsImage(),
-  inspectBuild: inspectDpvsBuild,
-  describeBuild: () => describeDpvsBuild(),
+  ...dpvsBuild,
   keepalivedFork: { statements: DPVS_ONLY_STATEMENTS },
   ports: { af_packet: (index) => `eth${index}`, virtio: (index) => formatKniName(formatDpdkPortName(index)) },
   maxWorkers: 4,
@@ -295,9 +237,11 @@ export const dpvs: Driver = {
     const ports = getActiveDpvsPorts(node);
     const interfaces = isVirtio(node) ? [] : node.interfaces.map((iface) => iface.name);
     const idleMode = process.env['LAB_DPVS_POLLS'] ? 'poll' : 'sleep';
+    const start = scriptCommand('dpvs-start', idleMode, String(getWorkerCount(node)), ...interfaces);
+    const setup = scriptCommand('dpvs-setup', ...(isVirtio(node) ? GUEST_POLLING_SECONDS : ['0.2', '1']), ...ports);
     const dataPlane: Partial<NodeConfig> = {
       sysctls: { ...KERNEL_SYSCTLS, ...(isVirtio(node) ? {} : buildSharedInterfaceSysctls(lab, node)) },
-      modules: isVirtio(node) && hasKni(lab, node) ? [VHOST_NET] : [],
+      modules: isVirtio(node) && hasKni(lab, node) ? [KERNEL_MODULES.vhostNet] : [],
       ip: isVirtio(node) ? [] : buildSharedInterfaceCommands(lab, node),
       files: {
         [DPVS_CONF]: renderDpvsConf(lab, node),
@@ -305,27 +249,18 @@ export const dpvs: Driver = {
         [ANNOUNCED_VIPS_FILE]: renderLines(getAnnouncedVips(lab, node)),
       },
       programs: {
-        [DPVS]: {
-          command: scriptCommand('dpvs-start', idleMode, String(getWorkerCount(node)), ...interfaces),
-          ready: [READY_FILE],
-          after: [],
-        },
-        [SETUP]: {
-          command: scriptCommand('dpvs-setup', ...(isVirtio(node) ? GUEST_POLLING_SECONDS : ['0.2', '1']), ...ports),
-          ready: [],
-          after: [],
-        },
+        [DPVS_PROGRAM]: { command: start, ready: [READY_FILE], after: [] },
+        'dpvs-setup': { command: setup, ready: [], after: [] },
       },
     };
     return mergeNodeConfigs([dataPlane, configureKeepalived(lab, node)]);
   },
 
-  explainStartFailure: explainDpvsStartFailure,
   findConfigWarnings,
 
   capabilityProbe: {
     modules: [],
-    scripts: [scriptCommand('try-dpvs')[0]],
+    scripts: scriptCommand('try-dpvs'),
     successMessage: 'DPVS started and its port is up',
     requirementHint: 'a DPVS build that starts in a container is required',
   },
@@ -352,7 +287,7 @@ export const dpvs: Driver = {
   closesSynproxyWindow,
   listOverrides: ({ dpvsConf }) => (dpvsConf ? describeOverrides(dpvsConf) : []),
   getExpectedEntry: (service) => ({
-    forward: getForwardingMethod(modes[service.mode].forwardingPath).column,
+    forward: getDpvsMethod(service).column,
     flags: [...(service.scheduler === 'conhash' ? ['sip'] : []), ...listServiceOptions(service).map((o) => o.listed)],
   }),
   getExpectedSnatEntries,

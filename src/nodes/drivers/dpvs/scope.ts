@@ -17,6 +17,9 @@ import { modes } from '../../../core/modes/index.ts';
 import type { DriverLabView } from '../driver.ts';
 import { getHashFlags } from '../methods.ts';
 
+/** The name of DPVS among a node's programs. */
+export const DPVS_PROGRAM = 'dpvs';
+
 /** Returns the DPVS name of an interface, such as dpdk0 for eth0. DPDK numbers ports in device order. */
 export function formatDpdkPortName(index: number): string {
   return `dpdk${index}`;
@@ -49,11 +52,9 @@ export function getBonds(node: LabNode): readonly Bond[] {
 
 /** Returns the ports that carry traffic: all bonds and all interfaces that are not in a bond. */
 export function getActiveDpvsPorts(node: LabNode): readonly string[] {
-  const slaves = getBonds(node).flatMap((bond) => bond.over);
-  const interfaces = node.interfaces
-    .filter((iface) => !slaves.includes(iface.name))
-    .map((iface) => getDpvsPort(node, iface.name));
-  return [...interfaces, ...getBonds(node).map((bond) => bond.name)];
+  const bonds = getBonds(node);
+  const interfaces = node.interfaces.filter(({ name }) => !bonds.some((bond) => bond.over.includes(name)));
+  return [...interfaces.map(({ name }) => getDpvsPort(node, name)), ...bonds.map(({ name }) => name)];
 }
 
 /** Maps a DPVS port back to a link name. Returns the port name if no link matches. */

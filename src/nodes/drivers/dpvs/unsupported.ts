@@ -2,6 +2,7 @@ import {
   getAddressFamily,
   getLinks,
   getNodeVrrpInstances,
+  getRealServerFamily,
   getRealServerName,
   getVrrpMember,
   hasAddress,
@@ -15,155 +16,111 @@ import { kernels, PASSTHROUGH_KERNEL } from '../../kernels/index.ts';
 import type { DriverLabView, UnsupportedLabSetting, UnsupportedServiceFeature } from '../driver.ts';
 import { getWorkerCount } from './conf.ts';
 import { getDpvsPort, isManagedByKeepalived, isVirtio, kernelHasAddresses } from './scope.ts';
-import { findConflictingSnatRules } from './snat.ts';
-
-/** Reports combinations of address families that DPVS cannot translate. */
-function checkAddressFamilies({ mode, vip, realServers }: VirtualService): readonly UnsupportedServiceFeature[] {
-  const [vipFamily, serverFamily] = [getAddressFamily(vip), ...realServers.map((r) => getAddressFamily(r.address))];
-  if (serverFamily === undefined || vipFamily === serverFamily) return [];
-  if (vipFamily === 4)
-    return [{ key: 'vip', reason: 'DPVS translates from IPv6 to IPv4 (NAT64), not from IPv4 to IPv6' }];
-  return modes[mode].forwardingPath.source === 'lip'
-    ? []
-    : [{ key: 'mode', reason: `DPVS translates from IPv6 to IPv4 in Full-NAT only, not in ${mode}` }];
-}
+import { findConflictingSnatRules } from './services.ts';
 
 /** Returns the features of a service that DPVS does not support. */
 export function validateDpvsService(service: VirtualService): readonly UnsupportedServiceFeature[] {
-  const { entry, tunnel, health, suspends, fallsBack, hashesPort, mode, protocol, proxyProtocol } = service;
+  const { vip, realServers, entry, scheduler, mode, protocol, proxyProtocol } = service;
+  const found: UnsupportedServiceFeature[] = [];
+  const reject = (key: UnsupportedServiceFeature['key'], reason: string) => found.push({ key, reason });
+  if (getRealServerFamily(service) !== getAddressFamily(vip)) {
+    if (getAddressFamily(vip) === 4) reject('vip', 'DPVS translates from IPv6 to IPv4 (NAT64), not from IPv4 to IPv6');
+    else if (modes[mode].forwardingPath.source !== 'lip')
+      reject('mode', `DPVS translates from IPv6 to IPv4 in Full-NAT only, not in ${mode}`);
+  }
+  if (entry?.kind === 'ports') reject('port', 'DPVS has no services for all ports; specify a port or use driver ipvs');
+  if (entry?.kind === 'mark') reject('mark', 'packets reach DPVS without a firewall mark; use driver ipvs');
+  if (service.tunnel) reject('tunnel', 'DPVS only supports IP-in-IP encapsulation; remove this key or use driver ipvs');
+  // tools/keepalived/keepalived/check of DPVS 1.10.2
+  const probe = service.health?.probe;
+  if (probe?.kind === 'ping')
+    reject('health', "DPVS's keepalived does not support PING_CHECK; use another health check");
+  if ((probe?.kind === 'http' || probe?.kind === 'ssl') && probe.pages.some((p) => p.regex))
+    reject('health', "DPVS's keepalived is built without regex; use a digest");
+  if (service.suspends === 'checks')
+    reject('suspend', 'keepalived cannot see addresses assigned in DPVS; remove this key');
+  if (service.fallsBack && scheduler !== 'mh') reject('fallback', 'in DPVS, only mh has a fallback; remove this key');
+  if (service.hashesPort && scheduler !== 'mh') reject('scheduler', 'in DPVS, only mh can hash the client port');
   const needsTcp = `DPVS supports this only for TCP, and the service uses ${protocol}`;
-  const conflicts: readonly (readonly [unknown, UnsupportedServiceFeature['key'], string])[] = [
-    [entry?.kind === 'ports', 'port', 'DPVS has no services for all ports; specify a port or use driver ipvs'],
-    [entry?.kind === 'mark', 'mark', 'packets reach DPVS without a firewall mark; use driver ipvs'],
-    [tunnel, 'tunnel', 'DPVS only supports IP-in-IP encapsulation; remove this key or use driver ipvs'],
-    // tools/keepalived/keepalived/check of DPVS 1.10.2
-    [
-      health?.probe.kind === 'ping',
-      'health',
-      "DPVS's keepalived does not support PING_CHECK; use another health check",
-    ],
-    [
-      (health?.probe.kind === 'http' || health?.probe.kind === 'ssl') && health.probe.pages.some((p) => p.regex),
-      'health',
-      "DPVS's keepalived is built without regex; use a digest",
-    ],
-    [suspends === 'checks', 'suspend', 'keepalived cannot see addresses assigned in DPVS; remove this key'],
-    [fallsBack && service.scheduler !== 'mh', 'fallback', 'in DPVS, only mh has a fallback; remove this key'],
-    [hashesPort && service.scheduler !== 'mh', 'scheduler', 'in DPVS, only mh can hash the client port'],
-    [service.passiveHealth && protocol !== 'tcp', 'passive_health', needsTcp],
-    [proxyProtocol === 'v1' && protocol !== 'tcp', 'proxy_protocol', `${needsTcp}; use v2`],
-    [
-      proxyProtocol && !modes[mode].needsLips,
-      'proxy_protocol',
-      `DPVS sends the header only in fnat mode, not in ${mode}`,
-    ],
-  ];
-  return [
-    ...checkAddressFamilies(service),
-    ...conflicts.flatMap(([applies, key, reason]) => (applies ? { key, reason } : [])),
-    ...service.realServers
-      .filter((r) => r.limit?.lower !== undefined)
-      .map((r) => ({
-        key: 'limit' as const,
-        realServer: getRealServerName(r),
-        reason: 'DPVS accepts a lower limit but never applies it; specify only the upper limit',
-      })),
-  ];
+  if (service.passiveHealth && protocol !== 'tcp') reject('passive_health', needsTcp);
+  if (proxyProtocol === 'v1' && protocol !== 'tcp') reject('proxy_protocol', `${needsTcp}; use v2`);
+  if (proxyProtocol && !modes[mode].needsLips)
+    reject('proxy_protocol', `DPVS sends the header only in fnat mode, not in ${mode}`);
+  const reason = 'DPVS accepts a lower limit but never applies it; specify only the upper limit';
+  for (const realServer of realServers.filter((r) => r.limit?.lower !== undefined))
+    found.push({ key: 'limit', realServer: getRealServerName(realServer), reason });
+  return found;
 }
 
-/** A setting, by its key path in the lab file, that DPVS does not support if the first element is truthy. */
-type Conflict = readonly [applies: unknown, path: readonly string[], reason: string];
+/** A director under validation. `reject` records a setting by its key path, and `rejectOwn` by that below the node. */
+interface Validation {
+  readonly lab: DriverLabView;
+  readonly node: LabNode;
+  readonly reject: (path: readonly string[], reason: string) => void;
+  readonly rejectOwn: Validation['reject'];
+}
 
-/** Lists the settings that conflict with running DPVS on the host kernel's packet sockets. */
-function listAfPacketConflicts(lab: DriverLabView, node: LabNode): readonly Conflict[] {
-  const { name, kernel, needs } = node;
-  const sharesAddresses = kernelHasAddresses(lab, node);
-  const checkServedAddress = (address: string, path: readonly string[]): Conflict => [
-    sharesAddresses && hasAddress(node, address),
-    path,
-    `with packet sockets beside keepalived or OSPF, the kernel of "${name}" has ${address} too and would reset DPVS's connections; use a VRRP address, or ports: virtio`,
-  ];
-  return [
-    ...lab.services.map((s) => checkServedAddress(s.vip, ['services', s.name, 'vip'])),
-    ...getDirectorSnatRules(lab.snat, name).map((rule) => checkServedAddress(rule.to, ['snat', rule.name, 'to'])),
-    ...node.devices.map(
-      (device): Conflict => [
-        sharesAddresses && ['bond', 'vlan'].includes(device.kind),
-        ['nodes', name, 'devices', device.name],
-        `keepalived and OSPF can use a ${device.kind} of DPVS only through KNI; set ports: virtio`,
-      ],
-    ),
-    [
-      kernel !== 'auto' && kernels[kernel].isGuest,
-      ['nodes', name, 'kernel'],
+/** Rejects the settings that conflict with running DPVS on the host kernel's packet sockets. */
+function validateAfPacket({ lab, node, reject, rejectOwn }: Validation): void {
+  if (kernelHasAddresses(lab, node)) {
+    const validateServedAddress = (address: string, path: readonly string[]) => {
+      const reason = `with packet sockets beside keepalived or OSPF, the kernel of "${node.name}" has ${address} too and would reset DPVS's connections; use a VRRP address, or ports: virtio`;
+      if (hasAddress(node, address)) reject(path, reason);
+    };
+    for (const { name, vip } of lab.services) validateServedAddress(vip, ['services', name, 'vip']);
+    for (const { name, to } of getDirectorSnatRules(lab.snat, node.name))
+      validateServedAddress(to, ['snat', name, 'to']);
+    for (const { name, kind } of node.devices.filter((d) => d.kind === 'bond' || d.kind === 'vlan'))
+      rejectOwn(['devices', name], `keepalived and OSPF can use a ${kind} of DPVS only through KNI; set ports: virtio`);
+  }
+  if (node.kernel !== 'auto' && kernels[node.kernel].isGuest)
+    rejectOwn(
+      ['kernel'],
       'DPVS uses packet sockets on the host kernel; remove the kernel setting or use ports: virtio',
-    ],
-    [
-      needs[0],
-      ['nodes', name, 'needs'],
-      'DPVS runs on the host kernel, but this requirement would select a different one; remove it',
-    ],
-  ];
+    );
+  if (node.needs.length > 0)
+    rejectOwn(['needs'], 'DPVS runs on the host kernel, but this requirement would select a different one; remove it');
 }
 
 /** The reason VRRP cannot track an interface that DPVS owns. */
 const NO_LINK_DETECTION =
   "with ports: virtio, the director's kernel cannot detect a link failure; use ports: af_packet";
 
-/** Lists the settings that conflict with DPVS owning the NICs of a virtual machine. */
-function listVirtioConflicts(lab: DriverLabView, node: LabNode): readonly Conflict[] {
-  return [
-    [
-      node.kernel !== 'auto' && !kernels[node.kernel].supportsPassthrough,
-      ['nodes', node.name, 'kernel'],
-      `kernel ${node.kernel} cannot pass NICs to DPVS; remove this key, because ports: virtio uses ${PASSTHROUGH_KERNEL}`,
-    ],
-    ...getNodeVrrpInstances(lab, node).flatMap((v): Conflict[] => [
-      [v.sync, ['vrrp', v.name, 'sync'], NO_LINK_DETECTION],
-      [v.track.some((t) => 'segment' in t), ['vrrp', v.name, 'track'], NO_LINK_DETECTION],
-    ]),
-  ];
+/** Rejects the settings that conflict with DPVS owning the NICs of a virtual machine. */
+function validateVirtio({ lab, node, reject, rejectOwn }: Validation): void {
+  const noPassthrough = `kernel ${node.kernel} cannot pass NICs to DPVS; remove this key, because ports: virtio uses ${PASSTHROUGH_KERNEL}`;
+  if (node.kernel !== 'auto' && !kernels[node.kernel].supportsPassthrough) rejectOwn(['kernel'], noPassthrough);
+  for (const { name, sync, track } of getNodeVrrpInstances(lab, node)) {
+    if (sync) reject(['vrrp', name, 'sync'], NO_LINK_DETECTION);
+    if (track.some((t) => 'segment' in t)) reject(['vrrp', name, 'track'], NO_LINK_DETECTION);
+  }
 }
 
-function listServiceConflicts(lab: DriverLabView, node: LabNode, service: VirtualService): readonly Conflict[] {
+function validateServiceOnDirector({ lab, node, reject }: Validation, service: VirtualService): void {
   const { name, mode, passiveHealth, realServers } = service;
-  return [
-    [
-      passiveHealth && (node.keepalived || isManagedByKeepalived(lab, service)),
-      ['services', name, 'passive_health'],
-      "keepalived configures this service, and DPVS's keepalived has no keyword for passive health checks",
-    ],
-    [
-      getWorkerCount(node) > 1 && requiresDirectorAsGateway(modes[mode].forwardingPath),
-      ['services', name, 'mode'],
-      `DPVS supports only one worker in ${mode} mode, because replies may reach a different worker (DPVS tutorial)`,
-    ],
-    [
-      realServers.some((r) => r.node === node.name),
-      ['services', name, 'reals', node.name],
-      'DPVS does not deliver packets to programs on its own director; use another node as the real server',
-    ],
-  ];
+  const noKeyword =
+    "keepalived configures this service, and DPVS's keepalived has no keyword for passive health checks";
+  if (passiveHealth && (node.keepalived || isManagedByKeepalived(lab, service)))
+    reject(['services', name, 'passive_health'], noKeyword);
+  const oneWorker = `DPVS supports only one worker in ${mode} mode, because replies may reach a different worker (DPVS tutorial)`;
+  if (getWorkerCount(node) > 1 && requiresDirectorAsGateway(modes[mode].forwardingPath))
+    reject(['services', name, 'mode'], oneWorker);
+  const notLocal = 'DPVS does not deliver packets to programs on its own director; use another node as the real server';
+  if (realServers.some((r) => r.node === node.name)) reject(['services', name, 'reals', node.name], notLocal);
 }
 
-function listVrrpConflicts(lab: DriverLabView, node: LabNode, vrrp: VrrpInstance): readonly Conflict[] {
+function validateVrrp({ lab, node, reject }: Validation, vrrp: VrrpInstance): void {
   const at = (key: string) => ['vrrp', vrrp.name, key];
   // If DPVS forwards nothing, only a program on the director can be meant to serve the addresses.
   const proxy = node.programs?.find(({ ready }) => ready.some((condition) => /^(tcp|udp):/.test(condition)));
-  return [
-    [
-      proxy && !node.keepalived && lab.services.length + lab.snat.length === 0,
-      at('addresses'),
-      `DPVS holds these addresses, so ${proxy?.name} on "${node.name}" would receive no requests; use driver ipvs`,
-    ],
-    [vrrp.vmac, at('vmac'), 'DPVS holds the VIPs and sends from the MAC addresses of its ports; remove vmac'],
-    [
-      getVrrpMember(vrrp, node.name).ipvlan,
-      at('ipvlan'),
-      'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan',
-    ],
-    [vrrp.syncDaemon, at('syncdaemon'), 'DPVS has no sync daemon: it does not synchronise connections'],
-  ];
+  if (proxy && !node.keepalived && lab.services.length + lab.snat.length === 0) {
+    const reason = `DPVS holds these addresses, so ${proxy.name} on "${node.name}" would receive no requests; use driver ipvs`;
+    reject(at('addresses'), reason);
+  }
+  if (vrrp.vmac) reject(at('vmac'), 'DPVS holds the VIPs and sends from the MAC addresses of its ports; remove vmac');
+  if (getVrrpMember(vrrp, node.name).ipvlan)
+    reject(at('ipvlan'), 'the VIPs are assigned in DPVS, not on a kernel device; remove ipvlan');
+  if (vrrp.syncDaemon) reject(at('syncdaemon'), 'DPVS has no sync daemon: it does not synchronise connections');
 }
 
 /**
@@ -176,49 +133,31 @@ const MAX_MTU = 1900;
 
 /** Returns the lab settings that DPVS does not support on this director. */
 export function validateDpvsDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
-  const at = (...keys: readonly string[]) => ['nodes', node.name, ...keys];
-  const kernelOwnsAddresses = kernelHasAddresses(lab, node);
+  const found: UnsupportedLabSetting[] = [];
+  const reject: Validation['reject'] = (path, reason) => found.push({ path, reason });
+  const rejectOwn: Validation['reject'] = (path, reason) => reject(['nodes', node.name, ...path], reason);
+  const validation = { lab, node, reject, rejectOwn };
   const ports = getLinks(node).map((link) => getDpvsPort(node, link.name));
   const duplicatePort = ports.find((port, i) => ports.indexOf(port) < i);
+  if (duplicatePort) rejectOwn(['port_names'], `two links would be the DPVS port ${duplicatePort}; name each port`);
+  for (const name of Object.keys(node.sysctls))
+    if (/^net.ipv4.vs./.test(name)) rejectOwn(['sysctls', name], 'DPVS has none of the sysctls of kernel LVS');
+  if (isVirtio(node)) validateVirtio(validation);
+  else validateAfPacket(validation);
   const lipCount = node.lips.length;
-  const conflicts: readonly Conflict[] = [
-    [duplicatePort, at('port_names'), `two links would be the DPVS port ${duplicatePort}; name each port`],
-    ...Object.keys(node.sysctls).map(
-      (name): Conflict => [
-        /^net.ipv4.vs./.test(name),
-        at('sysctls', name),
-        'DPVS has none of the sysctls of kernel LVS',
-      ],
-    ),
-    ...(isVirtio(node) ? listVirtioConflicts(lab, node) : listAfPacketConflicts(lab, node)),
-    [
-      lipCount > MAX_LIPS,
-      at('lips'),
-      `a DPVS director has memory for at most ${MAX_LIPS} LIPs, but ${lipCount} are configured`,
-    ],
-    [
-      node.interfaces.some(({ mtu = 0 }) => mtu > MAX_MTU),
-      at('driver'),
-      `DPVS's 2 KB packet buffers cannot hold a jumbo frame from a virtual NIC; use an MTU of at most ${MAX_MTU}`,
-    ],
-    [
-      node.kni && kernelOwnsAddresses,
-      at('kni'),
-      'with keepalived or OSPF, the kernel already has the interface addresses, so KNI addresses cannot be added',
-    ],
-    ...node.devices.flatMap(({ name, kind }): Conflict[] => [
-      [kind === 'bridge', at('devices', name), 'DPVS does not support bridges'],
-      [
-        ['gre', 'ipip'].includes(kind) && kernelOwnsAddresses,
-        at('devices', name),
-        'a tunnel of DPVS has no KNI device, which keepalived and OSPF need',
-      ],
-    ]),
-    ...lab.services.flatMap((service) => listServiceConflicts(lab, node, service)),
-    ...getNodeVrrpInstances(lab, node).flatMap((vrrp) => listVrrpConflicts(lab, node, vrrp)),
-  ];
-  return [
-    ...conflicts.flatMap(([applies, path, reason]) => (applies ? { path, reason } : [])),
-    ...findConflictingSnatRules(lab.snat, node),
-  ];
+  if (lipCount > MAX_LIPS)
+    rejectOwn(['lips'], `a DPVS director has memory for at most ${MAX_LIPS} LIPs, but ${lipCount} are configured`);
+  const noJumbo = `DPVS's 2 KB packet buffers cannot hold a jumbo frame from a virtual NIC; use an MTU of at most ${MAX_MTU}`;
+  if (node.interfaces.some(({ mtu = 0 }) => mtu > MAX_MTU)) rejectOwn(['driver'], noJumbo);
+  const noKni =
+    'with keepalived or OSPF, the kernel already has the interface addresses, so KNI addresses cannot be added';
+  if (node.kni && kernelHasAddresses(lab, node)) rejectOwn(['kni'], noKni);
+  for (const { name, kind } of node.devices) {
+    if (kind === 'bridge') rejectOwn(['devices', name], 'DPVS does not support bridges');
+    if ((kind === 'gre' || kind === 'ipip') && kernelHasAddresses(lab, node))
+      rejectOwn(['devices', name], 'a tunnel of DPVS has no KNI device, which keepalived and OSPF need');
+  }
+  for (const service of lab.services) validateServiceOnDirector(validation, service);
+  for (const vrrp of getNodeVrrpInstances(lab, node)) validateVrrp(validation, vrrp);
+  return [...found, ...findConflictingSnatRules(lab.snat, node)];
 }

@@ -11,19 +11,21 @@ import type { VirtualService } from '../../../core/model/service.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { GUE_PORT } from '../../../core/net/packet.ts';
-import { IPVLAN, MACVLAN, type NodeConfig, readFileText } from '../../base/node-config.ts';
+import { KERNEL_MODULES, type NodeConfig, readFileText } from '../../base/node-config.ts';
 import { DECAPSULATION_DEVICES, findDoubleBalancedInstances } from '../../base/realserver.ts';
-import { formatKeepalivedAddress } from '../../keepalived/conf.ts';
-import type { KeepalivedDialect } from '../../keepalived/dialect.ts';
-import type { KeepalivedScript } from '../../keepalived/scripts.ts';
+import {
+  createScript,
+  formatKeepalivedAddress,
+  KEEPALIVED,
+  KEEPALIVED_PID_FILE,
+  type KeepalivedDialect,
+  type KeepalivedScript,
+} from '../../keepalived/conf.ts';
 import { type ForwardingMethod, formatTunnelColumn, getForwardingMethod, getHashFlags } from '../methods.ts';
-import { getTableEntryKey } from '../table-entry.ts';
+import { getTableEntryKey, toTableTimeouts } from '../table-entry.ts';
 
-/** How each tool spells an IPVS forwarding method, including its encapsulation. */
-type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & {
-  /** The options of ipvsadm(8). */
-  readonly options: readonly string[];
-};
+/** How each tool spells an IPVS forwarding method, including its encapsulation. `options` are those of ipvsadm(8). */
+type IpvsMethod = Pick<ForwardingMethod, 'keepalived' | 'column'> & { readonly options: readonly string[] };
 
 /** Returns the IPVS method for a service's mode. Full-NAT uses NAT, with source translation added separately. */
 export function getIpvsMethod({ mode, tunnel }: Pick<VirtualService, 'mode' | 'tunnel'>): IpvsMethod {
@@ -49,9 +51,8 @@ const BACKUP_ONLY_SYSCTL = '/proc/sys/net/ipv4/vs/backup_only';
 export function buildBackupOnlyScript(lab: Lab, node: LabNode): KeepalivedScript | undefined {
   const shared = findDoubleBalancedInstances(lab, node);
   if (shared.length === 0) return undefined;
-  const vips = [
-    ...new Set(lab.services.filter((s) => shared.some((v) => v.services.includes(s.name))).map((s) => s.vip)),
-  ];
+  const services = lab.services.filter((s) => shared.some((v) => v.services.includes(s.name)));
+  const vips = [...new Set(services.map((s) => s.vip))];
   const command = [
     'only=1',
     `for vip in ${vips.join(' ')}; do`,
@@ -59,12 +60,12 @@ export function buildBackupOnlyScript(lab: Lab, node: LabNode): KeepalivedScript
     'done',
     `echo "$only" > ${BACKUP_ONLY_SYSCTL}`,
   ];
-  return { path: '/lab/scripts/balance.sh', command: command.join('\n') };
+  return createScript('balance', command.join('\n'));
 }
 
 function buildTimeoutLine({ timeouts }: Lab): string | undefined {
   if (!timeouts) return undefined;
-  const [tcp, fin, udp] = [timeouts.tcpMs, timeouts.finMs, timeouts.udpMs].map((ms) => Math.ceil(ms / 1000));
+  const { tcp, fin, udp } = toTableTimeouts(timeouts);
   return `lvs_timeouts tcp ${tcp} tcpfin ${fin} udp ${udp}`;
 }
 
@@ -85,31 +86,37 @@ function buildSyncDaemonLine(lab: Lab, node: LabNode): string | undefined {
   return `lvs_sync_daemon ${getVrrpMember(localInstance, node.name).device} id ${firstInstance.id}`;
 }
 
+/** Returns the option that selects the `@` conditionals of a director's keepalived.conf, if it has an ID of its own. */
+export function getConfigIdOptions({ configId }: LabNode): readonly string[] {
+  return configId === undefined ? [] : [`--config-id=${configId}`];
+}
+
+const FOREGROUND_COMMAND = [KEEPALIVED, '--dont-fork', '--log-console', '--log-detail', '--no-syslog'];
+
 /** The syntax of keepalived.conf in Debian's keepalived for kernel IPVS (keepalived.conf(5)). */
 export const IPVS_DIALECT: KeepalivedDialect = {
+  buildCommand: (node) => [...FOREGROUND_COMMAND, `--pid=${KEEPALIVED_PID_FILE}`, ...getConfigIdOptions(node)],
+  after: [],
+  getScope: ({ services }) => ({ services, snat: [] }),
   globals: (lab, node) => [buildSyncDaemonLine(lab, node), buildTimeoutLine(lab)],
-  blocks: () => [],
-  trackedScripts: () => [],
-  interface: (_, device) => [`interface ${device}`],
   // An IPv6 VIP is deprecated, so that the director does not use it as a source address.
   address: (address, device) =>
     `${formatKeepalivedAddress(address)}${device === undefined ? '' : ` dev ${device}`}${getAddressFamily(address.address) === 6 ? ' preferred_lft 0' : ''}`,
   notify: (lab, node, instance) =>
     findDoubleBalancedInstances(lab, node).includes(instance) ? buildBackupOnlyScript(lab, node) : undefined,
-  server: (_, service) => {
+  server: (service) => {
     const { protocol, address, port } = getTableEntryKey(service);
-    return { before: [], head: protocol === 'fwm' ? `fwmark ${address}` : `${address} ${port}` };
+    return { head: protocol === 'fwm' ? `fwmark ${address}` : `${address} ${port}` };
   },
   balancing: (_lab, _node, service) => [
     // keepalived assumes IPv4 for a mark by default.
-    ...(service.entry?.kind === 'mark' && getAddressFamily(service.vip) === 6 ? ['ip_family inet6'] : []),
+    getTableEntryKey(service).family === 6 && 'ip_family inet6',
     `lb_algo ${service.scheduler}`,
     ...getHashFlags(service),
-    ...(service.ops ? ['ops'] : []),
+    service.ops && 'ops',
     `lb_kind ${getIpvsMethod(service).keepalived}`,
   ],
-  // keepalived accepts lb_kind only at the service level.
-  forwarding: (service) => [`lvs_method ${getIpvsMethod(service).keepalived}`],
+  method: (service) => getIpvsMethod(service).keepalived,
 };
 
 /** Matches the keepalived.conf statement that enables a virtual MAC device. */
@@ -125,15 +132,10 @@ const MEMBERSHIP_REPORTS = [
 
 /** Builds filters that drop membership reports sent from an instance's virtual MAC addresses. */
 function buildReportDropFilters(vrrp: VrrpInstance, device: string): readonly string[] {
-  return [
-    `qdisc replace dev ${device} clsact`,
-    ...getVirtualMacs(vrrp).flatMap((mac) =>
-      MEMBERSHIP_REPORTS.map(
-        ({ protocol, prio, to }) =>
-          `filter add dev ${device} egress prio ${prio} protocol ${protocol} flower src_mac ${mac} dst_ip ${to} action drop`,
-      ),
-    ),
-  ];
+  const drop = (mac: string, { protocol, prio, to }: (typeof MEMBERSHIP_REPORTS)[number]) =>
+    `filter add dev ${device} egress prio ${prio} protocol ${protocol} flower src_mac ${mac} dst_ip ${to} action drop`;
+  const filters = getVirtualMacs(vrrp).flatMap((mac) => MEMBERSHIP_REPORTS.map((report) => drop(mac, report)));
+  return [`qdisc replace dev ${device} clsact`, ...filters];
 }
 
 /**
@@ -148,22 +150,18 @@ export function configureVmac(lab: Lab, node: LabNode): Partial<NodeConfig> {
   const isCustom = USES_VMAC.test(readFileText(node.keepalived));
   const instances = getNodeVrrpInstances(lab, node).filter((v) => isCustom || v.vmac !== undefined);
   if (instances.length === 0) return {};
-  const parentDevices = [...new Set(instances.map((v) => getVrrpMember(v, node.name).device))];
+  const getParent = (vrrp: VrrpInstance) => getVrrpMember(vrrp, node.name).device;
+  const parentSysctls = instances.flatMap((v) => ['arp_ignore', 'arp_filter'].map((name) => `${getParent(v)}/${name}`));
   return {
-    modules: [MACVLAN],
+    modules: [KERNEL_MODULES.macvlan],
     sysctls: {
       // Set the defaults, because keepalived creates the devices later.
       'net.ipv4.conf.default.arp_ignore': '1',
       'net.ipv4.conf.default.accept_local': '1',
       'net.ipv4.conf.default.rp_filter': '0',
-      ...Object.fromEntries(
-        parentDevices.flatMap((device) => [
-          [`net/ipv4/conf/${device}/arp_ignore`, '1'],
-          [`net/ipv4/conf/${device}/arp_filter`, '1'],
-        ]),
-      ),
+      ...Object.fromEntries(parentSysctls.map((name) => [`net/ipv4/conf/${name}`, '1'])),
     },
-    tc: instances.flatMap((v) => buildReportDropFilters(v, getVrrpMember(v, node.name).device)),
+    tc: instances.flatMap((v) => buildReportDropFilters(v, getParent(v))),
   };
 }
 
@@ -174,7 +172,7 @@ export function configureIpvlan(lab: Lab, node: LabNode): Partial<NodeConfig> {
   const members = allMembers.filter((m) => isCustom || m.ipvlan !== undefined);
   if (members.length === 0) return {};
   return {
-    modules: [IPVLAN],
+    modules: [KERNEL_MODULES.ipvlan],
     sysctls: Object.fromEntries(members.map(({ device }) => [`net/ipv4/conf/${device}/arp_ignore`, '1'])),
   };
 }

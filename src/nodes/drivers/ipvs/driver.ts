@@ -16,37 +16,38 @@ import {
 import type { LabNode } from '../../../core/model/node.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../../core/model/snat.ts';
+import { listStepFaults } from '../../../core/model/step.ts';
 import { describeMatchingModes, modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
-import { scriptCommand } from '../../../core/util/shell.ts';
+import { scriptCommand, shellCommand } from '../../../core/util/shell.ts';
 import { parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../base/devices.ts';
 import {
   ASYMMETRIC_ROUTING_SYSCTLS,
   buildHostAddressCommand,
   FORWARDING_SYSCTLS,
+  KERNEL_MODULES,
   mergeNodeConfigs,
   type NodeConfig,
-  withEnvironment,
+  readFileText,
 } from '../../base/node-config.ts';
 import {
-  buildKeepalivedSetup,
-  getKeepalivedPidFiles,
-  KEEPALIVED,
-  KEEPALIVED_CONF,
-  KEEPALIVED_FOLDERS,
-  KEEPALIVED_PID_FILE,
-} from '../../keepalived/conf.ts';
+  getIpvsDirectorImage,
+  getKeepalivedImage,
+  validateCustomKeepalived,
+  validateKeepalivedBuild,
+} from '../../images/custom-build.ts';
+import { buildKeepalivedSetup, KEEPALIVED, KEEPALIVED_CONF } from '../../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../../keepalived/versions.ts';
-import type {
-  BalancerAdmin,
-  Driver,
-  DriverLabView,
-  RunInNode,
-  UnsupportedLabSetting,
-  UnsupportedServiceFeature,
+import {
+  type BalancerAdmin,
+  DPVS_OPTION_KEYS,
+  type Driver,
+  type DriverLabView,
+  getFullKernelScope,
+  type RunInNode,
+  type UnsupportedLabSetting,
+  type UnsupportedServiceFeature,
 } from '../driver.ts';
-import { DPVS_OPTION_KEYS, getFullKernelScope } from '../driver.ts';
-import type { ServerCommandBuilder } from '../ipvsadm.ts';
 import {
   createServerEditor,
   MARKER,
@@ -59,19 +60,17 @@ import {
   parseTableListings,
   parseThresholdColumns,
   parseTimeouts,
+  type ServerCommandBuilder,
 } from '../ipvsadm.ts';
 import { getHashFlags } from '../methods.ts';
-import type { ServiceTable, TableRealServer } from '../table-entry.ts';
-import { getListedPort, getServiceModes, getTableEntryKey } from '../table-entry.ts';
 import {
-  checkCustomKeepalived,
-  findBuildProblem,
-  getBuildImage,
-  getIpvsDirectorImage,
-  KEEPALIVED_VERSION_COMMAND,
-} from './custom-keepalived.ts';
-import { configureIpvlan, configureVmac, getIpvsMethod, IPVS_DIALECT } from './dialect.ts';
-import { IP_VS, TC_NAT_MODULE, usesIpvs } from './module.ts';
+  getListedPort,
+  getServiceModes,
+  getTableEntryKey,
+  type ServiceTable,
+  type TableRealServer,
+} from '../table-entry.ts';
+import { configureIpvlan, configureVmac, getConfigIdOptions, getIpvsMethod, IPVS_DIALECT } from './dialect.ts';
 import {
   configureFullNat,
   configureFwmark,
@@ -91,9 +90,6 @@ const buildServerCommand: ServerCommandBuilder = (action, service, realServer, w
   return [...command, ...options, '-w', String(weight), ...limits];
 };
 
-/** How long a closed SCTP association stays in the table (net/netfilter/ipvs/ip_vs_proto_sctp.c). */
-const SCTP_CLOSED_SECONDS = 61;
-
 /** Returns the ipvsadm arguments that identify a service. */
 function toServiceArgs(service: VirtualService): readonly string[] {
   const { protocol, address, port, family } = getTableEntryKey(service);
@@ -102,58 +98,76 @@ function toServiceArgs(service: VirtualService): readonly string[] {
 }
 
 /** Returns the setup that a service's forwarding modes need beyond the VIP and the table entry. */
-function configureForwarding(lab: Lab, service: VirtualService, node: LabNode): NodeConfig {
-  return mergeNodeConfigs([
-    ...splitServiceByMode(service).map((part) => {
-      const { source, replySender } = modes[part.mode].forwardingPath;
-      if (source === 'lip') return configureFullNat(part, node);
-      return {
-        sysctls: replySender === 'director' ? FORWARDING_SYSCTLS : ASYMMETRIC_ROUTING_SYSCTLS,
-      };
-    }),
-    ...(service.entry?.kind === 'mark' ? [configureFwmark(lab, service, service.entry.mark, node)] : []),
-  ]);
+function configureForwarding(lab: Lab, service: VirtualService, node: LabNode): readonly Partial<NodeConfig>[] {
+  const configs = splitServiceByMode(service).map((part) => {
+    const { source, replySender } = modes[part.mode].forwardingPath;
+    if (source === 'lip') return configureFullNat(part, node);
+    return { sysctls: replySender === 'director' ? FORWARDING_SYSCTLS : ASYMMETRIC_ROUTING_SYSCTLS };
+  });
+  return [...configs, configureFwmark(lab, service, node)];
 }
 
 /**
- * Reports FTP configurations that cannot work. IPVS needs persistence to send data connections to the same server as
- * the control connection (ip_vs_service_find and ip_vs_sched_persist), and this driver's Full-NAT does not translate
- * the data ports.
+ * Returns whether a director needs IPVS. One that only runs VRRP can do without a guest kernel, in which a tracked
+ * script starts so slowly that it times out on a busy machine.
  */
-function checkFtp(service: VirtualService): readonly UnsupportedServiceFeature[] {
-  if (!isFtp(service)) return [];
-  const supportedModes = describeMatchingModes((m) => !m.needsLips, 'or');
-  const mode = getServiceModes(service).find((m) => modes[m].needsLips);
-  if (mode !== undefined) {
-    const reason = `FTP opens data connections to other ports, but the ipvs driver only translates the configured port in ${mode} mode; use ${supportedModes} with persistence`;
-    return [{ key: 'port', reason }];
-  }
-  if (service.persistence !== undefined) return [];
-  const reason = 'FTP opens data connections to other ports: without persistence they go to another real server';
-  return [{ key: 'port', reason }];
+function usesIpvs(lab: Lab, node: LabNode): boolean {
+  if (lab.services.length > 0 || lab.vrrp.some(({ syncDaemon }) => syncDaemon)) return true;
+  const reloaded = lab.scenario.flatMap(listStepFaults).flatMap(({ configFile }) => configFile ?? []);
+  return [node.keepalived, node.setup, ...Object.values(node.files), ...reloaded].some((file) =>
+    /\b(?:virtual_server|lvs_|ipvsadm)/.test(readFileText(file)),
+  );
 }
 
-/** Rejects port 0 with Full-NAT, whose filters match on the real server's port. */
-function checkWildcardPort({ mode, entry }: VirtualService): readonly UnsupportedServiceFeature[] {
-  if (entry?.kind !== 'ports' || !modes[mode].needsLips) return [];
-  const reason = `the ipvs driver only translates the configured port in ${mode} mode, so it cannot balance all ports; specify a port or use ${describeMatchingModes((m) => !m.needsLips, 'or')}`;
-  return [{ key: 'port', reason }];
+/** Sets up keepalived and the VIPs that no program moves, if the director has anything to serve. */
+function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
+  if (lab.services.length === 0 && !node.keepalived && getNodeVrrpInstances(lab, node).length === 0) return {};
+  // Among several directors, a routing protocol announces the VIP, or else one of the user's programs moves it.
+  const staticVipCommands = lab.services
+    .filter((s) => getDirectors(lab).length === 1 || findRoutingDomain(lab, s.name))
+    .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
+    .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
+  const strictness = node.allowsConfigErrors ? 'lenient' : 'strict';
+  const command = scriptCommand('check-keepalived', strictness, ...getConfigIdOptions(node));
+  return {
+    modules: usesIpvs(lab, node) ? [KERNEL_MODULES.ipvs] : [],
+    ip: staticVipCommands,
+    // A configuration supplied by the user may also run the lab's commands.
+    ...buildKeepalivedSetup(lab, node, IPVS_DIALECT),
+    checks: [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command }],
+  };
 }
 
-/** Adds the kind of tunnel to the forwarding method, if it is not IP in IP. */
-function withTunnel(realServer: TableRealServer): TableRealServer {
-  const { tunnel, forward } = realServer;
-  return tunnel === undefined || tunnel === 'n/a' || tunnel === 'ipip'
-    ? realServer
-    : { ...realServer, forward: `${forward} (${tunnel})` };
+/** Returns the features of a service that kernel LVS does not support, and its conflicts with other services. */
+function validateService(service: VirtualService, services: readonly VirtualService[]) {
+  const found: UnsupportedServiceFeature[] = [];
+  const reject = (key: UnsupportedServiceFeature['key'], reason: string) => found.push({ key, reason });
+  for (const [option, key] of Object.entries(DPVS_OPTION_KEYS))
+    if (option in service) reject(key, `kernel LVS has no ${key}; remove this key or use driver dpvs`);
+  const lipMode = getServiceModes(service).find((m) => modes[m].needsLips);
+  const otherModes = describeMatchingModes((m) => !m.needsLips, 'or');
+  const onePort = (mode: string) => `the ipvs driver only translates the configured port in ${mode} mode`;
+  // IPVS needs persistence to send FTP's data connections to the same server as the control connection
+  // (ip_vs_service_find and ip_vs_sched_persist), and this driver's Full-NAT does not translate the data ports.
+  const ftp = 'FTP opens data connections to other ports';
+  if (isFtp(service) && lipMode) reject('port', `${ftp}, but ${onePort(lipMode)}; use ${otherModes} with persistence`);
+  else if (isFtp(service) && !service.persistence)
+    reject('port', `${ftp}: without persistence they go to another real server`);
+  // The filters of Full-NAT match on the real server's port, so it cannot be 0.
+  if (service.entry?.kind === 'ports' && modes[service.mode].needsLips)
+    reject('port', `${onePort(service.mode)}, so it cannot balance all ports; specify a port or use ${otherModes}`);
+  for (const reason of findLipConflicts(service, services)) reject('lips', reason);
+  for (const reason of findFullNatConflicts(service, services)) reject('mode', reason);
+  return found;
 }
 
-async function readTable(run: RunInNode): Promise<ServiceTable> {
-  const joined = parseTableListings(await run(scriptCommand('ipvs-table', MARKER)));
-  return { ...joined, services: joined.services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
+/** Adds the kind of tunnel to each forwarding method, if it is not IP in IP. */
+function withTunnels(table: ServiceTable): ServiceTable {
+  const withTunnel = (row: TableRealServer) =>
+    [undefined, 'n/a', 'ipip'].includes(row.tunnel) ? row : { ...row, forward: `${row.forward} (${row.tunnel})` };
+  return { ...table, services: table.services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel) })) };
 }
 
-/** The arguments of `monitor`: how often it polls, and the maximum time between its outputs. */
 /** Parses the output of images/node/src/monitor/ipvs.c. */
 function parseMonitorOutput(text: string): ServiceTable {
   const details = parseRealServerRows(text, ([, , , , rate = '', tunnel = '', ...thresholds]) => ({
@@ -162,11 +176,9 @@ function parseMonitorOutput(text: string): ServiceTable {
     ...parseThresholdColumns(thresholds),
   }));
   const timeouts = parseTimeouts(text);
-  const { services } = mergeTableDetails(parseIpvsadmTable(text), [details]);
-  return {
-    services: services.map((s) => ({ ...s, realServers: s.realServers.map(withTunnel).sort(compareEndpoints) })),
-    ...(timeouts ? { timeouts } : {}),
-  };
+  const { services } = withTunnels(mergeTableDetails(parseIpvsadmTable(text), [details]));
+  const sorted = services.map((s) => ({ ...s, realServers: s.realServers.toSorted(compareEndpoints) }));
+  return { services: sorted, ...(timeouts && { timeouts }) };
 }
 
 /** The kernel lists the newest real server first, so its order changes whenever one returns. */
@@ -182,26 +194,28 @@ async function countPortAllocationFailures(run: RunInNode): Promise<number> {
   const columns = head.trim().split(/\s+/);
   const columnIndexes = ['insert_failed', 'drop'].map((name) => columns.indexOf(name));
   if (columnIndexes.includes(-1)) throw new ObservationError('the director has no conntrack drop counters');
-  return lines.reduce((sum, line) => {
-    const values = line.trim().split(/\s+/);
-    return sum + columnIndexes.reduce((n, i) => n + Number.parseInt(values[i] ?? '0', 16), 0);
-  }, 0);
+  const counters = lines.flatMap((line) => columnIndexes.map((i) => line.trim().split(/\s+/)[i] ?? '0'));
+  return counters.reduce((sum, counter) => sum + Number.parseInt(counter, 16), 0);
 }
 
 /** Reports missing sync daemons. A director should run both (see dialect.ts). */
 async function findMissingSyncDaemons(run: RunInNode, lab: Lab, node: LabNode): Promise<readonly string[]> {
   if (node.keepalived || !getNodeVrrpInstances(lab, node).some((v) => v.syncDaemon)) return [];
   const output = await run(['ipvsadm', '-L', '--daemon']);
-  return ['master', 'backup']
-    .filter((role) => !output.includes(`${role} sync daemon`))
-    .map((role) => `no ${role} sync daemon`);
+  return ['master sync daemon', 'backup sync daemon']
+    .filter((name) => !output.includes(name))
+    .map((name) => `no ${name}`);
 }
+
+/** Prints the version of a custom keepalived, and nothing for the default one. */
+const VERSION_COMMAND = shellCommand('[ ! -e /opt/keepalived ] || keepalived --version 2>&1 | head -n 1');
 
 function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
   const director = node.name;
   const listConnections = async () => parseConnections(await run(['ipvsadm', '-Lnc']));
   return {
-    readTable: async () => ({ ...(await readTable(run)), director }),
+    readTable: async () =>
+      withTunnels({ ...parseTableListings(await run(scriptCommand('ipvs-table', MARKER))), director }),
     readServers: async () => ({ ...parseIpvsadmTable(await run(['ipvsadm', '-Ln'])), director }),
     ...createServerEditor(buildServerCommand, 'No such destination'),
     changeTable: (action) => scriptCommand('ipvs-flush', action),
@@ -211,11 +225,13 @@ function createAdmin(run: RunInNode, node: LabNode): BalancerAdmin {
     listAddresses: async () => parseIpAddrOutput(await run(SHOW_ADDRESSES_COMMAND)),
     findDifferences: (lab) => findMissingSyncDaemons(run, lab, node),
     describe: async () =>
-      ['kernel LVS', ...(await run(KEEPALIVED_VERSION_COMMAND)).split('\n').filter((line) => line !== '')].join(', '),
+      ['kernel LVS', ...(await run(VERSION_COMMAND)).split('\n').filter((line) => line !== '')].join(', '),
     countPortAllocationFailures: () => countPortAllocationFailures(run),
   };
 }
 
+/** How long a closed SCTP association stays in the table (net/netfilter/ipvs/ip_vs_proto_sctp.c). */
+const SCTP_CLOSED_SECONDS = 61;
 /** Seconds that a closed TCP connection stays in the table (IP_VS_TCP_S_TIME_WAIT). */
 const TIME_WAIT_SECONDS = 120;
 
@@ -223,25 +239,17 @@ const TIME_WAIT_SECONDS = 120;
 function validateDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[] {
   const noKni =
     'kernel LVS uses kernel interfaces directly and has no KNI devices; add another address to the interface instead';
+  const noLocalLip = `packets for the director itself are delivered locally, so their source cannot be translated to a LIP; use ${describeMatchingModes((m) => m.forwardingPath.source === 'client', 'or')}`;
+  const noSnatHealth =
+    'with kernel LVS, SNAT is done by traffic control, so keepalived has no service to check; use driver: dpvs or remove health';
+  const translatesLocally = (s: VirtualService) =>
+    s.realServers.some((r) => r.node === node.name && modes[getForwardingMode(s, r)].forwardingPath.source === 'lip');
+  const localServices = getLocalServices(lab, node).filter(translatesLocally);
+  const checkedRules = lab.snat.filter((rule) => rule.director === node.name && rule.health !== undefined);
   return [
     ...(node.kni ? [{ path: ['nodes', node.name, 'kni'], reason: noKni }] : []),
-    ...getLocalServices(lab, node)
-      .filter((s) =>
-        s.realServers.some(
-          (r) => r.node === node.name && modes[getForwardingMode(s, r)].forwardingPath.source === 'lip',
-        ),
-      )
-      .map((s) => ({
-        path: ['services', s.name, 'reals', node.name],
-        reason: `packets for the director itself are delivered locally, so their source cannot be translated to a LIP; use ${describeMatchingModes((m) => m.forwardingPath.source === 'client', 'or')}`,
-      })),
-    ...lab.snat
-      .filter((rule) => rule.director === node.name && rule.health !== undefined)
-      .map(({ name }) => ({
-        path: ['snat', name, 'health'],
-        reason:
-          'with kernel LVS, SNAT is done by traffic control, so keepalived has no service to check; use driver: dpvs or remove health',
-      })),
+    ...localServices.map(({ name }) => ({ path: ['services', name, 'reals', node.name], reason: noLocalLip })),
+    ...checkedRules.map(({ name }) => ({ path: ['snat', name, 'health'], reason: noSnatHealth })),
   ];
 }
 
@@ -255,23 +263,12 @@ export const ipvs: Driver = {
   supportsMultiPortEntries: true,
   mixedFamilyError:
     'kernel LVS cannot translate between address families (DPVS can, with nat64), and labs do not support cross-family tunnels',
-  validateService: (service, services) => [
-    ...Object.entries(DPVS_OPTION_KEYS).flatMap(([option, key]) =>
-      option in service ? { key, reason: `kernel LVS has no ${key}; remove this key or use driver dpvs` } : [],
-    ),
-    ...checkFtp(service),
-    ...checkWildcardPort(service),
-    ...findLipConflicts(service, services).map((reason) => ({ key: 'lips' as const, reason })),
-    ...(modes[service.mode].forwardingPath.source === 'lip' ? findFullNatConflicts(service, services) : []).map(
-      (reason) => ({ key: 'mode' as const, reason }),
-    ),
-  ],
-
+  validateService,
   validateDirector,
-  checkBuild: checkCustomKeepalived,
+  checkBuild: validateCustomKeepalived,
   image: getIpvsDirectorImage,
   restoresDeletedVips: true,
-  customKeepalived: { findProblem: findBuildProblem, getImage: getBuildImage },
+  customKeepalived: { findProblem: validateKeepalivedBuild, getImage: getKeepalivedImage },
   supportsGuestKernels: true,
   announces: 'addresses',
   getKernelScope: (_, node) => getFullKernelScope(node),
@@ -279,33 +276,10 @@ export const ipvs: Driver = {
   getExtraRequirement: () => undefined,
 
   configureDirector(lab: Lab, node: LabNode): NodeConfig {
-    if (node.manual) return mergeNodeConfigs([{ modules: [IP_VS, TC_NAT_MODULE] }]);
-    // Among several directors, a routing protocol announces the VIP, or else one of the user's programs moves it.
-    const staticVipCommands = lab.services
-      .filter((s) => getDirectors(lab).length === 1 || findRoutingDomain(lab, s.name))
-      .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
-      .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
-    const options = node.configId === undefined ? [] : [`--config-id=${node.configId}`];
-    const flags = ['--dont-fork', '--log-console', '--log-detail', '--no-syslog'];
-    const testCommand = scriptCommand('check-keepalived', node.allowsConfigErrors ? 'lenient' : 'strict', ...options);
-    const table: Partial<NodeConfig> = {
-      modules: usesIpvs(lab, node) ? [IP_VS] : [],
-      ip: staticVipCommands,
-      // A configuration supplied by the user may also run the lab's commands.
-      ...buildKeepalivedSetup(lab, node, IPVS_DIALECT),
-      checks: [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command: testCommand }],
-      programs: {
-        [KEEPALIVED]: {
-          command: withEnvironment(node, [KEEPALIVED, ...flags, `--pid=${KEEPALIVED_PID_FILE}`, ...options]),
-          ready: getKeepalivedPidFiles(lab, node),
-          after: [],
-          configPaths: KEEPALIVED_FOLDERS,
-        },
-      },
-    };
+    if (node.manual) return mergeNodeConfigs([{ modules: [KERNEL_MODULES.ipvs, KERNEL_MODULES.tcNat] }]);
     return mergeNodeConfigs([
-      ...(lab.services.length > 0 || node.keepalived || getNodeVrrpInstances(lab, node).length > 0 ? [table] : []),
-      ...lab.services.map((s) => configureForwarding(lab, s, node)),
+      configureTable(lab, node),
+      ...lab.services.flatMap((s) => configureForwarding(lab, s, node)),
       configureVmac(lab, node),
       configureIpvlan(lab, node),
       ...getDirectorSnatRules(lab.snat, node.name).map(configureTcSnat),
@@ -315,8 +289,8 @@ export const ipvs: Driver = {
   explainStartFailure: explainUnknownKeyword,
 
   capabilityProbe: {
-    modules: [IP_VS, TC_NAT_MODULE],
-    scripts: [scriptCommand('try-ipvs')[0]],
+    modules: [KERNEL_MODULES.ipvs, KERNEL_MODULES.tcNat],
+    scripts: scriptCommand('try-ipvs'),
     successMessage: 'the IPVS and Full-NAT probes passed',
     requirementHint: 'the engine must run on x86-64 or on a kernel with ip_vs',
   },
@@ -340,7 +314,7 @@ export const ipvs: Driver = {
   tunnelDecrementsTtl: true,
   // kernel/time/timer.c: the timer wheel's granularity is up to 8/63 of the timeout.
   maxExpiryDelayMs: (timeoutMs) => Math.ceil((timeoutMs * 8) / 63),
-  // the kernel has neither TOA nor UOA
+  // The kernel has neither TOA nor UOA.
   clientOption: () => undefined,
   getExpectedEntry: (service) => {
     const flags = getHashFlags(service);
@@ -350,6 +324,7 @@ export const ipvs: Driver = {
     };
   },
   getExpectedSnatEntries: () => [],
+  // The arguments of `monitor` are how often it polls, and the maximum time between its outputs.
   tableMonitor: { buildCommand: () => ['monitor', '20', '60000', 'ipvs'], parse: parseMonitorOutput },
   createAdmin,
 };

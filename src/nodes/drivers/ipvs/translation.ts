@@ -15,23 +15,19 @@ import { toAddressRanges } from '../../../core/net/cidr.ts';
 import {
   buildHostAddressCommand,
   FORWARDING_SYSCTLS,
-  type KernelModule,
+  KERNEL_MODULES,
   type NodeConfig,
 } from '../../base/node-config.ts';
-import { TC_NAT_MODULE } from './module.ts';
 
 /**
  * Emulates Full-NAT, which mainline IPVS does not have. IPVS NAT translates the destination, and tc-ct(8) translates
  * the source on egress to a real server and restores it on ingress. Traffic from the director itself, such as health
  * checks, is not translated.
  */
-export function configureFullNat(
-  service: VirtualService,
-  node: LabNode,
-): Pick<NodeConfig, 'modules' | 'ip' | 'sysctls' | 'tc'> {
+export function configureFullNat(service: VirtualService, node: LabNode) {
   const lips = getServiceLips(node, service);
   return {
-    modules: [TC_NAT_MODULE],
+    modules: [KERNEL_MODULES.tcNat],
     ip: lips.map((l) => buildHostAddressCommand(l.address, l.interface)),
     sysctls: { ...FORWARDING_SYSCTLS, 'net.ipv4.vs.conntrack': '0' },
     tc: [...new Set(lips.map((l) => l.interface))].flatMap((device) => buildNatFilters(service, node, device)),
@@ -43,15 +39,14 @@ export function configureFullNat(
  * distinguish their packets.
  */
 export function findFullNatConflicts(service: VirtualService, services: readonly VirtualService[]): readonly string[] {
-  const natServices = services.flatMap(splitServiceByMode).filter(({ mode, protocol }) => {
+  if (modes[service.mode].forwardingPath.source !== 'lip') return [];
+  const natServices = services.flatMap(splitServiceByMode).filter(({ mode }) => {
     const { target, source } = modes[mode].forwardingPath;
-    return target === 'real' && source === 'client' && protocol === service.protocol;
+    return target === 'real' && source === 'client';
   });
-  return natServices.flatMap((other) =>
-    findSharedServers(service, other).map(
-      (r) =>
-        `${other.mode} service "${other.name}" also forwards to ${r.node} port ${r.port}, so the director cannot determine which packets need source translation; use a different port for one of them`,
-    ),
+  return findSharedServers(service, natServices).map(
+    ({ other, node, port }) =>
+      `${other.mode} service "${other.name}" also forwards to ${node} port ${port}, so the director cannot determine which packets need source translation; use a different port for one of them`,
   );
 }
 
@@ -62,22 +57,20 @@ export function findFullNatConflicts(service: VirtualService, services: readonly
 export function findLipConflicts(service: VirtualService, services: readonly VirtualService[]): readonly string[] {
   const formatLips = ({ lips }: VirtualService) => lips && [...lips].sort().join(', ');
   if (service.lips === undefined) return [];
-  const others = services.filter(
-    (s) =>
-      modes[s.mode].forwardingPath.source === 'lip' &&
-      s.protocol === service.protocol &&
-      formatLips(s) !== formatLips(service),
-  );
-  return others.flatMap((other) =>
-    findSharedServers(service, other).map(
-      (r) =>
-        `service "${other.name}" also forwards to ${r.node} port ${r.port}, from ${formatLips(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
-    ),
+  const fullNatServices = services.filter((s) => modes[s.mode].forwardingPath.source === 'lip');
+  const others = fullNatServices.filter((s) => formatLips(s) !== formatLips(service));
+  return findSharedServers(service, others).map(
+    ({ other, node, port }) =>
+      `service "${other.name}" also forwards to ${node} port ${port}, from ${formatLips(other) ?? 'any LIP'}, so the director cannot determine which LIP to use; use a different port for one of them, or use driver: dpvs`,
   );
 }
 
-function findSharedServers(service: VirtualService, other: VirtualService): readonly RealServer[] {
-  return service.realServers.filter((r) => other.realServers.some((o) => o.address === r.address && o.port === r.port));
+/** Returns the real servers of a service to which one of the others forwards too, with the same port and protocol. */
+function findSharedServers({ protocol, realServers }: VirtualService, others: readonly VirtualService[]) {
+  return others.flatMap((other) => {
+    const isShared = (r: RealServer) => other.realServers.some((o) => o.address === r.address && o.port === r.port);
+    return other.protocol === protocol ? realServers.filter(isShared).map((r) => ({ ...r, other })) : [];
+  });
 }
 
 /** Returns the filters of one interface for the real servers behind it. */
@@ -85,8 +78,7 @@ function buildNatFilters(service: VirtualService, node: LabNode, device: string)
   const family = getAddressFamily(service.vip);
   // All filters at one priority must have the same protocol.
   const [protocol, highPriority, lowPriority] = family === 4 ? ['ip', 1, 2] : ['ipv6', 11, 12];
-  const deviceLips = getServiceLips(node, service).filter((l) => l.interface === device);
-  const lips = deviceLips.map((l) => l.address);
+  const lips = getServiceLips(node, service).flatMap((l) => (l.interface === device ? l.address : []));
   const link = getLinks(node).find((l) => l.name === device);
   const hosts = (link?.addresses ?? []).map((a) => a.address).filter((a) => getAddressFamily(a) === family);
   const ports = [...new Set(service.realServers.map((r) => r.port))];
@@ -135,54 +127,35 @@ export function configureTcSnat(rule: SnatRule): Partial<NodeConfig> {
       (p) =>
         `filter add dev ${rule.out} ${direction} prio ${prio} protocol ${protocol} flower ${match} ip_proto ${p === 'icmp' ? icmp : p} ct_state -trk action ct ${action} pipe action ok`,
     );
-  return {
-    modules: [TC_NAT_MODULE],
-    sysctls: FORWARDING_SYSCTLS,
-    tc: [
-      `qdisc replace dev ${rule.out} clsact`,
-      ...filter(
-        'egress',
-        `${matchIngress}src_ip ${rule.from}${matchRemote('dst_ip')}`,
-        `commit nat src addr ${rule.to}`,
-      ),
-      ...filter('ingress', `dst_ip ${rule.to}${matchRemote('src_ip')}`, 'nat'),
-    ],
-  };
+  const tc = [
+    `qdisc replace dev ${rule.out} clsact`,
+    ...filter('egress', `${matchIngress}src_ip ${rule.from}${matchRemote('dst_ip')}`, `commit nat src addr ${rule.to}`),
+    ...filter('ingress', `dst_ip ${rule.to}${matchRemote('src_ip')}`, 'nat'),
+  ];
+  return { modules: [KERNEL_MODULES.tcNat], sysctls: FORWARDING_SYSCTLS, tc };
 }
-
-/** The traffic control modules needed to set a mark. */
-const MARK_MODULE: KernelModule = { name: 'act_skbedit', companions: ['cls_flower', 'sch_ingress'] };
 
 /**
  * Marks a service's packets on ingress with tc-skbedit(8), which avoids depending on netfilter. If the director is also
  * a real server, packets from other directors stay unmarked so that they are not balanced twice. A custom setup script
  * must do its own marking.
  */
-export function configureFwmark(
-  lab: Lab,
-  { vip, port, protocol, realServers }: VirtualService,
-  mark: number,
-  node: LabNode,
-): Partial<NodeConfig> {
-  if (node.setup) return {};
+export function configureFwmark(lab: Lab, service: VirtualService, node: LabNode): Partial<NodeConfig> {
+  const { vip, port, protocol, realServers, entry } = service;
+  if (entry?.kind !== 'mark' || node.setup) return {};
   // All filters at one priority must have the same protocol. Full-NAT and SNAT use other priorities.
   const [family, bypassPriority, markPriority] = getAddressFamily(vip) === 4 ? ['ip', 3, 4] : ['ipv6', 13, 14];
-  const otherDirectors = realServers.some((r) => r.node === node.name)
-    ? getDirectors(lab).filter((d) => d !== node)
-    : [];
+  const isRealServer = realServers.some((r) => r.node === node.name);
+  const peerMacs = getDirectors(lab).flatMap((d) => (isRealServer && d !== node ? getNodeMacs(d) : []));
   const enslaved = new Set(node.devices.flatMap((d) => (d.kind === 'bond' || d.kind === 'bridge' ? d.over : [])));
   const links = getLinks(node).filter((l) => !enslaved.has(l.name));
-  return {
-    modules: [MARK_MODULE],
-    tc: links.flatMap(({ name }) => [
-      `qdisc replace dev ${name} clsact`,
-      ...otherDirectors
-        .flatMap((d) => getNodeMacs(d))
-        .map(
-          (mac) =>
-            `filter add dev ${name} ingress prio ${bypassPriority} protocol ${family} flower src_mac ${mac} dst_ip ${vip} action ok`,
-        ),
-      `filter add dev ${name} ingress prio ${markPriority} protocol ${family} flower dst_ip ${vip} ip_proto ${protocol} dst_port ${port} action skbedit mark ${mark} pipe action ok`,
-    ]),
-  };
+  const rules = [
+    ...peerMacs.map((mac) => `prio ${bypassPriority} protocol ${family} flower src_mac ${mac} dst_ip ${vip}`),
+    `prio ${markPriority} protocol ${family} flower dst_ip ${vip} ip_proto ${protocol} dst_port ${port} action skbedit mark ${entry.mark} pipe`,
+  ];
+  const tc = links.flatMap(({ name }) => [
+    `qdisc replace dev ${name} clsact`,
+    ...rules.map((rule) => `filter add dev ${name} ingress ${rule} action ok`),
+  ]);
+  return { modules: [KERNEL_MODULES.tcMark], tc };
 }
