@@ -1,66 +1,38 @@
 import type { LoadSecond } from './model/step.ts';
+import { sum } from './util/lists.ts';
 
 /** A progress event. The output layer renders events as text, and reports store them unchanged. */
-export type Event =
-  | { readonly type: 'note'; readonly text: string }
-  | { readonly type: 'plan'; readonly lab: string; readonly nodes: readonly string[] }
-  | {
-      readonly type: 'node';
-      readonly lab: string;
-      readonly node: string;
-      readonly state: NodeProgress;
-      readonly detail?: string;
-    }
-  | {
-      readonly type: 'lab';
-      readonly lab: string;
-      readonly state: 'up' | 'updated' | 'unchanged' | 'down';
-      readonly detail: string;
-      readonly ms: number;
-    }
-  | { readonly type: 'retry'; readonly lab: string }
+export type Event = { readonly type: 'note'; readonly text: string } | ({ readonly lab: string } & LabEvent);
+
+type LabEvent =
+  | { readonly type: 'plan'; readonly nodes: readonly string[] }
+  | { readonly type: 'node'; readonly node: string; readonly state: NodeProgress; readonly detail?: string }
+  | { readonly type: 'lab'; readonly state: LabProgress; readonly detail: string; readonly ms: number }
+  | { readonly type: 'retry' }
   /** Starts one run of a repeated test. `total` is the total number of runs, if known. */
-  | { readonly type: 'run'; readonly lab: string; readonly run: number; readonly total?: number }
-  | { readonly type: 'step'; readonly lab: string; readonly title: string }
+  | { readonly type: 'run'; readonly run: number; readonly total?: number }
+  | { readonly type: 'step'; readonly title: string }
   /** The current step has reported all its checks. An interrupt or an error ends a step without this event. */
-  | { readonly type: 'step-end'; readonly lab: string }
-  | { readonly type: 'wait'; readonly lab: string; readonly text: string }
+  | { readonly type: 'step-end' }
+  | { readonly type: 'wait'; readonly text: string }
   /** A fault was injected or healed. `timeUs` is in microseconds on the engine's wall clock. */
-  | {
-      readonly type: 'fault';
-      readonly lab: string;
-      readonly text: string;
-      readonly timeUs: number;
-      readonly healed?: true;
-    }
+  | { readonly type: 'fault'; readonly text: string; readonly timeUs: number; readonly healed?: true }
   /** Changes of a run that could not be undone. */
-  | { readonly type: 'cleanup-failed'; readonly lab: string; readonly changes: readonly string[] }
+  | { readonly type: 'cleanup-failed'; readonly changes: readonly string[] }
   /** A check has started. `timeoutMs` is 0 if it is evaluated only once. */
-  | {
-      readonly type: 'checking';
-      readonly lab: string;
-      readonly id: string;
-      readonly subject: string;
-      readonly timeoutMs: number;
-    }
-  | { readonly type: 'check'; readonly lab: string; readonly result: CheckResult }
+  | { readonly type: 'checking'; readonly id: string; readonly subject: string; readonly timeoutMs: number }
+  | { readonly type: 'check'; readonly result: CheckResult }
   | {
       readonly type: 'summary';
-      readonly lab: string;
       readonly counts: Counts;
       readonly ms: number;
       readonly interrupted: boolean;
       readonly virtualTime?: VirtualTime;
     }
-  | {
-      readonly type: 'progress';
-      readonly lab: string;
-      readonly done: number;
-      readonly total: number;
-      readonly text: string;
-    };
+  | { readonly type: 'progress'; readonly done: number; readonly total: number; readonly text: string };
 
 type NodeProgress = 'creating' | 'created' | 'starting' | 'booting' | 'ready' | 'failed' | 'removing' | 'removed';
+type LabProgress = 'up' | 'updated' | 'unchanged' | 'down';
 
 /** Receives events as they happen. `at` is added by the code that stores them. */
 export type EventSink = (event: Event) => void;
@@ -70,6 +42,7 @@ export type EventSink = (event: Event) => void;
  * `measured`: a value without a limit, which does not count as a pass. `skipped`: the machine cannot run the lab.
  */
 export type Verdict = 'passed' | 'failed' | 'inconclusive' | 'blocked' | 'measured' | 'skipped';
+export const VERDICTS: readonly Verdict[] = ['passed', 'failed', 'inconclusive', 'blocked', 'measured', 'skipped'];
 
 /** The cause of a failed run. */
 export interface Diagnosis {
@@ -116,19 +89,6 @@ export interface CheckResult {
   readonly stalled?: true;
 }
 
-/** Counts the results of each verdict. */
-export function countResults(results: readonly Pick<CheckResult, 'verdict'>[]): Counts {
-  const count = (verdict: Verdict) => results.filter((r) => r.verdict === verdict).length;
-  return {
-    passed: count('passed'),
-    failed: count('failed'),
-    inconclusive: count('inconclusive'),
-    blocked: count('blocked'),
-    measured: count('measured'),
-    skipped: count('skipped'),
-  };
-}
-
 /** A frame in a report's captures. */
 export interface FrameRef {
   readonly segment: string;
@@ -138,20 +98,21 @@ export interface FrameRef {
   readonly unexpected?: true;
 }
 
-/** Returns the sum of the counts of several runs. */
-export function sumCounts(counts: readonly Counts[]): Counts {
-  const sum = (select: (c: Counts) => number) => counts.reduce((total, c) => total + select(c), 0);
-  return {
-    passed: sum((c) => c.passed),
-    failed: sum((c) => c.failed),
-    inconclusive: sum((c) => c.inconclusive),
-    blocked: sum((c) => c.blocked),
-    measured: sum((c) => c.measured),
-    skipped: sum((c) => c.skipped),
-  };
+export type Counts = Readonly<Record<Verdict, number>>;
+
+function buildCounts(count: (verdict: Verdict) => number): Counts {
+  return Object.fromEntries(VERDICTS.map((verdict) => [verdict, count(verdict)])) as Counts;
 }
 
-export type Counts = Readonly<Record<Verdict, number>>;
+/** Counts the results of each verdict. */
+export function countResults(results: readonly Pick<CheckResult, 'verdict'>[]): Counts {
+  return buildCounts((verdict) => results.filter((result) => result.verdict === verdict).length);
+}
+
+/** Returns the sum of the counts of several runs. */
+export function sumCounts(counts: readonly Counts[]): Counts {
+  return buildCounts((verdict) => sum(counts.map((own) => own[verdict])));
+}
 
 /** A run in virtual time: the seed that repeats it, and how much time passed in the lab. */
 export interface VirtualTime {

@@ -10,8 +10,7 @@ import {
   listServices,
 } from './lookup.ts';
 import type { HostAddress, LabNode } from './node.ts';
-import type { DpvsServiceOptions, Service } from './service.ts';
-import { isVirtualService } from './service.ts';
+import { type DpvsServiceOptions, isVirtualService, type Service } from './service.ts';
 
 /** Number of client addresses used when scheduling depends on the source address. */
 export const SOURCE_ADDRESS_COUNT = 32;

@@ -1,4 +1,5 @@
 import { formatEndpoint } from '../net/cidr.ts';
+import { uniqueBy } from '../util/lists.ts';
 import type { App, Protocol, ServedProtocol } from './keywords.ts';
 import type { Lab } from './lab.ts';
 import { findRoute, findSubnetLink, findVrrpInstanceByAddress, getDirectors, listServices } from './lookup.ts';
@@ -73,10 +74,8 @@ export function withDerivedServices<L extends LabView>(
         return { name, vip, port, protocol, ...describeCustomApp(protocol, app), isDerived: true };
       }),
   );
-  const blackBoxServices = [
-    ...(lab.blackBoxServices ?? []).filter((s) => !s.isDerived),
-    ...derived.filter((s) => s === derived.find(({ name }) => name === s.name)),
-  ];
+  const declared = (lab.blackBoxServices ?? []).filter((s) => !s.isDerived);
+  const blackBoxServices = [...declared, ...uniqueBy(derived, ({ name }) => name)];
   return blackBoxServices.length > 0 || lab.blackBoxServices ? { ...lab, blackBoxServices } : lab;
 }
 

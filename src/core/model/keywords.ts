@@ -52,8 +52,7 @@ export type ProxyVersion = (typeof PROXY_VERSIONS)[number];
 export const DEVICE_KINDS = ['bond', 'vlan', 'bridge', 'gre', 'ipip'] as const;
 export type DeviceKind = (typeof DEVICE_KINDS)[number];
 /** Bonding modes. 0: round robin; 1: active and backup; 4: LACP (IEEE 802.3ad). */
-const BOND_MODES = [0, 1, 4] as const;
-export type BondMode = (typeof BOND_MODES)[number];
+export type BondMode = 0 | 1 | 4;
 
 /** Forwarding modes of a service. SNAT has no service: see snat.ts. */
 export const MODES = ['nat', 'fnat', 'dr', 'tun'] as const;
@@ -214,8 +213,7 @@ export type LintRuleId = (typeof LINT_RULE_IDS)[number];
  * How a VRRP master uses the virtual MAC device: for both addresses and adverts, or for addresses only, with adverts
  * sent from the base interface (`xmit_base`).
  */
-const VMAC_MODES = ['full', 'xmit_base'] as const;
-export type VmacMode = (typeof VMAC_MODES)[number];
+export type VmacMode = 'full' | 'xmit_base';
 
 /** Steps of a scenario, by their keys in a lab file. */
 export const STEP_KEYWORDS = [

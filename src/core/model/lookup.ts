@@ -6,8 +6,7 @@ import type { Lab } from './lab.ts';
 import type { Device, Interface, LabNode, Lip, Route } from './node.ts';
 import type { RoutingDomain } from './routing-protocols.ts';
 import { type HealthCheck, isVirtualService, type RealServer, type Service, type VirtualService } from './service.ts';
-import type { VrrpInstance, VrrpMember } from './vrrp.ts';
-import { getSyncGroup } from './vrrp.ts';
+import { getSyncGroup, type VrrpInstance, type VrrpMember } from './vrrp.ts';
 
 /** A network interface or virtual device of a node. */
 export type Link = Interface | Device;
@@ -102,10 +101,7 @@ export function findRoute(node: LabNode, address: string): Route | undefined {
 
 /** Finds the link that reaches an address without a gateway, through a connected subnet or a device route. */
 export function findDirectLink(node: LabNode, address: string): Link | undefined {
-  return (
-    findSubnetLink(node, address) ??
-    (findRoute(node, address)?.via === undefined ? findEgressLink(node, address) : undefined)
-  );
+  return findRoute(node, address)?.via === undefined ? findEgressLink(node, address) : findSubnetLink(node, address);
 }
 
 /** Finds the outgoing link for an address: the link on its subnet, or else the link of the most specific route. */
@@ -249,11 +245,8 @@ export function getPrimaryClient(lab: Pick<Lab, 'nodes'>, service: Pick<Service,
 }
 
 /** Returns all services of a lab, the virtual ones first. */
-export function listServices({
-  services,
-  blackBoxServices = [],
-}: Pick<Lab, 'services' | 'blackBoxServices'>): readonly Service[] {
-  return [...services, ...blackBoxServices];
+export function listServices(lab: Pick<Lab, 'services' | 'blackBoxServices'>): readonly Service[] {
+  return [...lab.services, ...(lab.blackBoxServices ?? [])];
 }
 
 /** Returns a service of any kind by name. The resolver has already verified that it exists. */
@@ -311,10 +304,8 @@ export function findVrrpInstanceByAddress({ vrrp }: Pick<Lab, 'vrrp'>, address: 
 
 /** Returns a member by node name. The resolver has already verified that it exists. */
 export function getVrrpMember(vrrp: VrrpInstance, node: string): VrrpMember {
-  return requireDefined(
-    vrrp.members.find((m) => m.node === node),
-    `member ${node} of ${vrrp.name}`,
-  );
+  const member = vrrp.members.find((m) => m.node === node);
+  return requireDefined(member, `member ${node} of ${vrrp.name}`);
 }
 
 /**
@@ -398,10 +389,7 @@ export function getInterfaceMtu(node: Pick<LabNode, 'devices'>, iface: Interface
  * Returns whether any segment, interface or device has a custom MTU, in which case the path MTU of services matters.
  */
 export function hasCustomMtu(lab: Pick<Lab, 'segments' | 'nodes'>): boolean {
-  return (
-    lab.segments.some((s) => s.mtu !== undefined) ||
-    lab.nodes.some((n) => [...n.interfaces, ...n.devices].some((l) => l.mtu !== undefined))
-  );
+  return [...lab.segments, ...lab.nodes.flatMap(getLinks)].some(({ mtu }) => mtu !== undefined);
 }
 
 /** Parses a real server key: `rs1`, or `rs1:8002` if the service has several real servers on one node. */

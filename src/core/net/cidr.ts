@@ -14,11 +14,11 @@ export interface Subnet {
   readonly prefix: number;
 }
 
-const ADDRESS_BITS = { 4: 32n, 6: 128n } as const;
+type AddressRange = { readonly first: string; readonly last: string };
 
 /** Formats a numeric address. IPv6 is compressed according to RFC 5952. */
 export function formatAddress(value: bigint, family: 4 | 6): string {
-  const hex = value.toString(16).padStart(Number(ADDRESS_BITS[family]) / 4, '0');
+  const hex = value.toString(16).padStart(getHostPrefix(family) / 4, '0');
   return ipaddr.fromByteArray([...Buffer.from(hex, 'hex')]).toString();
 }
 
@@ -33,15 +33,14 @@ export function parseAddress(text: string): Address | undefined {
 }
 
 function hostBits(subnet: Subnet): bigint {
-  return ADDRESS_BITS[subnet.address.family] - BigInt(subnet.prefix);
+  return BigInt(getHostPrefix(subnet.address.family) - subnet.prefix);
 }
 
 /** Parses `ADDRESS/PREFIX`, or returns undefined if it is invalid. Keeps the host bits: see `toNetwork`. */
 export function parseSubnet(text: string): Subnet | undefined {
-  const match = /^([^/]+)\/(\d{1,3})$/.exec(text);
-  const address = match?.[1] === undefined ? undefined : parseAddress(match[1]);
-  const prefix = Number(match?.[2]);
-  return address && prefix <= Number(ADDRESS_BITS[address.family]) ? { address, prefix } : undefined;
+  const [, host = '', bits] = /^([^/]+)\/(\d{1,3})$/.exec(text) ?? [];
+  const address = parseAddress(host);
+  return address && Number(bits) <= getHostPrefix(address.family) ? { address, prefix: Number(bits) } : undefined;
 }
 
 /** Returns the subnet with its host bits cleared. */
@@ -59,7 +58,7 @@ export function formatSubnet({ address, prefix }: Subnet): string {
 
 /** Returns the prefix length of a single address. */
 export function getHostPrefix(family: 4 | 6): number {
-  return Number(ADDRESS_BITS[family]);
+  return family === 4 ? 32 : 128;
 }
 
 /** Formats a prefix length as a netmask for IPv4 (`255.255.255.0` for 24), or as a number for IPv6. */
@@ -71,11 +70,11 @@ export function formatNetmask(bits: number, family: 4 | 6): string {
 export function toNetworkCidr(address: string, prefix: number): string {
   const subnet = parseSubnet(`${address}/${prefix}`);
   if (!subnet) throw new Error(`${address}/${prefix} is not a valid address and prefix length`);
-  return `${toNetwork(subnet).address.text}/${prefix}`;
+  return formatSubnet(toNetwork(subnet));
 }
 
 /** Returns the first and last host address of a network, excluding the network and broadcast addresses. */
-export function getHostRange(text: string): { readonly first: string; readonly last: string } {
+export function getHostRange(text: string): AddressRange {
   const subnet = parseSubnet(text);
   if (!subnet) throw new Error(`${text} is not a valid network`);
   const { value, family } = toNetwork(subnet).address;
@@ -166,9 +165,7 @@ export function formatEndpoint(address: string, port: number | '*'): string {
 }
 
 /** Joins addresses and subnets into ranges, first to last, in ascending order. Skips invalid entries. */
-export function toAddressRanges(
-  entries: readonly string[],
-): readonly { readonly first: string; readonly last: string }[] {
+export function toAddressRanges(entries: readonly string[]): readonly AddressRange[] {
   const networks = entries.flatMap((entry) => parseSubnetOrAddress(entry) ?? []).map(toNetwork);
   const ranges: { first: Address; last: bigint }[] = [];
   for (const network of networks.sort((a, b) => Number(a.address.value - b.address.value))) {

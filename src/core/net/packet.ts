@@ -61,10 +61,13 @@ export interface ClientAddress {
   readonly port: number;
 }
 
-export interface TcpPacket extends IpPacket {
-  readonly kind: 'tcp';
+export interface Ports {
   readonly srcPort: number;
   readonly dstPort: number;
+}
+
+export interface TcpPacket extends IpPacket, Ports {
+  readonly kind: 'tcp';
   readonly seq: number;
   /** The Identification field of IPv4 (RFC 791). Linux increments it for each packet of a connection. */
   readonly ipId?: number;
@@ -83,10 +86,8 @@ export interface TcpPacket extends IpPacket {
   readonly payload: Buffer;
 }
 
-export interface UdpPacket extends IpPacket {
+export interface UdpPacket extends IpPacket, Ports {
   readonly kind: 'udp';
-  readonly srcPort: number;
-  readonly dstPort: number;
   /** The content of the UOA IP option, if present. */
   readonly uoa?: ClientAddress;
   /** The content of the UOA header, if the datagram came in IP protocol 248. */
@@ -95,10 +96,8 @@ export interface UdpPacket extends IpPacket {
 }
 
 /** An SCTP packet (RFC 9260). */
-export interface SctpPacket extends IpPacket {
+export interface SctpPacket extends IpPacket, Ports {
   readonly kind: 'sctp';
-  readonly srcPort: number;
-  readonly dstPort: number;
   /** The type of the first DATA, INIT or ABORT chunk, or `other` if the packet has none. */
   readonly chunk: 'data' | 'init' | 'abort' | 'other';
   /** The transmission sequence number of that chunk, if it is DATA. */
@@ -119,11 +118,9 @@ export interface IcmpPacket extends IpPacket {
 }
 
 /** The headers of the packet quoted in an ICMP error. */
-export interface QuotedPacket {
+export interface QuotedPacket extends Ports {
   readonly src: string;
   readonly dst: string;
-  readonly srcPort: number;
-  readonly dstPort: number;
   /** Total length of the original packet in bytes. */
   readonly length: number;
 }

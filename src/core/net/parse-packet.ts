@@ -2,10 +2,12 @@ import { formatAddress, parseAddress } from './cidr.ts';
 import {
   type ClientAddress,
   GUE_PORT,
+  type IcmpPacket,
   type IpPacket,
   type OuterHeader,
   type Packet,
   type PacketBase,
+  type Ports,
   type QuotedPacket,
   type SctpPacket,
   type TcpPacket,
@@ -14,13 +16,6 @@ import {
 import type { Frame } from './pcap.ts';
 
 // Reads the addresses in packet headers as text. Each function throws a RangeError if the buffer is too short.
-
-/** Returns `length` bytes; throws a RangeError, like Buffer's own readers, if there are not enough. */
-function readBytes(bytes: Buffer, offset: number, length: number): Buffer {
-  if (offset + length > bytes.length)
-    throw new RangeError(`expected at least ${offset + length} bytes, got ${bytes.length}`);
-  return bytes.subarray(offset, offset + length);
-}
 
 /** A lab has a few hundred addresses. The limit stops a flood of spoofed addresses from exhausting memory. */
 const MAX_CACHED_ADDRESSES = 4096;
@@ -51,10 +46,15 @@ function readIpv4(bytes: Buffer, offset: number): string {
 }
 
 function readIpv6(bytes: Buffer, offset: number): string {
-  const addressBytes = readBytes(bytes, offset, 16);
-  return formatCached(ipv6Cache, addressBytes.toString('latin1'), () =>
-    formatAddress(BigInt(`0x${addressBytes.toString('hex')}`), 6),
+  if (offset + 16 > bytes.length) throw new RangeError(`expected at least ${offset + 16} bytes, got ${bytes.length}`);
+  return formatCached(ipv6Cache, bytes.toString('latin1', offset, offset + 16), () =>
+    formatAddress(BigInt(`0x${bytes.toString('hex', offset, offset + 16)}`), 6),
   );
+}
+
+/** Reads the element `index` of a list of addresses that starts at `offset`. */
+function readAddress(bytes: Buffer, family: 4 | 6, offset: number, index: number): string {
+  return family === 4 ? readIpv4(bytes, offset + 4 * index) : readIpv6(bytes, offset + 16 * index);
 }
 
 const ETHER_IPV4 = 0x0800;
@@ -85,27 +85,23 @@ const OPTION_UOA = 31;
 const OPTION_SACK = 5;
 
 /** Parses a frame as far as the checks need it; a truncated or unknown frame becomes `other`. */
-export function parsePacket(frame: Frame, segment: string, frameNumber?: number): Packet {
-  const packet: Writable<Packet> = parseFrame(frame, segment);
-  if (frameNumber !== undefined) packet.frameNumber = frameNumber;
-  return packet;
-}
-
-function parseFrame(frame: Frame, segment: string): Packet {
-  const { bytes } = frame;
+export function parsePacket({ timeUs, bytes }: Frame, segment: string, frameNumber?: number): Packet {
   const common: PacketBase = {
-    timeUs: frame.timeUs,
+    timeUs,
     segment,
     srcMac: bytes.length < 12 ? '' : readMac(bytes, 6),
     dstMac: bytes.length < 12 ? '' : readMac(bytes, 0),
   };
+  let packet: Writable<Packet> | undefined;
   try {
-    return parseEthernet(bytes, 12, common) ?? { ...common, kind: 'other' };
+    packet = parseEthernet(bytes, 12, common);
   } catch (error) {
     // Excessively nested headers also cause a RangeError (stack overflow).
-    if (error instanceof RangeError) return { ...common, kind: 'other' };
-    throw error;
+    if (!(error instanceof RangeError)) throw error;
   }
+  packet ??= { ...common, kind: 'other' };
+  if (frameNumber !== undefined) packet.frameNumber = frameNumber;
+  return packet;
 }
 
 function parseEthernet(bytes: Buffer, offset: number, common: PacketBase): Packet | undefined {
@@ -200,7 +196,7 @@ function parseTransport(
     case PROTO_OPP:
       return parseOpp(data, ip);
     case PROTO_SCTP:
-      return parseSctp(data, ip);
+      return { ...ip, kind: 'sctp', ...readPorts(data), ...findSctpChunk(data), payload: data.subarray(12) };
     case PROTO_ICMP:
     case PROTO_ICMPV6:
       return parseIcmp(data, ip, family);
@@ -212,8 +208,9 @@ function parseTransport(
         : undefined;
     case PROTO_IPIP:
     case PROTO_IPV6:
+      return parseInner(protocol, data, ip, { kind: 'ipip' });
     case PROTO_GRE:
-      return parseTunnel(protocol, data, ip);
+      return parseGre(data, ip);
     default:
       return undefined;
   }
@@ -240,8 +237,7 @@ function parseGue(data: Buffer, ip: IpHeader): Packet | undefined {
   return parseInner(data.readUInt8(9), data.subarray(12 + (first & 31) * 4), ip, { kind: 'gue', ...checksum });
 }
 
-function parseTunnel(protocol: number, data: Buffer, ip: IpHeader): Packet | undefined {
-  if (protocol !== PROTO_GRE) return parseInner(protocol, data, ip, { kind: 'ipip' });
+function parseGre(data: Buffer, ip: IpHeader): Packet | undefined {
   // Checksum, key and sequence number (RFC 2890) take four bytes each if their flag is set.
   const flags = data.readUInt16BE(0);
   const headerLength = 4 + [0x8000, 0x2000, 0x1000].filter((bit) => (flags & bit) !== 0).length * 4;
@@ -275,33 +271,19 @@ function findOption(options: Buffer, optionKind: number, lengths: readonly numbe
   return undefined;
 }
 
+function readPorts(data: Buffer): Ports {
+  return { srcPort: data.readUInt16BE(0), dstPort: data.readUInt16BE(2) };
+}
+
 function parseUdp(data: Buffer, ip: IpHeader, options: Buffer): UdpPacket {
   const uoa = parseClientOption(options, OPTION_UOA);
-  return {
-    ...ip,
-    kind: 'udp',
-    srcPort: data.readUInt16BE(0),
-    dstPort: data.readUInt16BE(2),
-    ...(uoa ? { uoa } : {}),
-    payload: data.subarray(8),
-  };
+  return { ...ip, kind: 'udp', ...readPorts(data), ...(uoa && { uoa }), payload: data.subarray(8) };
 }
 
 function parseOpp(data: Buffer, ip: IpHeader): Packet | undefined {
   const length = data.readUInt16BE(2);
   const opp = parseClientOption(data.subarray(4, length), OPTION_UOA);
   return opp && data[1] === PROTO_UDP ? { ...parseUdp(data.subarray(length), ip, Buffer.of()), opp } : undefined;
-}
-
-function parseSctp(data: Buffer, ip: IpHeader): Packet {
-  return {
-    ...ip,
-    kind: 'sctp',
-    srcPort: data.readUInt16BE(0),
-    dstPort: data.readUInt16BE(2),
-    ...findSctpChunk(data),
-    payload: data.subarray(12),
-  };
 }
 
 /** Skips the control chunks that DATA can be bundled behind, such as COOKIE ECHO and SACK (RFC 9260 §6.10). */
@@ -356,35 +338,16 @@ function parseIcmp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
   const code = data.readUInt8(1);
   if (family === 6 && (type === 135 || type === 136)) {
     const { src: _src, dst: _dst, ttl: _ttl, length: _length, outer: _outer, ...common } = ip;
-    return {
-      ...common,
-      kind: 'neighbour',
-      op: type === 135 ? 'solicitation' : 'advertisement',
-      target: readIpv6(data, 8),
-    };
+    const op = type === 135 ? 'solicitation' : 'advertisement';
+    return { ...common, kind: 'neighbour', op, target: readIpv6(data, 8) };
   }
-  const mtu = readIcmpMtu(data, family, type, code);
-  const quotedPacket = isIcmpError(family, type) ? parseQuotedPacket(data.subarray(8), family) : undefined;
-  return {
-    ...ip,
-    kind: 'icmp',
-    family,
-    type,
-    code,
-    ...(mtu === undefined ? {} : { mtu }),
-    ...(quotedPacket === undefined ? {} : { quotedPacket }),
-  };
-}
-
-function readIcmpMtu(data: Buffer, family: 4 | 6, type: number, code: number): number | undefined {
-  if (family === 4 && type === 3 && code === 4) return data.readUInt16BE(6);
-  if (family === 6 && type === 2) return data.readUInt32BE(4);
-  return undefined;
-}
-
-/** Returns whether a message of ICMP (RFC 792) or ICMPv6 (RFC 4443) is an error, which quotes a packet. */
-function isIcmpError(family: 4 | 6, type: number): boolean {
-  return family === 4 ? [3, 4, 11, 12].includes(type) : type < 128;
+  const icmp: Writable<IcmpPacket> = { ...ip, kind: 'icmp', family, type, code };
+  if (family === 4 && type === 3 && code === 4) icmp.mtu = data.readUInt16BE(6);
+  if (family === 6 && type === 2) icmp.mtu = data.readUInt32BE(4);
+  // The errors of ICMP (RFC 792) and ICMPv6 (RFC 4443) quote a packet.
+  const isError = family === 4 ? [3, 4, 11, 12].includes(type) : type < 128;
+  const quotedPacket = isError && parseQuotedPacket(data.subarray(8), family);
+  return quotedPacket ? { ...icmp, quotedPacket } : icmp;
 }
 
 /**
@@ -398,12 +361,10 @@ function parseQuotedPacket(data: Buffer, family: 4 | 6): QuotedPacket | undefine
   if (![PROTO_TCP, PROTO_UDP, PROTO_SCTP].includes(protocol)) return undefined;
   const [src, dst] = family === 4 ? [readIpv4(data, 12), readIpv4(data, 16)] : [readIpv6(data, 8), readIpv6(data, 24)];
   const length = family === 4 ? data.readUInt16BE(2) : 40 + data.readUInt16BE(4);
-  return { src, dst, srcPort: data.readUInt16BE(headerLength), dstPort: data.readUInt16BE(headerLength + 2), length };
+  return { src, dst, ...readPorts(data.subarray(headerLength)), length };
 }
 
 function parseVrrp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
-  const count = data.readUInt8(3);
-  const size = family === 4 ? 4 : 16;
   const version = data.readUInt8(0) >> 4;
   return {
     ...ip,
@@ -413,9 +374,7 @@ function parseVrrp(data: Buffer, ip: IpHeader, family: 4 | 6): Packet {
     priority: data.readUInt8(2),
     // Version 2 has seconds after the authentication type. Version 3 has 12 bits of centiseconds.
     intervalMs: version === 3 ? (data.readUInt16BE(4) & 0xfff) * 10 : data.readUInt8(5) * 1000,
-    addresses: Array.from({ length: count }, (_, i) =>
-      family === 4 ? readIpv4(data, 8 + i * size) : readIpv6(data, 8 + i * size),
-    ),
+    addresses: Array.from({ length: data.readUInt8(3) }, (_, i) => readAddress(data, family, 8, i)),
   };
 }
 
@@ -439,17 +398,10 @@ const V2_FIXED_BYTES = 16;
 export function parseProxyHeader(payload: Buffer): ProxyHeader | undefined {
   if (payload.subarray(0, V2_PREFIX.length).equals(V2_PREFIX)) return parseBinaryHeader(payload);
   const [line, from = '', to = '', fromPort, toPort] = V1_LINE.exec(payload.toString('latin1', 0, V1_MAX_BYTES)) ?? [];
-  const toEndpoint = (text: string, port?: string) => ({
-    address: parseAddress(text)?.text ?? text,
-    port: Number(port),
-  });
   if (line === undefined) return undefined;
-  return {
-    version: 'v1',
-    source: toEndpoint(from, fromPort),
-    destination: toEndpoint(to, toPort),
-    lengthBytes: line.length,
-  };
+  const source = { address: parseAddress(from)?.text ?? from, port: Number(fromPort) };
+  const destination = { address: parseAddress(to)?.text ?? to, port: Number(toPort) };
+  return { version: 'v1', source, destination, lengthBytes: line.length };
 }
 
 function parseBinaryHeader(payload: Buffer): ProxyHeader | undefined {
@@ -457,7 +409,7 @@ function parseBinaryHeader(payload: Buffer): ProxyHeader | undefined {
   const addressBytes = family === 4 ? 4 : 16;
   if (family === undefined || payload.length < V2_FIXED_BYTES + 2 * addressBytes + 4) return undefined;
   const readEndpoint = (index: number) => ({
-    address: (family === 4 ? readIpv4 : readIpv6)(payload, V2_FIXED_BYTES + index * addressBytes),
+    address: readAddress(payload, family, V2_FIXED_BYTES, index),
     port: payload.readUInt16BE(V2_FIXED_BYTES + 2 * addressBytes + 2 * index),
   });
   const lengthBytes = V2_FIXED_BYTES + payload.readUInt16BE(14);

@@ -24,19 +24,16 @@ export class PcapReader {
    * @throws Error if the data is not a pcap stream.
    */
   push(chunk: Buffer): Frame[] {
-    let data = this.#pending.length > 0 ? Buffer.concat([this.#pending, chunk]) : chunk;
-    const frames: Frame[] = [];
-    if (!this.#format) {
-      if (data.length < FILE_HEADER_BYTES) {
-        this.#pending = data;
-        return frames;
-      }
-      this.#format = readFormat(data);
-      data = data.subarray(FILE_HEADER_BYTES);
+    const data = this.#pending.length > 0 ? Buffer.concat([this.#pending, chunk]) : chunk;
+    let offset = this.#format ? 0 : FILE_HEADER_BYTES;
+    if (data.length < offset) {
+      this.#pending = data;
+      return [];
     }
+    this.#format ??= readFormat(data);
+    const frames: Frame[] = [];
     const { little, nano } = this.#format;
     const readUint32 = (position: number) => (little ? data.readUInt32LE(position) : data.readUInt32BE(position));
-    let offset = 0;
     while (data.length - offset >= RECORD_HEADER_BYTES) {
       const length = readUint32(offset + 8);
       if (length > MAX_FRAME_BYTES) throw new Error(`not a pcap stream: invalid frame length of ${length} bytes`);

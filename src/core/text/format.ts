@@ -2,17 +2,15 @@ import stringWidth from 'fast-string-width';
 import { escapeToSingleLine } from './escape.ts';
 
 /** Formats items as "a", "a and b" or "a, b and c". */
-export function formatList(items: readonly string[]): string {
-  return items.length > 1 ? `${items.slice(0, -1).join(', ')} and ${items.at(-1)}` : items.join();
+export function formatList(items: readonly string[], conjunction: 'and' | 'or' = 'and'): string {
+  return items.length > 1 ? `${items.slice(0, -1).join(', ')} ${conjunction} ${items.at(-1)}` : items.join();
 }
 
 /** Formats a count with its noun: `1 node`, `5 nodes`, `1,200 nodes`. */
 export function pluralize(count: number, noun: string): string {
   // Skip toLocaleString for small numbers, because locale data is slow to load.
-  return `${count < 1000 ? count : count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`.replace(
-    /([^aeiou])ys$/,
-    '$1ies',
-  );
+  const number = count < 1000 ? count : count.toLocaleString('en');
+  return `${number} ${noun}${count === 1 ? '' : 's'}`.replace(/([^aeiou])ys$/, '$1ies');
 }
 
 /** Pads text with spaces, or `fill`, to a width in terminal columns. */
@@ -24,12 +22,6 @@ export function padToWidth(text: string, width: number, fill = ' '): string {
 export function formatColumns(rows: readonly (readonly string[])[]): string {
   const escapedRows = rows.map((row) => row.map(escapeToSingleLine));
   const widths = (escapedRows[0] ?? []).map((_, i) => Math.max(...escapedRows.map((r) => stringWidth(r[i] ?? ''))));
-  return escapedRows
-    .map((row) =>
-      row
-        .map((cell, i) => (i === row.length - 1 ? cell : padToWidth(cell, widths[i] ?? 0)))
-        .join('  ')
-        .trimEnd(),
-    )
-    .join('\n');
+  const padCells = (row: readonly string[]) => row.map((cell, i) => padToWidth(cell, widths[i] ?? 0));
+  return escapedRows.map((row) => padCells(row).join('  ').trimEnd()).join('\n');
 }

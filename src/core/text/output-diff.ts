@@ -67,16 +67,8 @@ export function subtractLines(lines: readonly string[], others: readonly string[
   });
 }
 
-/** The difference between two outputs, ignoring line order. */
-export interface OutputDiff {
-  readonly matches: boolean;
-  readonly summary: string;
-  /** All lines, with `-` for missing and `+` for unexpected ones. */
-  readonly diff: string;
-}
-
-/** Compares what a program printed with what was expected. */
-export function diffOutputLines(expected: readonly string[], actual: readonly string[]): OutputDiff {
+/** Compares what a program printed with what was expected, ignoring line order. */
+export function diffOutputLines(expected: readonly string[], actual: readonly string[]) {
   const missing = subtractLines(expected, actual);
   const unexpected = subtractLines(actual, expected);
   const common = subtractLines(expected, missing);
@@ -84,15 +76,12 @@ export function diffOutputLines(expected: readonly string[], actual: readonly st
     ...(missing.length > 0 ? [`missing: ${summarizeLines(missing)}`] : []),
     ...(unexpected.length > 0 ? [`not in the document: ${summarizeLines(unexpected)}`] : []),
   ];
+  const mark = (sign: string, lines: readonly string[]) => lines.map((line) => `${sign} ${line}\n`);
   return {
     matches: parts.length === 0,
     summary: parts.length === 0 ? `${pluralize(actual.length, 'line')}, all matching the document` : parts.join('; '),
-    diff: [
-      ...common.map((l) => `  ${l}`),
-      ...missing.map((l) => `- ${l}`),
-      ...unexpected.map((l) => `+ ${l}`),
-      '',
-    ].join('\n'),
+    /** All lines, with `-` for missing and `+` for unexpected ones. */
+    diff: [...mark(' ', common), ...mark('-', missing), ...mark('+', unexpected)].join(''),
   };
 }
 

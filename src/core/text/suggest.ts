@@ -7,21 +7,13 @@ const MIN_PREFIX_LENGTH = 3;
  * that starts with `word`.
  */
 export function findClosestMatch(word: string, candidates: Iterable<string>): string | undefined {
-  let best: string | undefined;
-  let minDistance = Number.POSITIVE_INFINITY;
-  const prefixMatches: string[] = [];
-  for (const candidate of candidates) {
-    const editDistance = distance(word.toLowerCase(), candidate.toLowerCase());
-    if (
-      editDistance < minDistance &&
-      editDistance <= Math.max(1, Math.floor(Math.max(word.length, candidate.length) / 3))
-    ) {
-      minDistance = editDistance;
-      best = candidate;
-    }
-    if (word.length >= MIN_PREFIX_LENGTH && candidate.startsWith(word)) prefixMatches.push(candidate);
-  }
-  return best ?? (prefixMatches.length === 1 ? prefixMatches[0] : undefined);
+  const all = [...candidates];
+  const [closest] = all
+    .map((candidate) => ({ candidate, edits: distance(word.toLowerCase(), candidate.toLowerCase()) }))
+    .filter(({ candidate, edits }) => edits <= Math.max(1, word.length / 3, candidate.length / 3))
+    .sort((a, b) => a.edits - b.edits);
+  const completions = all.filter((candidate) => word.length >= MIN_PREFIX_LENGTH && candidate.startsWith(word));
+  return closest?.candidate ?? (completions.length === 1 ? completions[0] : undefined);
 }
 
 /** Returns `; did you mean "x"?` if the nearest candidate is similar but not identical, else an empty string. */

@@ -1,4 +1,4 @@
-import { DOMImplementation, type Document, type Node, XMLSerializer } from '@xmldom/xmldom';
+import { DOMImplementation, type Element, XMLSerializer } from '@xmldom/xmldom';
 
 /** An XML element. Attribute values and text may contain any characters. */
 export interface XmlElement {
@@ -9,8 +9,8 @@ export interface XmlElement {
 
 export function createXmlElement(
   name: string,
-  attributes: Readonly<Record<string, string | number>>,
-  content: string | readonly XmlElement[] = [],
+  attributes: XmlElement['attributes'],
+  content: XmlElement['content'] = [],
 ): XmlElement {
   return { name, attributes, content };
 }
@@ -21,30 +21,24 @@ export function createXmlElement(
  */
 export function serializeXml(root: XmlElement): string {
   const document = new DOMImplementation().createDocument(null, '');
-  appendElement(document, document, root, '\n');
+  /** `indent` is a newline followed by the element's indentation. */
+  const toDom = ({ name, attributes, content }: XmlElement, indent: string): Element => {
+    const element = document.createElement(name);
+    const appendText = (text: string) => element.appendChild(document.createTextNode(sanitizeXmlText(text)));
+    for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, sanitizeXmlText(String(value)));
+    if (typeof content === 'string') appendText(content);
+    else if (content.length > 0) {
+      for (const child of content) {
+        appendText(`${indent}  `);
+        element.appendChild(toDom(child, `${indent}  `));
+      }
+      appendText(indent);
+    }
+    return element;
+  };
+  document.appendChild(toDom(root, '\n'));
   // Throws if the document would not be well-formed.
   return `${new XMLSerializer().serializeToString(document, { requireWellFormed: true })}\n`;
-}
-
-/** Appends an element. `indent` is a newline followed by the element's indentation. */
-function appendElement(
-  document: Document,
-  parent: Node,
-  { name, attributes, content }: XmlElement,
-  indent: string,
-): void {
-  const domElement = document.createElement(name);
-  parent.appendChild(domElement);
-  for (const [key, value] of Object.entries(attributes)) domElement.setAttribute(key, sanitizeXmlText(String(value)));
-  if (typeof content === 'string') {
-    domElement.appendChild(document.createTextNode(sanitizeXmlText(content)));
-    return;
-  }
-  for (const child of content) {
-    domElement.appendChild(document.createTextNode(`${indent}  `));
-    appendElement(document, domElement, child, `${indent}  `);
-  }
-  if (content.length > 0) domElement.appendChild(document.createTextNode(indent));
 }
 
 /** Replaces characters that XML does not allow (XML 1.0 §2.2). */
