@@ -43,39 +43,33 @@ export function diagnoseRun(
 ): readonly Diagnosis[] {
   const log = new EntryLog();
   const pending = [...results];
-  const symptomsByStep: Symptom[][] = [];
-  const stepIndexes: number[] = [];
+  const steps: { index: number; symptoms: Symptom[] }[] = [];
   const experiment = entries.findLast((entry) => entry.kind === 'action' && entry.name === CONFIRM_ACTION_NAME);
   const confirmed = (experiment?.kind === 'action' ? experiment.value : undefined) as ConfirmedCause | undefined;
   // A warning may be harmless, so it must not hide the cause of another failure.
   const warnings = new Map<string, Diagnosis>();
   for (const [index, entry] of entries.entries()) {
     log.append(entry);
-    if (entry.kind === 'step') {
-      symptomsByStep.push([]);
-      stepIndexes.push(entry.step);
-    }
+    if (entry.kind === 'step') steps.push({ index: entry.step, symptoms: [] });
     if (entry.kind !== 'checkpoint') continue;
     for (const failure of pending.splice(0, entry.checks.length).filter(({ verdict }) => verdict === 'failed')) {
       const incident = new Incident(new Recording(lab, log, capture, entry), failure, findSnapshots(entries, index));
       if (failure.id === 'configuration.clean') warnings.set(failure.actual, diagnoseWarnings(incident));
-      else symptomsByStep.at(-1)?.push(...listSymptoms(incident));
+      else steps.at(-1)?.symptoms.push(...listSymptoms(incident));
     }
   }
-  const diagnoses = symptomsByStep
-    .flatMap((symptoms, i) => toDiagnosis(symptoms, confirmed?.step === stepIndexes[i] ? confirmed : undefined) ?? [])
+  const diagnoses = steps
+    .flatMap(({ index, symptoms }) => toDiagnosis(symptoms, confirmed?.step === index ? confirmed : undefined) ?? [])
     .sort((a, b) => Number(!a.confirmation) - Number(!b.confirmation));
-  const distinct = diagnoses.filter(({ cause, nodes }, i) =>
-    diagnoses
-      .slice(0, i)
-      .every(
-        (earlier) =>
-          cause !== 'unknown' && (earlier.cause === 'unknown' || !earlier.nodes.some((node) => nodes.includes(node))),
-      ),
-  );
+  const distinct = diagnoses.filter((diagnosis, i) => diagnoses.slice(0, i).every((other) => addsTo(other, diagnosis)));
   return [...distinct, ...warnings.values()].sort(
     (a, b) => Number(a.cause === 'unknown') - Number(b.cause === 'unknown'),
   );
+}
+
+/** Returns whether a diagnosis is worth reporting after an earlier one. */
+function addsTo(earlier: Diagnosis, { cause, nodes }: Diagnosis): boolean {
+  return cause !== 'unknown' && (earlier.cause === 'unknown' || !earlier.nodes.some((node) => nodes.includes(node)));
 }
 
 function diagnoseWarnings(incident: Incident): Diagnosis {

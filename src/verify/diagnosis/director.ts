@@ -18,7 +18,6 @@ import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import type { Cause, Suspect } from './causes.ts';
 import { DEFAULT_STATUS_CODES } from './config-differences.ts';
 import type { Incident } from './incident.ts';
-import { isListening } from './node-settings.ts';
 
 /** Explains why a service or its real servers are not in a director's table. Returns nothing if they all are. */
 export function explainTable(incident: Incident, directors = incident.directors): readonly Suspect[] {
@@ -79,8 +78,7 @@ export function explainHealthCheck(
 ): readonly Suspect[] {
   const [difference] = incident.findSuspects([node], 'health-check-port');
   const port = Number(difference?.setting?.value ?? service.health?.port ?? server.port);
-  const snapshot = incident.snapshots.get(server.node);
-  const isWrongPort = port !== server.port && snapshot && !isListening(snapshot, server.address, port);
+  const isWrongPort = port !== server.port && incident.isPortClosed(server.node, server.address, port);
   const text = `health checks use port ${port} (${difference ? 'connect_port' : 'health.port'}), where nothing listens`;
   const sources = findEgressLink(getNode(incident.lab, node), server.address)?.addresses ?? [];
   return [
@@ -130,14 +128,8 @@ export function explainSlowRemoval(incident: Incident, directors: readonly strin
   const unchecked = directors.filter((node) => !service?.health && !getNode(lab, node).keepalived);
   return [
     ...unchecked.map((node): Suspect => ({ cause: 'no-health-check', node, text })),
-    ...incident.findSuspects(
-      directors,
-      'program',
-      'no-health-check',
-      'failure-handling',
-      'health-check-port',
-      'health-check',
-    ),
+    ...incident.findSuspects(directors, 'program', 'no-health-check', 'failure-handling'),
+    ...incident.findSuspects(directors, 'health-check-port', 'health-check'),
     ...keeping.map((node): Suspect => ({ cause: 'inhibit-persistent', node, text: keptText })),
   ];
 }

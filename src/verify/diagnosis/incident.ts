@@ -11,6 +11,7 @@ import {
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import { type Fault, isSelected, type Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
 import { createStopFault } from '../../nodes/faults/fault.ts';
@@ -18,8 +19,8 @@ import { getNetworkStack } from '../../nodes/provision/files.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
 import {
-  findAddressDevices,
   findMatchingRoutes,
+  listAddresses,
   listNodeSuspects,
   type NodeSnapshot,
   type OfflineSnapshot,
@@ -152,7 +153,14 @@ export class Incident {
   /** Returns whether a node's kernel had an address at the time of the failure. */
   hasAddress(node: string, address: string): boolean {
     const snapshot = this.snapshots.get(node);
-    return snapshot !== undefined && findAddressDevices(snapshot, address).length > 0;
+    return snapshot !== undefined && listAddresses(snapshot).some((row) => row.address === address);
+  }
+
+  /** Returns whether a node's snapshot shows that nothing listens on an address and port. */
+  isPortClosed(node: string, address: string, port: number): boolean {
+    const endpoints = ['*', address.includes(':') ? '::' : '0.0.0.0', address].map((a) => formatEndpoint(a, port));
+    const words = this.snapshots.get(node)?.output.listeners.split(/\s+/);
+    return words?.every((word) => !endpoints.includes(word)) ?? false;
   }
 
   readStepPackets(): readonly Packet[] {

@@ -7,8 +7,8 @@ import {
   getNodeVrrpInstances,
   getRoutingDomains,
 } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
-import { formatEndpoint, parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
+import type { HostAddress, LabNode } from '../../core/model/node.ts';
+import { parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import type { NodeConfig } from '../../nodes/base/node-config.ts';
 import type { KernelNetworkScope } from '../../nodes/drivers/driver.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
@@ -117,20 +117,12 @@ function* inspectLinks(
   }
 }
 
-interface AddressRow {
-  readonly device: string;
-  readonly address: string;
-  readonly prefix: number;
-}
+type AddressRow = HostAddress & { readonly device: string };
 
-function listAddresses({ output }: NodeSnapshot): readonly AddressRow[] {
+/** Returns the addresses of a node's kernel. */
+export function listAddresses({ output }: NodeSnapshot): readonly AddressRow[] {
   const rows = output.addresses.split('\n').map((line) => line.split(/[\s/]+/));
   return rows.map(([, device = '', , address = '', prefix]) => ({ device, address, prefix: Number(prefix) }));
-}
-
-/** Returns the devices on which a node's kernel has an address. */
-export function findAddressDevices(snapshot: NodeSnapshot, address: string): readonly string[] {
-  return listAddresses(snapshot).flatMap((row) => (row.address === address ? row.device : []));
 }
 
 function* inspectAddresses(lab: Lab, node: LabNode, reference: NodeConfig, snapshot: NodeSnapshot): Settings {
@@ -407,9 +399,4 @@ export function findMatchingRoutes({ output }: NodeSnapshot, destination: string
     return [{ rank, route: line.replace(/ (table|proto|scope|metric) .*/, '').trim() }];
   });
   return matches.sort((a, b) => b.rank - a.rank).map(({ route }) => route);
-}
-
-export function isListening({ output }: NodeSnapshot, address: string, port: number): boolean {
-  const endpoints = ['*', address.includes(':') ? '::' : '0.0.0.0', address].map((a) => formatEndpoint(a, port));
-  return output.listeners.split(/\s+/).some((word) => endpoints.includes(word));
 }

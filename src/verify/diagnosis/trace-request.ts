@@ -9,6 +9,7 @@ import {
   getRequestPorts,
   getServiceClients,
 } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
@@ -40,7 +41,6 @@ import {
   explainTable,
 } from './director.ts';
 import type { Incident } from './incident.ts';
-import { isListening } from './node-settings.ts';
 
 /** Follows the latest request that got no response, and explains its last hop. */
 export function traceFailedRequest(incident: Incident): Symptom | undefined {
@@ -226,14 +226,11 @@ function explainStaleNeighbour({ lab, instances, recording }: Incident, { frame,
 }
 
 function explainSilentServer(incident: Incident, { frame, to }: Hop): readonly Suspect[] {
-  const snapshot = incident.snapshots.get(to);
-  const isClosed = snapshot && frame.kind !== 'sctp' && !isListening(snapshot, frame.dst, frame.dstPort);
+  const isClosed = frame.kind !== 'sctp' && incident.isPortClosed(to, frame.dst, frame.dstPort);
   const text = `nothing listens on ${getDestinationEndpoint(frame)}`;
   const hasDeadGateway = (route: string) => {
     const gateway = / via (\S+)/.exec(route)?.[1];
-    return (
-      gateway !== undefined && ![...incident.snapshots.keys()].some((node) => mayHaveAddress(incident, node, gateway))
-    );
+    return gateway !== undefined && !mayExist(incident, gateway);
   };
   return [
     ...incident.findSuspects([to], 'link', 'address', 'prefix', 'rp-filter', 'program'),
@@ -246,10 +243,12 @@ function explainSilentServer(incident: Incident, { frame, to }: Hop): readonly S
   ];
 }
 
-/** A snapshot does not show the addresses on the ports of DPVS. */
-function mayHaveAddress(incident: Incident, name: string, address: string): boolean {
-  const node = getNode(incident.lab, name);
-  return incident.hasAddress(name, address) || (node.kind === 'director' && getDriver(node).ports !== undefined);
+/** Returns whether any node may have an address. A snapshot does not show the addresses on the ports of DPVS. */
+function mayExist(incident: Incident, address: string): boolean {
+  const hasOwnPorts = (node: LabNode) => node.kind === 'director' && getDriver(node).ports !== undefined;
+  return [...incident.snapshots.keys()].some(
+    (n) => incident.hasAddress(n, address) || hasOwnPorts(getNode(incident.lab, n)),
+  );
 }
 
 function explainRouter(incident: Incident, { frame, to }: Hop): readonly Suspect[] {
