@@ -1,17 +1,28 @@
-import {
-  findRunHistory,
-  findUntestedFailure,
-  groupReportsByLab,
-  groupVerdictsByCheck,
-  type Report,
-} from '../verify/results/history.ts';
+import { findUntestedFailure, getCheckKey, groupVerdictsByCheck, type Report } from '../verify/results/history.ts';
 import { listDiagnosisDetails, listResultDetails } from '../verify/results/report.ts';
+import { summarizeLabs, type TestedLab } from './terminal/format.ts';
 
 /** A path relative to the repository, and a 1-based line. */
 export interface AnnotationLocation {
   readonly file: string;
   readonly line?: number | undefined;
 }
+
+interface Annotation {
+  readonly kind: 'error' | 'warning';
+  readonly run: Report;
+  /** Absent if it is about the whole lab. */
+  readonly step?: string;
+  readonly title: string;
+  readonly message: string;
+}
+
+/** What can be wrong with a run as a whole, by the end of its title. */
+const RUN_PROBLEMS: Readonly<Record<string, (run: Report) => string | undefined>> = {
+  diagnosis: ({ diagnoses: [cause] }) => cause && listDiagnosisDetails(cause).join('\n'),
+  'ended early': (run) => run.error,
+  'was not tested': (run) => findUntestedFailure(run)?.message,
+};
 
 /**
  * Returns GitHub workflow commands that annotate lab files: errors for diagnoses, failed checks and aborted runs,
@@ -21,67 +32,33 @@ export function buildGithubAnnotations(
   reports: readonly Report[],
   locate: (report: Report, step: string | undefined) => AnnotationLocation | undefined,
 ): readonly string[] {
-  const annotations = groupReportsByLab(reports).flatMap((runs) => {
-    const verdicts = groupVerdictsByCheck(runs);
-    const [first] = runs;
-    const history = findRunHistory(runs);
-    const flaky =
-      first && history?.flaky
-        ? [
-            formatWorkflowCommand(
-              'warning',
-              locate(first, undefined),
-              `${first.lab} is flaky`,
-              `runs: ${history.runs.join(', ')}`,
-            ),
-          ]
-        : [];
-    // Annotate each check once, even if it fails in several runs.
-    const checkAnnotations = [...verdicts.values()].flatMap(({ check, step, verdicts: runVerdicts }) => {
-      const kind = getSeverity(runVerdicts);
-      const verdict = kind === 'error' ? 'failed' : 'inconclusive';
-      const run = runs[runVerdicts.indexOf(verdict)];
-      const result = run?.results.find(
-        (r) => r.step === step && `${r.id} ${r.subject}` === check && r.verdict === verdict,
-      );
-      if (!kind || !run || !result) return [];
-      const prefix = kind === 'error' ? '' : 'inconclusive: ';
-      return [
-        formatWorkflowCommand(
-          kind,
-          locate(run, step),
-          `${run.lab}: ${check}`,
-          [`${prefix}${step}`, ...listResultDetails(result)].join('\n'),
-        ),
-      ];
-    });
-    const annotateFirstRun = (title: string, describe: (run: Report) => string | undefined) =>
-      runs
-        .flatMap((run) => {
-          const message = describe(run);
-          return message === undefined
-            ? []
-            : formatWorkflowCommand('error', locate(run, undefined), `${run.lab} ${title}`, message);
-        })
-        .slice(0, 1);
-    return [
-      ...annotateFirstRun('diagnosis', ({ diagnoses: [cause] }) => cause && listDiagnosisDetails(cause).join('\n')),
-      ...annotateFirstRun('ended early', (run) => run.error),
-      ...annotateFirstRun('was not tested', (run) => findUntestedFailure(run)?.message),
-      ...checkAnnotations,
-      ...flaky,
-    ];
-  });
   // GitHub shows only the first ten annotations of each kind per step.
-  return [...annotations].sort((a, b) => Number(b.startsWith('::error')) - Number(a.startsWith('::error')));
+  return summarizeLabs(reports)
+    .flatMap((lab) => [...annotateLab(lab)])
+    .sort((a, b) => Number(b.kind === 'error') - Number(a.kind === 'error'))
+    .map((annotation) => formatWorkflowCommand(annotation, locate(annotation.run, annotation.step)));
 }
 
-function formatWorkflowCommand(
-  kind: 'error' | 'warning',
-  location: AnnotationLocation | undefined,
-  title: string,
-  message: string,
-): string {
+/** Annotates each problem once, even if several runs have it. */
+function* annotateLab({ name, runs, history }: TestedLab): Generator<Annotation> {
+  for (const [problem, describe] of Object.entries(RUN_PROBLEMS)) {
+    const run = runs.find((run) => describe(run) !== undefined);
+    if (run) yield { kind: 'error', run, title: `${name} ${problem}`, message: describe(run) ?? '' };
+  }
+  for (const [key, { check, step, verdicts }] of groupVerdictsByCheck(runs)) {
+    const hasFailed = verdicts.includes('failed');
+    const verdict = hasFailed ? 'failed' : 'inconclusive';
+    const run = runs[verdicts.indexOf(verdict)];
+    const result = run?.results.find((r) => getCheckKey(r) === key && r.verdict === verdict);
+    if (!run || !result) continue;
+    const message = [hasFailed ? step : `inconclusive: ${step}`, ...listResultDetails(result)].join('\n');
+    yield { kind: hasFailed ? 'error' : 'warning', run, step, title: `${name}: ${check}`, message };
+  }
+  if (history?.flaky)
+    yield { kind: 'warning', run: runs[0], title: `${name} is flaky`, message: `runs: ${history.runs.join(', ')}` };
+}
+
+function formatWorkflowCommand({ kind, title, message }: Annotation, location: AnnotationLocation | undefined): string {
   const properties = [
     ...(location ? [`file=${escapeProperty(location.file)}`] : []),
     ...(location?.line === undefined ? [] : [`line=${location.line}`]),
@@ -98,9 +75,4 @@ function escapeData(text: string): string {
 /** Escapes a property value of a workflow command (same source). */
 function escapeProperty(text: string): string {
   return escapeData(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
-}
-
-function getSeverity(verdicts: readonly (string | null)[]): 'error' | 'warning' | undefined {
-  if (verdicts.includes('failed')) return 'error';
-  return verdicts.includes('inconclusive') ? 'warning' : undefined;
 }

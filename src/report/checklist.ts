@@ -2,35 +2,26 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import * as z from 'zod';
-import type { CheckResult } from '../core/events.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { PACKAGE_ROOT } from '../core/util/folders.ts';
 import type { Report } from '../verify/results/history.ts';
 import { declareStepChecks } from '../verify/steps/plan.ts';
 
 const CHECKLIST_FOLDER = join(PACKAGE_ROOT, 'checklist');
-const ITEMS_FILE = 'items.yaml';
 
-const itemsSchema = z.record(
-  z.string(),
-  z.record(
-    z.string(),
-    z.strictObject({ priority: z.int().min(1).max(4), description: z.string(), open: z.string().optional() }),
-  ),
-);
+const itemSchema = z.strictObject({
+  priority: z.int().min(1).max(4),
+  description: z.string(),
+  /** Why no lab covers the item. */
+  open: z.string().optional(),
+});
+const itemsSchema = z.record(z.string(), z.record(z.string(), itemSchema));
 
 /** An item of DPVS's release checklist. */
-export interface ChecklistItem {
-  readonly id: string;
-  readonly group: string;
-  readonly priority: number;
-  readonly description: string;
-  /** Why no lab covers the item. */
-  readonly open?: string | undefined;
-}
+export type ChecklistItem = Readonly<{ id: string; group: string } & z.infer<typeof itemSchema>>;
 
 export function readChecklistItems(): readonly ChecklistItem[] {
-  const groups = itemsSchema.parse(parse(readFileSync(join(CHECKLIST_FOLDER, ITEMS_FILE), 'utf8')));
+  const groups = itemsSchema.parse(parse(readFileSync(join(CHECKLIST_FOLDER, 'items.yaml'), 'utf8')));
   return Object.entries(groups).flatMap(([group, items]) =>
     Object.entries(items).map(([id, item]) => ({ id, group, ...item })),
   );
@@ -57,13 +48,12 @@ export interface ChecklistRun {
   readonly report: Pick<Report, 'results' | 'error' | 'errorKind'> | string;
 }
 
-type ItemOutcome = Pick<ChecklistResult, 'verdict' | 'reason'>;
-
 /** From worst to best. An item has the worst verdict of its checks. */
 const VERDICT_ORDER: readonly ChecklistResult['verdict'][] = ['failed', 'inconclusive', 'not testable', 'passed'];
 
-function toOutcome({ lab, report }: ChecklistRun, result: CheckResult | undefined): ItemOutcome {
+function toOutcome({ lab, report }: ChecklistRun, checkIndex: number): Pick<ChecklistResult, 'verdict' | 'reason'> {
   if (typeof report === 'string') return { verdict: 'not testable', reason: report };
+  const result = report.results[checkIndex];
   if (!result || result.verdict === 'skipped') {
     const reason = `${lab.name}: ${report.error?.split('\n')[0] ?? 'the run ended early'}`;
     if (report.errorKind === 'failed') return { verdict: 'failed', reason };
@@ -82,10 +72,7 @@ export function evaluateChecklist(
   const outcomes = runs.flatMap((run) =>
     run.lab.scenario
       .flatMap((step) => declareStepChecks(run.lab, step).map(() => step.covers ?? []))
-      .map((covers, i) => ({
-        covers,
-        ...toOutcome(run, typeof run.report === 'string' ? undefined : run.report.results[i]),
-      })),
+      .map((covers, i) => ({ covers, ...toOutcome(run, i) })),
   );
   return items.map(({ open = 'no lab covers it', ...item }) => {
     const own = outcomes.filter(({ covers }) => covers.includes(item.id));

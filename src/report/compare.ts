@@ -1,7 +1,8 @@
 import erfc from '@stdlib/math-base-special-erfc';
 import type { CheckResult, Verdict } from '../core/events.ts';
 import { escapeToSingleLine } from '../core/text/escape.ts';
-import type { Report } from '../verify/results/history.ts';
+import { groupBy, sum } from '../core/util/lists.ts';
+import { getCheckKey, type Report } from '../verify/results/history.ts';
 import { computeDistribution } from '../verify/results/statistics.ts';
 
 /** Above this combined sample size, the normal approximation is used. */
@@ -15,9 +16,11 @@ export function rankSumPValue(a: readonly number[], b: readonly number[]): numbe
   const n = a.length;
   const m = b.length;
   if (n === 0 || m === 0) return 1;
-  const ranks = doubledRanks([...a, ...b]);
-  const sum = ranks.slice(0, n).reduce((s, r) => s + r, 0);
-  return n + m <= MAX_EXACT_SIZE ? exactPValue(ranks, n, sum) : approximatePValue(ranks, n, m, sum);
+  const sorted = [...a, ...b].sort((x, y) => x - y);
+  // Twice the rank of each value, so that the mean rank of equal values is an integer.
+  const ranks = [...a, ...b].map((value) => sorted.indexOf(value) + 1 + sorted.lastIndexOf(value) + 1);
+  const distance = Math.abs(sum(ranks.slice(0, n)) - n * (n + m + 1));
+  return n + m <= MAX_EXACT_SIZE ? exactPValue(ranks, n, distance) : approximatePValue(ranks, n, distance);
 }
 
 /** Returns the smallest possible p-value for these sample sizes. */
@@ -27,43 +30,26 @@ export function minRankSumPValue(n: number, m: number): number {
   return Math.min(1, 2 / combinations);
 }
 
-/** Returns twice the rank of each value: equal values have the mean of their ranks. */
-function doubledRanks(values: readonly number[]): readonly number[] {
-  const sorted = [...values].sort((x, y) => x - y);
-  return values.map((v) => sorted.indexOf(v) + 1 + sorted.lastIndexOf(v) + 1);
-}
-
-/** Returns the fraction of n-element subsets whose rank sum is at least as far from the mean as `sum`. */
-function exactPValue(ranks: readonly number[], n: number, sum: number): number {
-  const total = ranks.reduce((s, r) => s + r, 0);
+/** Returns the fraction of n-element subsets whose rank sum is at least `distance` from the mean. */
+function exactPValue(ranks: readonly number[], n: number, distance: number): number {
+  const total = sum(ranks);
   // combinations[k][s]: the number of subsets of k ranks with sum s
   const combinations = Array.from({ length: n + 1 }, () => new Float64Array(total + 1));
-  (combinations[0] as Float64Array)[0] = 1;
+  const getRow = (k: number) => combinations[k] as Float64Array;
+  getRow(0)[0] = 1;
   for (const rank of ranks)
-    for (let k = n; k > 0; k--) {
-      const to = combinations[k] as Float64Array;
-      const from = combinations[k - 1] as Float64Array;
-      for (let s = total; s >= rank; s--) to[s] = (to[s] ?? 0) + (from[s - rank] ?? 0);
-    }
-  const mean = (total * n) / ranks.length;
-  let totalCount = 0;
-  let extremeCount = 0;
-  for (const [s, count] of (combinations[n] as Float64Array).entries()) {
-    totalCount += count;
-    if (Math.abs(s - mean) >= Math.abs(sum - mean) - 1e-9) extremeCount += count;
-  }
-  return extremeCount / totalCount;
+    for (let k = n; k > 0; k--)
+      for (let s = total; s >= rank; s--) getRow(k)[s] = (getRow(k)[s] ?? 0) + (getRow(k - 1)[s - rank] ?? 0);
+  const counts = [...getRow(n)];
+  return sum(counts.filter((_, s) => Math.abs(s - n * (ranks.length + 1)) >= distance)) / sum(counts);
 }
 
-function approximatePValue(ranks: readonly number[], n: number, m: number, sum: number): number {
-  const size = n + m;
-  const sizes = new Map<number, number>();
-  for (const r of ranks) sizes.set(r, (sizes.get(r) ?? 0) + 1);
-  const ties = [...sizes.values()].reduce((s, t) => s + (t ** 3 - t), 0);
-  const variance = ((n * m) / 12) * (size + 1 - ties / (size * (size - 1)));
+function approximatePValue(ranks: readonly number[], n: number, distance: number): number {
+  const size = ranks.length;
+  const ties = sum([...groupBy(ranks, (rank) => rank).values()].map(({ length }) => length ** 3 - length));
+  const variance = ((n * (size - n)) / 12) * (size + 1 - ties / (size * (size - 1)));
   if (variance === 0) return 1;
-  const deviation = Math.max(0, Math.abs(sum / 2 - (n * (size + 1)) / 2) - 0.5);
-  return Math.min(1, erfc(deviation / Math.sqrt(2 * variance)));
+  return Math.min(1, erfc(Math.max(0, distance / 2 - 0.5) / Math.sqrt(2 * variance)));
 }
 
 /** A metric to compare. */
@@ -74,7 +60,7 @@ interface MetricDefinition {
   readonly probed?: true;
   readonly isHigherBetter?: true;
 }
-const METRICS = {
+const METRICS: Readonly<Record<string, MetricDefinition>> = {
   outageMs: { name: 'outage', unit: 'ms', probed: true },
   splitBrainMs: { name: 'two masters', unit: 'ms' },
   flowsBroken: { name: 'held connections broken', unit: '' },
@@ -89,49 +75,38 @@ const METRICS = {
   p50Ms: { name: 'latency p50', unit: 'ms' },
   p99Ms: { name: 'latency p99', unit: 'ms' },
   expiryMs: { name: 'persistence expired', unit: 'ms' },
-} as const satisfies Record<string, MetricDefinition>;
-type MetricKey = keyof typeof METRICS;
+};
 
 /** The probability of reporting any metric as changed when none has. */
 export const SIGNIFICANCE_LEVEL = 0.01;
 
-/** `other` means neither better nor worse, such as a check that became inconclusive. */
-type ChangeDirection = 'worse' | 'better' | 'other';
-
-/** A check whose verdict changed. */
-export interface VerdictChange {
-  readonly kind: 'verdict';
+interface Change<Kind, Value> {
+  readonly kind: Kind;
   readonly lab: string;
+  /** `other` means neither better nor worse, such as a check that became inconclusive. */
+  readonly direction: 'worse' | 'better' | 'other';
+  readonly before: Value;
+  readonly after: Value;
+}
+
+/** A check whose verdict changed. A side is undefined if the check is absent from it. */
+export interface VerdictChange extends Change<'verdict', Verdict | undefined> {
   readonly check: string;
-  readonly direction: ChangeDirection;
-  /** Undefined if the check is absent from that side. */
-  readonly before: Verdict | undefined;
-  readonly after: Verdict | undefined;
   /** The actual result of the first check with the new verdict, or with the old one if the check is now absent. */
   readonly actual: string;
 }
 
-/** A lab with no results on one side: it was not tested, failed to start or was skipped. */
-interface LabChange {
-  readonly kind: 'lab';
-  readonly lab: string;
-  readonly direction: ChangeDirection;
-  /** Why that side has no results; undefined if it has some. */
-  readonly before: string | undefined;
-  readonly after: string | undefined;
-}
+/**
+ * A lab with no results on one side: it was not tested, failed to start or was skipped. That side has the reason, and
+ * the other is undefined.
+ */
+type LabChange = Change<'lab', string | undefined>;
 
-/** A metric with a statistically significant change. */
-export interface MetricChange {
-  readonly kind: 'metric';
-  readonly lab: string;
+/** The medians of a metric on both sides. */
+export interface MetricChange extends Change<'metric', number> {
   readonly check: string;
   readonly metric: string;
   readonly unit: 'ms' | '';
-  readonly direction: ChangeDirection;
-  /** Medians. */
-  readonly before: number;
-  readonly after: number;
   readonly runs: readonly [before: number, after: number];
   /** The p-value of the rank-sum test. */
   readonly pValue: number;
@@ -150,14 +125,17 @@ export interface Comparison {
   readonly setup: readonly string[];
 }
 
-/** The results of one check on both sides. */
-interface CheckPair {
+/** The reports of one lab, or the results of one of its checks, on both sides. */
+interface Pair<T> {
   readonly lab: string;
+  readonly before: readonly T[];
+  readonly after: readonly T[];
+}
+
+interface CheckPair extends Pair<CheckResult> {
   readonly check: string;
   /** Whether every "after" run was interrupted, in which case a missing check may simply not have been reached. */
   readonly interrupted: boolean;
-  readonly before: CheckResult[];
-  readonly after: CheckResult[];
 }
 
 /**
@@ -173,65 +151,43 @@ export function compareReports(
   const labs = pairLabs(before, after);
   const checks = labs.flatMap(pairChecks);
   const verdicts = checks.flatMap((c) => detectVerdictChange(c) ?? []);
-  const pairs = checks.flatMap((c) =>
-    (Object.keys(METRICS) as MetricKey[]).flatMap((f) => collectSamples(c, f, probeIntervalMs) ?? []),
-  );
+  const metrics = checks.flatMap((c) => compareMetrics(c, probeIntervalMs));
   // Metrics with too few runs to ever reach significance are excluded from the correction.
-  const testable = pairs.filter(
-    (p) => minRankSumPValue(p.beforeValues.length, p.afterValues.length) <= SIGNIFICANCE_LEVEL / pairs.length,
+  const testable = metrics.filter(({ runs }) => minRankSumPValue(...runs) <= SIGNIFICANCE_LEVEL / metrics.length);
+  const significant = testable.filter(
+    (m) => m.pValue <= SIGNIFICANCE_LEVEL / testable.length && Math.abs(m.after - m.before) > m.uncertainty,
   );
-  const metricChanges = testable.flatMap((p) => detectMetricChange(p, SIGNIFICANCE_LEVEL / testable.length) ?? []);
   return {
-    changes: [...labs.flatMap((l) => detectLabChange(l) ?? []), ...verdicts, ...metricChanges],
+    changes: [...labs.flatMap((l) => detectLabChange(l) ?? []), ...verdicts, ...significant],
     unchanged: checks.length - verdicts.length,
     metricsCompared: testable.length,
-    metricsSkipped: pairs.length - testable.length,
+    metricsSkipped: metrics.length - testable.length,
     setup: describeEnvironmentChanges(before, after),
   };
-}
-
-/** The reports of one lab on both sides. */
-interface LabPair {
-  readonly lab: string;
-  readonly before: readonly Report[];
-  readonly after: readonly Report[];
 }
 
 /**
  * Pairs labs by name. Instances can be renamed (`--name`, matrix cells), so unmatched labs are paired by lab file where
  * that is unambiguous.
  */
-function pairLabs(before: readonly Report[], after: readonly Report[]): readonly LabPair[] {
-  const a = indexByLab(before);
-  const b = indexByLab(after);
-  const findSoleUnmatched = (side: ReportsByLab, other: ReportsByLab, file: string) => {
-    const unmatched = [...side].filter(([name, [first]]) => !other.has(name) && first?.file === file);
-    return unmatched.length === 1 ? unmatched[0]?.[0] : undefined;
+function pairLabs(before: readonly Report[], after: readonly Report[]): readonly Pair<Report>[] {
+  const a = groupBy(before, ({ lab }) => lab);
+  const b = groupBy(after, ({ lab }) => lab);
+  const findSoleUnmatched = (side: typeof a, other: typeof a, file: string) => {
+    const unmatched = [...side.values()].filter(([first]) => !other.has(first.lab) && first.file === file);
+    return unmatched.length === 1 ? unmatched[0] : undefined;
   };
-  const findCounterpart = (name: string) => {
-    const file = a.get(name)?.[0]?.file;
-    if (b.has(name) || file === undefined) return name;
-    return findSoleUnmatched(a, b, file) === name ? (findSoleUnmatched(b, a, file) ?? name) : name;
-  };
-  const pairs = [...a.keys()].map((name) => [name, findCounterpart(name)] as const);
-  const rest = [...b.keys()].filter((name) => !pairs.some(([, matched]) => matched === name));
-  return [...pairs, ...rest.map((name) => [name, name] as const)].map(([beforeName, afterName]) => ({
-    lab: beforeName,
-    before: a.get(beforeName) ?? [],
-    after: b.get(afterName) ?? [],
-  }));
-}
-
-type ReportsByLab = ReadonlyMap<string, readonly Report[]>;
-
-function indexByLab(reports: readonly Report[]): ReportsByLab {
-  return new Map(reports.map(({ lab }) => [lab, reports.filter((r) => r.lab === lab)]));
+  const pairs = [...a].map(([lab, runs]) => {
+    const { file } = runs[0];
+    const renamed = findSoleUnmatched(a, b, file) === runs ? findSoleUnmatched(b, a, file) : undefined;
+    return { lab, before: runs, after: b.get(lab) ?? renamed ?? [] };
+  });
+  const added = [...b].filter(([, runs]) => !pairs.some((pair) => pair.after === runs));
+  return [...pairs, ...added.map(([lab, runs]) => ({ lab, before: [], after: runs }))];
 }
 
 /** Returns why a lab has no results to compare and whether the lab itself failed, or undefined if it has results. */
-function explainMissingResults(
-  reports: readonly Report[],
-): { readonly reason: string; readonly failed: boolean } | undefined {
+function explainMissingResults(reports: readonly Report[]): { reason: string; failed: boolean } | undefined {
   if (reports.length === 0) return { reason: 'not tested', failed: false };
   if (reports.some((r) => r.results.some((result) => result.verdict !== 'skipped'))) return undefined;
   const skipReason = reports[0]?.skipReason;
@@ -243,109 +199,79 @@ function explainMissingResults(
 }
 
 /** Failing to start is a regression. Not being tested, or being unable to run on the host, is neutral. */
-function detectLabChange({ lab, before, after }: LabPair): LabChange | undefined {
+function detectLabChange({ lab, before, after }: Pair<Report>): LabChange | undefined {
   const a = explainMissingResults(before);
   const b = explainMissingResults(after);
   if (a === undefined ? b === undefined : b !== undefined) return undefined;
-  let direction: ChangeDirection = 'other';
+  let direction: LabChange['direction'] = 'other';
   if (b?.failed) direction = 'worse';
   else if (a?.failed) direction = 'better';
   return { kind: 'lab', lab, direction, before: a?.reason, after: b?.reason };
 }
 
-function pairChecks({ lab, before, after }: LabPair): readonly CheckPair[] {
+function pairChecks({ lab, before, after }: Pair<Report>): readonly CheckPair[] {
   if (explainMissingResults(before) || explainMissingResults(after)) return [];
-  const interrupted = after.every((r) => r.interrupted);
-  const all = new Map<string, CheckPair>();
-  for (const [side, reports] of [
-    ['before', before],
-    ['after', after],
-  ] as const)
-    for (const result of reports.flatMap((r) => r.results)) {
-      const check = `${result.id} ${result.subject}`;
-      const key = JSON.stringify([result.step, check]);
-      const pair = all.get(key) ?? { lab, check: `${check} (${result.step})`, interrupted, before: [], after: [] };
-      all.set(key, pair);
-      pair[side].push(result);
-    }
-  return [...all.values()];
+  const getResults = (reports: readonly Report[]) => reports.flatMap((r) => r.results);
+  const a = groupBy(getResults(before), getCheckKey);
+  const b = groupBy(getResults(after), getCheckKey);
+  return [...new Map([...a, ...b])].map(([key, [{ id, subject, step }]]) => ({
+    lab,
+    check: `${id} ${subject} (${step})`,
+    interrupted: after.every((r) => r.interrupted),
+    before: a.get(key) ?? [],
+    after: b.get(key) ?? [],
+  }));
 }
 
-/** From best to worst. */
-const VERDICTS: readonly Verdict[] = ['passed', 'measured', 'skipped', 'blocked', 'inconclusive', 'failed'];
+const WORST_FIRST: readonly Verdict[] = ['failed', 'inconclusive', 'blocked', 'skipped', 'measured', 'passed'];
 
 function findWorstResult(results: readonly CheckResult[]): CheckResult | undefined {
-  return VERDICTS.toReversed()
-    .flatMap((v) => results.find((r) => r.verdict === v) ?? [])
-    .at(0);
-}
-
-function detectVerdictChange({ lab, check, interrupted, before, after }: CheckPair): VerdictChange | undefined {
-  const a = findWorstResult(before);
-  const b = findWorstResult(after);
-  if (a?.verdict === b?.verdict) return undefined;
-  const changed = { kind: 'verdict', lab, check, before: a?.verdict, after: b?.verdict } as const;
-  const direction = interrupted && b === undefined ? 'other' : getVerdictDirection(a?.verdict, b?.verdict);
-  return { ...changed, direction, actual: (b ?? a)?.actual ?? '' };
+  return WORST_FIRST.flatMap((verdict) => results.find((r) => r.verdict === verdict) ?? [])[0];
 }
 
 /**
  * A passing check that disappears is a regression, because coverage is lost. A change to any verdict other than
  * passed or failed is neutral.
  */
-function getVerdictDirection(before: Verdict | undefined, after: Verdict | undefined): ChangeDirection {
-  if (after === 'failed' || (before === 'passed' && after === undefined)) return 'worse';
-  return after === 'passed' ? 'better' : 'other';
+function detectVerdictChange({ lab, check, interrupted, before, after }: CheckPair): VerdictChange | undefined {
+  const a = findWorstResult(before);
+  const b = findWorstResult(after);
+  if (a?.verdict === b?.verdict) return undefined;
+  let direction: VerdictChange['direction'] = b?.verdict === 'passed' ? 'better' : 'other';
+  if (b?.verdict === 'failed' || (a?.verdict === 'passed' && !b && !interrupted)) direction = 'worse';
+  const actual = (b ?? a)?.actual ?? '';
+  return { kind: 'verdict', lab, check, before: a?.verdict, after: b?.verdict, direction, actual };
 }
 
-interface MetricSamples {
-  readonly checkPair: CheckPair;
-  readonly metric: MetricKey;
-  readonly beforeValues: readonly number[];
-  readonly afterValues: readonly number[];
-  readonly uncertainty: number;
-}
-
-function collectSamples(checkPair: CheckPair, metric: MetricKey, probeIntervalMs: number): MetricSamples | undefined {
-  const values = (results: readonly CheckResult[]) => results.flatMap((r) => r.metrics?.[metric] ?? []);
-  const a = values(checkPair.before);
-  const b = values(checkPair.after);
-  if (a.length === 0 || b.length === 0) return undefined;
-  const getErrorMs = ({ metrics }: CheckResult) => metrics?.['errorMs'] ?? probeIntervalMs;
-  const errorMs = Math.max(...[...checkPair.before, ...checkPair.after].map(getErrorMs));
-  const { probed }: MetricDefinition = METRICS[metric];
-  return { checkPair, metric, beforeValues: a, afterValues: b, uncertainty: probed ? errorMs : 0 };
-}
-
-function detectMetricChange(
-  { checkPair, metric, beforeValues, afterValues, uncertainty }: MetricSamples,
-  threshold: number,
-): MetricChange | undefined {
-  const before = computeDistribution(beforeValues)?.median ?? 0;
-  const after = computeDistribution(afterValues)?.median ?? 0;
-  const pValue = rankSumPValue(beforeValues, afterValues);
-  if (pValue > threshold || Math.abs(after - before) <= uncertainty) return undefined;
-  const { isHigherBetter }: MetricDefinition = METRICS[metric];
-  return {
-    kind: 'metric',
-    lab: checkPair.lab,
-    check: checkPair.check,
-    metric: METRICS[metric].name,
-    unit: METRICS[metric].unit,
-    direction: (isHigherBetter ? after < before : after > before) ? 'worse' : 'better',
-    before,
-    after,
-    runs: [beforeValues.length, afterValues.length],
-    pValue,
-    uncertainty,
-  };
+/** Compares each metric that a check has on both sides, whether or not its change is significant. */
+function compareMetrics({ lab, check, ...results }: CheckPair, probeIntervalMs: number): readonly MetricChange[] {
+  const errorsMs = [...results.before, ...results.after].map((r) => r.metrics?.['errorMs'] ?? probeIntervalMs);
+  return Object.entries(METRICS).flatMap(([key, { name, unit, probed, isHigherBetter }]): MetricChange | [] => {
+    const a = results.before.flatMap((r) => r.metrics?.[key] ?? []);
+    const b = results.after.flatMap((r) => r.metrics?.[key] ?? []);
+    const before = computeDistribution(a)?.median;
+    const after = computeDistribution(b)?.median;
+    if (before === undefined || after === undefined) return [];
+    return {
+      kind: 'metric',
+      lab,
+      check,
+      metric: name,
+      unit,
+      direction: (isHigherBetter ? after < before : after > before) ? 'worse' : 'better',
+      before,
+      after,
+      runs: [a.length, b.length],
+      pValue: rankSumPValue(a, b),
+      uncertainty: probed ? Math.max(...errorsMs) : 0,
+    };
+  });
 }
 
 /** Describes differences in engines, kernels, load balancers and software versions. */
 function describeEnvironmentChanges(before: readonly Report[], after: readonly Report[]): readonly string[] {
-  const [a, b] = [before, after].map((side) =>
-    collectEnvironment(side.filter((r) => explainMissingResults([r]) === undefined)),
-  ) as [Environment, Environment];
+  const a = collectEnvironment(before);
+  const b = collectEnvironment(after);
   if (a.size === 0 || b.size === 0) return [];
   return [...new Set([...a.keys(), ...b.keys()])].flatMap((component) => {
     const [oldValue, newValue] = [a, b].map((side) => [...(side.get(component) ?? ['none'])].sort().join(' and '));
@@ -353,21 +279,17 @@ function describeEnvironmentChanges(before: readonly Report[], after: readonly R
   });
 }
 
-type Environment = ReadonlyMap<string, ReadonlySet<string>>;
-
-function collectEnvironment(reports: readonly Report[]): Environment {
+/** Returns the versions of each component in the reports that have results. */
+function collectEnvironment(reports: readonly Report[]): ReadonlyMap<string, ReadonlySet<string>> {
   const all = new Map<string, Set<string>>();
   const add = (component: string, value: string) => all.set(component, (all.get(component) ?? new Set()).add(value));
-  for (const { engine, nodes, software } of reports) {
+  for (const { engine, nodes, software } of reports.filter((report) => !explainMissingResults([report]))) {
     add('engine', engine.version);
     for (const { kernel, kernelVersion, driver } of nodes) {
       if (kernel !== 'none') add(`kernel ${kernel}`, kernelVersion);
       if (driver !== undefined) add('load balancer', driver);
     }
-    for (const line of software) {
-      const space = line.indexOf(' ');
-      add(line.slice(0, space), line.slice(space + 1));
-    }
+    for (const line of software) add(line.slice(0, line.indexOf(' ')), line.slice(line.indexOf(' ') + 1));
   }
   return all;
 }

@@ -2,8 +2,8 @@ import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFil
 import { dirname, join, resolve } from 'node:path';
 import * as z from 'zod';
 import { usageError } from '../core/errors/failure.ts';
-import { countResults } from '../core/events.ts';
 import { toPrintableJson } from '../core/text/escape.ts';
+import { compareStrings, groupBy } from '../core/util/lists.ts';
 import { parseJsonWithSchema } from '../core/util/parse-json.ts';
 import { copyRestricted, ensureFolder, getDerivedModes, listRegularFiles } from '../core/util/safe-files.ts';
 import { buildRunHistory, type Report } from '../verify/results/history.ts';
@@ -11,8 +11,9 @@ import { formatJunit } from '../verify/results/report.ts';
 import {
   createNoReportFailure,
   getReportSubfolder,
-  MAX_REPORT_DEPTH,
+  listFolders,
   REPORT_LAB_NAME,
+  REPORT_SCHEMA,
   readStoredReports,
   type StoredReport,
 } from './read.ts';
@@ -36,18 +37,13 @@ export function mergeStoredReports(found: readonly StoredReport[], shards: reado
   const notes: string[] = [];
   const stored = [...groupTestsByLab(found)].flatMap(([lab, all]) => {
     // A machine that skips a lab must not replace the result of one that tested it.
-    const tested = all.filter(([first]) => first?.report.skipReason === undefined);
+    const tested = all.filter(([first]) => first.report.skipReason === undefined);
     const tests = tested.length > 0 ? tested : all;
-    const last = tests.at(-1) ?? [];
-    if (tests.length > 1) {
-      const started = last[0]?.report.started ?? '';
-      notes.push(`${lab} was tested ${tests.length} times; using the latest test, started ${started}`);
-    }
-    const history = buildRunHistory(tests.flat().map((k) => k.report));
-    return last.map(({ report, folder }, i) => ({
-      folder,
-      report: tests.length > 1 && i === last.length - 1 ? { ...report, history } : report,
-    }));
+    const last = tests.at(-1) ?? all[0];
+    if (tests.length === 1) return last;
+    notes.push(`${lab} was tested ${tests.length} times; using the latest test, started ${last[0].report.started}`);
+    const history = buildRunHistory(tests.flat().map((run) => run.report));
+    return last.map((run) => (run === last.at(-1) ? { ...run, report: { ...run.report, history } } : run));
   });
   const shardCount = shards[0]?.shard.of ?? 0;
   const missingShards = Array.from({ length: shardCount }, (_, i) => i + 1).filter(
@@ -69,27 +65,13 @@ export function mergeStoredReports(found: readonly StoredReport[], shards: reado
 }
 
 /** Groups runs into tests, and tests by lab. Labs are sorted by name and tests by start time. */
-function groupTestsByLab(found: readonly StoredReport[]): ReadonlyMap<string, readonly (readonly StoredReport[])[]> {
-  const tests = new Map<string, StoredReport[]>();
-  for (const stored of found) {
-    const key = JSON.stringify([stored.report.lab, getTestFolder(stored)]);
-    tests.set(key, [...(tests.get(key) ?? []), stored]);
-  }
-  const sorted = [...tests.values()]
+function groupTestsByLab(found: readonly StoredReport[]) {
+  const tests = [...groupBy(found, (stored) => JSON.stringify([stored.report.lab, getTestFolder(stored)])).values()]
     .map((runs) => runs.sort((a, b) => (a.report.run ?? 0) - (b.report.run ?? 0)))
-    .sort((a, b) => compareStrings(a[0]?.report.started ?? '', b[0]?.report.started ?? ''));
-  const labs = new Map<string, (readonly StoredReport[])[]>();
-  for (const runs of sorted) {
-    const lab = runs[0]?.report.lab ?? '';
-    labs.set(lab, [...(labs.get(lab) ?? []), runs]);
-  }
-  return new Map([...labs].sort(([a], [b]) => compareStrings(a, b)));
-}
-
-/** Orders strings by code unit, so that the result does not depend on the locale. */
-export function compareStrings(a: string, b: string): number {
-  if (a === b) return 0;
-  return a < b ? -1 : 1;
+    .sort(
+      ([a], [b]) => compareStrings(a.report.lab, b.report.lab) || compareStrings(a.report.started, b.report.started),
+    );
+  return groupBy(tests, ([first]) => first.report.lab);
 }
 
 /** The runs of a repeated test share a parent folder. */
@@ -99,24 +81,8 @@ function getTestFolder({ report, folder }: StoredReport): string {
 
 /** Creates an error report for a lab that has no results. */
 export function createPlaceholderReport(lab: string, reason: string): Report {
-  return {
-    lab,
-    file: lab,
-    source: '',
-    started: '',
-    ms: 0,
-    interrupted: false,
-    error: reason,
-    errorKind: 'environment',
-    engine: { version: '', apiVersion: '', kernel: '', address: '' },
-    nodes: [],
-    software: [],
-    counts: countResults([]),
-    results: [],
-    diagnoses: [],
-    retryReasons: [],
-    cleanupFailures: [],
-  };
+  const empty = { engine: { version: '' }, nodes: [], software: [], results: [] };
+  return REPORT_SCHEMA.parse({ ...empty, lab, file: lab, error: reason, errorKind: 'environment' });
 }
 
 /**
@@ -133,15 +99,11 @@ function findShardMismatch(shards: readonly ShardManifest[]): string | undefined
     if (first.all.join() !== other.all.join())
       return `shards ${a.index} and ${b.index} were split from different sets of labs`;
   }
-  for (const current of shards) {
-    for (const other of shards) {
-      const duplicate = current.labs.find(
-        (lab) => current.shard.index !== other.shard.index && other.labs.includes(lab),
-      );
-      if (duplicate !== undefined)
-        return `shards ${current.shard.index} and ${other.shard.index} both contain ${duplicate}`;
+  for (const { shard, labs } of shards)
+    for (const other of shards.filter((other) => other.shard.index !== shard.index)) {
+      const duplicate = labs.find((lab) => other.labs.includes(lab));
+      if (duplicate !== undefined) return `shards ${shard.index} and ${other.shard.index} both contain ${duplicate}`;
     }
-  }
   return undefined;
 }
 
@@ -159,21 +121,12 @@ export function getReportsSpanMs(reports: readonly Report[]): number {
  * @throws Failure if a folder has no report, or the shards do not belong together.
  */
 export function mergeReportFolders(folders: readonly string[]): MergedReports {
-  const scans = folders.map((folder) => {
-    const path = resolve(folder);
-    if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
-      throw createNoReportFailure(folder, 'no such folder');
-    const found = scanFolder(path, MAX_REPORT_DEPTH);
-    if (found.stored.length === 0 && found.shards.length === 0)
-      throw createNoReportFailure(folder, 'the folder has no results.json');
-    return found;
-  });
-  // Deduplicate: a folder may be listed twice, or together with its parent.
-  const stored = [
-    ...new Map(scans.flatMap((f) => f.stored).map((k) => [JSON.stringify([k.folder, k.report.lab]), k])).values(),
-  ];
-  const shards = scans.flatMap((f) => f.shards);
-  const invalidName = stored.map((k) => k.report.lab).find((name) => !REPORT_LAB_NAME.test(name));
+  const scans = folders.map(scanFolder);
+  const found = scans.flatMap((scan) => scan.stored);
+  // A folder may be listed twice, or together with its parent.
+  const stored = [...new Map(found.map((run) => [JSON.stringify([run.folder, run.report.lab]), run])).values()];
+  const shards = scans.flatMap((scan) => scan.shards);
+  const invalidName = stored.map((run) => run.report.lab).find((name) => !REPORT_LAB_NAME.test(name));
   const reason =
     findShardMismatch(shards) ?? (invalidName === undefined ? undefined : `"${invalidName}" is not a valid lab name`);
   if (reason !== undefined)
@@ -186,33 +139,31 @@ export function mergeReportFolders(folders: readonly string[]): MergedReports {
 }
 
 /** Finds reports and shard manifests recursively, stopping at any folder that has a results.json. */
-function scanFolder(
-  folder: string,
-  depth: number,
-): { stored: readonly StoredReport[]; shards: readonly ShardManifest[] } {
-  const manifest = readShardManifest(folder);
-  const shards = manifest ? [manifest] : [];
-  const path = join(folder, 'results.json');
-  if (existsSync(path)) return { stored: readStoredReports(path), shards };
-  const folders = readdirSync(folder, { withFileTypes: true }).filter((e) => e.isDirectory() && depth > 0);
-  const children = folders.map((e) => scanFolder(join(folder, e.name), depth - 1));
-  return { stored: children.flatMap((f) => f.stored), shards: [...shards, ...children.flatMap((f) => f.shards)] };
+function scanFolder(root: string): { stored: readonly StoredReport[]; shards: readonly ShardManifest[] } {
+  if (!statSync(resolve(root), { throwIfNoEntry: false })?.isDirectory())
+    throw createNoReportFailure(root, 'no such folder');
+  const hasResults = (folder: string) => existsSync(join(folder, 'results.json'));
+  const folders = listFolders(resolve(root), hasResults);
+  const shards = folders.flatMap((folder) => readShardManifest(folder) ?? []);
+  const stored = folders.filter(hasResults).flatMap((folder) => readStoredReports(join(folder, 'results.json')));
+  if (stored.length + shards.length === 0) throw createNoReportFailure(root, 'the folder has no results.json');
+  return { stored, shards };
 }
 
 /** @throws Failure if a folder for a merged report is given and has entries. */
 export function assertEmptyFolder(folder: string | undefined): void {
-  if (folder !== undefined && existsSync(folder) && readdirSync(folder).length > 0)
-    throw usageError(
-      'folder-not-empty',
-      `${folder} is not empty`,
-      'nothing was written; specify a new folder with --out',
-    );
+  if (folder === undefined || !existsSync(folder) || readdirSync(folder).length === 0) return;
+  throw usageError(
+    'folder-not-empty',
+    `${folder} is not empty`,
+    'nothing was written; specify a new folder with --out',
+  );
 }
 
 /** Writes a merged report to a new or empty folder. Returns the reports it contains. */
 export function writeMergedFolder(out: string, { stored, missing }: MergedReports): readonly Report[] {
   assertEmptyFolder(out);
-  const reports = [...stored.map((k) => k.report), ...missing].sort((a, b) => compareStrings(a.lab, b.lab));
+  const reports = [...stored.map((run) => run.report), ...missing].sort((a, b) => compareStrings(a.lab, b.lab));
   // A merged report that was saved without evidence has its results in the parent folder.
   const sources = stored.flatMap(({ folder }) => listRegularFiles(existsSync(folder) ? folder : dirname(folder)));
   const modes = getDerivedModes(sources, out);
@@ -225,7 +176,7 @@ export function writeMergedFolder(out: string, { stored, missing }: MergedReport
   writeFileSync(join(out, 'results.json'), toPrintableJson(reports, 2), options);
   writeFileSync(join(out, 'junit.xml'), formatJunit(reports), options);
   writeFileSync(join(out, 'events.ndjson'), mergeEventLogs(stored), options);
-  const durations = getLabDurationsMs(stored.map((k) => k.report));
+  const durations = getLabDurationsMs(stored.map((run) => run.report));
   writeFileSync(join(out, DURATIONS_FILE), formatDurations(durations), options);
   return reports;
 }

@@ -2,16 +2,20 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { EXIT_CODES, type Failure, usageError } from '../core/errors/failure.ts';
-import { countResults } from '../core/events.ts';
+import { countResults, VERDICTS } from '../core/events.ts';
+import { listRegularFiles } from '../core/util/safe-files.ts';
 import { getWorstRunVerdict, type Report } from '../verify/results/history.ts';
 import type { Trial } from '../verify/results/statistics.ts';
 
 /** How many folder levels to search for reports. */
-export const MAX_REPORT_DEPTH = 4;
+const MAX_REPORT_DEPTH = 4;
 /** The report of the largest lab is about 1 MiB. */
 const MAX_FILE_BYTES = 64 * 1024 * 1024;
 
-const verdictSchema = z.enum(['passed', 'failed', 'inconclusive', 'blocked', 'measured', 'skipped']);
+const verdictSchema = z.enum(VERDICTS);
+const latency = z.number().exactOptional();
+const loadSecondSchema = z.object({ responses: z.number(), errors: z.number(), p50Ms: latency, p99Ms: latency });
+const frameSchema = z.object({ segment: z.string(), timeUs: z.number(), unexpected: z.literal(true).optional() });
 const resultSchema = z.looseObject({
   id: z.string(),
   subject: z.string(),
@@ -24,19 +28,8 @@ const resultSchema = z.looseObject({
   evidence: z.array(z.string()).default([]),
   ms: z.number().default(0),
   metrics: z.record(z.string(), z.number()).optional(),
-  series: z
-    .array(
-      z.object({
-        responses: z.number(),
-        errors: z.number(),
-        p50Ms: z.number().exactOptional(),
-        p99Ms: z.number().exactOptional(),
-      }),
-    )
-    .optional(),
-  frames: z
-    .array(z.object({ segment: z.string(), timeUs: z.number(), unexpected: z.literal(true).optional() }))
-    .optional(),
+  series: z.array(loadSecondSchema).optional(),
+  frames: z.array(frameSchema).optional(),
 });
 const diagnosisSchema = z.object({
   cause: z.string(),
@@ -45,6 +38,13 @@ const diagnosisSchema = z.object({
   evidence: z.array(z.string()),
   fix: z.string(),
   confirmation: z.string().optional(),
+});
+const historySchema = z.object({
+  runs: z.array(z.enum(['passed', 'failed', 'inconclusive', 'error', 'untested', 'skipped'])),
+  flaky: z.boolean(),
+  unstableChecks: z.array(
+    z.object({ check: z.string(), step: z.string(), verdicts: z.array(verdictSchema.nullable()) }),
+  ),
 });
 const attemptSchema = z.looseObject({
   lab: z.string(),
@@ -79,15 +79,7 @@ const attemptSchema = z.looseObject({
   caveats: z.partialRecord(z.enum(['assumed', 'replaced', 'untested']), z.array(z.string())).optional(),
   cell: z.string().optional(),
   run: z.int().min(1).optional(),
-  history: z
-    .object({
-      runs: z.array(z.enum(['passed', 'failed', 'inconclusive', 'error', 'untested', 'skipped'])),
-      flaky: z.boolean(),
-      unstableChecks: z.array(
-        z.object({ check: z.string(), step: z.string(), verdicts: z.array(verdictSchema.nullable()) }),
-      ),
-    })
-    .optional(),
+  history: historySchema.optional(),
   retryReasons: z.array(z.string()).default([]),
   cleanupFailures: z.array(z.string()).default([]),
 });
@@ -117,14 +109,18 @@ export function readReports(path: string): readonly Report[] {
   return found.flatMap(readReportFile);
 }
 
-/** Finds results.json files recursively. */
-export function findResultsFiles(folder: string, depth = MAX_REPORT_DEPTH): readonly string[] {
-  const entries = readdirSync(folder, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
-  // Do not descend: a merged report already includes the results of its subfolders.
-  if (entries.some((e) => e.isFile() && e.name === 'results.json')) return [join(folder, 'results.json')];
-  return entries.flatMap((e) =>
-    e.isDirectory() && depth > 0 ? findResultsFiles(join(folder, e.name), depth - 1) : [],
-  );
+/** Lists a folder and its subfolders, in order of name. Does not descend into those for which `isLeaf` is true. */
+export function listFolders(folder: string, isLeaf: (folder: string) => boolean, depth = MAX_REPORT_DEPTH): string[] {
+  if (depth === 0 || isLeaf(folder)) return [folder];
+  const names = readdirSync(folder, { withFileTypes: true }).flatMap((e) => (e.isDirectory() ? e.name : []));
+  return [folder, ...names.sort().flatMap((name) => listFolders(join(folder, name), isLeaf, depth - 1))];
+}
+
+/** Finds results.json files recursively. A merged report already includes the results of its subfolders. */
+export function findResultsFiles(root: string): readonly string[] {
+  const toPath = (folder: string) => join(folder, 'results.json');
+  const hasResults = (folder: string) => listRegularFiles(folder).includes(toPath(folder));
+  return listFolders(root, hasResults).filter(hasResults).map(toPath);
 }
 
 /**
@@ -132,9 +128,7 @@ export function findResultsFiles(folder: string, depth = MAX_REPORT_DEPTH): read
  * @throws Failure if it is invalid.
  */
 function readReportFile(path: string): readonly Report[] {
-  const parsed = reportFileSchema.safeParse(readJson(path));
-  if (parsed.success) return parsed.data;
-  throw createNoReportFailure(path, 'not in the format written by `lab test --json` or `--report`');
+  return readJson(path, reportFileSchema, '`lab test --json` or `--report`');
 }
 
 /** A report, and the folder with its evidence. */
@@ -167,14 +161,16 @@ export function readStoredReports(path: string): readonly StoredReport[] {
   });
 }
 
-function readJson(path: string): unknown {
+/** @param writer Names the command that writes such files. */
+function readJson<T>(path: string, schema: z.ZodType<T>, writer: string): T {
   const stat = statSync(path);
   if (!stat.isFile()) throw createNoReportFailure(path, 'not a regular file');
   if (stat.size > MAX_FILE_BYTES) throw createNoReportFailure(path, `the file is larger than ${MAX_FILE_BYTES} bytes`);
   try {
-    return JSON.parse(readFileSync(path, 'utf8'));
-  } catch {
-    throw createNoReportFailure(path, 'not valid JSON');
+    return schema.parse(JSON.parse(readFileSync(path, 'utf8')));
+  } catch (error) {
+    const reason = error instanceof z.ZodError ? `not in the format written by ${writer}` : 'not valid JSON';
+    throw createNoReportFailure(path, reason);
   }
 }
 
@@ -196,10 +192,7 @@ const trialsSchema = z.array(
  */
 export function readTrials(folder: string): readonly Trial[] | undefined {
   const path = join(folder, TRIALS_FILE);
-  if (!existsSync(path)) return undefined;
-  const parsed = trialsSchema.safeParse(readJson(path));
-  if (parsed.success) return parsed.data;
-  throw createNoReportFailure(path, 'not in the format written by `lab explore`');
+  return existsSync(path) ? readJson(path, trialsSchema, '`lab explore`') : undefined;
 }
 
 /**

@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CheckResult, countResults } from '../core/events.ts';
 import { diagnoseRun } from '../verify/diagnosis/diagnose-run.ts';
@@ -7,7 +7,7 @@ import { SAVED_LAB_FILE } from '../verify/results/evidence.ts';
 import { getRunVerdict, type Report } from '../verify/results/history.ts';
 import { replayRun } from '../verify/scenario/replay.ts';
 import { declareStepChecks } from '../verify/steps/plan.ts';
-import { MAX_REPORT_DEPTH, readReports } from './read.ts';
+import { listFolders, readReports } from './read.ts';
 
 export interface ReplayedReport {
   readonly report: Report;
@@ -16,10 +16,9 @@ export interface ReplayedReport {
 }
 
 /** Finds the folders of single runs. Earlier attempts of a run are left out. */
-export function findRunFolders(folder: string, depth = MAX_REPORT_DEPTH): readonly string[] {
-  const entries = readdirSync(folder, { withFileTypes: true });
-  if (entries.some((entry) => entry.name === SAVED_LAB_FILE)) return [folder];
-  return entries.flatMap((e) => (e.isDirectory() && depth > 0 ? findRunFolders(join(folder, e.name), depth - 1) : []));
+export function findRunFolders(root: string): readonly string[] {
+  const isRun = (folder: string) => existsSync(join(folder, SAVED_LAB_FILE));
+  return listFolders(root, isRun).filter(isRun);
 }
 
 /**
@@ -47,11 +46,8 @@ function replayReport(folder: string, saved: Report): Report {
     const report = { ...saved, results, counts: countResults(results), diagnoses: diagnoseRun(run, results) };
     const planned = run.lab.scenario.flatMap((step) => declareStepChecks(run.lab, step)).length;
     if (getRunVerdict(report) !== 'passed' || results.length === planned) return report;
-    return {
-      ...report,
-      error: `the recording covers ${results.length} of ${planned} checks`,
-      errorKind: 'environment',
-    };
+    const error = `the recording covers ${results.length} of ${planned} checks`;
+    return { ...report, error, errorKind: 'environment' };
   } catch (error) {
     // The lab and the results of actions are too varied to validate in advance.
     const reason = `the recording does not match the lab or this version of lvslab (${(error as Error).message})`;

@@ -1,7 +1,8 @@
 import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import * as z from 'zod';
 import { getStateFolder } from '../core/util/folders.ts';
+import { sum } from '../core/util/lists.ts';
 import { ensureFolder, PRIVATE_MODES } from '../core/util/safe-files.ts';
 import { buildRunHistory, type Report } from '../verify/results/history.ts';
 
@@ -15,47 +16,33 @@ const ABANDONED_AGE_MS = 7 * 24 * 3_600_000;
 /** Marks a report as finished and holds its size in bytes. */
 const SIZE_FILE = '.size';
 
-function getReportsFolder(): string {
-  return join(getStateFolder(), 'reports');
-}
-
-function getLastReportFile(): string {
-  return join(getStateFolder(), 'last-report');
+/** `tests.json` stores each lab's latest outcome per working directory. */
+function getStatePath(name: 'reports' | 'last-report' | 'tests.json'): string {
+  return join(getStateFolder(), name);
 }
 
 /** Creates an empty report folder in the user's state folder. Call `finishSavedReport` after writing to it. */
 export function createSavedReport(): string {
-  ensureFolder(getReportsFolder(), PRIVATE_MODES.folder);
-  return mkdtempSync(join(getReportsFolder(), 'run-'));
+  ensureFolder(getStatePath('reports'), PRIVATE_MODES.folder);
+  return mkdtempSync(join(getStatePath('reports'), 'run-'));
 }
 
 /** Marks a report as finished, and removes the oldest finished reports that exceed the limits. */
 export function finishSavedReport(folder: string): void {
-  const bytes = readdirSync(folder, { recursive: true, encoding: 'utf8' }).reduce(
-    (sum, name) => sum + statSync(join(folder, name)).size,
-    0,
-  );
-  writeFileSync(join(folder, SIZE_FILE), String(bytes));
-  for (const expired of listExpiredReports()) rmSync(expired, { recursive: true, force: true });
+  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+  writeFileSync(join(folder, SIZE_FILE), String(sum(names.map((name) => statSync(join(folder, name)).size))));
+  removeExpiredReports(getStatePath('reports'));
 }
 
-function listExpiredReports(): readonly string[] {
-  const reports = readdirSync(getReportsFolder())
-    .map((name) => inspectReport(join(getReportsFolder(), name)))
-    .sort((a, b) => a.ageMs - b.ageMs);
-  let count = 0;
-  let totalBytes = 0;
-  const expired: string[] = [];
-  for (const { folder, ageMs, bytes } of reports) {
-    if (bytes === undefined) {
-      if (ageMs > ABANDONED_AGE_MS) expired.push(folder);
-      continue;
-    }
-    count++;
-    totalBytes += bytes;
-    if (ageMs > MIN_AGE_MS && (count > MAX_SAVED_REPORTS || totalBytes > MAX_SAVED_BYTES)) expired.push(folder);
+function removeExpiredReports(parent: string): void {
+  const reports = readdirSync(parent).map((name) => inspectReport(join(parent, name)));
+  const sizes: number[] = [];
+  for (const { folder, ageMs, bytes } of reports.sort((a, b) => a.ageMs - b.ageMs)) {
+    if (bytes !== undefined) sizes.push(bytes);
+    const exceedsLimits = sizes.length > MAX_SAVED_REPORTS || sum(sizes) > MAX_SAVED_BYTES;
+    const isExpired = bytes === undefined ? ageMs > ABANDONED_AGE_MS : ageMs > MIN_AGE_MS && exceedsLimits;
+    if (isExpired) rmSync(folder, { recursive: true, force: true });
   }
-  return expired;
 }
 
 /** `bytes` is absent if the report is unfinished, or if another process is removing it. */
@@ -72,15 +59,15 @@ function inspectReport(folder: string): { readonly folder: string; readonly ageM
 /** Records the report folder of the run that ended last. A concurrent reader gets either the old or the new one. */
 export function setLastReport(folder: string): void {
   ensureFolder(getStateFolder(), PRIVATE_MODES.folder);
-  const draft = `${getLastReportFile()}.${process.pid}`;
+  const draft = `${getStatePath('last-report')}.${process.pid}`;
   writeFileSync(draft, resolve(folder));
-  renameSync(draft, getLastReportFile());
+  renameSync(draft, getStatePath('last-report'));
 }
 
 /** Returns the report folder of the run that ended last, if it still exists. */
 export function findLastReport(): string | undefined {
   try {
-    const folder = readFileSync(getLastReportFile(), 'utf8');
+    const folder = readFileSync(getStatePath('last-report'), 'utf8');
     return statSync(folder).isDirectory() ? folder : undefined;
   } catch {
     return undefined;
@@ -101,14 +88,9 @@ export interface LastRun {
   readonly passed: boolean;
 }
 
-/** The file stores each lab's latest outcome per working directory. */
-function getStateFile(): string {
-  return join(getStateFolder(), 'tests.json');
-}
-
 function readState(): z.infer<typeof stateSchema> {
   try {
-    return stateSchema.parse(JSON.parse(readFileSync(getStateFile(), 'utf8')));
+    return stateSchema.parse(JSON.parse(readFileSync(getStatePath('tests.json'), 'utf8')));
   } catch {
     return {}; // missing, or written by another version
   }
@@ -130,14 +112,13 @@ export function toLastRuns(reports: readonly (readonly Report[])[]): readonly La
 
 /** Records the outcomes of labs tested from `folder`. Returns an error message on failure. */
 export function saveLastRuns(folder: string, runs: readonly LastRun[]): string | undefined {
-  const timestamp = new Date().toISOString();
+  const at = new Date().toISOString();
   const state = readState();
-  const updates = Object.fromEntries(
-    runs.map(({ lab, argument, passed }) => [lab, { argument, passed, at: timestamp }]),
-  );
+  const updates = Object.fromEntries(runs.map(({ lab, argument, passed }) => [lab, { argument, passed, at }]));
+  state[folder] = { ...state[folder], ...updates };
   try {
-    ensureFolder(dirname(getStateFile()));
-    writeFileSync(getStateFile(), JSON.stringify({ ...state, [folder]: { ...state[folder], ...updates } }, null, 1));
+    ensureFolder(getStateFolder());
+    writeFileSync(getStatePath('tests.json'), JSON.stringify(state, null, 1));
     return undefined;
   } catch (error) {
     return (error as Error).message;

@@ -2,6 +2,7 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { usageError } from '../core/errors/failure.ts';
+import { compareStrings } from '../core/util/lists.ts';
 import { ensureFolder, prepareOutputPath } from '../core/util/safe-files.ts';
 import type { Report } from '../verify/results/history.ts';
 import { createNoReportFailure, readReports } from './read.ts';
@@ -15,10 +16,8 @@ export interface Shard {
 
 /** Parses text such as `2/8`. Returns undefined if it is invalid. */
 export function parseShard(text: string): Shard | undefined {
-  const [, index, shardCount] = /^(\d{1,4})\/(\d{1,4})$/.exec(text)?.map(Number) ?? [];
-  return index !== undefined && shardCount !== undefined && index >= 1 && index <= shardCount
-    ? { index, of: shardCount }
-    : undefined;
+  const [, index = 0, of = 0] = /^(\d{1,4})\/(\d{1,4})$/.exec(text)?.map(Number) ?? [];
+  return index >= 1 && index <= of ? { index, of } : undefined;
 }
 
 /**
@@ -31,9 +30,10 @@ export function splitIntoShards(
   shardCount: number,
   durationsMs: ReadonlyMap<string, number>,
 ): readonly (readonly string[])[] {
-  const defaultMs = median(labs.flatMap((lab) => durationsMs.get(lab) ?? [])) ?? 1;
-  const weight = (lab: string) => durationsMs.get(lab) ?? defaultMs;
-  const order = [...labs].sort((a, b) => weight(b) - weight(a) || (a < b ? -1 : 1));
+  const knownMs = labs.flatMap((lab) => durationsMs.get(lab) ?? []).sort((a, b) => a - b);
+  const medianMs = knownMs[Math.floor(knownMs.length / 2)] ?? 1;
+  const weight = (lab: string) => durationsMs.get(lab) ?? medianMs;
+  const order = [...labs].sort((a, b) => weight(b) - weight(a) || compareStrings(a, b));
   const shards = Array.from({ length: shardCount }, (): { labs: string[]; ms: number } => ({ labs: [], ms: 0 }));
   for (const lab of order) {
     const lightest = shards.reduce((best, shard) => (shard.ms < best.ms ? shard : best));
@@ -41,10 +41,6 @@ export function splitIntoShards(
     lightest.ms += weight(lab);
   }
   return shards.map((shard) => shard.labs);
-}
-
-function median(values: readonly number[]): number | undefined {
-  return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)];
 }
 
 /** Records which shard a report folder belongs to. */
@@ -93,7 +89,7 @@ export function getLabDurationsMs(reports: readonly Report[]): ReadonlyMap<strin
 
 /** Formats a durations.json, sorted by lab to keep diffs small. */
 export function formatDurations(durations: ReadonlyMap<string, number>): string {
-  const rows = [...durations].sort(([a], [b]) => (a < b ? -1 : 1));
+  const rows = [...durations].sort(([a], [b]) => compareStrings(a, b));
   return `${JSON.stringify(Object.fromEntries(rows.map(([lab, ms]) => [lab, Number((ms / 1000).toFixed(1))])), null, 2)}\n`;
 }
 
@@ -104,19 +100,12 @@ export function formatDurations(durations: ReadonlyMap<string, number>): string 
 export function readDurations(path: string): ReadonlyMap<string, number> {
   const stat = statSync(path, { throwIfNoEntry: false });
   if (!stat?.isFile()) return getLabDurationsMs(readReports(path));
-  const reject = (reason: string) =>
-    usageError(
-      'no-durations',
-      `${path} has no durations: ${reason}`,
-      'specify a report folder, or a durations.json written by `lab report merge`',
-    );
-  let value: unknown;
   try {
-    value = JSON.parse(readFileSync(path, 'utf8'));
+    const parsed = durationsSchema.safeParse(JSON.parse(readFileSync(path, 'utf8')));
+    if (!parsed.success) throw new Error('expected an object that maps lab names to seconds');
+    return new Map(Object.entries(parsed.data).map(([lab, seconds]) => [lab, seconds * 1000]));
   } catch (error) {
-    throw reject((error as Error).message);
+    const hint = 'specify a report folder, or a durations.json written by `lab report merge`';
+    throw usageError('no-durations', `${path} has no durations: ${(error as Error).message}`, hint);
   }
-  const parsed = durationsSchema.safeParse(value);
-  if (!parsed.success) throw reject('expected an object that maps lab names to seconds');
-  return new Map(Object.entries(parsed.data).map(([lab, seconds]) => [lab, seconds * 1000]));
 }

@@ -5,6 +5,7 @@ import {
   getDirectors,
   getPrimaryClient,
   getRealServerName,
+  type Link,
   listServices,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
@@ -13,6 +14,7 @@ import { findReturnPathDirectors } from '../../core/model/routing.ts';
 import type { BlackBoxService, VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { getVipDevice } from '../../nodes/base/realserver.ts';
 
 /**
@@ -40,7 +42,7 @@ interface GraphRow {
   readonly cells: readonly (readonly string[] | undefined)[];
 }
 
-interface GraphPath {
+export interface GraphPath {
   readonly title: string;
   readonly request: string;
   readonly reply: string;
@@ -67,11 +69,17 @@ function getSegmentLabels(lab: Lab, node: LabNode, segment: string): readonly st
   const interfaces = node.interfaces.filter((i) => i.segment === segment);
   if (interfaces.length === 0) return undefined;
   return interfaces.flatMap((iface) => [
-    ...iface.addresses.map((a) => a.address),
-    ...getLinkVips(lab, node, iface.name).map((vip) => `VIP ${vip}`),
-    ...node.lips.filter((l) => l.interface === iface.name).map((l) => `LIP ${l.address}`),
+    ...getLinkLabels(lab, node, iface),
     ...node.devices.filter((d) => 'over' in d && d.over.includes(iface.name)).map((d) => d.name),
   ]);
+}
+
+function getLinkLabels(lab: Lab, node: LabNode, { name, addresses }: Link): readonly string[] {
+  return [
+    ...addresses.map((a) => a.address),
+    ...getLinkVips(lab, node, name).map((vip) => `VIP ${vip}`),
+    ...node.lips.filter((l) => l.interface === name).map((l) => `LIP ${l.address}`),
+  ];
 }
 
 /** Returns the VIPs that a director holds, or may take over, on a link. */
@@ -84,11 +92,7 @@ function getLinkVips(lab: Lab, node: LabNode, link: string): readonly string[] {
 function getNodeNotes(lab: Lab, node: LabNode): readonly string[] {
   const devices = node.devices.map((d) => {
     const underlay = 'over' in d ? `over ${d.over.join(', ')}` : `${d.local} to ${d.remote}`;
-    const addresses = [
-      ...d.addresses.map((a) => a.address),
-      ...getLinkVips(lab, node, d.name).map((vip) => `VIP ${vip}`),
-      ...node.lips.filter((l) => l.interface === d.name).map((l) => `LIP ${l.address}`),
-    ];
+    const addresses = getLinkLabels(lab, node, d);
     return `${d.name} (${d.kind} ${underlay})${addresses.length > 0 ? ` ${addresses.join(', ')}` : ''}`;
   });
   const hiddenVips = lab.services
@@ -101,10 +105,12 @@ function getNodeNotes(lab: Lab, node: LabNode): readonly string[] {
   return [...devices, ...getLinkVips(lab, node, 'lo').map((vip) => `VIP ${vip} on lo`), ...new Set(hiddenVips)];
 }
 
+function formatAlternatives(nodes: readonly LabNode[]): string {
+  return nodes.map(({ name }) => name).join(' or ');
+}
+
 function describeServicePath(lab: Lab, service: VirtualService): GraphPath {
-  const balancers = getDirectors(lab)
-    .map((d) => d.name)
-    .join(' or ');
+  const balancers = formatAlternatives(getDirectors(lab));
   const { entry } = service;
   const port = entry?.kind === 'ports' ? '*' : service.port;
   const realServers = service.realServers
@@ -129,13 +135,9 @@ function describeServicePath(lab: Lab, service: VirtualService): GraphPath {
  * Describes replies that real servers send from the VIP, either directly or through a director acting as their gateway.
  */
 function describeDirectReplies(lab: Lab, service: VirtualService, client: string): string {
-  const nodesByGateway = new Map<string, string[]>();
-  for (const { node } of service.realServers) {
-    const gateway = findReturnPathDirectors(lab, service, node).join(' or ');
-    nodesByGateway.set(gateway, [...(nodesByGateway.get(gateway) ?? []), node]);
-  }
-  const paths = [...nodesByGateway].map(
-    ([gateway, names]) => `${names.join(', ')}${gateway === '' ? '' : ` → ${gateway}`} → ${client}`,
+  const nodes = service.realServers.map(({ node }) => node);
+  const paths = [...groupBy(nodes, (node) => findReturnPathDirectors(lab, service, node).join(' or '))].map(
+    ([gateway, names]) => `${names.join(', ')}${gateway && ` → ${gateway}`} → ${client}`,
   );
   return `${paths.join('; ')}, from ${service.vip}`;
 }
@@ -150,9 +152,7 @@ function describeSnatPath(rule: Lab['snat'][number]): GraphPath {
 
 function describeBlackBoxPath(lab: Lab, service: BlackBoxService): GraphPath {
   const client = getPrimaryClient(lab, service).name;
-  const directors = listVipDirectors(lab, service.vip)
-    .map((d) => d.name)
-    .join(' or ');
+  const directors = formatAlternatives(listVipDirectors(lab, service.vip));
   const endpoint = service.isDerived ? '' : ` ${formatEndpoint(service.vip, service.port)}`;
   const app = service.needsDetection ? '' : `, ${service.app}`;
   return {

@@ -1,4 +1,5 @@
 import { createXmlElement, serializeXml, type XmlElement } from '../../core/text/xml.ts';
+import { sum } from '../../core/util/lists.ts';
 import type { Graph } from './graph.ts';
 
 /** Sizes in pixels. */
@@ -15,55 +16,50 @@ const COLOURS: Readonly<Record<string, string>> = {
   host: '#f0f0f0',
 };
 
+const INK = '#2d3a47';
 const BOLD = { 'font-weight': 'bold' };
 const GREY = { fill: '#5b6b7b' };
 
-function textElement(
-  x: number,
-  y: number,
-  value: string,
-  extraAttributes: Readonly<Record<string, string>> = {},
-): XmlElement {
-  return createXmlElement('text', { x, y, ...extraAttributes }, value);
+function drawText(x: number, y: number, text: string, style: XmlElement['attributes'] = {}): XmlElement {
+  return createXmlElement('text', { x, y, ...style }, text);
+}
+
+function drawLine(x1: number, y1: number, x2: number, y2: number, stroke: string, width: number): XmlElement {
+  return createXmlElement('line', { x1, y1, x2, y2, stroke, 'stroke-width': width });
+}
+
+function measureText(lines: readonly string[]): number {
+  return Math.max(...lines.map(({ length }) => length)) * CHAR_WIDTH;
 }
 
 /** Renders the topology as SVG, with nodes at the top and segments as horizontal lines. */
 export function renderGraphSvg(graph: Graph): string {
   const { columns, rows } = graph;
-  const left =
-    MARGIN + Math.max(...rows.flatMap((r) => [r.segment, ...r.subnets].map((t) => t.length))) * CHAR_WIDTH + 16;
-  const widths = columns.map(
-    (c, i) =>
-      Math.max(c.name.length, c.kind.length, ...rows.flatMap((r) => (r.cells[i] ?? []).map((t) => t.length))) *
-        CHAR_WIDTH +
-      30,
-  );
-  const xs = widths.map((_, i) => left + widths.slice(0, i).reduce((sum, w) => sum + w, 0));
+  const left = MARGIN + measureText(rows.flatMap((r) => [r.segment, ...r.subnets])) + 16;
+  const widths = columns.map((c, i) => measureText([c.name, c.kind, ...rows.flatMap((r) => r.cells[i] ?? [])]) + 30);
+  const xs = widths.map((_, i) => left + sum(widths.slice(0, i)));
   const footerLines = [
     ...columns.flatMap((c) => c.notes.map((n) => `${c.name}: ${n}`)),
     ...graph.paths.flatMap((p) => [p.title, `    request  ${p.request}`, `    reply    ${p.reply}`]),
   ];
-  const diagramWidth = widths.reduce((sum, w) => sum + w, left);
-  const width =
-    Math.max(diagramWidth, ...[graph.title, ...footerLines].map((t) => t.length * CHAR_WIDTH + 2 * MARGIN)) + MARGIN;
-  const parts = [textElement(MARGIN, MARGIN + 6, graph.title, BOLD)];
+  const diagramWidth = sum([left, ...widths]);
+  const width = Math.max(diagramWidth, measureText([graph.title, ...footerLines]) + 2 * MARGIN) + MARGIN;
+  const parts = [drawText(MARGIN, MARGIN + 6, graph.title, BOLD)];
   const top = MARGIN + 24;
   let y = top + BOX_HEIGHT + 28;
   const segmentLines: XmlElement[] = [];
   const dots: XmlElement[] = [];
   const bottoms = columns.map(() => top + BOX_HEIGHT);
   for (const row of rows) {
-    segmentLines.push(
-      createXmlElement('line', { x1: MARGIN, y1: y, x2: diagramWidth, y2: y, stroke: '#5b6b7b', 'stroke-width': 3 }),
-    );
-    parts.push(textElement(MARGIN, y - 6, row.segment, BOLD));
-    parts.push(...row.subnets.map((s, k) => textElement(MARGIN, y + LINE_HEIGHT * (k + 1), s, GREY)));
+    segmentLines.push(drawLine(MARGIN, y, diagramWidth, y, GREY.fill, 3));
+    parts.push(drawText(MARGIN, y - 6, row.segment, BOLD));
+    parts.push(...row.subnets.map((s, k) => drawText(MARGIN, y + LINE_HEIGHT * (k + 1), s, GREY)));
     row.cells.forEach((labels, i) => {
       const x = (xs[i] ?? 0) + 14;
       if (!labels) return;
       bottoms[i] = y;
-      dots.push(createXmlElement('circle', { cx: x, cy: y, r: 5, fill: '#2d3a47' }));
-      parts.push(...labels.map((t, k) => textElement(x + 9, y + LINE_HEIGHT * (k + 1), t)));
+      dots.push(createXmlElement('circle', { cx: x, cy: y, r: 5, fill: INK }));
+      parts.push(...labels.map((t, k) => drawText(x + 9, y + LINE_HEIGHT * (k + 1), t)));
     });
     y += LINE_HEIGHT * Math.max(1, row.subnets.length, ...row.cells.map((e) => e?.length ?? 0)) + 34;
   }
@@ -72,20 +68,13 @@ export function renderGraphSvg(graph: Graph): string {
     const x = left + 14;
     const box = { x: left, y: top, width: (widths[i] ?? 0) - 14, height: BOX_HEIGHT, rx: 6 };
     return [
-      createXmlElement('line', {
-        x1: x,
-        y1: top + BOX_HEIGHT,
-        x2: x,
-        y2: bottoms[i] ?? top,
-        stroke: '#2d3a47',
-        'stroke-width': 1.5,
-      }),
-      createXmlElement('rect', { ...box, fill: COLOURS[c.kind] ?? '#fff', stroke: '#2d3a47' }),
-      textElement(left + 10, top + 19, c.name, BOLD),
-      textElement(left + 10, top + 37, c.kind, GREY),
+      drawLine(x, top + BOX_HEIGHT, x, bottoms[i] ?? top, INK, 1.5),
+      createXmlElement('rect', { ...box, fill: COLOURS[c.kind] ?? '#fff', stroke: INK }),
+      drawText(left + 10, top + 19, c.name, BOLD),
+      drawText(left + 10, top + 37, c.kind, GREY),
     ];
   });
-  parts.push(...footerLines.map((t, k) => textElement(MARGIN, y + LINE_HEIGHT * k, t, { 'xml:space': 'preserve' })));
+  parts.push(...footerLines.map((t, k) => drawText(MARGIN, y + LINE_HEIGHT * k, t, { 'xml:space': 'preserve' })));
   const attributes = {
     xmlns: 'http://www.w3.org/2000/svg',
     width: Math.ceil(width),
@@ -94,7 +83,6 @@ export function renderGraphSvg(graph: Graph): string {
     'font-size': 12,
   };
   const background = createXmlElement('rect', { width: '100%', height: '100%', fill: '#ffffff' });
-  return serializeXml(
-    createXmlElement('svg', attributes, [background, ...segmentLines, ...nodeShapes, ...dots, ...parts]),
-  );
+  const layers = [background, ...segmentLines, ...nodeShapes, ...dots, ...parts];
+  return serializeXml(createXmlElement('svg', attributes, layers));
 }

@@ -10,9 +10,8 @@ const GAP = 3;
 export function renderGraphText(raw: Graph): string {
   const graph = mapStrings(raw, escapeToSingleLine);
   const lines = [graph.title, '', renderTopologyDiagram(graph)];
-  const columnsWithNotes = graph.columns.filter((c) => c.notes.length > 0);
-  if (columnsWithNotes.length > 0)
-    lines.push('', ...columnsWithNotes.flatMap((c) => c.notes.map((n) => `${c.name}: ${n}`)));
+  const notes = graph.columns.flatMap((c) => c.notes.map((n) => `${c.name}: ${n}`));
+  if (notes.length > 0) lines.push('', ...notes);
   for (const p of graph.paths) lines.push('', p.title, `  request  ${p.request}`, `  reply    ${p.reply}`);
   return lines.join('\n');
 }
@@ -20,31 +19,22 @@ export function renderGraphText(raw: Graph): string {
 /** Draws segments as horizontal lines with the nodes attached. */
 function renderTopologyDiagram({ columns, rows }: Pick<Graph, 'columns' | 'rows'>): string {
   const left = Math.max(...rows.flatMap((r) => [r.segment, ...r.subnets].map((t) => stringWidth(t)))) + 2;
-  const widths = columns.map((c, i) =>
-    Math.max(
-      stringWidth(c.name),
-      stringWidth(c.kind),
-      ...rows.flatMap((r) => (r.cells[i] ?? []).map((t) => stringWidth(t) + 2)),
-    ),
-  );
-  const lastRowIndexes = columns.map((_, i) => rows.findLastIndex((r) => r.cells[i] !== undefined));
+  const widths = columns.map(({ name, kind }, i) => {
+    const labels = rows.flatMap((r) => r.cells[i] ?? []);
+    return Math.max(stringWidth(name), stringWidth(kind), ...labels.map((label) => stringWidth(label) + 2));
+  });
   const line = (head: string, cells: readonly string[], fill = ' ') =>
     `${padToWidth(head, left, fill)}${cells.map((c, i) => padToWidth(c, (widths[i] ?? 0) + GAP, fill)).join('')}`.trimEnd();
   const header = [columns.map((c) => c.name), columns.map((c) => c.kind), columns.map(() => '│')];
   const lines = header.map((cells) => line('', cells));
   rows.forEach((row, r) => {
-    const junctions = columns.map((_, i) => {
-      if (row.cells[i]) return '●';
-      return (lastRowIndexes[i] ?? -1) > r ? '┼' : '─';
-    });
+    const continues = columns.map((_, i) => rows.slice(r + 1).some(({ cells }) => cells[i]));
+    const crossings = continues.map((hasStem) => (hasStem ? '┼' : '─'));
+    const junctions = crossings.map((crossing, i) => (row.cells[i] ? '●' : crossing));
     lines.push(line(`${row.segment} `, junctions, '─'));
     const height = Math.max(row.subnets.length, ...row.cells.map((e) => e?.length ?? 0), 1);
     for (let k = 0; k < height; k++) {
-      const cells = columns.map((_, i) => {
-        const stem = (lastRowIndexes[i] ?? -1) > r ? '│' : ' ';
-        const text = row.cells[i]?.[k];
-        return text === undefined ? stem : `${stem} ${text}`;
-      });
+      const cells = continues.map((hasStem, i) => `${hasStem ? '│' : ' '} ${row.cells[i]?.[k] ?? ''}`);
       lines.push(line(row.subnets[k] ?? '', cells));
     }
   });

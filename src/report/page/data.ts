@@ -1,8 +1,9 @@
-import type { Counts, Diagnosis, Verdict, VirtualTime } from '../../core/events.ts';
+import type { CheckResult, Verdict } from '../../core/events.ts';
 import type { LoadSecond } from '../../core/model/step.ts';
 import type { CaveatList } from '../../core/model/user-files.ts';
-import type { RunVerdict } from '../../verify/results/history.ts';
+import type { Report, RunVerdict } from '../../verify/results/history.ts';
 import type { Trial } from '../../verify/results/statistics.ts';
+import type { GraphPath } from '../graph/graph.ts';
 
 /** The data of an HTML report, built by `buildPageData` from a report folder and rendered by web/report. */
 export interface PageData {
@@ -15,29 +16,23 @@ export interface PageData {
   readonly truncationNotice?: string;
 }
 
-/** One tested lab. */
-export interface LabPage {
+/** One tested lab. The `driver` of a director is the proxy that it runs, if that is its load balancer. */
+export interface LabPage
+  extends Pick<Report, 'source' | 'started' | 'virtualTime' | 'counts' | 'diagnoses' | 'nodes' | 'software'> {
   readonly name: string;
   /** The lab's folder relative to the page. Empty if the page is in that folder. */
   readonly folder: string;
-  readonly source: string;
-  readonly started: string;
   readonly durationMs: number;
   /** Why the run ended early or verified nothing, if it did. */
   readonly abortReason?: string;
   readonly verdict: RunVerdict;
-  readonly diagnoses: readonly Diagnosis[];
   /** What the verdict depends on, and what it does not cover. */
   readonly caveats?: readonly CaveatList[];
-  readonly counts: Counts;
   /** Number of runs of this lab on the page, if more than one. Each run has a distinct name. */
   readonly runs?: number;
   /** Describes the lab's result history. Only set if the result changed between runs. */
   readonly flaky?: string;
   readonly engine: { readonly version: string; readonly kernel: string };
-  readonly virtualTime?: VirtualTime;
-  readonly nodes: readonly NodeEnvironment[];
-  readonly software: readonly string[];
   readonly earlierAttempts: readonly string[];
   readonly unrevertedChanges: readonly string[];
   readonly steps: readonly StepViewModel[];
@@ -45,18 +40,6 @@ export interface LabPage {
   /** Absent if the run has no recording. */
   readonly trace?: Trace;
   readonly files: readonly FileViewModel[];
-}
-
-/** The kernel and driver that a node used. */
-interface NodeEnvironment {
-  readonly name: string;
-  readonly kind: string;
-  readonly kernel: string;
-  readonly kernelVersion: string;
-  /** A director's load balancer: its driver, or the proxy that it runs. */
-  readonly driver?: string;
-  /** The programs that the node runs, as `NAME VERSION`. */
-  readonly software?: readonly string[];
 }
 
 /** A scenario step and its checks, in result order. */
@@ -68,14 +51,9 @@ export interface StepViewModel {
   readonly period?: Period;
 }
 
-export interface CheckViewModel {
+export interface CheckViewModel extends Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'expected' | 'actual'> {
   /** Identifies the check in deep links. Unique within the step. */
   readonly key: string;
-  readonly id: string;
-  readonly subject: string;
-  readonly verdict: Verdict;
-  readonly expected: string;
-  readonly actual: string;
   readonly evidence: readonly EvidenceViewModel[];
   readonly value: string | undefined;
   readonly reproduce: string | undefined;
@@ -301,7 +279,8 @@ export interface Diagram {
   readonly segments: readonly DiagramSegment[];
   readonly boxes: readonly DiagramNode[];
   readonly links: readonly DiagramLink[];
-  readonly paths: readonly DiagramPath[];
+  /** The packet path of each service. */
+  readonly paths: readonly (GraphPath & PathLines & { readonly service: string })[];
 }
 
 interface DiagramSegment {
@@ -341,16 +320,7 @@ export interface DiagramLabel {
   readonly kind: 'address' | 'vip' | 'lip' | 'device';
 }
 
-/** The packet path of a service. */
-interface DiagramPath extends PathLines {
-  readonly service: string;
-  readonly title: string;
-  readonly request: string;
-  readonly reply: string;
-}
+export type Polyline = readonly (readonly [x: number, y: number])[];
 
 /** One polyline per hop, in the direction of travel. */
-export interface PathLines {
-  readonly requests: readonly (readonly (readonly [number, number])[])[];
-  readonly replies: readonly (readonly (readonly [number, number])[])[];
-}
+export type PathLines = Readonly<Record<'requests' | 'replies', readonly Polyline[]>>;

@@ -1,43 +1,11 @@
 import type { Lab } from '../../core/model/lab.ts';
-import type { LabNode } from '../../core/model/node.ts';
-import { buildGraph } from '../graph/graph.ts';
-import type { Diagram, DiagramLabel, DiagramLink } from './data.ts';
-import { type DiagramHop, getRoundTripHops } from './paths.ts';
-
-/** A node's grid position. Band 0 is above the first segment, band 1 is between the first and second, and so on. */
-interface GridPosition {
-  readonly band: number;
-  readonly column: number;
-}
-
-/**
- * Returns a position for each node, in node order. A node goes between the segments it connects, in the first column
- * that is not blocked by another node or link.
- */
-function layOutGrid(lab: Pick<Lab, 'segments' | 'nodes'>): readonly GridPosition[] {
-  const occupied = new Map<number, Set<number>>();
-  return lab.nodes.map((node) => {
-    const segmentIndexes = [
-      ...new Set(node.interfaces.map((i) => lab.segments.findIndex((s) => s.name === i.segment))),
-    ];
-    const band = chooseBand(node, segmentIndexes);
-    const first = Math.min(band, ...segmentIndexes.map((w) => w + 1));
-    const last = Math.max(band, ...segmentIndexes);
-    const bands = Array.from({ length: last - first + 1 }, (_, i) => first + i);
-    let column = 0;
-    while (bands.some((b) => occupied.get(column)?.has(b))) column++;
-    const columnBands = occupied.get(column) ?? new Set();
-    for (const b of bands) columnBands.add(b);
-    occupied.set(column, columnBands);
-    return { band, column };
-  });
-}
-
-function chooseBand({ kind }: Pick<LabNode, 'kind'>, segmentIndexes: readonly number[]): number {
-  const [first = 0] = [...segmentIndexes].sort((a, b) => a - b);
-  if (segmentIndexes.length > 1) return first + 1;
-  return kind === 'realserver' ? first + 1 : first;
-}
+import { getLinkSegment, getLinks, getNode } from '../../core/model/lookup.ts';
+import { sum, uniqueBy } from '../../core/util/lists.ts';
+import { buildWalkthroughsByMode, type PathLeg } from '../../nodes/paths/packet-path.ts';
+import type { Hop } from '../../nodes/paths/route.ts';
+import { buildGraph, type Graph } from '../graph/graph.ts';
+import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../graph/walkthrough.ts';
+import type { Diagram, DiagramLabel, DiagramLink, Polyline } from './data.ts';
 
 /** Layout dimensions, in pixels. */
 const CHAR_WIDTH = 7.3;
@@ -52,139 +20,153 @@ const BADGE_WIDTH = 80;
 /** In characters. */
 const MAX_LINE_LENGTH = 30;
 
-/** A node that has been measured but has no pixel coordinates yet. */
-interface NodeDraft {
-  readonly position: GridPosition;
-  readonly lines: readonly DiagramLabel[];
-  readonly links: readonly {
-    readonly segmentIndex: number;
-    readonly labels: readonly DiagramLabel[];
-    readonly width: number;
-  }[];
-  readonly width: number;
+/**
+ * Measures each node and gives it a place in a grid. Band 0 is above the first segment, band 1 is between the first and
+ * second, and so on. A node goes between the segments it connects, in the first column that is not blocked by another
+ * node or link.
+ */
+function draftNodes({ columns, rows }: Graph) {
+  const blocked = new Set<string>();
+  return columns.map(({ name, kind, notes }, index) => {
+    const segmentIndexes = rows.flatMap(({ cells }, i) => (cells[index] ? i : []));
+    const band = (segmentIndexes[0] ?? 0) + (segmentIndexes.length > 1 || kind === 'realserver' ? 1 : 0);
+    const crossedBands = Array.from({ length: Math.max(band, ...segmentIndexes) - band + 1 }, (_, i) => band + i);
+    let column = 0;
+    while (crossedBands.some((b) => blocked.has(`${b} ${column}`))) column++;
+    for (const b of crossedBands) blocked.add(`${b} ${column}`);
+
+    const lines = notes.flatMap(wrapText).map(toLabel);
+    const links = segmentIndexes.map((segmentIndex) => {
+      const labels = [...new Set(rows[segmentIndex]?.cells[index])].map(toLabel);
+      const side: 'up' | 'down' = segmentIndex < band ? 'up' : 'down';
+      return { segmentIndex, side, labels, width: INSET + Math.max(20, measureLabels(labels)) };
+    });
+    const headerWidth = Math.max(name.length * 8.6 + BADGE_WIDTH, kind.length * CHAR_WIDTH) + 2 * INSET;
+    const sideWidths = ['up', 'down'].map((side) => sum(links.map((link) => (link.side === side ? link.width : 0))));
+    const width = Math.max(headerWidth, measureLabels(lines) + 24, ...sideWidths);
+    const height = HEADER_HEIGHT + lines.length * LINE_HEIGHT + (lines.length > 0 ? 8 : 0);
+    return { band, column, links, box: { name, kind, width, height, lines } };
+  });
+}
+
+function measureLabels(labels: readonly DiagramLabel[]): number {
+  return Math.max(0, ...labels.map(({ text }) => text.length * CHAR_WIDTH));
+}
+
+/** Each band contains, top to bottom: labels of upward links, boxes, labels of downward links, and the segment. */
+function stackBands(drafts: ReturnType<typeof draftNodes>, segmentCount: number) {
+  const links = drafts.flatMap((draft) => draft.links);
+  const countLabels = (segmentIndex: number, side: 'up' | 'down') =>
+    Math.max(0, ...links.map((l) => (l.segmentIndex === segmentIndex && l.side === side ? l.labels.length : 0)));
+  let y = MARGIN;
+  return Array.from({ length: segmentCount + 1 }, (_, band) => {
+    const labelY = y + LABEL_GAP;
+    const upperLabelCount = countLabels(band - 1, 'up');
+    const boxHeight = Math.max(0, ...drafts.map((draft) => (draft.band === band ? draft.box.height : 0)));
+    if (upperLabelCount > 0 || (boxHeight > 0 && band > 0)) y += upperLabelCount * LINE_HEIGHT + 2 * LABEL_GAP;
+    const boxY = y;
+    y += boxHeight;
+    if (band < segmentCount) y += countLabels(band, 'down') * LINE_HEIGHT + 2 * LABEL_GAP;
+    return { labelY, boxY, endY: y };
+  });
 }
 
 /** Lays out a topology diagram: horizontal segments, rows of nodes between them, and packet paths. */
 export function buildDiagram(lab: Lab): Diagram {
   const graph = buildGraph(lab);
-  const positions = layOutGrid(lab);
-  const drafts = graph.columns.map((column, index): NodeDraft => {
-    const lines = [...column.notes.flatMap((note) => wrapText(note)).map(toLabel)];
-    const links = graph.rows.flatMap((row, segmentIndex) => {
-      const labels = row.cells[index] && [...new Set(row.cells[index])].map(toLabel);
-      if (!labels) return [];
-      return [{ segmentIndex, labels, width: INSET + Math.max(20, ...labels.map((l) => l.text.length * CHAR_WIDTH)) }];
-    });
-    const band = positions[index]?.band ?? 0;
-    const sumLinkWidths = (below: boolean) =>
-      links.filter((s) => s.segmentIndex >= band === below).reduce((total, s) => total + s.width, 0);
-    const headerWidth = Math.max(column.name.length * 8.6 + BADGE_WIDTH, column.kind.length * CHAR_WIDTH) + 2 * INSET;
-    const widest = Math.max(0, ...lines.map((l) => l.text.length * CHAR_WIDTH)) + 24;
-    return {
-      position: positions[index] ?? { band: 0, column: 0 },
-      lines,
-      links,
-      width: Math.max(headerWidth, widest, sumLinkWidths(true), sumLinkWidths(false)),
-    };
-  });
+  const drafts = draftNodes(graph);
+  const bands = stackBands(drafts, graph.rows.length);
+  const captions = graph.rows.flatMap(({ segment, subnets }) => [segment, ...subnets]);
+  const left = MARGIN + Math.max(0, ...captions.map(({ length }) => length)) * CHAR_WIDTH + 20;
+  const getColumnWidth = (column: number) => Math.max(...drafts.map((d) => (d.column === column ? d.box.width : 0)));
 
-  const left =
-    MARGIN +
-    Math.max(...graph.rows.flatMap((r) => [r.segment, ...r.subnets]).map((t) => t.length), 0) * CHAR_WIDTH +
-    20;
-  const columns = Math.max(0, ...drafts.map((d) => d.position.column + 1));
-  const widths = Array.from({ length: columns }, (_, index) =>
-    Math.max(...drafts.filter((d) => d.position.column === index).map((d) => d.width)),
-  );
-  const columnXs = widths.map((_, index) => left + widths.slice(0, index).reduce((sum, w) => sum + w + BOX_GAP, 0));
-
-  // Each band contains, top to bottom: labels of upward links, boxes, labels of downward links, and the segment.
-  const maxOverNodes = (pick: (d: NodeDraft) => number) => Math.max(0, ...drafts.map(pick));
-  const labelYs: number[] = [];
-  const boxYs: number[] = [];
-  const segmentYs: number[] = [];
-  let y = MARGIN;
-  for (let band = 0; band <= graph.rows.length; band++) {
-    const countLabels = (d: NodeDraft, segmentIndex: number, above: boolean) =>
-      Math.max(
-        0,
-        ...d.links
-          .filter((s) => s.segmentIndex === segmentIndex && s.segmentIndex >= d.position.band === above)
-          .map((s) => s.labels.length),
-      );
-    const upperLabelCount = maxOverNodes((d) => countLabels(d, band - 1, false));
-    const boxHeight = maxOverNodes((d) =>
-      d.position.band === band ? HEADER_HEIGHT + d.lines.length * LINE_HEIGHT + (d.lines.length > 0 ? 8 : 0) : 0,
-    );
-    const lowerLabelCount = maxOverNodes((d) => countLabels(d, band, true));
-    labelYs.push(y + LABEL_GAP);
-    if (upperLabelCount > 0) y += upperLabelCount * LINE_HEIGHT + 2 * LABEL_GAP;
-    else if (boxHeight > 0 && band > 0) y += 2 * LABEL_GAP;
-    boxYs.push(y);
-    y += boxHeight;
-    if (band === graph.rows.length) break;
-    y += lowerLabelCount > 0 ? lowerLabelCount * LINE_HEIGHT + 2 * LABEL_GAP : 2 * LABEL_GAP;
-    segmentYs.push(y);
-  }
-
-  const placedNodes = drafts.map((draft, index) => {
-    const { name, kind } = graph.columns[index] ?? { name: '', kind: '' };
-    const x = columnXs[draft.position.column] ?? 0;
-    const top = boxYs[draft.position.band] ?? 0;
-    const height = HEADER_HEIGHT + draft.lines.length * LINE_HEIGHT + (draft.lines.length > 0 ? 8 : 0);
-    const offset = { up: x, down: x };
-    const links = draft.links.map((s): DiagramLink => {
-      const side = s.segmentIndex >= draft.position.band ? 'down' : 'up';
-      const linkX = offset[side] + INSET - 4;
-      offset[side] += s.width;
-      const segmentY = segmentYs[s.segmentIndex] ?? 0;
-      const labelTop =
-        side === 'up' ? (labelYs[s.segmentIndex + 1] ?? 0) : segmentY - LABEL_GAP - s.labels.length * LINE_HEIGHT;
-      return {
-        node: name,
-        segment: graph.rows[s.segmentIndex]?.segment ?? '',
-        x: linkX,
-        from: side === 'up' ? top : top + height,
+  const links: DiagramLink[] = [];
+  const boxes = drafts.map(({ band, column, box, links: ownLinks }) => {
+    const x = left + sum(Array.from({ length: column }, (_, i) => getColumnWidth(i) + BOX_GAP));
+    const y = bands[band]?.boxY ?? 0;
+    const nextX = { up: x, down: x };
+    for (const { segmentIndex, side, labels, width } of ownLinks) {
+      const segmentY = bands[segmentIndex]?.endY ?? 0;
+      links.push({
+        node: box.name,
+        segment: graph.rows[segmentIndex]?.segment ?? '',
+        x: nextX[side] + INSET - 4,
+        from: side === 'up' ? y : y + box.height,
         to: segmentY,
-        labels: s.labels,
-        y: labelTop,
-      };
-    });
-    return { box: { name, kind, x, y: top, width: draft.width, height, lines: draft.lines }, links };
+        labels,
+        y: side === 'up' ? (bands[segmentIndex + 1]?.labelY ?? 0) : segmentY - LABEL_GAP - labels.length * LINE_HEIGHT,
+      });
+      nextX[side] += width;
+    }
+    return { ...box, x, y };
   });
 
-  const links = placedNodes.flatMap((p) => p.links);
-  const right = Math.max(left, ...placedNodes.map((p) => p.box.x + p.box.width));
-  const boxes = placedNodes.map((p) => p.box);
   const toPolylines = (hops: readonly DiagramHop[] = []) => hops.map((hop) => getHopPoints(hop, { links, boxes }));
-  const paths = getRoundTripHops(lab);
+  const roundTrips = getRoundTripHops(lab);
   return {
-    width: right + MARGIN,
-    height: y + MARGIN,
-    segments: graph.rows.map((row, i) => ({
-      name: row.segment,
-      details: row.subnets,
-      y: segmentYs[i] ?? 0,
+    width: Math.max(left, ...boxes.map(({ x, width }) => x + width)) + MARGIN,
+    height: (bands.at(-1)?.endY ?? 0) + MARGIN,
+    segments: graph.rows.map(({ segment, subnets }, i) => ({
+      name: segment,
+      details: subnets,
+      y: bands[i]?.endY ?? 0,
       from: left - 10,
-      to: Math.max(left + 20, ...links.filter((s) => s.segment === row.segment).map((s) => s.x + 20)),
+      to: Math.max(left, ...links.flatMap((link) => (link.segment === segment ? link.x : []))) + 20,
     })),
     boxes,
     links,
     paths: graph.paths.map((path, i) => ({
       service: path.title.split('  ')[0] ?? '',
       ...path,
-      requests: toPolylines(paths[i]?.requests),
-      replies: toPolylines(paths[i]?.replies),
+      requests: toPolylines(roundTrips[i]?.requests),
+      replies: toPolylines(roundTrips[i]?.replies),
     })),
   };
 }
 
+/** A hop from one node to the next across a segment. */
+type DiagramHop = Readonly<Record<'from' | 'segment' | 'to', string>>;
+
+/**
+ * Returns the distinct hops to all real servers and back, for each service (per mode) and each SNAT rule, in the same
+ * order as the paths of the lab graph.
+ */
+export function getRoundTripHops(lab: Lab): readonly Record<'requests' | 'replies', readonly DiagramHop[]>[] {
+  return [
+    ...lab.services.flatMap((service) => buildWalkthroughsByMode(lab, service, [])),
+    ...(lab.blackBoxServices ?? []).map((service) => buildServiceWalkthroughs(lab, service)),
+    ...lab.snat.map((rule) => [buildSnatWalkthrough(lab, rule)]),
+  ].map((walkthroughs) => {
+    const legs = walkthroughs.flatMap((walkthrough) => walkthrough.legs);
+    return { requests: collectHops(lab, legs, 'request'), replies: collectHops(lab, legs, 'reply') };
+  });
+}
+
+function collectHops(lab: Lab, legs: readonly PathLeg[], direction: PathLeg['direction']): readonly DiagramHop[] {
+  const hops = legs
+    .flatMap((leg) => (leg.direction === direction ? leg.hops : []))
+    .flatMap((hop) => toDiagramHops(lab, hop));
+  return uniqueBy(hops, JSON.stringify);
+}
+
+/** Splits a hop in two if a bridge carries the frame to another segment. */
+function toDiagramHops(lab: Lab, { from, to, segment, bridged }: Hop): readonly DiagramHop[] {
+  const [bridge] = bridged;
+  const node = getNode(lab, to.node);
+  const link = getLinks(node).find((l) => l.name === to.link);
+  const targetSegment = link ? getLinkSegment(node, link) : segment;
+  if (bridge === undefined || targetSegment === segment) return [{ from: from.node, segment, to: to.node }];
+  return [
+    { from: from.node, segment, to: bridge },
+    { from: bridge, segment: targetSegment, to: to.node },
+  ];
+}
+
 /** Returns the polyline of a hop: from the source node, along the segment, to the target node. */
-export function getHopPoints(
-  { from, segment, to }: DiagramHop,
-  { links, boxes }: Pick<Diagram, 'links' | 'boxes'>,
-): readonly (readonly [number, number])[] {
-  const [source, target] = [from, to].map((node) => links.find((s) => s.node === node && s.segment === segment));
+export function getHopPoints(hop: DiagramHop, { links, boxes }: Pick<Diagram, 'links' | 'boxes'>): Polyline {
+  const [source, target] = [hop.from, hop.to].map((node) =>
+    links.find((l) => l.node === node && l.segment === hop.segment),
+  );
   if (!source || !target) return [];
   const getCentreY = (link: DiagramLink) => {
     const box = boxes.find(({ name }) => name === link.node);

@@ -2,7 +2,7 @@ import type { FrameRef } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { describeMacOwner } from '../../core/model/lookup.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { Packet, TcpPacket } from '../../core/net/packet.ts';
+import type { Packet } from '../../core/net/packet.ts';
 import { parsePacket } from '../../core/net/parse-packet.ts';
 import { type Frame, PcapReader } from '../../core/net/pcap.ts';
 import { isRequestFrame } from '../../verify/analysis/hops.ts';
@@ -11,14 +11,6 @@ import { getPcapFileName } from '../../verify/results/evidence.ts';
 import type { FrameViewModel } from './data.ts';
 
 const CHUNK_BYTES = 1 << 20;
-
-/** The captured packets that the page needs. */
-export interface ReportPackets {
-  /** Packets that checks refer to, keyed by `getFrameKey`. */
-  readonly referenced: ReadonlyMap<string, Packet>;
-  /** All packets in time order, except the TCP segments that neither open nor reset a connection. */
-  readonly signalling: readonly Packet[];
-}
 
 /** Returns the file name for a capture that was reduced to the frames that checks refer to. */
 export function toExcerptName(captureName: string): string {
@@ -31,11 +23,11 @@ function getFrameKey({ segment, timeUs }: Pick<FrameRef, 'segment' | 'timeUs'>):
 }
 
 /** Reads a report's captures. A corrupt capture is read up to the first error. */
-export function readPackets(folder: string, segments: readonly string[], frames: readonly FrameRef[]): ReportPackets {
-  const wantedTimesUs = new Set(frames.map(({ timeUs }) => timeUs));
+export function readCaptures(folder: string, lab: Lab, allRefs: readonly FrameRef[]) {
+  const wantedTimesUs = new Set(allRefs.map(({ timeUs }) => timeUs));
   const referenced = new Map<string, Packet>();
   const signalling: Packet[] = [];
-  for (const segment of segments)
+  for (const { name: segment } of lab.segments)
     for (const frame of readFrames(folder, segment)) {
       const isWanted = wantedTimesUs.has(frame.timeUs);
       if (!isWanted && isPlainTcpData(frame.bytes)) continue;
@@ -44,7 +36,18 @@ export function readPackets(folder: string, segments: readonly string[], frames:
       if (isWanted && !referenced.has(getFrameKey(packet))) referenced.set(getFrameKey(packet), packet);
       if (packet.kind === 'tcp' ? isRequestFrame(packet) : packet.kind !== 'other') signalling.push(packet);
     }
-  return { referenced, signalling: signalling.sort((a, b) => a.timeUs - b.timeUs) };
+  return {
+    /** All packets in time order, except the TCP segments that neither open nor reset a connection. */
+    signalling: signalling.sort((a, b) => a.timeUs - b.timeUs),
+    /** Decodes some of `allRefs`, skipping any that were not captured. */
+    decode(refs: readonly FrameRef[]): readonly FrameViewModel[] {
+      const originUs = refs.find((ref) => referenced.has(getFrameKey(ref)))?.timeUs ?? 0;
+      return refs.flatMap((ref) => {
+        const packet = referenced.get(getFrameKey(ref));
+        return packet ? toFramePage(lab, packet, { originUs, isUnexpected: ref.unexpected === true }) : [];
+      });
+    },
+  };
 }
 
 /** Rules out most of a capture without decoding it: TCP without SYN or RST, in IPv4 without options. */
@@ -66,20 +69,6 @@ function* readFrames(folder: string, segment: string): Generator<Frame> {
   }
 }
 
-/** Decodes the frames that a check refers to, skipping any that were not captured. */
-export function decodeReferencedFrames(
-  lab: Pick<Lab, 'nodes' | 'vrrp'>,
-  refs: readonly FrameRef[],
-  packets: ReadonlyMap<string, Packet>,
-): readonly FrameViewModel[] {
-  const found = refs.flatMap((ref) => {
-    const packet = packets.get(getFrameKey(ref));
-    return packet ? [{ packet, isUnexpected: ref.unexpected === true }] : [];
-  });
-  const originUs = found[0]?.packet.timeUs ?? 0;
-  return found.map(({ packet, isUnexpected }) => toFramePage(lab, packet, { originUs, isUnexpected }));
-}
-
 /**
  * Formats a packet for display, with node names for MAC addresses and a time relative to `originUs`. Set `isUnexpected`
  * if the packet caused a check to fail.
@@ -89,7 +78,8 @@ export function toFramePage(
   packet: Packet,
   { originUs, isUnexpected = false }: { readonly originUs: number; readonly isUnexpected?: boolean },
 ): FrameViewModel {
-  const [protocol, info] = describePacket(packet);
+  const [protocol, info, client] = describePacket(packet);
+  const outer = 'outer' in packet && packet.outer;
   return {
     offsetMs: (packet.timeUs - originUs) / 1000,
     segment: packet.segment,
@@ -100,10 +90,8 @@ export function toFramePage(
     ...formatAddresses(packet),
     protocol: packet.vlan === undefined ? protocol : `VLAN ${packet.vlan} ${protocol}`,
     info,
-    ...('outer' in packet && packet.outer
-      ? { outer: `${packet.outer.kind.toUpperCase()} ${packet.outer.src} → ${packet.outer.dst}` }
-      : {}),
-    ...describeClientOption(packet),
+    ...(outer && { outer: `${outer.kind.toUpperCase()} ${outer.src} → ${outer.dst}` }),
+    ...(client && { client }),
     isUnexpected,
   };
 }
@@ -113,14 +101,6 @@ function isMulticastMac(mac: string): boolean {
   return Number.parseInt(mac.slice(0, 2), 16) % 2 === 1;
 }
 
-function describeClientOption(packet: Packet): { client?: string } {
-  if (packet.kind !== 'tcp' && packet.kind !== 'udp') return {};
-  const client = packet.kind === 'tcp' ? packet.toa : packet.uoa;
-  return client
-    ? { client: `${packet.kind === 'tcp' ? 'TOA' : 'UOA'} ${formatEndpoint(client.address, client.port)}` }
-    : {};
-}
-
 function formatAddresses(packet: Packet): Pick<FrameViewModel, 'src' | 'dst'> {
   if ('srcPort' in packet)
     return { src: formatEndpoint(packet.src, packet.srcPort), dst: formatEndpoint(packet.dst, packet.dstPort) };
@@ -128,12 +108,22 @@ function formatAddresses(packet: Packet): Pick<FrameViewModel, 'src' | 'dst'> {
   return { src: packet.kind === 'arp' ? packet.sender : '', dst: 'target' in packet ? packet.target : '' };
 }
 
-function describePacket(packet: Packet): [protocol: string, info: string] {
+function describePacket(packet: Packet): [protocol: string, info: string, client?: string | undefined] {
   switch (packet.kind) {
-    case 'tcp':
-      return ['TCP', describeTcp(packet)];
-    case 'udp':
-      return ['UDP', `${packet.payload.length} bytes, TTL ${packet.ttl}`];
+    case 'tcp': {
+      const { payload, ttl, toa } = packet;
+      const flags = (['syn', 'ack', 'fin', 'rst'] as const).filter((flag) => packet[flag]).join(' ');
+      const size = payload.length > 0 ? `, ${payload.length} bytes` : '';
+      return [
+        'TCP',
+        `${flags.toUpperCase()}${size}, TTL ${ttl}`,
+        toa && `TOA ${formatEndpoint(toa.address, toa.port)}`,
+      ];
+    }
+    case 'udp': {
+      const { payload, ttl, uoa } = packet;
+      return ['UDP', `${payload.length} bytes, TTL ${ttl}`, uoa && `UOA ${formatEndpoint(uoa.address, uoa.port)}`];
+    }
     case 'sctp':
       return ['SCTP', `${packet.chunk}, TTL ${packet.ttl}`];
     case 'icmp': {
@@ -145,7 +135,9 @@ function describePacket(packet: Packet): [protocol: string, info: string] {
       return [`VRRPv${packet.version}`, `id ${packet.id}, priority ${priority}, ${packet.addresses.join(' ')}`];
     }
     case 'arp':
-      return ['ARP', describeArp(packet)];
+      if (packet.sender === packet.target) return ['ARP', 'gratuitous'];
+      if (packet.op === 'request') return ['ARP', `who has ${packet.target}?`];
+      return ['ARP', `${packet.sender} is at ${packet.senderMac}`];
     case 'neighbour':
       return ['NDP', packet.op];
     case 'receipt':
@@ -153,18 +145,4 @@ function describePacket(packet: Packet): [protocol: string, info: string] {
     case 'other':
       return ['other', ''];
   }
-}
-
-function describeTcp(packet: TcpPacket): string {
-  const flags = (['syn', 'ack', 'fin', 'rst'] as const).filter((f) => packet[f]).map((f) => f.toUpperCase());
-  return [
-    flags.join(' '),
-    ...(packet.payload.length > 0 ? [`${packet.payload.length} bytes`] : []),
-    `TTL ${packet.ttl}`,
-  ].join(', ');
-}
-
-function describeArp(packet: Packet & { kind: 'arp' }): string {
-  if (packet.sender === packet.target) return 'gratuitous';
-  return packet.op === 'request' ? `who has ${packet.target}?` : `${packet.sender} is at ${packet.senderMac}`;
 }

@@ -1,53 +1,80 @@
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import * as z from 'zod';
 import type { CheckResult } from '../../core/events.ts';
+import { DEVICE_KINDS, MODES, NODE_KINDS, PROTOCOLS, SCHEDULERS } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { requireDefined } from '../../core/model/lookup.ts';
 import { listCaveats } from '../../core/model/user-files.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
+import { listRegularFiles } from '../../core/util/safe-files.ts';
 import { RECORDING_FILE } from '../../verify/recording/entries.ts';
 import { parseRecording, readReportData } from '../../verify/recording/saved-run.ts';
 import { SAVED_LAB_FILE } from '../../verify/results/evidence.ts';
-import {
-  describeRunError,
-  describeRunHistory,
-  getRunVerdict,
-  type Report,
-  type RunHistory,
-} from '../../verify/results/history.ts';
-import type { CheckViewModel, EvidenceViewModel, FileViewModel, LabPage, StepViewModel } from './data.ts';
+import { describeRunError, describeRunHistory, getRunVerdict, type Report } from '../../verify/results/history.ts';
+import type { CheckViewModel, EvidenceViewModel, FileViewModel, LabPage } from './data.ts';
 import { buildDiagram } from './diagram.ts';
-import { decodeReferencedFrames, readPackets } from './frames.ts';
-import { SAVED_LAB_SCHEMA } from './schemas.ts';
+import { readCaptures } from './frames.ts';
 import { buildTrace, type KeyedResult } from './trace.ts';
+
+const text = z.string();
+const texts = z.array(text);
+const number = z.number();
+const objects = (shape: z.ZodRawShape) => z.array(z.looseObject(shape));
+const addresses = objects({ address: text, prefix: number });
+
+/** The parts of lab.json needed to draw the lab and classify its packets. */
+export const SAVED_LAB_SCHEMA = z.looseObject({
+  name: text,
+  source: text,
+  segments: objects({ name: text, subnets: texts }),
+  nodes: objects({
+    name: text,
+    kind: z.enum(NODE_KINDS),
+    interfaces: objects({ name: text, addresses, mac: text, segment: text }),
+    devices: objects({ name: text, addresses, mac: text, kind: z.enum(DEVICE_KINDS) }),
+    routes: objects({ to: text }),
+    lips: objects({ address: text, interface: text }),
+  }),
+  services: objects({
+    name: text,
+    vip: text,
+    port: number,
+    protocol: z.enum(PROTOCOLS),
+    mode: z.enum(MODES),
+    scheduler: z.enum(SCHEDULERS),
+    realServers: objects({ node: text, address: text, port: number, mode: z.enum(MODES).optional() }),
+  }),
+  snat: objects({ name: text, protocols: texts, from: text, to: text, inside: text, outside: text, director: text }),
+  vrrp: objects({
+    name: text,
+    segment: text,
+    id: number,
+    advertIntervalMs: number,
+    members: objects({ node: text, priority: number }).min(1),
+    addresses,
+    services: texts,
+  }),
+}) as unknown as z.ZodType<Lab>;
 
 /** File types that can be embedded in the page. */
 const TEXT_EXTENSIONS = /\.(txt|json|diff|xml|log)$/;
 
 /** Files that the page already presents in another form, or that are only meant for tools. */
-const NEVER_EMBEDDED = new Set(['results.json', 'lab.json', 'junit.xml', 'report.html']);
+const NEVER_EMBEDDED = new Set(['results.json', 'lab.json', 'junit.xml']);
 
 /**
  * Lists the files in a report folder and embeds small text files. `prefix` is the folder's path relative to the page.
  */
 function listReportFiles(folder: string, prefix: string, maxEmbeddedBytes: number): readonly FileViewModel[] {
-  if (!existsSync(folder)) return []; // the evidence was not saved
-  return readdirSync(folder, { withFileTypes: true })
-    .filter((entry) => entry.isFile() && entry.name !== 'report.html')
-    .map(({ name }) => name)
-    .sort()
-    .map((name) => {
-      const path = join(folder, name);
-      const bytes = statSync(path).size;
-      const shouldEmbed =
-        bytes > 0 && bytes <= maxEmbeddedBytes && TEXT_EXTENSIONS.test(name) && !NEVER_EMBEDDED.has(name);
-      return {
-        name,
-        href: toRelativeHref(prefix, name),
-        bytes,
-        ...(shouldEmbed ? { text: readFileSync(path, 'utf8') } : {}),
-      };
-    });
+  const names = listRegularFiles(folder).map((path) => basename(path));
+  return names.sort().flatMap((name) => {
+    if (name === 'report.html') return [];
+    const bytes = statSync(join(folder, name)).size;
+    const file = { name, href: toRelativeHref(prefix, name), bytes };
+    const shouldEmbed =
+      bytes > 0 && bytes <= maxEmbeddedBytes && TEXT_EXTENSIONS.test(name) && !NEVER_EMBEDDED.has(name);
+    return shouldEmbed ? { ...file, text: readFileSync(join(folder, name), 'utf8') } : file;
+  });
 }
 
 /** Builds a link relative to the page, encoded so that a file name cannot be interpreted as another URL. */
@@ -56,9 +83,9 @@ export function toRelativeHref(prefix: string, name: string): string {
 }
 
 /** Parses an evidence reference of the form `FILE` or `FILE (detail)`. */
-function parseEvidenceReference(text: string, files: ReadonlyMap<string, FileViewModel>): EvidenceViewModel {
-  const [, name = text, detail = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(text) ?? [];
-  const file = files.get(name) ?? files.get(`${name}.gz`);
+function parseEvidenceReference(reference: string, files: readonly FileViewModel[]): EvidenceViewModel {
+  const [, name = reference, detail = ''] = /^(\S+)(?: \((.*)\))?$/s.exec(reference) ?? [];
+  const file = files.find((f) => f.name === name) ?? files.find((f) => f.name === `${name}.gz`);
   return { name: file?.name ?? name, detail, ...(file ? { href: file.href } : {}) };
 }
 
@@ -75,16 +102,13 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
   const labFile = join(folder, SAVED_LAB_FILE);
   const lab = existsSync(labFile) ? parseJsonWithSchema(SAVED_LAB_SCHEMA, readFileSync(labFile, 'utf8')) : undefined;
   const files = listReportFiles(folder, prefix, limits.maxFileBytes);
-  const byName = new Map(files.map((f) => [f.name, f]));
   const entries = parseRecording(readTextIfIntact(folder, RECORDING_FILE));
   const abortReason = describeRunError(report);
   const frames = report.results.flatMap((r) => r.frames ?? []);
-  const packets = readPackets(folder, lab?.segments.map((s) => s.name) ?? [], frames);
-  const diagram = lab && lab.nodes.length > 0 ? buildDiagram(lab) : undefined;
-  const run =
-    lab &&
-    diagram &&
-    buildTrace({ lab, entries, packets: packets.signalling }, diagram, report.results, limits.maxSamples);
+  const captures = lab && readCaptures(folder, lab, frames);
+  const packets = captures?.signalling ?? [];
+  const diagram = lab?.nodes[0] && buildDiagram(lab);
+  const run = diagram && buildTrace({ lab, entries, packets }, diagram, report.results, limits.maxSamples);
   const toCheckPage = ({ key, result }: KeyedResult): CheckViewModel => ({
     key,
     id: result.id,
@@ -92,11 +116,11 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     verdict: result.verdict,
     expected: result.expected,
     actual: result.actual,
-    evidence: [...new Set(result.evidence)].map((text) => parseEvidenceReference(text, byName)),
+    evidence: [...new Set(result.evidence)].map((reference) => parseEvidenceReference(reference, files)),
     value: result.value,
     reproduce: result.reproduce,
     metrics: result.metrics ?? {},
-    frames: lab ? decodeReferencedFrames(lab, result.frames ?? [], packets.referenced) : [],
+    frames: captures?.decode(result.frames ?? []) ?? [],
   });
   return {
     name: report.lab,
@@ -109,21 +133,18 @@ export function buildLabPage(folder: string, prefix: string, report: Report, lim
     diagnoses: report.diagnoses,
     ...(report.caveats && { caveats: listCaveats(report.caveats) }),
     counts: report.counts,
-    ...(report.history?.flaky ? { flaky: describeFlakiness(report.history) } : {}),
+    ...(report.history?.flaky && { flaky: describeFlakiness(report.history) }),
     engine: { version: report.engine.version, kernel: report.engine.kernel },
     ...(report.virtualTime && { virtualTime: report.virtualTime }),
     nodes: report.nodes.map((node) => describeNode(node, lab)),
     software: report.software,
     earlierAttempts: report.retryReasons,
     unrevertedChanges: report.cleanupFailures,
-    steps: groupByStep(report.results).map(
-      ({ title, checks }): StepViewModel => ({
-        title,
-        checks: checks.map(toCheckPage),
-        outages: [],
-        ...run?.locateStep(checks),
-      }),
-    ),
+    steps: groupByStep(report.results).map(({ title, checks }) => ({
+      title,
+      checks: checks.map(toCheckPage),
+      ...(run?.locateStep(checks) ?? { outages: [] }),
+    })),
     ...(diagram && { diagram }),
     ...(run && { trace: run.trace }),
     files,
@@ -149,28 +170,22 @@ function describeNode({ driver, software = [], ...node }: Report['nodes'][number
 }
 
 /** Describes a flaky lab's history, including the checks whose verdict changed. */
-function describeFlakiness(history: RunHistory): string {
+function describeFlakiness(history: NonNullable<Report['history']>): string {
   const checks = history.unstableChecks.map(
     (u) => `${u.check}: ${u.verdicts.map((v) => v ?? 'not evaluated').join(', ')}`,
   );
   return [describeRunHistory(history), ...checks].join('; ');
 }
 
-interface StepResults {
-  readonly title: string;
-  readonly checks: readonly KeyedResult[];
-}
-
 /** Groups results by step and gives each a key that is unique within the step. */
-function groupByStep(results: readonly CheckResult[]): readonly StepResults[] {
-  const steps: { title: string; checks: KeyedResult[]; occurrences: Map<string, number> }[] = [];
+function groupByStep(results: readonly CheckResult[]) {
+  const steps: { title: string; checks: KeyedResult[] }[] = [];
   for (const result of results) {
-    if (steps.at(-1)?.title !== result.step) steps.push({ title: result.step, checks: [], occurrences: new Map() });
-    const step = requireDefined(steps.at(-1), 'step');
-    const name = `${result.id}:${result.subject}`;
-    const occurrence = (step.occurrences.get(name) ?? 0) + 1;
-    step.occurrences.set(name, occurrence);
-    step.checks.push({ key: occurrence > 1 ? `${name}:${occurrence}` : name, result });
+    if (steps.at(-1)?.title !== result.step) steps.push({ title: result.step, checks: [] });
+    const checks = steps.at(-1)?.checks ?? [];
+    const { id, subject } = result;
+    const repeats = checks.filter((check) => check.result.id === id && check.result.subject === subject).length;
+    checks.push({ key: repeats > 0 ? `${id}:${subject}:${repeats + 1}` : `${id}:${subject}`, result });
   }
   return steps;
 }

@@ -5,6 +5,7 @@ import { findNodeByAddress, getNode, listServices } from '../../core/model/looku
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { PacketStore } from '../../core/net/packet-store.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { evaluateSample, isHeld } from '../../verify/analysis/samples.ts';
 import { readMasterTransitions } from '../../verify/analysis/transitions.ts';
 import { findAddressAnnouncements, findAdverts } from '../../verify/analysis/vrrp-sender.ts';
@@ -23,11 +24,6 @@ export interface Observations {
   readonly packets: readonly Packet[];
 }
 
-/** The period that a timeline shows, and the time that it calls 0. */
-export interface TimelineRange extends TimeRange {
-  readonly originUs: number;
-}
-
 /** The samples of one client and service, in start order. */
 export interface SampleRow {
   readonly client: string;
@@ -41,11 +37,14 @@ interface LaneChange {
   readonly value: boolean | number;
 }
 
-/** @param maxSamples Shared by all probes. The edges of every outage are kept in any case. */
+/**
+ * Shows the period from `startUs` to `endUs`, and calls `originUs` 0.
+ * @param maxSamples Shared by all probes. The edges of every outage are kept in any case.
+ */
 export function buildTimeline(
   observations: Observations,
   tables: readonly TableSnapshot[],
-  { startUs, endUs, originUs }: TimelineRange,
+  { startUs, endUs, originUs }: TimeRange & { readonly originUs: number },
   maxSamples: number,
   rows = groupSamples(observations),
 ): Timeline {
@@ -72,17 +71,14 @@ export function buildTimeline(
     pauses: recording.entries('pause').map((pause) => ({ startMs: toMs(pause.startUs), endMs: toMs(pause.timeUs) })),
     markers: recording
       .entries('fault')
-      .map(
-        ({ timeUs, spec, text, healed }) =>
-          ({ timeMs: toMs(timeUs), kind: healed ? 'heal' : 'fault', spec, text }) as const,
-      )
-      .sort((a, b) => a.timeMs - b.timeMs),
+      .toSorted((a, b) => a.timeUs - b.timeUs)
+      .map(({ timeUs, spec, text, healed }) => ({ timeMs: toMs(timeUs), kind: healed ? 'heal' : 'fault', spec, text })),
     loads: [],
   };
 }
 
 /** Returns a recording that sees all of the run. A check must refuse incomplete data, but a picture of it is still useful. */
-function replayLeniently({ lab, entries, packets }: Observations, nowUs: number): Recording {
+export function replayLeniently({ lab, entries, packets }: Observations, nowUs: number): Recording {
   const log = new EntryLog();
   const store = new PacketStore();
   for (const entry of entries) if (!['step', 'gap', 'collector'].includes(entry.kind)) log.append(entry);
@@ -141,24 +137,22 @@ function toIntervals(changes: readonly LaneChange[], endMs: number): LaneData['i
 function buildMasterLanes(recording: Recording, vrrp: VrrpInstance, toMs: (timeUs: number) => number): LaneData[] {
   const transitions = readMasterTransitions(recording, vrrp, 0);
   const control = recording.packets({}, 'control');
+  const toChange = (timeUs: number, value: boolean) => ({ timeMs: toMs(timeUs), value });
   return vrrp.members.map(({ node }) => {
     const member = getNode(recording.lab, node);
     const adverts = findAdverts(recording, vrrp, [member]);
     // For its peers, a master lives until its last advert expires. The picture shows when it was killed.
     const kills = recording.entries('fault').filter(({ spec, healed }) => spec === `kill:${node}` && !healed);
     const changes = [
-      ...transitions.flatMap(({ director, timeUs, isUp }) => (director === node ? { timeUs, value: isUp } : [])),
-      ...adverts.flatMap(({ timeUs, priority }) => (priority > 0 ? { timeUs, value: true } : [])),
-      ...kills.map(({ timeUs }) => ({ timeUs, value: false })),
-    ].sort((a, b) => a.timeUs - b.timeUs);
+      ...transitions.flatMap(({ director, timeUs, isUp }) => (director === node ? toChange(timeUs, isUp) : [])),
+      ...adverts.flatMap(({ timeUs, priority }) => (priority > 0 ? toChange(timeUs, true) : [])),
+      ...kills.map(({ timeUs }) => toChange(timeUs, false)),
+    ].sort((a, b) => a.timeMs - b.timeMs);
     return {
       kind: 'master',
       node,
       subject: vrrp.name,
-      intervals: toIntervals(
-        changes.map(({ timeUs, value }) => ({ timeMs: toMs(timeUs), value })),
-        toMs(recording.nowUs),
-      ),
+      intervals: toIntervals(changes, toMs(recording.nowUs)),
       advertTimesMs: adverts.filter((p) => p.priority > 0).map((p) => toMs(p.timeUs)),
       resignTimesMs: adverts.filter((p) => p.priority === 0).map((p) => toMs(p.timeUs)),
       announcementTimesMs: findAddressAnnouncements(vrrp, member, control).map((p) => toMs(p.timeUs)),
@@ -173,8 +167,7 @@ function buildNextHopLanes(recording: Recording, toMs: (timeUs: number) => numbe
     subject: `${destination} on ${node}`,
     nodes: nextHops.map((hop) => findNodeByAddress(recording.lab, hop)?.name ?? hop),
   }));
-  return [...new Set(readings.map(({ subject }) => subject))].flatMap((subject) => {
-    const own = readings.filter((reading) => reading.subject === subject);
+  return [...groupBy(readings, ({ subject }) => subject)].flatMap(([subject, own]) => {
     return [...new Set(own.flatMap(({ nodes }) => nodes))].sort().map((node): LaneData => {
       const changes = own.map(({ timeMs, nodes }) => ({ timeMs, value: nodes.includes(node) }));
       return { kind: 'nexthop', node, subject, intervals: toIntervals(changes, toMs(recording.nowUs)) };
@@ -184,30 +177,19 @@ function buildNextHopLanes(recording: Recording, toMs: (timeUs: number) => numbe
 
 /** Builds a lane for each real server whose weight changed on a director, or that was added or removed there. */
 function buildWeightLanes(tables: readonly TableSnapshot[], endMs: number): LaneData[] {
-  const lanes = new Map<
-    string,
-    { director: string; node: string; subject: string; weights: Map<TableSnapshot, number> }
-  >();
-  for (const table of tables)
-    for (const { name, entry, realServers } of table.services)
-      for (const { node, address, weight } of realServers) {
-        const key = `${table.node} ${entry} ${address}`;
-        const lane = lanes.get(key) ?? {
-          director: table.node,
-          node,
-          subject: `${name} on ${table.node}`,
-          weights: new Map(),
-        };
-        lanes.set(key, lane);
-        lane.weights.set(table, weight);
-      }
-  return [...lanes.values()]
-    .flatMap(({ director, weights, ...names }): LaneData[] => {
+  const rows = tables.flatMap((table) =>
+    table.services.flatMap((service) => service.realServers.map((server) => ({ table, service, server }))),
+  );
+  return [...groupBy(rows, ({ table, service, server }) => `${table.node} ${service.entry} ${server.address}`).values()]
+    .flatMap((own): LaneData | [] => {
+      const [{ table: first, service, server }] = own;
+      const weights = new Map(own.map((row) => [row.table, row.server.weight]));
       const changes = tables
-        .filter(({ node }) => node === director)
+        .filter(({ node }) => node === first.node)
         .map((table) => ({ timeMs: table.timeMs, value: weights.get(table) ?? false }));
-      const isConstant = changes.every(({ value }) => value === changes[0]?.value);
-      return isConstant ? [] : [{ kind: 'weight', ...names, intervals: toIntervals(changes, endMs) }];
+      if (changes.every(({ value }) => value === changes[0]?.value)) return [];
+      const subject = `${service.name} on ${first.node}`;
+      return { kind: 'weight', node: server.node, subject, intervals: toIntervals(changes, endMs) };
     })
     .sort((a, b) => a.node.localeCompare(b.node) || a.subject.localeCompare(b.subject));
 }

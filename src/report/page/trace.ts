@@ -2,9 +2,7 @@
 
 import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { PacketStore } from '../../core/net/packet-store.ts';
 import {
-  type Capture,
   type ConnectionHop,
   isRequestFrame,
   TRACE_WINDOW_US,
@@ -13,14 +11,17 @@ import {
 } from '../../verify/analysis/hops.ts';
 import { isHeld } from '../../verify/analysis/samples.ts';
 import type { ProbeSample, RecordingEntry } from '../../verify/recording/entries.ts';
-import type { Diagram, Excerpt, LostRequest, OutageViewModel, StepViewModel, Trace } from './data.ts';
+import type { Recording } from '../../verify/recording/recording.ts';
+import type { Diagram, LostRequest, OutageViewModel, StepViewModel, Trace } from './data.ts';
 import { getHopPoints } from './diagram.ts';
 import { toFramePage } from './frames.ts';
 import { toServiceViews } from './tables.ts';
-import { buildTimeline, groupSamples, type Observations, type SampleRow } from './timeline.ts';
+import { buildTimeline, groupSamples, type Observations, replayLeniently, type SampleRow } from './timeline.ts';
 
 /** How many samples take the room of one log line, frame or traced request. */
 const SAMPLES_PER_ITEM = { log: 8, frame: 8, request: 50 };
+
+type Timed = { readonly timeUs: number };
 
 /** A result, and the key that identifies it within its step. */
 export interface KeyedResult {
@@ -28,7 +29,7 @@ export interface KeyedResult {
   readonly result: CheckResult;
 }
 
-export interface TracedRun {
+interface TracedRun {
   readonly trace: Trace;
   /** Returns when the step with these results ran, and the outages that it measured. */
   readonly locateStep: (checks: readonly KeyedResult[]) => Pick<StepViewModel, 'period' | 'outages'>;
@@ -74,21 +75,11 @@ export function buildTrace(
     ...entries.flatMap(({ kind, timeUs }) => (kind === 'fault' || kind === 'step' ? timeUs : [])),
     ...rows.flatMap(({ samples }) => samples.flatMap((s, i) => (s.ok === (samples[i - 1]?.ok ?? true) ? [] : s.at))),
   ].sort((a, b) => a - b);
-  const excerpt = <T extends { readonly timeUs: number }, U>(
-    all: readonly T[],
-    cost: number,
-    convert: (item: T) => U,
-  ) =>
-    ({
-      items: selectNearest(all, eventTimesUs, maxSamples / cost).map(convert),
-      total: all.length,
-    }) satisfies Excerpt<U>;
-  const store = new PacketStore();
-  for (const packet of packets) store.add(packet);
-  const capture: Capture = {
-    lab,
-    packets: (range, selection) => store.packetsSince(range?.startUs ?? 0, range?.endUs, selection),
-  };
+  const excerpt = <T extends Timed, U>(all: readonly T[], cost: number, convert: (item: T) => U) => ({
+    items: selectNearest(all, eventTimesUs, maxSamples / cost).map(convert),
+    total: all.length,
+  });
+  const capture = replayLeniently(observations, Infinity);
   const logs = entries.filter((entry) => entry.kind === 'log');
   const timeline = buildTimeline(observations, tables, { startUs: originUs, endUs, originUs }, maxSamples, rows);
   return {
@@ -138,23 +129,16 @@ function locateResults(entries: readonly RecordingEntry[], results: readonly Che
   const remaining = [...results];
   const steps = entries.flatMap(({ kind, timeUs }, index) => (kind === 'step' ? { index, startUs: timeUs } : []));
   for (const [i, { index, startUs }] of steps.entries()) {
-    const step = {
-      startUs,
-      endUs: steps[i + 1]?.startUs ?? runEndUs,
-      entries: entries.slice(index, steps[i + 1]?.index),
-    };
-    for (const { checks, timeUs } of step.entries.filter((entry) => entry.kind === 'checkpoint'))
+    const stepEntries = entries.slice(index, steps[i + 1]?.index);
+    const step = { startUs, endUs: steps[i + 1]?.startUs ?? runEndUs, entries: stepEntries };
+    for (const { checks, timeUs } of stepEntries.filter((entry) => entry.kind === 'checkpoint'))
       for (const result of remaining.splice(0, checks.length)) contexts.set(result, { ...step, timeUs });
   }
   return contexts;
 }
 
 /** Returns the `count` items that are closest to one of the sorted event times, in time order. */
-function selectNearest<T extends { readonly timeUs: number }>(
-  items: readonly T[],
-  eventTimesUs: readonly number[],
-  count: number,
-): readonly T[] {
+function selectNearest<T extends Timed>(items: readonly T[], eventTimesUs: readonly number[], count: number): T[] {
   let next = 0;
   return items
     .toSorted((a, b) => a.timeUs - b.timeUs)
@@ -170,7 +154,7 @@ function selectNearest<T extends { readonly timeUs: number }>(
 }
 
 /** Returns no hops for a held connection, whose handshake succeeded long before it broke. */
-function traceSample(capture: Capture, client: string, sample: ProbeSample): readonly ConnectionHop[] {
+function traceSample(capture: Recording, client: string, sample: ProbeSample): readonly ConnectionHop[] {
   if (isHeld(sample)) return [];
   const frames = capture.packets({ startUs: sample.at, endUs: sample.at + TRACE_WINDOW_US }).filter(isRequestFrame);
   const request = toHops(capture, frames).find(({ frame, from }) => from === client && frame.srcPort === sample.port);

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { Failure } from '../../core/errors/failure.ts';
 import { escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
-import { compareStrings } from '../merge.ts';
+import { compareStrings } from '../../core/util/lists.ts';
 import { createNoReportFailure, findResultsFiles, readStoredReports, readTrials } from '../read.ts';
 import { writeSummaryFile } from '../summary.ts';
 import type { PageData } from './data.ts';
@@ -34,9 +34,8 @@ export function buildPageData(folder: string, generatedAt: string, limits: PageL
       return buildLabPage(runFolder, relative(folder, runFolder).split(sep).join('/'), report, labLimits);
     } catch (error) {
       // The files may have been edited since the run, for example to refer to an unknown node.
-      throw error instanceof Failure
-        ? error
-        : createNoReportFailure(runFolder, `its files are inconsistent: ${(error as Error).message}`);
+      if (error instanceof Failure) throw error;
+      throw createNoReportFailure(runFolder, `its files are inconsistent: ${(error as Error).message}`);
     }
   });
   // Runs of the same lab are distinguished by folder. Only the last run has the complete history.
@@ -69,16 +68,14 @@ const LIMITS: readonly (PageLimits & { readonly notice?: string })[] = [
   { maxFileBytes: 0, maxSamples: 4000, notice: 'Files are linked instead of embedded, and probe data is downsampled.' },
 ];
 
-/** Reads the HTML template produced by the build. */
-function readPageTemplate(): string {
-  return readFileSync(join(PACKAGE_ROOT, 'dist', PAGE_FILE), 'utf8');
-}
+/** The HTML template produced by the build. */
+const TEMPLATE_PATH = join(PACKAGE_ROOT, 'dist', PAGE_FILE);
 
 /**
  * Generates report.html in the report folder of one or more labs and returns its path.
  * @throws Failure if the folder contains no report.
  */
-export function writeHtml(folder: string, template = readPageTemplate()): string {
+export function writeHtml(folder: string, template = readFileSync(TEMPLATE_PATH, 'utf8')): string {
   const generatedAt = new Date().toISOString();
   let html = '';
   for (const { notice, ...limits } of LIMITS) {

@@ -1,10 +1,9 @@
 import { createLogUpdate } from 'log-update';
-import type { Event, EventSink } from '../../core/events.ts';
+import type { EventSink } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { padToWidth } from '../../core/text/format.ts';
 import { EventFormatter, type FormatOptions, sanitizeEvent } from './format.ts';
-import type { OutputChannel } from './print.ts';
-import { createStyle, type Style } from './print.ts';
+import { createStyle, type OutputChannel, type Style } from './print.ts';
 
 /** Shows events. `close` restores the terminal. */
 export interface Display {
@@ -24,143 +23,99 @@ export function openDisplay(channel: OutputChannel, options: FormatOptions = {})
 export function createDisplay(stream: NodeJS.WriteStream, options: FormatOptions = {}): Display {
   const style = createStyle(stream);
   const formatter = new EventFormatter(style, options);
-  if (stream.isTTY && !process.env['CI']) return new LiveDisplay(stream, style, formatter);
-  return {
-    emit: (raw) => {
-      for (const line of formatter.format(sanitizeEvent(raw))) stream.write(`${line}\n`);
-    },
-    close: () => undefined,
-  };
+  if (stream.isTTY && !process.env['CI']) return createLiveDisplay(stream, style, formatter);
+  return { ...silentDisplay, emit: (event) => writeLines(stream, formatter.format(sanitizeEvent(event))) };
+}
+
+function writeLines(stream: NodeJS.WriteStream, lines: readonly string[]): void {
+  for (const line of lines) stream.write(`${line}\n`);
 }
 
 /** Discards events, for commands with machine-readable output. */
 export const silentDisplay: Display = { emit: () => undefined, close: () => undefined };
 
-interface Row {
-  state: string;
-  startedAtMs: number;
-  finishedAtMs: number | undefined;
-}
-
 const REFRESH_MS = 100;
 const BAR_WIDTH = 30;
 
-/** `timeoutMs` is 0 for a check that does not poll. */
-interface RunningCheck {
+/** The state of a node, a running check or a wait. */
+interface Activity {
   readonly text: string;
-  readonly timeoutMs: number;
   readonly startedAtMs: number;
+  readonly finishedAtMs?: number;
+  /** Absent or 0, except for a check that polls. */
+  readonly timeoutMs?: number;
 }
 
 /**
  * Prints permanent lines above a status block that is redrawn in place. The block lists nodes, the current step, its running
  * checks and its wait, with elapsed times and timeouts.
  */
-class LiveDisplay implements Display {
-  readonly #stream: NodeJS.WriteStream;
-  readonly #style: Style;
-  readonly #formatter: EventFormatter;
-  readonly #rows = new Map<string, Row>();
-  readonly #checks: RunningCheck[] = [];
-  #waiting: { text: string; startedAtMs: number } | undefined;
-  #progress: { readonly done: number; readonly total: number } | undefined;
-  readonly #liveArea: ReturnType<typeof createLogUpdate>;
-  #timer: NodeJS.Timeout | undefined;
+function createLiveDisplay(stream: NodeJS.WriteStream, style: Style, formatter: EventFormatter): Display {
+  // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
+  const liveArea = createLogUpdate(stream, { showCursor: true });
+  const nodes = new Map<string, Activity>();
+  let checks: readonly Activity[] = [];
+  let waiting: Activity | undefined;
+  let progress: { readonly done: number; readonly total: number } | undefined;
+  let timer: NodeJS.Timeout | undefined;
 
-  constructor(stream: NodeJS.WriteStream, style: Style, formatter: EventFormatter) {
-    this.#stream = stream;
-    // Hiding the cursor would install signal handlers, and the CLI handles signals itself.
-    this.#liveArea = createLogUpdate(stream, { showCursor: true });
-    this.#style = style;
-    this.#formatter = formatter;
-  }
-
-  readonly emit = (raw: Event): void => {
-    const event = sanitizeEvent(raw);
-    this.#liveArea.clear();
-    if (event.type === 'plan')
-      for (const node of event.nodes)
-        this.#rows.set(node, { state: 'planned', startedAtMs: performance.now(), finishedAtMs: undefined });
-    if (event.type === 'node') this.#updateRow(event.node, event.state, event.detail);
-    if (event.type === 'wait') this.#waiting = { text: event.text, startedAtMs: performance.now() };
-    if (event.type === 'check' || event.type === 'summary') this.#waiting = undefined;
-    if (event.type === 'progress') this.#progress = event.done < event.total ? event : undefined;
-    this.#trackChecks(event);
-    if (event.type === 'lab') {
-      for (const [name, row] of this.#rows) this.#stream.write(`${this.#formatRow(name, row)}\n`);
-      this.#rows.clear();
+  const formatActivity = ({ text, startedAtMs, finishedAtMs, timeoutMs = 0 }: Activity, minWidth = 0) => {
+    // A wrapped line would break the redraw.
+    const truncated = text.slice(0, Math.max(10, (stream.columns || 80) - 40));
+    const time = formatMs((finishedAtMs ?? performance.now()) - startedAtMs);
+    return `${padToWidth(truncated, minWidth)} ${style.dim(timeoutMs > 0 ? `${time} of ${formatMs(timeoutMs)}` : time)}`;
+  };
+  const formatNode = ([name, state]: [string, Activity]) => {
+    let mark = '·';
+    if (state.text === 'ready') mark = style.green('✓');
+    else if (state.text.startsWith('failed')) mark = style.red('✗');
+    return `  ${mark} ${padToWidth(name, 12)} ${formatActivity(state, 10)}`;
+  };
+  const draw = () => {
+    const lines = [...[...nodes].map(formatNode), ...formatter.heldLines];
+    if (waiting) lines.push(`  … ${formatActivity(waiting)}`);
+    for (const check of checks) lines.push(`  · ${formatActivity(check)}`);
+    if (progress) {
+      const { done, total } = progress;
+      const filled = Math.round((BAR_WIDTH * done) / total);
+      lines.push(`${'█'.repeat(filled)}${style.dim('░'.repeat(BAR_WIDTH - filled))} ${done}/${total}`);
     }
-    if (event.type !== 'node') for (const line of this.#formatter.format(event)) this.#stream.write(`${line}\n`);
-    this.#draw();
-    if ((this.#rows.size > 0 || this.#waiting || this.#checks.length > 0) && !this.#timer) {
-      this.#timer = setInterval(() => this.#draw(), REFRESH_MS);
-      this.#timer.unref();
-    }
+    const maxLines = Math.max(1, (stream.rows || 24) - 2);
+    if (lines.length > maxLines) lines.splice(maxLines - 1, Infinity, `  … and ${lines.length - maxLines + 1} more`);
+    if (lines.length > 0) liveArea(lines.join('\n'));
   };
 
-  close(): void {
-    clearInterval(this.#timer);
-    this.#liveArea.clear();
-  }
-
-  /** Updates the list of running checks. A new step or the summary clears it. */
-  #trackChecks(event: Event): void {
-    if (event.type === 'step' || event.type === 'summary') this.#checks.length = 0;
+  const emit: EventSink = (raw) => {
+    const event = sanitizeEvent(raw);
+    const nowMs = performance.now();
+    liveArea.clear();
+    if (event.type === 'plan') for (const node of event.nodes) nodes.set(node, { text: 'planned', startedAtMs: nowMs });
+    if (event.type === 'node') {
+      const text = event.detail === undefined ? event.state : `${event.state}: ${event.detail}`;
+      const end = ['ready', 'failed'].includes(event.state) && { finishedAtMs: nowMs };
+      nodes.set(event.node, { startedAtMs: nowMs, ...nodes.get(event.node), text, ...end });
+    }
+    if (event.type === 'wait') waiting = { text: event.text, startedAtMs: nowMs };
+    if (event.type === 'check' || event.type === 'summary') waiting = undefined;
+    if (event.type === 'progress') progress = event.done < event.total ? event : undefined;
+    if (event.type === 'step' || event.type === 'summary') checks = [];
     if (event.type === 'checking')
-      this.#checks.push({
-        text: `${event.id} ${event.subject}`,
-        timeoutMs: event.timeoutMs,
-        startedAtMs: performance.now(),
-      });
-    if (event.type !== 'check') return;
-    const { id, subject } = event.result;
-    const index = this.#checks.findIndex((c) => c.text === `${id} ${subject}`);
-    if (index >= 0) this.#checks.splice(index, 1);
-  }
-
-  #updateRow(node: string, state: string, detail: string | undefined): void {
-    const row = this.#rows.get(node) ?? { state, startedAtMs: performance.now(), finishedAtMs: undefined };
-    row.state = detail === undefined ? state : `${state}: ${detail}`;
-    if (state === 'ready' || state === 'failed') row.finishedAtMs = performance.now();
-    this.#rows.set(node, row);
-  }
-
-  #formatRow(name: string, row: Row): string {
-    const time = formatMs((row.finishedAtMs ?? performance.now()) - row.startedAtMs);
-    let mark = '·';
-    if (row.state === 'ready') mark = this.#style.green('✓');
-    else if (row.state.startsWith('failed')) mark = this.#style.red('✗');
-    return `  ${mark} ${padToWidth(name, 12)} ${padToWidth(row.state.slice(0, this.#textWidth), 10)} ${this.#style.dim(time)}`;
-  }
-
-  /** Text is truncated to this width, because a wrapped line would break the redraw. */
-  get #textWidth(): number {
-    return Math.max(10, (this.#stream.columns || 80) - 40);
-  }
-
-  #draw(): void {
-    const lines = [...this.#rows].map(([name, row]) => this.#formatRow(name, row));
-    lines.push(...this.#formatter.heldLines);
-    if (this.#waiting)
-      lines.push(
-        `  … ${this.#waiting.text.slice(0, this.#textWidth)} ${this.#style.dim(formatMs(performance.now() - this.#waiting.startedAtMs))}`,
-      );
-    for (const { text, timeoutMs, startedAtMs } of this.#checks) {
-      const limit = timeoutMs > 0 ? ` of ${formatMs(timeoutMs)}` : '';
-      lines.push(
-        `  · ${text.slice(0, this.#textWidth)} ${this.#style.dim(`${formatMs(performance.now() - startedAtMs)}${limit}`)}`,
-      );
+      checks = [...checks, { text: `${event.id} ${event.subject}`, startedAtMs: nowMs, timeoutMs: event.timeoutMs }];
+    if (event.type === 'check') {
+      const finished = checks.find(({ text }) => text === `${event.result.id} ${event.result.subject}`);
+      checks = checks.filter((check) => check !== finished);
     }
-    if (this.#progress) {
-      const { done, total } = this.#progress;
-      const filled = Math.round((BAR_WIDTH * done) / total);
-      lines.push(`${'█'.repeat(filled)}${this.#style.dim('░'.repeat(BAR_WIDTH - filled))} ${done}/${total}`);
+    if (event.type === 'lab') {
+      writeLines(stream, [...nodes].map(formatNode));
+      nodes.clear();
     }
-    const maxLines = Math.max(1, (this.#stream.rows || 24) - 2);
-    const block =
-      lines.length > maxLines
-        ? [...lines.slice(0, maxLines - 1), `  … and ${lines.length - maxLines + 1} more`]
-        : lines;
-    if (block.length > 0) this.#liveArea(block.join('\n'));
-  }
+    if (event.type !== 'node') writeLines(stream, formatter.format(event));
+    draw();
+    if (nodes.size > 0 || waiting || checks.length > 0) timer ??= setInterval(draw, REFRESH_MS).unref();
+  };
+  const close = () => {
+    clearInterval(timer);
+    liveArea.clear();
+  };
+  return { emit, close };
 }

@@ -1,8 +1,9 @@
 import { unreachable } from '../../core/errors/result.ts';
-import { type CheckResult, type Counts, type Event, sumCounts, type Verdict } from '../../core/events.ts';
+import { type CheckResult, type Counts, type Event, sumCounts, VERDICTS, type Verdict } from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { formatColumns, pluralize } from '../../core/text/format.ts';
+import { groupBy, sum } from '../../core/util/lists.ts';
 import {
   buildRunHistory,
   describeRunError,
@@ -10,7 +11,6 @@ import {
   findRunHistory,
   getCheckKey,
   getWorstRunVerdict,
-  groupReportsByLab,
   type Report,
   type RunHistory,
   type RunVerdict,
@@ -41,10 +41,8 @@ export function sanitizeEvent(event: Event): Event {
   if (event.type === 'note') return { ...event, text: escapeUnprintable(event.text) };
   const line = mapStrings(event, escapeToSingleLine);
   if (event.type !== 'check' || line.type !== 'check') return line;
-  return {
-    ...line,
-    result: { ...line.result, actual: escapeUnprintable(event.result.actual).replaceAll('\n', `\n${DETAIL_INDENT}`) },
-  };
+  const actual = escapeUnprintable(event.result.actual).replaceAll('\n', `\n${DETAIL_INDENT}`);
+  return { ...line, result: { ...line.result, actual } };
 }
 
 /** Formats a sanitised check result as one line. */
@@ -62,7 +60,7 @@ export function abbreviateFrames(text: string): string {
       const [first = 0, last = first] = range.split('..').map(Number);
       return { first, length: last - first + 1 };
     });
-    const count = ranges.reduce((sum, { length }) => sum + length, 0);
+    const count = sum(ranges.map(({ length }) => length));
     if (count <= MAX_SHOWN_FRAMES) return filter;
     const numbers = ranges.flatMap(({ first, length }) =>
       Array.from({ length: Math.min(length, MAX_SHOWN_FRAMES) }, (_, i) => first + i),
@@ -72,11 +70,7 @@ export function abbreviateFrames(text: string): string {
 }
 
 function formatCheckDetails(result: CheckResult, style: Style): string[] {
-  const lines = [
-    formatCheckLine(result, style),
-    `       expected  ${result.expected}`,
-    `       actual    ${result.actual}`,
-  ];
+  const lines = [`       expected  ${result.expected}`, `       actual    ${result.actual}`];
   if (result.evidence.length > 0)
     lines.push(`       evidence  ${style.dim(abbreviateFrames(result.evidence.join(', ')))}`);
   if (result.reproduce && result.verdict !== 'passed') lines.push(`       reproduce ${result.reproduce}`);
@@ -84,19 +78,30 @@ function formatCheckDetails(result: CheckResult, style: Style): string[] {
 }
 
 /** Formats counts: `12 passed, 0 failed`, and other verdicts if there are any. */
-export function formatCounts(counts: Counts): string {
-  return [`${counts.passed} passed`, `${counts.failed} failed`, ...listOtherCounts(counts)].join(', ');
+export function formatCounts(counts: Counts, passedText = `${counts.passed} passed`): string {
+  const others = VERDICTS.filter((verdict) => verdict === 'failed' || (verdict !== 'passed' && counts[verdict] > 0));
+  return [passedText, ...others.map((verdict) => `${counts[verdict]} ${verdict}`)].join(', ');
 }
 
-/** Lists the non-zero counts other than passed and failed, such as `3 blocked`. */
-export function listOtherCounts(counts: Counts): readonly string[] {
-  const verdicts = ['inconclusive', 'blocked', 'measured', 'skipped'] as const;
-  return verdicts.filter((verdict) => counts[verdict] > 0).map((verdict) => `${counts[verdict]} ${verdict}`);
+/** Combines the runs of each lab, in the order in which the labs appear. */
+export function summarizeLabs(reports: readonly Report[]) {
+  return [...groupBy(reports, ({ lab }) => lab)].map(([name, runs]) => ({
+    name,
+    runs,
+    verdict: getWorstRunVerdict(runs),
+    history: findRunHistory(runs),
+    counts: sumCounts(runs.map((run) => run.counts)),
+    durationMs: sum(runs.map((run) => run.ms)),
+    /** The first line of the first run error, or an empty string. */
+    error: runs.flatMap((run) => describeRunError(run) ?? [])[0]?.split('\n')[0] ?? '',
+  }));
 }
 
-/** Returns the first line of the first run error, or an empty string. */
-export function summarizeRunErrors(runs: readonly Report[]): string {
-  return runs.flatMap((run) => describeRunError(run) ?? [])[0]?.split('\n')[0] ?? '';
+export type TestedLab = ReturnType<typeof summarizeLabs>[number];
+
+/** Formats how many labs passed: `3 of 4 labs passed`. */
+export function formatPassedLabs(labs: readonly TestedLab[], noun = 'lab'): string {
+  return `${labs.filter(({ verdict }) => verdict === 'passed').length} of ${pluralize(labs.length, noun)} passed`;
 }
 
 const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
@@ -108,16 +113,8 @@ const RUN_LABELS: Readonly<Record<RunVerdict, string>> = {
   skipped: 'skip',
 };
 
-function getLabLabel(runs: readonly Report[]): string {
-  return findRunHistory(runs)?.flaky ? 'FLAKY' : RUN_LABELS[getWorstRunVerdict(runs)];
-}
-
-/** Lists skipped labs, with one line per reason. */
-function formatSkippedLabs(reports: readonly Report[]): readonly string[] {
-  return [...new Set(reports.flatMap((r) => r.skipReason ?? []))].map((reason) => {
-    const names = reports.filter((r) => r.skipReason === reason).map((r) => r.lab);
-    return escapeToSingleLine(`skipped ${pluralize(names.length, 'lab')} (${reason}): ${names.sort().join(', ')}`);
-  });
+function getLabLabel({ history, verdict }: TestedLab): string {
+  return history?.flaky ? 'FLAKY' : RUN_LABELS[verdict];
 }
 
 /** Summarises the runs of several labs, or of a matrix. The last line has the total. */
@@ -128,42 +125,40 @@ export function formatBatchSummary(reports: readonly Report[], elapsedMs: number
 
 /** Formats one line per lab, the history of flaky checks, the skipped labs, and a total. */
 export function formatLabsSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
-  const labs = groupReportsByLab(reports.filter((r) => r.skipReason === undefined));
-  const rows = labs.map((runs) => {
-    const history = findRunHistory(runs);
-    return [
-      getLabLabel(runs),
-      runs[0]?.lab ?? '',
-      history ? describeRunHistory(history) : formatCounts(sumCounts(runs.map((r) => r.counts))),
-      formatMs(runs.reduce((sum, r) => sum + r.ms, 0)),
-      summarizeRunErrors(runs),
-    ];
+  const labs = summarizeLabs(reports.filter((r) => r.skipReason === undefined));
+  const rows = labs.map((lab) => [
+    getLabLabel(lab),
+    lab.name,
+    lab.history ? describeRunHistory(lab.history) : formatCounts(lab.counts),
+    formatMs(lab.durationMs),
+    lab.error,
+  ]);
+  const skipped = [...groupBy(reports, (r) => r.skipReason)].flatMap(([reason, own]) => {
+    const names = own.map((r) => r.lab).sort();
+    return reason === undefined ? [] : `skipped ${pluralize(names.length, 'lab')} (${reason}): ${names.join(', ')}`;
   });
-  const flakyLines = labs.flatMap((runs) => formatFlakyChecks(runs[0]?.lab ?? '', findRunHistory(runs)));
-  const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
   return [
     ...(rows.length > 0 ? [formatColumns(rows)] : []),
-    ...flakyLines,
-    ...formatSkippedLabs(reports),
-    `${passedCount} of ${pluralize(labs.length, 'lab')} passed: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`,
+    ...labs.flatMap(({ name, history }) => (history ? formatFlakyChecks(name, history) : [])),
+    ...skipped.map(escapeToSingleLine),
+    `${formatPassedLabs(labs)}: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`,
   ].join('\n');
 }
 
 /** Formats one line per lab and matrix cell, with its longest outage, and a total. */
 export function formatMatrixSummary(reports: readonly Report[], counts: Counts, elapsedMs: number): string {
-  const labs = groupReportsByLab(reports);
-  const skipped = labs.filter((runs) => runs.every(isSkipped));
-  const rows = labs.map((runs) => [
-    skipped.includes(runs) ? 'skip' : getLabLabel(runs),
-    runs[0]?.cell ?? '',
-    runs[0]?.lab ?? '',
-    formatCounts(sumCounts(runs.map((r) => r.counts))),
-    formatLongestOutage(runs.flatMap((r) => r.results)),
-    summarizeRunErrors(runs),
+  const labs = summarizeLabs(reports);
+  const skipped = labs.filter(({ runs }) => runs.every(isSkipped));
+  const rows = labs.map((lab) => [
+    skipped.includes(lab) ? 'skip' : getLabLabel(lab),
+    lab.runs[0].cell ?? '',
+    lab.name,
+    formatCounts(lab.counts),
+    formatLongestOutage(lab.runs.flatMap((r) => r.results)),
+    lab.error,
   ]);
-  const passedCount = labs.filter((runs) => getWorstRunVerdict(runs) === 'passed').length;
   const skippedNote = skipped.length > 0 ? `, ${skipped.length} skipped` : '';
-  const total = `${passedCount} of ${pluralize(labs.length, 'run')} passed${skippedNote}: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`;
+  const total = `${formatPassedLabs(labs, 'run')}${skippedNote}: ${formatCounts(counts)} in ${formatMs(elapsedMs)}`;
   return [formatColumns(rows), total].join('\n');
 }
 
@@ -175,9 +170,9 @@ function isSkipped({ counts }: Report): boolean {
 /** Formats the range over all runs of the check with the longest outage. Names its subject if others were measured. */
 function formatLongestOutage(all: readonly CheckResult[]): string {
   const results = all.filter(({ metrics }) => metrics?.['outageMs'] !== undefined);
-  const outages = [...new Map(results.map((r) => [getCheckKey(r), r.subject]))].flatMap(([key, subject]) => {
-    const { measured } = summarizeOutages(results.filter((r) => getCheckKey(r) === key));
-    return measured.flatMap(({ name, distribution }) => (name === 'outage' ? { subject, ...distribution } : []));
+  const outages = [...groupBy(results, getCheckKey).values()].flatMap((own) => {
+    const distribution = summarizeOutages(own).measured.find(({ name }) => name === 'outage')?.distribution;
+    return distribution ? { subject: own[0].subject, ...distribution } : [];
   });
   const [longest] = outages.sort((a, b) => b.max - a.max);
   if (!longest) return '';
@@ -187,13 +182,8 @@ function formatLongestOutage(all: readonly CheckResult[]): string {
 }
 
 /** Summarises one run in a line: `web: 12 passed, 0 failed in 3.21 s`. */
-export function formatRunSummary({
-  lab,
-  counts,
-  interrupted,
-  ms,
-  virtualTime,
-}: Pick<Report, 'lab' | 'counts' | 'interrupted' | 'ms' | 'virtualTime'>): string {
+export function formatRunSummary(run: Pick<Report, 'lab' | 'counts' | 'interrupted' | 'ms' | 'virtualTime'>): string {
+  const { lab, counts, interrupted, ms, virtualTime } = run;
   const virtual = virtualTime ? ` (${formatMs(virtualTime.ms)} of virtual time, seed ${virtualTime.seed})` : '';
   return `${lab}: ${formatCounts(counts)}${interrupted ? ', interrupted' : ''} in ${formatMs(ms)}${virtual}`;
 }
@@ -207,10 +197,7 @@ export function formatRunHistory(runs: readonly Report[]): string {
   return [...formatFlakyChecks(lab, history), ...errors, total].join('\n');
 }
 
-function formatFlakyChecks(
-  lab: string,
-  { unstableChecks }: Pick<RunHistory, 'unstableChecks'> = { unstableChecks: [] },
-): readonly string[] {
+function formatFlakyChecks(lab: string, { unstableChecks }: RunHistory): readonly string[] {
   return unstableChecks.map(
     ({ check, step, verdicts }) =>
       `  ${escapeToSingleLine(`${lab}: ${check} (${step})`)}: ${verdicts.map((v) => v ?? 'not run').join(', ')}`,
@@ -246,31 +233,58 @@ export class EventFormatter {
     return this.#held?.lines ?? [];
   }
 
-  /** Returns the lines to print for an event. */
+  /** Returns the lines to print for an event; none for those that only the live display shows. */
   format(event: Event): readonly string[] {
-    const lines = event.type === 'summary' && this.#options.omitsSummary ? [] : formatEvent(event, this.#style);
+    const style = this.#style;
     switch (event.type) {
+      case 'retry':
+        return [`${event.lab}: inconclusive: a node was stalled; retrying`];
+      case 'run':
+        return [style.bold(`${event.lab}: run ${event.run}${event.total === undefined ? '' : ` of ${event.total}`}`)];
+      case 'note':
+        return [event.text];
+      case 'plan':
+        return [`${style.bold(event.lab)}: ${pluralize(event.nodes.length, 'node')}`];
+      case 'node':
+        if (event.state !== 'ready' && event.state !== 'failed') return [];
+        return [`  ${event.node} ${event.state}${event.detail ? `: ${event.detail}` : ''}`];
+      case 'lab': {
+        const time = style.dim(`in ${formatMs(event.ms)}`);
+        return [...this.#endStep(false), `${style.bold(event.lab)} ${event.state}: ${event.detail} ${time}`];
+      }
       case 'step': {
         const previous = this.#endStep(false);
-        if (this.#options.verbose) return [...previous, ...lines];
-        this.#held = { title: event.title, lines: [...lines], results: [] };
-        return previous;
+        if (!this.#options.verbose) this.#held = { title: event.title, lines: [], results: [] };
+        return [...previous, ...this.#hold(style.bold(event.title))];
       }
       case 'step-end':
-      case 'lab':
-      case 'summary':
-        return [...this.#endStep(event.type === 'step-end'), ...lines];
+        return this.#endStep(true);
+      case 'wait':
+      case 'checking':
+        return [];
       case 'fault':
-        this.#held?.lines.push(...lines);
-        return this.#held ? [] : lines;
+        return this.#hold(`  ${style.yellow('fault')} ${event.text}`);
+      case 'cleanup-failed':
+        return event.changes.map((change) => `${style.red('not undone')} in ${event.lab}: ${change}`);
       case 'check':
-        return this.#formatCheck(event.result, lines);
+        return this.#formatCheck(event.result);
+      case 'summary':
+        if (this.#options.omitsSummary) return this.#endStep(false);
+        return [...this.#endStep(false), formatRunSummary({ ...event, lab: style.bold(event.lab) })];
+      case 'progress':
+        return event.done > 0 ? [`[${event.done}/${event.total}] ${event.text}`] : [];
       default:
-        return lines;
+        return unreachable(event);
     }
   }
 
-  #formatCheck(result: CheckResult, details: readonly string[]): readonly string[] {
+  /** Keeps a line with the current step if that is held back, or else returns it. */
+  #hold(line: string): readonly string[] {
+    this.#held?.lines.push(line);
+    return this.#held ? [] : [line];
+  }
+
+  #formatCheck(result: CheckResult): readonly string[] {
     const { verdict, actual } = result;
     const { verbose } = this.#options;
     const isRepeatedSkip = verdict === 'skipped' && actual === this.#skipReason;
@@ -283,8 +297,8 @@ export class EventFormatter {
       this.#blocked.push(result);
       return this.#release();
     }
-    const isBrief = verdict === 'blocked' || isRepeatedSkip;
-    return [...this.#release(), ...(isBrief ? [formatCheckLine(result, this.#style)] : details)];
+    const lines = [...this.#release(), formatCheckLine(result, this.#style)];
+    return verdict === 'blocked' || isRepeatedSkip ? lines : [...lines, ...formatCheckDetails(result, this.#style)];
   }
 
   /** Returns the held lines, and holds no more until the next step. */
@@ -331,46 +345,7 @@ function describeMeasurements(results: readonly CheckResult[]): string {
 }
 
 function formatBlockedChecks(blocked: readonly CheckResult[], style: Style): readonly string[] {
-  const reasons = [...new Set(blocked.map((result) => result.actual))].map(
-    (reason) => `${pluralize(blocked.filter((result) => result.actual === reason).length, 'check')} ${reason}`,
-  );
+  const groups = [...groupBy(blocked, (result) => result.actual)];
+  const reasons = groups.map(([reason, results]) => `${pluralize(results.length, 'check')} ${reason}`);
   return reasons.length > 0 ? [`  ${formatVerdict('blocked', style)} ${reasons.join(', ')}`] : [];
-}
-
-/** Formats a sanitised event as lines. Returns none for events that only the live display shows. */
-function formatEvent(event: Event, style: Style): readonly string[] {
-  switch (event.type) {
-    case 'retry':
-      return [`${event.lab}: inconclusive: a node was stalled; retrying`];
-    case 'run':
-      return [style.bold(`${event.lab}: run ${event.run}${event.total === undefined ? '' : ` of ${event.total}`}`)];
-    case 'note':
-      return [event.text];
-    case 'plan':
-      return [`${style.bold(event.lab)}: ${pluralize(event.nodes.length, 'node')}`];
-    case 'node':
-      return event.state === 'ready' || event.state === 'failed'
-        ? [`  ${event.node} ${event.state}${event.detail ? `: ${event.detail}` : ''}`]
-        : [];
-    case 'lab':
-      return [`${style.bold(event.lab)} ${event.state}: ${event.detail} ${style.dim(`in ${formatMs(event.ms)}`)}`];
-    case 'step':
-      return [style.bold(event.title)];
-    case 'step-end':
-    case 'wait':
-    case 'checking':
-      return [];
-    case 'fault':
-      return [`  ${style.yellow('fault')} ${event.text}`];
-    case 'cleanup-failed':
-      return event.changes.map((change) => `${style.red('not undone')} in ${event.lab}: ${change}`);
-    case 'check':
-      return formatCheckDetails(event.result, style);
-    case 'summary':
-      return [formatRunSummary({ ...event, lab: style.bold(event.lab) })];
-    case 'progress':
-      return event.done > 0 ? [`[${event.done}/${event.total}] ${event.text}`] : [];
-    default:
-      return unreachable(event);
-  }
 }

@@ -1,6 +1,7 @@
 import { formatDiagnostic } from '../../config/diagnostic.ts';
 import type { LintWarning } from '../../config/lint/lint.ts';
 import { pluralize } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
 
 /** Formats lint warnings with their source lines and how to disable them. Returns an empty string if there are none. */
 export function formatLintWarnings(warnings: readonly LintWarning[]): string {
@@ -18,13 +19,10 @@ export function formatLintWarnings(warnings: readonly LintWarning[]): string {
 /** Formats one line per triggered rule. Returns an empty string if there are no warnings. */
 export function summarizeLintWarnings(argument: string, warnings: readonly LintWarning[]): string {
   if (warnings.length === 0) return '';
-  const lines = [...new Set(warnings.map((a) => a.id))].map((id) => {
-    const [first, ...more] = warnings.filter((a) => a.id === id);
-    const location = first?.location
-      ? `${first.file}:${first.location.line}:${first.location.column}`
-      : (first?.file ?? '');
+  const lines = [...groupBy(warnings, ({ id }) => id)].map(([id, [{ file, location, message }, ...more]]) => {
+    const position = location ? `:${location.line}:${location.column}` : '';
     const others = more.length > 0 ? ` (and ${pluralize(more.length, 'more location')})` : '';
-    return `warning ${id}: ${location} ${first?.message ?? ''}${others}`;
+    return `warning ${id}: ${file}${position} ${message}${others}`;
   });
   return [...lines, `  (run \`lab validate ${argument}\` for details and how to disable warnings)`].join('\n');
 }

@@ -45,13 +45,10 @@ export function createSanitizedStream(channel: OutputChannel): Writable {
   const target = process[channel];
   if (!isTerminal(channel)) return target;
   const decoder = new StringDecoder('utf8');
+  const forward = (text: string, done: () => void) => void target.write(escapeUnprintable(text), () => done());
   return new Writable({
-    write: (chunk: Buffer, _encoding, done) => {
-      target.write(escapeUnprintable(decoder.write(chunk)), () => done());
-    },
-    final: (done) => {
-      target.write(escapeUnprintable(decoder.end()), () => done());
-    },
+    write: (chunk: Buffer, _encoding, done) => forward(decoder.write(chunk), done),
+    final: (done) => forward(decoder.end(), done),
   });
 }
 
@@ -89,13 +86,7 @@ export function exitOnClosedStdout(): void {
 }
 
 /** Text styles. They apply only if the stream is a terminal and NO_COLOR (no-color.org) is not set. */
-export interface Style {
-  readonly bold: (text: string) => string;
-  readonly dim: (text: string) => string;
-  readonly red: (text: string) => string;
-  readonly green: (text: string) => string;
-  readonly yellow: (text: string) => string;
-}
+export type Style = Readonly<Record<'bold' | 'dim' | 'red' | 'green' | 'yellow', (text: string) => string>>;
 
 export function createStyle(stream: { readonly isTTY?: boolean }): Style {
   const enabled = stream.isTTY === true && !process.env['NO_COLOR'];

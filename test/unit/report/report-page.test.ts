@@ -13,10 +13,8 @@ import type { Lab } from '../../../src/core/model/lab.ts';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
 import { listStepFaults } from '../../../src/core/model/step.ts';
 import type { Diagram, PageData } from '../../../src/report/page/data.ts';
-import { buildDiagram } from '../../../src/report/page/diagram.ts';
-import { toRelativeHref } from '../../../src/report/page/lab-page.ts';
-import { getRoundTripHops } from '../../../src/report/page/paths.ts';
-import { SAVED_LAB_SCHEMA } from '../../../src/report/page/schemas.ts';
+import { buildDiagram, getRoundTripHops } from '../../../src/report/page/diagram.ts';
+import { SAVED_LAB_SCHEMA, toRelativeHref } from '../../../src/report/page/lab-page.ts';
 import { buildPageData, writeHtml } from '../../../src/report/page/write.ts';
 import { redactLab } from '../../../src/verify/results/evidence.ts';
 
