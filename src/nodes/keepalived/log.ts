@@ -182,6 +182,11 @@ export function findFailingTrackScripts(log: string): readonly string[] {
   return findOpenFailures(log, SCRIPT_FAILED, SCRIPT_SUCCEEDED);
 }
 
+/** Returns the track script whose run a log line reports as skipped (vrrp_script_thread in vrrp/vrrp_scheduler.c). */
+export function findSkippedTrackScript(line: string): string | undefined {
+  return /Track script (.+) is (?:already running|being timed out), expect idle - skipping run/.exec(line)?.[1];
+}
+
 /** Logged with the reason for FAULT: a tracked item, or the instance's interface or address (vrrp/vrrp_track.c). */
 const ENTERING_FAULT = /^\((.+?)\):? entering FAULT state (\(.+\)|due to .+)$/;
 /** Logged when an instance recovers. */

@@ -11,6 +11,7 @@ import {
   findFailingTrackScripts,
   findFaultStateMessages,
   findServerRemovalMessage,
+  findSkippedTrackScript,
   findTrackerWarnings,
   findUnexecutableScripts,
 } from '../../nodes/keepalived/log.ts';
@@ -209,7 +210,22 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
       ...quoteLog(incident, node, findTrackerWarnings),
       ...(incident.isFaulty(backup.node) ? [] : quoteLog(incident, backup.node, findFailingTrackScripts)),
       ...incident.findSuspects([node], 'vrrp-tracking'),
-      { cause: 'vrrp-tracking', node, text, evidence },
+      {
+        cause: incident.fault?.kind === 'hang' && !hasDropped ? 'hung-program' : 'vrrp-tracking',
+        node,
+        text,
+        evidence,
+      },
     ];
+  });
+}
+
+/** Explains a late failover by the tracked scripts that did not end when keepalived terminated them. */
+export function explainOverrunningScripts({ recording, fault, faultChangeUs }: Incident): readonly Suspect[] {
+  if (!fault) return [];
+  return recording.logs(fault.node, faultChangeUs).flatMap(({ text: line }): Suspect[] => {
+    const script = findSkippedTrackScript(line);
+    const text = `the tracked script ${script} runs past its timeout, so keepalived skips runs and notices ${fault.text} late`;
+    return script === undefined ? [] : [{ cause: 'script-timeout', node: fault.node, text }];
   });
 }

@@ -13,6 +13,7 @@ import {
   explainElection,
   explainHealthCheck,
   explainMissingResignation,
+  explainOverrunningScripts,
   explainSlowRemoval,
   explainTable,
 } from './director.ts';
@@ -40,6 +41,10 @@ const explainTables: Explainer = (incident) => {
   const hasFailedOver = fault && predictFailovers(lab, fault).length > 0;
   return explainTable(incident, hasFailedOver ? directors.filter((node) => node !== fault.node) : directors);
 };
+
+/** The kernel accepts connections for a hung proxy, so the path of a request does not show that the VIP should have moved. */
+const explainUnnoticedProgram: Explainer = (incident) =>
+  incident.fault?.kind === 'hang' ? explainMissingResignation(incident) : [];
 
 /** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
@@ -80,6 +85,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^tun\.mtu/, onDirectors('path-mtu')],
   [/^traffic\.errors/, explainNetworkErrors],
   [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall'), explainLostIcmp],
+  [/^(fault|failover)\.(outage|impact|master)/, explainUnnoticedProgram, explainOverrunningScripts],
   [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],

@@ -351,6 +351,18 @@ describe('an outage', () => {
     ]);
   });
 
+  it.each([
+    ['lb1', [], 'hung-program'],
+    ['lb2', ['Track script alive is already running, expect idle - skipping run'], 'script-timeout'],
+    ['lb2', [], 'unknown'],
+  ])('of a hung program, after which %s is master and the log has %j, has the cause %s', (master, lines, cause) => {
+    const packets = [vrrpPacket(1500, { srcMac: getMac(master), priority: master === 'lb1' ? 100 : 90 })];
+    const entries = lines.map((line) => ({ ...logEntry('lb1', line), timeUs: 1000 }));
+    expect(diagnose({ ...outage, lab: createLab('fault: "hang:lb1/nginx"'), packets, entries })).toMatchObject([
+      { cause },
+    ]);
+  });
+
   it('is explained by a stale neighbour entry', () => {
     const packets = [vrrpPacket(100, { srcMac: getMac('lb2'), priority: 90 }), hop(900, 'c', 'lb1')];
     expect(diagnose({ ...outage, lab: createLab('fault: "kill:lb1"'), packets })).toMatchObject([
