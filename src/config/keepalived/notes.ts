@@ -39,13 +39,13 @@ export function createLineDiagnostic({ file, line }: ConfigLocation, message: st
  * Why keepalived does not accept a keyword: it is the second on its line and silently ignored, or it is unknown in its
  * block.
  */
-export type KeywordRejection = 'multiple' | 'unknown';
+type KeywordRejection = 'multiple' | 'unknown';
 
 /** Collects an import's fatal errors and its warnings about what was left out. */
 export class ImportNotes {
   readonly diagnostics = new DiagnosticCollector('import');
   /** Keywords that keepalived does not accept. */
-  readonly rejectedKeywords: { reason: KeywordRejection; location: ConfigLocation; text: string }[] = [];
+  readonly rejectedKeywords: { reason: KeywordRejection; at: ConfigLocation; message: string }[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
   readonly #warnings = new Map<string, ImportWarning>();
@@ -88,7 +88,7 @@ export class ImportNotes {
   /** Records a keyword that keepalived does not accept. */
   rejectKeyword(reason: KeywordRejection, location: ConfigLocation, text: string): void {
     this.remark(location, text);
-    this.rejectedKeywords.push({ reason, location, text });
+    this.rejectedKeywords.push({ reason, at: location, message: text });
   }
 
   /** Removes the secrets of the files from a text. */

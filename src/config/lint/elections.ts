@@ -96,28 +96,22 @@ function getAdvertSettings(
   isUnicast: boolean,
   family: 4 | 6,
 ): ElectionCandidate['advertSettings'] {
-  return {
-    virtual_router_id: String(id),
-    version: String(version),
+  // A custom group applies only to IPv4 (vrrp_mcast_group4).
+  const destination = isUnicast ? 'unicast' : `multicast to ${family === 6 ? 'ff02::12' : group}`;
+  return [
+    { keyword: 'virtual_router_id', label: 'virtual_router_id', value: String(id) },
+    { keyword: 'version', label: 'version', value: String(version) },
     // Only version 2 adverts carry a password.
-    authentication: version === 2 ? password : '',
-    // A custom group applies only to IPv4 (vrrp_mcast_group4).
-    unicast_peer: isUnicast ? 'unicast' : `multicast to ${family === 6 ? 'ff02::12' : group}`,
-  };
+    { keyword: 'authentication', label: 'auth_pass', value: version === 2 ? password : '' },
+    { keyword: 'unicast_peer', label: 'advert destination', value: destination },
+  ];
 }
-
-const ADVERT_LABELS = [
-  ['virtual_router_id', 'virtual_router_id'],
-  ['version', 'version'],
-  ['authentication', 'auth_pass'],
-  ['unicast_peer', 'advert destination'],
-] as const;
 
 /** Lists the advert settings in which a director differs from another, or from the lab file. Secrets have no `values`. */
 export function compareAdverts(actual: ElectionCandidate, expected: ElectionCandidate) {
-  return ADVERT_LABELS.flatMap(([keyword, label]) => {
-    const values = { actual: actual.advertSettings[keyword], expected: expected.advertSettings[keyword] };
+  return actual.advertSettings.flatMap(({ keyword, label, value }, i) => {
+    const values = { actual: value, expected: expected.advertSettings[i]?.value };
     if (values.actual === values.expected) return [];
-    return { label, location: actual.locate(keyword), values: keyword === 'authentication' ? undefined : values };
+    return { label, at: actual.locate(keyword), values: keyword === 'authentication' ? undefined : values };
   });
 }

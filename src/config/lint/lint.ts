@@ -7,13 +7,21 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { type Diagnostic, redactDiagnostic } from '../diagnostic.ts';
 import { isFile } from '../discovery.ts';
-import { type CustomConfigs, matchesLabService, readCustomConfigs } from '../keepalived/custom-configs.ts';
+import { matchesLabService, readCustomConfigs } from '../keepalived/custom-configs.ts';
 import { createLineDiagnostic, toDisplayPath } from '../keepalived/notes.ts';
 import { findLastStatement, flattenTree } from '../keepalived/statements.ts';
 import type { LabFile } from '../read.ts';
 import type { LabSource, YamlPath } from '../source.ts';
 import { getVrrpElections } from './elections.ts';
-import { forwardsInKernel, type LintFinding, type LintLocation, type LintRule, type LintSubject } from './rule.ts';
+import {
+  forwardsInKernel,
+  getUpstreamDirectors,
+  type LintFinding,
+  type LintLocation,
+  type LintRule,
+  type LintSubject,
+  locateKey,
+} from './rule.ts';
 import { dpvsRules } from './rules/dpvs.ts';
 import { healthRules } from './rules/health.ts';
 import { keepalivedConfRules } from './rules/keepalived-conf.ts';
@@ -52,33 +60,57 @@ export function lintLab({
   source,
   folder = dirname(lab.origin?.file ?? ''),
 }: Pick<LabFile, 'lab'> & Partial<LabFile>): readonly LintWarning[] {
-  const configs = readCustomConfigs(lab, folder);
-  const { directors, rejectedKeywords } = configs;
-  const subject = { lab, configs: directors, elections: getVrrpElections(lab, directors), rejectedKeywords };
+  const { directors: configs, files, rejectedKeywords } = readCustomConfigs(lab, folder);
+  const virtualServers = lab.nodes.flatMap(
+    (node) => configs.get(node.name)?.services.map((s) => ({ ...s, node })) ?? [],
+  );
+  const subject = { lab, configs, virtualServers, elections: getVrrpElections(lab, configs), rejectedKeywords };
   const redactor = collectLabSecrets(lab);
-  const describe = ({ location: own, message }: LintFinding): readonly [Diagnostic, readonly string[]] => {
+  const describe = ([own, message]: LocatedMessage): readonly [Diagnostic, readonly string[]] => {
     const location = ('path' in own && !declaresEntry(source, own.path) && locateInConfigs(subject, own.path)) || own;
     if ('path' in location)
       return source
         ? [source.createDiagnostic(location.path, message, location.anchor), source.lines]
         : [{ file: toDisplayPath(lab.origin?.file ?? 'lab.yaml'), message }, []];
     const { file, line } = location;
-    const lines = getConfigLines(configs, file) ?? getUserFileLines(lab, file);
+    const lines = (files.find((f) => f.localPath === file)?.bytes.toString() ?? readUserFile(lab, file)).split(/\r?\n/);
     // A path from the lab file starts at its folder, and one that was derived at the working directory.
     const path = isFile(resolve(folder, file)) ? resolve(folder, file) : file;
     return [createLineDiagnostic({ file: path, line }, message, lines[line - 1] ?? ''), lines];
   };
   const usesKernel = getDirectors(lab).some(forwardsInKernel);
   return LINT_RULE_IDS.filter((id) => lab.lintSuppressions?.[id] === undefined).flatMap((id) => {
-    const { reason, fix, isKernelOnly, find } = lintRules[id];
+    const { reason, fix, isKernelOnly } = lintRules[id];
     const suppression = `lint_ignore: { ${id}: "the reason" }`;
-    const warnings = (isKernelOnly && !usesKernel ? [] : [...find(subject)])
+    const warnings = (isKernelOnly && !usesKernel ? [] : [...runRule(lintRules[id], subject)])
       .map(describe)
       .filter(([{ location }, lines]) => !isSuppressedInline(lines, location?.line ?? 0, id))
       .map(([diagnostic]) => ({ ...redactDiagnostic(diagnostic, redactor), id, reason, fix, suppression }));
     // Members of a virtual_server_group share source lines, so remove duplicates.
     return uniqueBy(warnings, (w) => `${w.file}:${w.location?.line}:${w.location?.column} ${w.message}`);
   });
+}
+
+type LocatedMessage = readonly [LintLocation, string];
+
+/** Runs each check of a rule on the items of its kind. */
+function* runRule(rule: LintRule, subject: LintSubject): Iterable<LocatedMessage> {
+  const { lab, configs, elections, virtualServers } = subject;
+  const locate = (findings: Iterable<LintFinding> = [], ...entry: YamlPath) =>
+    [...findings].map(({ at = [], message }) => ['length' in at ? locateKey(...entry, ...at) : at, message] as const);
+  const nodes = rule.isUpstreamOnly ? getUpstreamDirectors(lab) : lab.nodes;
+  // keepalived reads the services of the lab file only from a generated configuration.
+  const services = rule.isUpstreamOnly && nodes.every(({ name }) => configs.has(name)) ? [] : lab.services;
+  for (const service of services) yield* locate(rule.checkService?.(service, subject), 'services', service.name);
+  for (const election of elections) yield* locate(rule.checkInstance?.(election, subject), 'vrrp', election.name);
+  for (const node of nodes) {
+    const config = configs.get(node.name);
+    yield* locate(rule.checkNode?.(node, subject), 'nodes', node.name);
+    if (config) yield* locate(rule.checkConfig?.({ ...config, node }, subject));
+  }
+  for (const server of virtualServers)
+    if (nodes.includes(server.node)) yield* locate(rule.checkVirtualServer?.(server, subject));
+  yield* locate(rule.checkLab?.(subject));
 }
 
 /** Returns whether the lab file has the service, instance or node that a path leads into. */
@@ -137,14 +169,9 @@ function isSuppressedInline(lines: readonly string[], line: number, id: LintRule
   return lines.slice(start, line).some((text) => suppression.test(text));
 }
 
-function getConfigLines({ files }: CustomConfigs, file: string): readonly string[] | undefined {
-  const loaded = files.find((f) => f.localPath === file);
-  return loaded?.bytes.toString().split(/\r?\n/);
-}
-
-function getUserFileLines({ nodes }: Lab, path: string): readonly string[] {
+function readUserFile({ nodes }: Lab, path: string): string {
   const files = nodes.flatMap(({ setup, frr, files }) => [setup, frr?.file, ...Object.values(files)]);
-  return readFileText(files.find((file) => file?.path === path)).split(/\r?\n/);
+  return readFileText(files.find((file) => file?.path === path));
 }
 
 /** Generates the Markdown reference of all lint rules. */

@@ -1,3 +1,4 @@
+import type { LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getSegmentMtu } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -6,9 +7,8 @@ import { listStepFaults } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { buildWalkthroughsByMode, type PathLeg } from '../../nodes/paths/packet-path.ts';
-import type { Block, DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
+import type { DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
 import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
-import { findStatements } from '../keepalived/statements.ts';
 import type { Anchor, YamlPath } from '../source.ts';
 
 /** The input of a lint rule. */
@@ -16,6 +16,8 @@ export interface LintSubject {
   readonly lab: Lab;
   /** The parsed custom keepalived.conf of each director that has one. */
   readonly configs: ReadonlyMap<string, DirectorConfig>;
+  /** The virtual servers of those files. */
+  readonly virtualServers: readonly (VirtualServerConfig & { readonly node: LabNode })[];
   /** One for each VRRP instance. */
   readonly elections: readonly VrrpElection[];
   /** Keywords in those files that keepalived would not accept. */
@@ -36,9 +38,7 @@ export interface ElectionCandidate extends Pick<VrrpInstance, 'advertIntervalMs'
   /** The tracked items that lower the priority when they fail, and by how much. */
   readonly weightedTracks: readonly { label: string; priorityDrop: number; location: LintLocation }[];
   /** What must match for directors to accept each other's adverts. */
-  readonly advertSettings: Readonly<
-    Record<'virtual_router_id' | 'version' | 'authentication' | 'unicast_peer', string>
-  >;
+  readonly advertSettings: readonly { keyword: string; label: string; value: string }[];
   /** Its instance in a custom keepalived.conf. */
   readonly config?: VrrpInstanceConfig;
   /** Returns where the setting of a keyword is defined, or else the instance. */
@@ -54,12 +54,15 @@ export interface VrrpElection {
 
 /** One violation of a lint rule. */
 export interface LintFinding {
-  readonly location: LintLocation;
+  /** A location, or keys below the service, instance, node or lab that is checked. Defaults to that entry itself. */
+  readonly at?: LintLocation | YamlPath;
   /** Describes the problem in this lab and its consequence. */
   readonly message: string;
 }
 
-/** Detects a configuration that is valid but probably unintended. */
+type Check<Item> = (item: Item, subject: LintSubject) => Iterable<LintFinding>;
+
+/** Detects a configuration that is valid but probably unintended. Each of its checks runs for every item of one kind. */
 export interface LintRule {
   /** A short heading. */
   readonly title: string;
@@ -69,8 +72,19 @@ export interface LintRule {
   readonly fix: string;
   /** Set if it describes the kernel's forwarding, and so does not apply to a lab whose directors all run DPVS. */
   readonly isKernelOnly?: true;
-  find(subject: LintSubject): Iterable<LintFinding>;
+  /** Set if it describes upstream keepalived. It then sees only what that reads, because a fork may behave differently. */
+  readonly isUpstreamOnly?: true;
+  readonly checkService?: Check<VirtualService>;
+  readonly checkInstance?: Check<VrrpElection>;
+  readonly checkNode?: Check<LabNode>;
+  /** Runs for each custom keepalived.conf. */
+  readonly checkConfig?: Check<DirectorConfig & { readonly node: LabNode }>;
+  readonly checkVirtualServer?: Check<LintSubject['virtualServers'][number]>;
+  /** Runs once, for a rule that relates several items. */
+  readonly checkLab?: (subject: LintSubject) => Iterable<LintFinding>;
 }
+
+export type LintRules = Readonly<Partial<Record<LintRuleId, LintRule>>>;
 
 /** Returns the location of a key in the lab file. */
 export function locateKey(...path: YamlPath): LintLocation {
@@ -92,39 +106,9 @@ export function getUpstreamDirectors(lab: Lab): readonly LabNode[] {
   return getDirectors(lab).filter((node) => !node.manual && !getDriver(node).keepalivedFork);
 }
 
-/** Returns the custom configurations that upstream keepalived reads. */
-export function getUpstreamConfigs({ lab, configs }: LintSubject): readonly DirectorConfig[] {
-  return getUpstreamDirectors(lab).flatMap(({ name }) => configs.get(name) ?? []);
-}
-
-/** Returns whether upstream keepalived reads a configuration that is generated from the lab file. */
-export function hasGeneratedConfig({ lab, configs }: LintSubject): boolean {
-  return getUpstreamDirectors(lab).some(({ name }) => !configs.has(name));
-}
-
 /** Lists the nodes that the scenario drains. */
 export function listDrainedNodes({ scenario }: Lab): readonly string[] {
   return scenario.flatMap(listStepFaults).flatMap(({ kind, node }) => (kind === 'drain' ? node : []));
-}
-
-/** Creates a finding. */
-export function reportAt(location: LintLocation, message: string): LintFinding {
-  return { location, message };
-}
-
-/** Creates a finding at a service of the lab file, or at a key below it. */
-export function reportService({ name }: VirtualService, keys: YamlPath, message: string): LintFinding {
-  return { location: locateKey('services', name, ...keys), message };
-}
-
-/** Lists the virtual servers of the custom configurations, each with the name of its director. */
-export function listVirtualServers({ configs }: LintSubject): readonly (VirtualServerConfig & { node: string })[] {
-  return [...configs].flatMap(([node, { services }]) => services.map((service) => ({ ...service, node })));
-}
-
-/** Lists the top-level blocks with a keyword in the custom configurations that upstream keepalived reads. */
-export function listUpstreamBlocks(subject: LintSubject, keyword: string): Block {
-  return getUpstreamConfigs(subject).flatMap(({ tree }) => findStatements(tree, keyword));
 }
 
 /** Returns the smallest segment MTU along a path, in bytes. */
@@ -142,11 +126,7 @@ export function findHiddenPathMtu(lab: Lab, service: VirtualService): number | u
   return pathMtu < getPathMtu(lab, [...hops.slice(0, 1), ...hops.slice(-1)]) ? pathMtu : undefined;
 }
 
-/** Finds the sysctls in the lab file whose dotted name matches and that have this value. */
-export function findSysctls({ nodes }: Lab, pattern: RegExp, value: number) {
-  return nodes.flatMap((node) =>
-    Object.entries(node.sysctls)
-      .filter(([key, text]) => pattern.test(key.replaceAll('/', '.')) && Number(text) === value)
-      .map(([key]) => ({ node, location: locateKey('nodes', node.name, 'sysctls', key) })),
-  );
+/** Returns the keys of a node's sysctls whose dotted name matches and that have this value. */
+export function findSysctls({ sysctls }: LabNode, pattern: RegExp, value: number): readonly string[] {
+  return Object.keys(sysctls).filter((key) => pattern.test(key.replaceAll('/', '.')) && Number(sysctls[key]) === value);
 }

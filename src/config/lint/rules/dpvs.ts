@@ -1,5 +1,6 @@
 // Rules about DPVS.
 
+import type { Lab } from '../../../core/model/lab.ts';
 import {
   DEFAULT_MTU,
   getAddressFamily,
@@ -19,196 +20,159 @@ import { countDevices, DPVS_CONF, findSetting } from '../../../nodes/drivers/dpv
 import { isVirtio } from '../../../nodes/drivers/dpvs/scope.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
 import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
-import { findHiddenPathMtu, type LintRule, listDrainedNodes, locateKey, reportAt, reportService } from '../rule.ts';
+import { findHiddenPathMtu, type LintRules, listDrainedNodes } from '../rule.ts';
 
 const FORWARDING_SYSCTLS = [...IPV4_FORWARDING_SYSCTLS, 'net.ipv6.conf.all.forwarding'];
 
-function runsDpvs(node: LabNode): boolean {
-  return node.driver === 'dpvs';
-}
-
-const synproxyDirectReplyRule: LintRule = {
-  title: 'synproxy with direct routing or tunnelling',
-  reason:
-    'With synproxy, DPVS must see the SYN-ACK of the real server and translate its sequence numbers. In dr and tun modes the real server replies past the director, so no connection is established (iqiyi/dpvs issue 1030).',
-  fix: 'Use fnat or nat mode, or turn synproxy off.',
-  *find({ lab }) {
-    for (const service of lab.services.filter((s) => s.synproxy && s.protocol === 'tcp')) {
-      const message = `the replies of ${service.name} bypass the director, so synproxy cannot complete a connection`;
-      if (getServiceModes(service).some((m) => modes[m].forwardingPath.replySender !== 'director'))
-        yield reportService(service, ['synproxy'], message);
-    }
-  },
-};
-
-const proxyServerFirstRule: LintRule = {
-  title: 'the PROXY protocol with a server that speaks first',
-  reason:
-    "DPVS inserts the PROXY header into the client's first data. If the client waits for a greeting, as with SMTP, SSH or MySQL, the server waits for the header and neither proceeds (iqiyi/dpvs issue 1001).",
-  fix: 'Pass the client address with TOA instead.',
-  find: ({ lab }) =>
-    lab.services
-      .filter((s) => s.proxyProtocol && getServiceApp(s).client.probeMode === 'raw')
-      .map(({ name, app }) => ({
-        location: locateKey('services', name, 'proxy_protocol'),
-        message: `the ${app} clients of ${name} wait for a greeting, so its real servers get no PROXY header`,
-      })),
-};
-
-const uoaUnreadRule: LintRule = {
-  title: 'UOA headers that real servers do not read',
-  reason:
-    "With `uoa_mode opp`, which is DPVS's default, the first three datagrams of each flow use IP protocol 248. A real server without DPVS's UOA module rejects them (observed with DPVS 1.10.2).",
-  fix: 'If your real servers load the module, set `app: toa` on the service. Otherwise set `uoa_mode ipo` or `uoa_max_trail 0`.',
-  find: ({ lab }) =>
-    lab.services
-      .filter((s) => s.app !== 'toa' && getDirectors(lab).some((d) => getDriver(d).clientOption(s, d) === 'opp'))
-      .map(({ name }) => ({
-        location: locateKey('services', name, 'protocol'),
-        message: `the real servers of ${name} drop the first datagrams of each flow`,
-      })),
-};
-
-const dpvsForwardingRule: LintRule = {
-  title: 'IP forwarding beside DPVS on packet sockets',
-  reason:
-    "A packet socket only gets a copy of each packet. A kernel that forwards would route DPVS's packets a second time and send ICMP redirects (observed with DPVS 1.10.2). The lab therefore turns IPv4 forwarding off on each of these interfaces, which Linux does not allow for IPv6.",
-  fix: 'Remove the sysctl, which DPVS does not need, or use `ports: virtio`.',
-  *find({ lab }) {
-    for (const { name, sysctls } of lab.nodes.filter((node) => runsDpvs(node) && !isVirtio(node))) {
-      const message = `the kernel of ${name} receives DPVS's packets too and must not forward them`;
-      for (const key of FORWARDING_SYSCTLS)
-        if (sysctls[key] === '1') yield reportAt(locateKey('nodes', name, 'sysctls', key), message);
-    }
-  },
-};
-
-const dpvsFlowRulesRule: LintRule = {
-  title: 'flow rules on a virtual NIC',
-  reason:
-    'Unless dpvs.conf has `flow_enable off`, DPVS installs a flow rule in the NIC for each LIP. Packet sockets and virtio have no flow rules, so the LIP does not respond (observed with DPVS 1.10.2).',
-  fix: 'Name the file with `dpvs_conf:` instead of `files:`, which overrides such settings.',
-  *find({ lab }) {
-    for (const { name, files } of lab.nodes.filter(runsDpvs)) {
-      const conf = files[DPVS_CONF];
-      if (!conf || findSetting(conf, 'sa_pool flow_enable') === 'off') continue;
-      const message = `${conf.path} does not turn flow_enable off, so the LIPs of ${name} will not respond`;
-      yield reportAt(locateKey('nodes', name, 'files', DPVS_CONF), message);
-    }
-  },
-};
-
-const dpvsMissingPortRule: LintRule = {
-  title: 'a dpvs.conf with fewer ports than the director',
-  reason:
-    'DPVS exits if dpvs.conf does not have a `device` for each of its ports (netif_port_init in netif.c). The lab replaces `netif_defs` with its own ports, so a test does not show this.',
-  fix: 'Add the missing devices to `netif_defs` and `worker_defs`, or remove the links that the real director lacks.',
-  *find({ lab }) {
-    for (const { name, dpvsConf, interfaces } of lab.nodes) {
-      const count = dpvsConf ? countDevices(dpvsConf) : 0;
-      const message = `${name} has ${interfaces.length} ports, but ${dpvsConf?.path} defines only ${count}`;
-      if (count > 0 && count < interfaces.length) yield reportAt(locateKey('nodes', name, 'dpvs_conf'), message);
-    }
-  },
-};
-
-/** Says what sets the weight of one of a service's real servers to 0, if the lab shows that anything does. */
-function describeDrain({ health, passiveHealth, realServers }: VirtualService, drained: readonly string[]) {
-  if (health?.inhibit || passiveHealth) return 'a failed health check sets the weight of a real server to 0';
-  if (health?.probe.kind === 'misc' && health.probe.dynamic) return 'the health check sets a weight of 0';
-  const server = realServers.find(({ node }) => drained.includes(node));
-  return server && `the scenario drains ${server.node}`;
-}
-
-const dpvsPersistentDrainRule: LintRule = {
-  title: 'weight 0 in a persistent service of DPVS',
-  reason:
-    'DPVS 1.9.10 and 1.10.2 treat every persistent service as if it had `expire_quiescent` (dp_vs_sched_persist in ip_vs_core.c). When a real server gets weight 0, its open connections are reset. Its clients stay bound to it, and their new connections are dropped.',
-  fix: 'Use scheduler mh instead of persistence. With `expire_quiescent_template` in the `conn` block of dpvs.conf, new connections move to another server, but open ones are still reset.',
-  find: ({ lab }) => {
-    const directors = getDirectors(lab).filter(runsDpvs);
-    const locksOut = directors.some(
-      ({ dpvsConf, files }) => !/^\s*expire_quiescent_template\b/m.test(readFileText(dpvsConf ?? files[DPVS_CONF])),
-    );
-    return lab.services.flatMap((service) => {
-      const cause = directors[0] && service.persistence && describeDrain(service, listDrainedNodes(lab));
-      if (!cause) return [];
-      const message = `${service.name} is persistent, so when ${cause}, DPVS on ${directors.map((d) => d.name).join(' and ')} resets that server's connections${locksOut ? ' and locks out its clients' : ''}`;
-      return reportService(service, ['persistence'], message);
-    });
-  },
-};
-
-const conhashWeightsRule: LintRule = {
-  title: 'conhash weights whose common divisor can change',
-  reason:
-    "A server's share of the conhash ring is its weight divided by the greatest common divisor of all weights. When that divisor changes, DPVS 1.10.2 rebuilds all shares (dp_vs_conhash_edit_dest in ip_vs_conhash.c). *Evidence:* with weights 100, 100, 100 and 30, draining the last server moved 563 of the other servers' 906 clients.",
-  fix: 'Use equal weights, or scheduler mh.',
-  *find({ lab }) {
-    // With two servers, the clients of the remaining one have nowhere to move.
-    for (const service of lab.services.filter((s) => s.scheduler === 'conhash' && getSchedulableServers(s)[2])) {
-      const servers = getSchedulableServers(service);
-      const getDivisor = (without?: RealServer) => servers.reduce((d, r) => (r === without ? d : gcd(d, r.weight)), 0);
-      for (const server of servers.filter((r) => getDivisor(r) !== getDivisor())) {
-        const message = `if ${getRealServerName(server)} gets weight 0, the common divisor of the weights changes from ${getDivisor()} to ${getDivisor(server)}: conhash moves clients of the other servers too`;
-        yield reportService(service, ['reals', getRealServerName(server)], message);
-      }
-    }
-  },
-};
-
 /** How much longer the IPv6 header is than that of IPv4. */
 const NAT64_OVERHEAD_BYTES = 20;
-
-const nat64PathMtuRule: LintRule = {
-  title: 'NAT64 behind a link with a smaller MTU',
-  reason:
-    'DPVS 1.10.2 does not translate ICMPv6 "packet too big" for an IPv4 real server (xmit_inbound_icmp in ip_vs_core.c; iqiyi/dpvs pull request 608). The server keeps sending packets that do not fit, so small responses arrive and large ones never do.',
-  fix: "Use IPv6 real servers, or give the real servers' segment an MTU that is 20 bytes below the smallest one on the path to a client.",
-  *find({ lab }) {
-    for (const service of lab.services.filter((s) => getAddressFamily(s.vip) === 6 && getRealServerFamily(s) === 4)) {
-      const mtu = findHiddenPathMtu(lab, service);
-      const links = service.realServers.map(({ node, address }) =>
-        getNode(lab, node).interfaces.find((i) => i.addresses.some((a) => a.address === address)),
-      );
-      if (!mtu || links.every((link) => (link?.mtu ?? DEFAULT_MTU) + NAT64_OVERHEAD_BYTES <= mtu)) continue;
-      const directors = getDirectors(lab).map(({ name }) => name);
-      const message = `the path to the clients of ${service.name} has an MTU of ${mtu}, but DPVS on ${directors.join(' and ')} does not pass "packet too big" on to IPv4 real servers: large responses will hang`;
-      yield reportService(service, [], message);
-    }
-  },
-};
 
 /** Matches the argument of ipvsadm's `-r` if it is an address without a port. It may end in a loop's variable. */
 const SERVER_WITHOUT_PORT =
   /\s(?:-r|--real-server)[\s=]+["']?(\d[\d.]*\.(?:\d+|\$\{?\w+\}?)|\[[\da-f:]+\])["']?(?=[\s;]|$)/i;
 
-const realServerPortRule: LintRule = {
-  title: 'a Full-NAT real server without a port',
-  reason:
-    "In Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c). Older versions used the service's port, which is why some guides omit it.",
-  fix: 'Write `-r ADDRESS:PORT`.',
-  *find({ lab }) {
-    for (const script of lab.nodes.filter(runsDpvs).flatMap(({ setup }) => setup ?? []))
-      for (const [i, command] of readFileText(script).split('\n').map(stripShellComments).entries()) {
+export const dpvsRules = {
+  'synproxy-direct-reply': {
+    title: 'synproxy with direct routing or tunnelling',
+    reason:
+      'With synproxy, DPVS must see the SYN-ACK of the real server and translate its sequence numbers. In dr and tun modes the real server replies past the director, so no connection is established (iqiyi/dpvs issue 1030).',
+    fix: 'Use fnat or nat mode, or turn synproxy off.',
+    *checkService(service) {
+      const isBypassed = getServiceModes(service).some((m) => modes[m].forwardingPath.replySender !== 'director');
+      const message = `the replies of ${service.name} bypass the director, so synproxy cannot complete a connection`;
+      if (service.synproxy && service.protocol === 'tcp' && isBypassed) yield { at: ['synproxy'], message };
+    },
+  },
+  'proxy-server-first': {
+    title: 'the PROXY protocol with a server that speaks first',
+    reason:
+      "DPVS inserts the PROXY header into the client's first data. If the client waits for a greeting, as with SMTP, SSH or MySQL, the server waits for the header and neither proceeds (iqiyi/dpvs issue 1001).",
+    fix: 'Pass the client address with TOA instead.',
+    *checkService(service) {
+      if (!service.proxyProtocol || getServiceApp(service).client.probeMode !== 'raw') return;
+      const message = `the ${service.app} clients of ${service.name} wait for a greeting, so its real servers get no PROXY header`;
+      yield { at: ['proxy_protocol'], message };
+    },
+  },
+  'uoa-unread': {
+    title: 'UOA headers that real servers do not read',
+    reason:
+      "With `uoa_mode opp`, which is DPVS's default, the first three datagrams of each flow use IP protocol 248. A real server without DPVS's UOA module rejects them (observed with DPVS 1.10.2).",
+    fix: 'If your real servers load the module, set `app: toa` on the service. Otherwise set `uoa_mode ipo` or `uoa_max_trail 0`.',
+    *checkService(service, { lab }) {
+      const message = `the real servers of ${service.name} drop the first datagrams of each flow`;
+      if (service.app !== 'toa' && getDirectors(lab).some((d) => getDriver(d).clientOption(service, d) === 'opp'))
+        yield { at: ['protocol'], message };
+    },
+  },
+  'dpvs-forwarding': {
+    title: 'IP forwarding beside DPVS on packet sockets',
+    reason:
+      "A packet socket only gets a copy of each packet. A kernel that forwards would route DPVS's packets a second time and send ICMP redirects (observed with DPVS 1.10.2). The lab therefore turns IPv4 forwarding off on each of these interfaces, which Linux does not allow for IPv6.",
+    fix: 'Remove the sysctl, which DPVS does not need, or use `ports: virtio`.',
+    *checkNode(node) {
+      if (!runsDpvs(node) || isVirtio(node)) return;
+      const message = `the kernel of ${node.name} receives DPVS's packets too and must not forward them`;
+      for (const key of FORWARDING_SYSCTLS) if (node.sysctls[key] === '1') yield { at: ['sysctls', key], message };
+    },
+  },
+  'dpvs-flow-rules': {
+    title: 'flow rules on a virtual NIC',
+    reason:
+      'Unless dpvs.conf has `flow_enable off`, DPVS installs a flow rule in the NIC for each LIP. Packet sockets and virtio have no flow rules, so the LIP does not respond (observed with DPVS 1.10.2).',
+    fix: 'Name the file with `dpvs_conf:` instead of `files:`, which overrides such settings.',
+    *checkNode(node) {
+      const conf = node.files[DPVS_CONF];
+      if (!runsDpvs(node) || !conf || findSetting(conf, 'sa_pool flow_enable') === 'off') return;
+      const message = `${conf.path} does not turn flow_enable off, so the LIPs of ${node.name} will not respond`;
+      yield { at: ['files', DPVS_CONF], message };
+    },
+  },
+  'dpvs-missing-port': {
+    title: 'a dpvs.conf with fewer ports than the director',
+    reason:
+      'DPVS exits if dpvs.conf does not have a `device` for each of its ports (netif_port_init in netif.c). The lab replaces `netif_defs` with its own ports, so a test does not show this.',
+    fix: 'Add the missing devices to `netif_defs` and `worker_defs`, or remove the links that the real director lacks.',
+    *checkNode({ name, dpvsConf, interfaces }) {
+      const count = dpvsConf ? countDevices(dpvsConf) : 0;
+      const message = `${name} has ${interfaces.length} ports, but ${dpvsConf?.path} defines only ${count}`;
+      if (count > 0 && count < interfaces.length) yield { at: ['dpvs_conf'], message };
+    },
+  },
+  'dpvs-persistent-drain': {
+    title: 'weight 0 in a persistent service of DPVS',
+    reason:
+      'DPVS 1.9.10 and 1.10.2 treat every persistent service as if it had `expire_quiescent` (dp_vs_sched_persist in ip_vs_core.c). When a real server gets weight 0, its open connections are reset. Its clients stay bound to it, and their new connections are dropped.',
+    fix: 'Use scheduler mh instead of persistence. With `expire_quiescent_template` in the `conn` block of dpvs.conf, new connections move to another server, but open ones are still reset.',
+    *checkService(service, { lab }) {
+      const directors = getDirectors(lab).filter(runsDpvs);
+      const cause = directors[0] && service.persistence && describeDrain(service, lab);
+      if (!cause) return;
+      const locksOut = directors.some(
+        ({ dpvsConf, files }) => !/^\s*expire_quiescent_template\b/m.test(readFileText(dpvsConf ?? files[DPVS_CONF])),
+      );
+      const message = `${service.name} is persistent, so when ${cause}, DPVS on ${directors.map((d) => d.name).join(' and ')} resets that server's connections${locksOut ? ' and locks out its clients' : ''}`;
+      yield { at: ['persistence'], message };
+    },
+  },
+  'conhash-weights': {
+    title: 'conhash weights whose common divisor can change',
+    reason:
+      "A server's share of the conhash ring is its weight divided by the greatest common divisor of all weights. When that divisor changes, DPVS 1.10.2 rebuilds all shares (dp_vs_conhash_edit_dest in ip_vs_conhash.c). *Evidence:* with weights 100, 100, 100 and 30, draining the last server moved 563 of the other servers' 906 clients.",
+    fix: 'Use equal weights, or scheduler mh.',
+    *checkService(service) {
+      const servers = getSchedulableServers(service);
+      // With two servers, the clients of the remaining one have nowhere to move.
+      if (service.scheduler !== 'conhash' || servers.length < 3) return;
+      const getDivisor = (without?: RealServer) => servers.reduce((d, r) => (r === without ? d : gcd(d, r.weight)), 0);
+      for (const server of servers.filter((r) => getDivisor(r) !== getDivisor())) {
+        const message = `if ${getRealServerName(server)} gets weight 0, the common divisor of the weights changes from ${getDivisor()} to ${getDivisor(server)}: conhash moves clients of the other servers too`;
+        yield { at: ['reals', getRealServerName(server)], message };
+      }
+    },
+  },
+  'nat64-path-mtu': {
+    title: 'NAT64 behind a link with a smaller MTU',
+    reason:
+      'DPVS 1.10.2 does not translate ICMPv6 "packet too big" for an IPv4 real server (xmit_inbound_icmp in ip_vs_core.c; iqiyi/dpvs pull request 608). The server keeps sending packets that do not fit, so small responses arrive and large ones never do.',
+    fix: "Use IPv6 real servers, or give the real servers' segment an MTU that is 20 bytes below the smallest one on the path to a client.",
+    *checkService(service, { lab }) {
+      if (getAddressFamily(service.vip) !== 6 || getRealServerFamily(service) !== 4) return;
+      const mtu = findHiddenPathMtu(lab, service);
+      const links = service.realServers.map(({ node, address }) =>
+        getNode(lab, node).interfaces.find((i) => i.addresses.some((a) => a.address === address)),
+      );
+      const directors = getDirectors(lab).map(({ name }) => name);
+      const message = `the path to the clients of ${service.name} has an MTU of ${mtu}, but DPVS on ${directors.join(' and ')} does not pass "packet too big" on to IPv4 real servers: large responses will hang`;
+      if (mtu && links.some((link) => (link?.mtu ?? DEFAULT_MTU) + NAT64_OVERHEAD_BYTES > mtu)) yield { message };
+    },
+  },
+  'real-server-port': {
+    title: 'a Full-NAT real server without a port',
+    reason:
+      "In Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c). Older versions used the service's port, which is why some guides omit it.",
+    fix: 'Write `-r ADDRESS:PORT`.',
+    *checkNode(node) {
+      if (!runsDpvs(node) || !node.setup) return;
+      for (const [i, command] of readFileText(node.setup).split('\n').map(stripShellComments).entries()) {
         const [, address] = SERVER_WITHOUT_PORT.exec(command) ?? [];
         if (!address || !/ipvsadm\s+(-a|--add-server)\s.*(?<=\s)(-b|--fullnat)\b/.test(command)) continue;
         const [, port = 'PORT'] = /\s(?:-[tu]|--\w+-service)[\s=]+\S+:(\d+)/.exec(command) ?? [];
         const message = `in Full-NAT, ipvsadm gives ${address} port 0, which refuses every connection; write -r ${address}:${port}`;
-        yield reportAt({ file: script.path, line: i + 1 }, message);
+        yield { at: { file: node.setup.path, line: i + 1 }, message };
       }
+    },
   },
-};
+} satisfies LintRules;
 
-export const dpvsRules = {
-  'synproxy-direct-reply': synproxyDirectReplyRule,
-  'proxy-server-first': proxyServerFirstRule,
-  'uoa-unread': uoaUnreadRule,
-  'dpvs-forwarding': dpvsForwardingRule,
-  'dpvs-flow-rules': dpvsFlowRulesRule,
-  'dpvs-missing-port': dpvsMissingPortRule,
-  'dpvs-persistent-drain': dpvsPersistentDrainRule,
-  'conhash-weights': conhashWeightsRule,
-  'nat64-path-mtu': nat64PathMtuRule,
-  'real-server-port': realServerPortRule,
-};
+function runsDpvs(node: LabNode): boolean {
+  return node.driver === 'dpvs';
+}
+
+/** Says what sets the weight of one of a service's real servers to 0, if the lab shows that anything does. */
+function describeDrain({ health, passiveHealth, realServers }: VirtualService, lab: Lab) {
+  if (health?.inhibit || passiveHealth) return 'a failed health check sets the weight of a real server to 0';
+  if (health?.probe.kind === 'misc' && health.probe.dynamic) return 'the health check sets a weight of 0';
+  const server = realServers.find(({ node }) => listDrainedNodes(lab).includes(node));
+  return server && `the scenario drains ${server.node}`;
+}

@@ -6,10 +6,10 @@ import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
+import { uniqueBy } from '../../../core/util/lists.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
 import type { ConfigStatement, VirtualServerConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
-import type { KeywordRejection } from '../../keepalived/notes.ts';
 import {
   findLastStatement,
   findStatements,
@@ -21,80 +21,140 @@ import {
   readStringArg,
 } from '../../keepalived/statements.ts';
 import { compareAdverts, readLabCandidate } from '../elections.ts';
-import {
-  type ElectionCandidate,
-  getUpstreamConfigs,
-  type LintFinding,
-  type LintLocation,
-  type LintRule,
-  reportAt,
-  type VrrpElection,
-} from '../rule.ts';
+import type { LintFinding, LintLocation, LintRules, VrrpElection } from '../rule.ts';
 
-const configMismatchRule: LintRule = {
-  title: 'keepalived.conf does not match the lab file',
-  reason:
-    'A director with a custom keepalived.conf runs the services and instances defined there, but `contract` steps verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
-  fix: "Keep the lab file and every director's keepalived.conf consistent.",
-  *find({ lab, configs, elections }) {
-    for (const compare of [compareInstance, compareAddresses, compareKeywords])
-      for (const election of elections)
-        for (const [{ node }, location, text] of compare(election))
-          yield reportAt(location, `${election.name} on ${node}: ${text}`);
-    // All instances share one startup delay. With a longer one, a contract would find no master.
-    for (const [node, { instances }] of configs) {
-      const [{ startupDelayMs = 0, location } = {}] = instances;
-      if (!location || !lab.vrrp[0] || startupDelayMs <= lab.vrrp[0].startupDelayMs) continue;
-      const delay = `${node} waits ${formatMs(startupDelayMs)} after startup (vrrp_startup_delay or vrrp_delay_after_boot)`;
-      yield reportAt(location, `${delay}; set startup: ${formatLabDuration(startupDelayMs)}`);
-    }
-    for (const [node, { services }] of configs)
-      for (const service of lab.services) {
-        const config = services.find((s) => matchesLabService(s, service));
-        const texts = config && !config.importBlocker ? [...compareService(config, service)] : [];
-        if (config && texts[0]) yield reportAt(config.location, `${service.name} on ${node}: ${texts.join('; ')}`);
+const HASH_FLAGS = ['sh-port', 'sh-fallback', 'mh-port', 'mh-fallback'];
+
+export const keepalivedConfRules = {
+  'config-mismatch': {
+    title: 'keepalived.conf does not match the lab file',
+    reason:
+      'A director with a custom keepalived.conf runs the services and instances defined there, but `contract` steps verify them against the lab file and fail on any difference. If two directors have different tables, clients reach different real servers after a failover. If they have different addresses, some become unreachable (and keepalived before 2.3.3 rejects adverts whose addresses differ from its own).',
+    fix: "Keep the lab file and every director's keepalived.conf consistent.",
+    *checkLab({ lab, configs, elections }) {
+      for (const compare of [compareInstance, compareAddresses, compareKeywords])
+        for (const election of elections) yield* compare(election);
+      // All instances share one startup delay. With a longer one, a contract would find no master.
+      for (const [node, { instances }] of configs) {
+        const [{ startupDelayMs = 0, location } = {}] = instances;
+        if (!location || !lab.vrrp[0] || startupDelayMs <= lab.vrrp[0].startupDelayMs) continue;
+        const delay = `${node} waits ${formatMs(startupDelayMs)} after startup (vrrp_startup_delay or vrrp_delay_after_boot)`;
+        yield { at: location, message: `${delay}; set startup: ${formatLabDuration(startupDelayMs)}` };
       }
+      for (const [node, { services }] of configs)
+        for (const service of lab.services) {
+          const config = services.find((s) => matchesLabService(s, service));
+          const text = config && !config.importBlocker && [...compareService(config, service)].join('; ');
+          if (text) yield { at: config.location, message: `${service.name} on ${node}: ${text}` };
+        }
+    },
   },
-};
-
-/** How a director's instance differs from the lab file, and where. */
-type InstanceDifferences = Iterable<readonly [ElectionCandidate, LintLocation, text: string]>;
+  'multiple-keywords': {
+    title: 'two keywords on one line of keepalived.conf',
+    reason:
+      'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
+    fix: 'Put each keyword on a separate line.',
+    checkLab: ({ rejectedKeywords }) => rejectedKeywords.filter(({ reason }) => reason === 'multiple'),
+  },
+  'unknown-keyword': {
+    title: 'a keyword that is not valid in its block',
+    reason:
+      'keepalived accepts each keyword only in certain blocks, and skips an unknown block entirely. Its configuration test then fails, and the director does not start. An unknown scheduler or forwarding method falls back to the default, and both are case-sensitive: `rr` must be lower case and `DR` upper case (check_parser.c).',
+    fix: 'Use the keyword as documented for this block in keepalived.conf(5).',
+    checkLab: ({ rejectedKeywords }) => rejectedKeywords.filter(({ reason }) => reason === 'unknown'),
+  },
+  'ignored-setting': {
+    title: 'a setting that keepalived ignores where it is',
+    reason:
+      'keepalived 2.3.3 ignores the flags of sh and mh above `lvs_sched`, `retry 0` in a virtual_server or real_server, `persistence_granularity` in a virtual_server that uses a group, the reply lengths of a UDP_CHECK without a reply pattern, and `init_fail` with a negative weight. keepalived.conf(5) mentions none of these restrictions.',
+    fix: 'Move the flags below the scheduler and `retry 0` into the checker. To use a granularity, write one virtual_server for each address. Give `require_reply` the pattern `XX`, which matches any byte. Use `init_fail` with a positive weight.',
+    isUpstreamOnly: true,
+    *checkConfig({ tree }) {
+      for (const service of findStatements(tree, 'virtual_server')) yield* findIgnoredSettings(service);
+      const message = 'init_fail is ignored with a negative weight: the priority drops only after the first run';
+      for (const { block = [] } of findStatements(tree, 'vrrp_script'))
+        for (const { location } of findStatements(block, 'init_fail'))
+          if (Number(readStringArg(block, 'weight')) < 0) yield { at: location, message };
+    },
+  },
+  'implied-setting': {
+    title: 'an omitted setting with a surprising default',
+    reason:
+      'In keepalived 2.3.3, `state MASTER` without `priority` makes the director the address owner, which ignores weights and nopreempt. `persistence_granularity` without `persistence_timeout` turns persistence on. A real server without `lvs_method` uses NAT, and fails `keepalived --config-test`.',
+    fix: 'Set `priority`, `persistence_timeout` or `lvs_method` explicitly. To end persistence, remove the granularity too.',
+    isUpstreamOnly: true,
+    *checkConfig({ tree }) {
+      const hasMethod = ({ block = [] }: ConfigStatement) => mentionsKeyword(block, 'lvs_method', 'lb_kind');
+      for (const { tokens, block = [] } of findStatements(tree, 'vrrp_instance')) {
+        const state = findLastStatement(block, 'state');
+        const message = `without a priority, state MASTER gives ${tokens[1]} priority 255, not 100`;
+        if (state?.tokens[1] === 'MASTER' && !mentionsKeyword(block, 'priority')) yield { at: state.location, message };
+      }
+      for (const service of findStatements(tree, 'virtual_server')) {
+        const { block = [] } = service;
+        for (const { location } of findStatements(block, 'persistence_granularity'))
+          if (!mentionsKeyword(block, 'persistence_timeout'))
+            yield { at: location, message: 'persistence_granularity alone makes the service persistent for 360 s' };
+        if (!hasMethod(service) && !findStatements(block, 'real_server').every(hasMethod))
+          yield {
+            at: service.location,
+            message: 'without lvs_method, keepalived uses NAT and its --config-test fails',
+          };
+      }
+    },
+  },
+  'no-break-space': {
+    title: 'no-break spaces in keepalived.conf',
+    reason:
+      'Text that is copied from a web page is often indented with no-break spaces (U+00A0). keepalived splits lines only at ASCII white space, so it sees an unknown keyword and ignores the line. *Evidence:* with such a `protocol TCP`, keepalived 2.3.3 creates a UDP service.',
+    fix: "Replace them with ordinary spaces: `sed -i 's/\\xc2\\xa0/ /g' keepalived.conf`.",
+    *checkLab({ configs }) {
+      const statements = [...configs.values()].flatMap(({ tree }) => flattenTree(tree).filter(hasNoBreakSpace));
+      for (const { location: at } of uniqueBy(statements, ({ location }) => location.file)) {
+        const lines = [
+          ...new Set(statements.flatMap(({ location }) => (location.file === at.file ? location.line : []))),
+        ];
+        const subject = lines.length === 1 ? 'this line has' : `lines ${formatLineRanges(lines)} have`;
+        const message = `${subject} no-break spaces (U+00A0), as after a copy from a web page: keepalived ignores the settings there`;
+        yield { at, message };
+      }
+    },
+  },
+} satisfies LintRules;
 
 /** Compares the highest-priority director with the lab file. Other rules cover differences between directors. */
-function* compareInstance({ vrrp, candidates: [best] }: VrrpElection): InstanceDifferences {
+function* compareInstance({ name, vrrp, candidates: [best] }: VrrpElection): Iterable<LintFinding> {
   if (!best) return;
+  const report = (at: LintLocation, text: string) => ({ at, message: `${name} on ${best.node}: ${text}` });
   const expected = readLabCandidate(vrrp, getVrrpMember(vrrp, best.node));
-  for (const { label, location, values } of compareAdverts(best, expected)) {
+  for (const { label, at, values } of compareAdverts(best, expected)) {
     const text = values ? `is ${values.actual}, but ${values.expected} in` : 'does not match';
-    yield [best, location, `the ${label} ${text} the lab file`];
+    yield report(at, `the ${label} ${text} the lab file`);
   }
   const masters = getPreferredMasters(vrrp).map((m) => m.node);
-  if (!masters.includes(best.node))
-    yield [
-      best,
-      best.locate('priority'),
-      `it has the highest priority, but the lab file gives that to ${masters.join(' and ')}`,
-    ];
+  const preference = `it has the highest priority, but the lab file gives that to ${masters.join(' and ')}`;
+  if (!masters.includes(best.node)) yield report(best.locate('priority'), preference);
   const intervals = `${formatMs(best.advertIntervalMs)}, but ${formatMs(vrrp.advertIntervalMs)} in the lab file`;
   if (best.advertIntervalMs !== vrrp.advertIntervalMs)
-    yield [best, best.locate('advert_int'), `the advert interval is ${intervals}`];
+    yield report(best.locate('advert_int'), `the advert interval is ${intervals}`);
   // keepalived ignores nopreempt on a director that starts as master.
   const preempts = best.preempt || best.config?.startsAsMaster === true;
   const preemption = preempts ? 'enabled, but the lab file disables it' : 'disabled, but the lab file enables it';
-  if (preempts !== vrrp.preempt) yield [best, best.locate('nopreempt'), `preemption is ${preemption}`];
+  if (preempts !== vrrp.preempt) yield report(best.locate('nopreempt'), `preemption is ${preemption}`);
 }
 
 /** Finds virtual addresses that appear only in keepalived.conf or only in the lab file. */
-function* compareAddresses({ vrrp, candidates }: VrrpElection): InstanceDifferences {
+function* compareAddresses({ name, vrrp, candidates }: VrrpElection): Iterable<LintFinding> {
   const expected = vrrp.addresses.map((a) => a.address);
-  for (const candidate of candidates) {
-    const actual = candidate.config?.vips.map((v) => v.address.text) ?? expected;
+  for (const { node, config, locate } of candidates) {
+    const actual = config?.vips.map((v) => v.address.text) ?? expected;
     const [missing, extra] = [listOthers(expected, actual), listOthers(actual, expected)];
     const texts = [
       missing && `it does not manage ${missing}`,
       extra && `it manages ${extra}, which the lab file does not list for this instance`,
     ];
-    if (missing || extra) yield [candidate, candidate.locate('virtual_ipaddress'), texts.filter(Boolean).join('; ')];
+    const message = `${name} on ${node}: ${texts.filter(Boolean).join('; ')}`;
+    if (missing || extra) yield { at: locate('virtual_ipaddress'), message };
   }
 }
 
@@ -109,9 +169,8 @@ function listMissing(settings: readonly (readonly [keyword: string, expected: un
   return settings.flatMap(([keyword, expected, actual]) => (expected && !actual ? keyword : [])).join(' and ');
 }
 
-function* compareKeywords({ vrrp, candidates }: VrrpElection): InstanceDifferences {
-  for (const candidate of candidates) {
-    const { config } = candidate;
+function* compareKeywords({ name, vrrp, candidates }: VrrpElection): Iterable<LintFinding> {
+  for (const { node, config } of candidates) {
     if (!config) continue;
     const missing = listMissing([
       ['use_vmac', vrrp.vmac, config.vmac],
@@ -123,7 +182,7 @@ function* compareKeywords({ vrrp, candidates }: VrrpElection): InstanceDifferenc
       ['promote_secondaries', vrrp.promoteSecondaries, config.promote],
       ['garp_master_refresh', vrrp.garpRefreshMs > 0, config.garpRefreshMs > 0],
     ]);
-    if (missing) yield [candidate, config.location, `it is missing ${missing}`];
+    if (missing) yield { at: config.location, message: `${name} on ${node}: it is missing ${missing}` };
   }
 }
 
@@ -185,105 +244,23 @@ function* compareHealth(
   if (quorum && quorum.weight !== weight) yield `its quorum is ${weight}, not ${quorum.weight}`;
 }
 
-/** Creates a `find` function for the keywords that keepalived rejects for a given reason. */
-function createKeywordFinder(reason: KeywordRejection): LintRule['find'] {
-  return (subject) =>
-    subject.rejectedKeywords.filter((r) => r.reason === reason).map(({ location, text }) => reportAt(location, text));
-}
-
-const multipleKeywordsRule: LintRule = {
-  title: 'two keywords on one line of keepalived.conf',
-  reason:
-    'Each line holds one keyword and its values, and a brace starts a new line. keepalived treats a second keyword as extra values and silently ignores it: `TCP_CHECK { connect_timeout 1 connect_port 80 }` does not set a port. *Evidence:* keepalived 2.3.3 lists the check with the port of the real server.',
-  fix: 'Put each keyword on a separate line.',
-  find: createKeywordFinder('multiple'),
-};
-
-const unknownKeywordRule: LintRule = {
-  title: 'a keyword that is not valid in its block',
-  reason:
-    'keepalived accepts each keyword only in certain blocks, and skips an unknown block entirely. Its configuration test then fails, and the director does not start. An unknown scheduler or forwarding method falls back to the default, and both are case-sensitive: `rr` must be lower case and `DR` upper case (check_parser.c).',
-  fix: 'Use the keyword as documented for this block in keepalived.conf(5).',
-  find: createKeywordFinder('unknown'),
-};
-
-const HASH_FLAGS = ['sh-port', 'sh-fallback', 'mh-port', 'mh-fallback'];
-
 function* findIgnoredSettings({ tokens, block = [] }: ConfigStatement): Iterable<LintFinding> {
   const schedulerIndex = block.findIndex(({ tokens: [keyword] }) => keyword === 'lvs_sched' || keyword === 'lb_algo');
   for (const flag of findStatements(block.slice(0, Math.max(0, schedulerIndex)), ...HASH_FLAGS))
-    yield reportAt(flag.location, `${flag.tokens[0]} is ignored because it comes before the scheduler`);
+    yield { at: flag.location, message: `${flag.tokens[0]} is ignored because it comes before the scheduler` };
   for (const { location } of tokens[1] === 'group' ? findStatements(block, 'persistence_granularity') : [])
-    yield reportAt(location, 'persistence_granularity is ignored with a group: clients persist by single address');
+    yield {
+      at: location,
+      message: 'persistence_granularity is ignored with a group: clients persist by single address',
+    };
   const serverStatements = listChildren(block, 'real_server');
   for (const retry of findStatements([...block, ...serverStatements], 'retry'))
-    if (retry.tokens[1] === '0') yield reportAt(retry.location, 'retry 0 is ignored outside a checker');
+    if (retry.tokens[1] === '0') yield { at: retry.location, message: 'retry 0 is ignored outside a checker' };
   for (const { block: checker = [] } of findStatements(serverStatements, 'UDP_CHECK'))
     for (const limit of findStatements(checker, 'min_reply_length', 'max_reply_length'))
       if (readStringArg(checker, 'require_reply') === undefined)
-        yield reportAt(limit.location, `${limit.tokens[0]} is ignored unless require_reply has a pattern`);
+        yield { at: limit.location, message: `${limit.tokens[0]} is ignored unless require_reply has a pattern` };
 }
-
-const ignoredSettingRule: LintRule = {
-  title: 'a setting that keepalived ignores where it is',
-  reason:
-    'keepalived 2.3.3 ignores the flags of sh and mh above `lvs_sched`, `retry 0` in a virtual_server or real_server, `persistence_granularity` in a virtual_server that uses a group, the reply lengths of a UDP_CHECK without a reply pattern, and `init_fail` with a negative weight. keepalived.conf(5) mentions none of these restrictions.',
-  fix: 'Move the flags below the scheduler and `retry 0` into the checker. To use a granularity, write one virtual_server for each address. Give `require_reply` the pattern `XX`, which matches any byte. Use `init_fail` with a positive weight.',
-  *find(subject) {
-    for (const { tree } of getUpstreamConfigs(subject)) {
-      for (const service of findStatements(tree, 'virtual_server')) yield* findIgnoredSettings(service);
-      for (const { block = [] } of findStatements(tree, 'vrrp_script'))
-        for (const { location } of Number(readStringArg(block, 'weight')) < 0 ? findStatements(block, 'init_fail') : [])
-          yield reportAt(
-            location,
-            'init_fail is ignored with a negative weight: the priority drops only after the first run',
-          );
-    }
-  },
-};
-
-const impliedSettingRule: LintRule = {
-  title: 'an omitted setting with a surprising default',
-  reason:
-    'In keepalived 2.3.3, `state MASTER` without `priority` makes the director the address owner, which ignores weights and nopreempt. `persistence_granularity` without `persistence_timeout` turns persistence on. A real server without `lvs_method` uses NAT, and fails `keepalived --config-test`.',
-  fix: 'Set `priority`, `persistence_timeout` or `lvs_method` explicitly. To end persistence, remove the granularity too.',
-  *find(subject) {
-    const hasMethod = ({ block = [] }: ConfigStatement) => mentionsKeyword(block, 'lvs_method', 'lb_kind');
-    for (const { tree } of getUpstreamConfigs(subject)) {
-      for (const { tokens, block = [] } of findStatements(tree, 'vrrp_instance')) {
-        const state = findLastStatement(block, 'state');
-        if (state?.tokens[1] === 'MASTER' && !mentionsKeyword(block, 'priority'))
-          yield reportAt(state.location, `without a priority, state MASTER gives ${tokens[1]} priority 255, not 100`);
-      }
-      for (const service of findStatements(tree, 'virtual_server')) {
-        const { block = [] } = service;
-        for (const { location } of findStatements(block, 'persistence_granularity'))
-          if (!mentionsKeyword(block, 'persistence_timeout'))
-            yield reportAt(location, 'persistence_granularity alone makes the service persistent for 360 s');
-        if (!hasMethod(service) && !findStatements(block, 'real_server').every(hasMethod))
-          yield reportAt(service.location, 'without lvs_method, keepalived uses NAT and its --config-test fails');
-      }
-    }
-  },
-};
-
-const noBreakSpaceRule: LintRule = {
-  title: 'no-break spaces in keepalived.conf',
-  reason:
-    'Text that is copied from a web page is often indented with no-break spaces (U+00A0). keepalived splits lines only at ASCII white space, so it sees an unknown keyword and ignores the line. *Evidence:* with such a `protocol TCP`, keepalived 2.3.3 creates a UDP service.',
-  fix: "Replace them with ordinary spaces: `sed -i 's/\\xc2\\xa0/ /g' keepalived.conf`.",
-  find: ({ configs }) => {
-    const locations = [...configs.values()]
-      .flatMap(({ tree }) => flattenTree(tree).filter(hasNoBreakSpace))
-      .map(({ location }) => location);
-    return [...new Set(locations.map(({ file }) => file))].map((file) => {
-      const lines = [...new Set(locations.flatMap((location) => (location.file === file ? location.line : [])))];
-      const subject = lines.length === 1 ? 'this line has' : `lines ${formatLineRanges(lines)} have`;
-      const message = `${subject} no-break spaces (U+00A0), as after a copy from a web page: keepalived ignores the settings there`;
-      return reportAt({ file, line: lines[0] ?? 1 }, message);
-    });
-  },
-};
 
 /** Formats ascending line numbers, as in "3 and 12 to 14". */
 function formatLineRanges(lines: readonly number[]): string {
@@ -291,12 +268,3 @@ function formatLineRanges(lines: readonly number[]): string {
   const starts = lines.filter((line) => !lines.includes(line - 1));
   return formatList(starts.map((start, i) => (start === ends[i] ? `${start}` : `${start} to ${ends[i]}`)));
 }
-
-export const keepalivedConfRules = {
-  'config-mismatch': configMismatchRule,
-  'multiple-keywords': multipleKeywordsRule,
-  'unknown-keyword': unknownKeywordRule,
-  'ignored-setting': ignoredSettingRule,
-  'implied-setting': impliedSettingRule,
-  'no-break-space': noBreakSpaceRule,
-};

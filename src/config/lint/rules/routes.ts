@@ -22,6 +22,7 @@ import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } 
 import { announcesVip, listNextHops } from '../../../core/model/routing-protocols.ts';
 import { getForwardingPath, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
 import { getHostPrefix } from '../../../core/net/cidr.ts';
+import { uniqueBy } from '../../../core/util/lists.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
 import { buildWalkthroughsByMode } from '../../../nodes/paths/packet-path.ts';
 import { buildNodeConfig } from '../../../nodes/provision/build-node-config.ts';
@@ -31,51 +32,205 @@ import {
   findHiddenPathMtu,
   findSysctls,
   getPathMtu,
-  type LintLocation,
-  type LintRule,
+  type LintFinding,
+  type LintRules,
   type LintSubject,
-  locateKey,
   locateValue,
-  reportAt,
-  reportService,
 } from '../rule.ts';
+
+/** Sysctls that a director needs to forward a packet whose source is one of its own addresses (ip-sysctl). */
+const FORWARDING_SYSCTLS = {
+  4: [
+    { name: 'net.ipv4.ip_forward', pattern: /^net\.ipv4\.(ip_forward|conf\..+\.forwarding)$/ },
+    { name: 'accept_local', pattern: /^net\.ipv4\.conf\..+\.accept_local$/ },
+  ],
+  6: [{ name: 'net.ipv6.conf.all.forwarding', pattern: /^net\.ipv6\.conf\..+\.forwarding$/ }],
+} as const;
+
+/** The minimum overhead of a tunnel over IPv6. */
+const IPV6_HEADER_BYTES = 40;
+
+/** The largest bandwidth that fits into 32 bits as bytes per second. */
+const MAX_LINK_BANDWIDTH_MBPS = Math.floor(2 ** 32 / 125_000);
+
+export const routeRules = {
+  'no-route': {
+    title: 'a node without a route',
+    reason:
+      'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
+    fix: "Use the segment's prefix length for the address, or add a route.",
+    checkLab: oncePerNode(function* ({ lab }) {
+      const paths = lab.services.flatMap((service) => buildWalkthroughsByMode(lab, service, []).flat());
+      // A client that reaches no VIP is on no path, so it is paired with a VIP of its address family.
+      const unusedClients = findUnusedClients(lab).flatMap((client) => {
+        const families = getNodeAddresses(client).map(getAddressFamily);
+        const service = lab.services.find((s) => families.includes(getAddressFamily(s.vip)));
+        return service ? { node: client.name, to: service.vip } : [];
+      });
+      const unrouted = paths.flatMap(({ legs }) => legs.flatMap((leg) => leg.unrouted ?? []));
+      for (const { node, to } of [...unrouted, ...unusedClients])
+        if (hasOnlyDeclaredRoutes(lab, node)) yield { node, message: `${node} has no route to ${to}` };
+    }),
+  },
+  'nat-client-segment': {
+    title: "NAT with real servers on the client's segment",
+    reason:
+      "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
+    fix: 'Put the real servers on a separate subnet behind the director, or use Full-NAT or `masquerade`.',
+    checkLab: oncePerNode(function* ({ lab }) {
+      for (const { service, realServer, client, to } of getNatReturnPaths(lab)) {
+        if (!findSubnetLink(realServer, to) || hasSpecificGatewayRoute(realServer, to)) continue;
+        const message = `${realServer.name} is on the subnet of ${client} (${to}) and replies directly, bypassing the director that must translate replies for ${service.name} (NAT)`;
+        yield { node: realServer.name, message };
+      }
+    }),
+  },
+  'asymmetric-route': {
+    title: 'a default route that bypasses the director',
+    reason:
+      "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
+    fix: "Use the director, or a VRRP address that fails over with it, as the real servers' gateway. Behind ECMP routers, use Full-NAT or `masquerade`.",
+    checkLab: oncePerNode(function* ({ lab }) {
+      const paths = getNatReturnPaths(lab).map((path) => ({
+        ...path,
+        onPath: findDirectorsOnPath(lab, path.realServer, path.to),
+      }));
+      for (const { service, realServer, client, to, onPath } of paths) {
+        if (onPath[0] || findSubnetLink(realServer, to)) continue;
+        const { name: node } = realServer;
+        const route = findRoute(realServer, to);
+        const key = route?.to === 'default' && getAddressFamily(to) === 6 ? '::/0' : route?.to;
+        const message = `${node} ${route ? `routes traffic for ${client} (${to}) via ${route.via ?? route.dev ?? 'a blackhole'}` : `has no route to ${client} (${to})`}: replies for ${service.name} (NAT) do not pass through the director that must translate them`;
+        yield { node, message, ...(key && { at: locateValue('nodes', node, 'routes', key) }) };
+      }
+      for (const { service, realServer, onPath } of paths.filter((path) => path.onPath[0])) {
+        const { name: node } = realServer;
+        const members = findRoutingDomain(lab, service.name)?.members ?? [];
+        // Routers pick a director per connection, but all replies go through one director, even with a VRRP gateway.
+        const usesEcmp = members.length > 1 || members.some((name) => !onPath.includes(name));
+        // The VIP may fail over without the gateway.
+        const vrrp = findVrrpInstanceByAddress(lab, service.vip);
+        const bypassed = (vrrp ? getVrrpMemberNames(vrrp) : []).filter((name) => !onPath.includes(name));
+        const consequence = usesEcmp
+          ? `which has no entry for ${service.name} (NAT) connections that the routers send to another director: those get no response`
+          : `even when ${bypassed.join(' or ')} has the VIP of ${service.name} (NAT): after a failover, clients get no response`;
+        if (usesEcmp || (bypassed[0] && realServer.kind !== 'director'))
+          yield { node, message: `${node} replies through one director (${onPath.join(' or ')}), ${consequence}` };
+      }
+    }),
+  },
+  'reply-dropped': {
+    title: 'replies from the VIP routed through the director that has it',
+    reason:
+      'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
+    fix: "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
+    isKernelOnly: true,
+    checkLab: oncePerNode(function* ({ lab }) {
+      for (const service of lab.services.flatMap(splitServiceByMode))
+        for (const { node } of getForwardingPath(service).replySender === 'real-server' ? service.realServers : [])
+          for (const director of findReturnPathDirectors(lab, service, node).filter((name) => name !== node)) {
+            const missing = findMissingSysctls(lab, getNode(lab, director), getAddressFamily(service.vip));
+            const message = `${node} replies from ${service.vip} (${service.name}, ${service.mode.toUpperCase()}) through ${director}, which also has that address and drops the packets without ${missing.join(' and ')}`;
+            if (missing[0]) yield { node, message };
+          }
+    }),
+  },
+  'tunnel-mtu': {
+    title: 'an IPv6 tunnel with a smaller MTU beyond the director',
+    reason:
+      'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
+    fix: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
+    isKernelOnly: true,
+    *checkService(service, { lab }) {
+      if (getAddressFamily(service.vip) !== 6) return;
+      const isTunnelled = splitServiceByMode(service).map(({ mode }) => modes[mode].forwardingPath.outer !== 'none');
+      const paths = buildWalkthroughsByMode(lab, service, []).filter((_, i) => isTunnelled[i]);
+      const blocked = paths.flat().find(({ legs }) => {
+        const [requestLeg, tunnelLeg] = legs.filter((leg) => leg.direction === 'request');
+        const [firstHop, ...laterHops] = tunnelLeg?.hops ?? [];
+        if (!requestLeg || !firstHop) return false;
+        const requiredMtu = Math.min(getPathMtu(lab, [firstHop]), getPathMtu(lab, requestLeg.hops) + IPV6_HEADER_BYTES);
+        return getPathMtu(lab, laterHops) < requiredMtu;
+      });
+      const message = `the path to ${blocked?.realServer.node} has a smaller MTU than the director's segment: large requests to ${service.name} will hang`;
+      if (blocked) yield { message };
+    },
+  },
+  'ecmp-socket-hash': {
+    title: "an ECMP router that reuses the hash of the client's socket",
+    reason:
+      "With `fib_multipath_hash_policy` 1, Linux reuses the hash that a packet already has (fib_multipath_hash in route.c). If the router shares its kernel with the client, as containers do, that is the hash of the client's socket. It changes at every retransmission timeout, which can move the connection to another director.",
+    fix: 'Remove the sysctl. Routers default to policy 3 with `fib_multipath_hash_fields` 55, which hashes the same fields.',
+    *checkNode(node, { lab }) {
+      const message = `with hash policy 1, ${node.name} can send a retransmission to another director`;
+      for (const key of findSysctls(node, /^net\.ipv4\.fib_multipath_hash_policy$/, 1))
+        if (['auto', 'host'].includes(node.kernel) && isRouter(lab, node.name)) yield { at: ['sysctls', key], message };
+    },
+  },
+  'ecmp-icmp': {
+    title: 'ICMP errors that ECMP sends to another director',
+    reason:
+      'If a response is too large for a link, the ICMP error goes to the VIP. A router that hashes ports can pick another director for it than for the connection. That director has no entry and drops it, so the real server keeps sending packets that do not fit (ipvs-sysctl.rst, schedule_icmp). *Evidence:* with two directors and a link of 1400 bytes, 9 of 16 downloads time out.',
+    fix: 'Set `net.ipv4.vs.schedule_icmp: 1` and `net.ipv4.vs.sloppy_tcp: 1` on every director, and use scheduler mh so that all pick the same real server.',
+    isKernelOnly: true,
+    *checkService(service, { lab }) {
+      const domain = findRoutingDomain(lab, service.name);
+      if (!domain || service.protocol !== 'tcp' || listNextHops(domain).length < 2) return;
+      // With policy 0, Linux hashes an ICMP error by the addresses of the packet that it quotes (ip-sysctl).
+      const policy = new RegExp(`^net\\.ipv${getAddressFamily(service.vip)}\\.fib_multipath_hash_policy$`);
+      if (lab.nodes.some((node) => domain.routers.includes(node.name) && findSysctls(node, policy, 0)[0])) return;
+      // A setup script may set the sysctl.
+      const dropping = listNextHops(domain)
+        .map((name) => getNode(lab, name))
+        .filter((node) => !node.setup && !node.manual && !isIpvsSysctlEnabled(node, 'schedule_icmp'));
+      const mtu = dropping[0] && findHiddenPathMtu(lab, service);
+      const message = `the path to the clients of ${service.name} has an MTU of ${mtu}, and ECMP can send the ICMP error to a director that does not know the connection: without net.ipv4.vs.schedule_icmp on ${dropping.map((node) => node.name).join(' and ')}, large responses can hang`;
+      if (mtu !== undefined) yield { message };
+    },
+  },
+  'vip-not-redistributed': {
+    title: 'a VIP that `redistribute connected` skips',
+    reason:
+      'FRR 10.3 and 10.7.1 have no connected route for a /32 or /128 address with `noprefixroute`, so `redistribute connected` does not announce it.',
+    fix: 'Remove `noprefixroute`, or announce the VIP with a `network` statement.',
+    *checkConfig({ node, tree }) {
+      const keywords = ['virtual_ipaddress', 'virtual_ipaddress_excluded', 'static_ipaddress'];
+      for (const { tokens, location: at } of listChildren(flattenTree(tree), ...keywords)) {
+        const [vip = '', prefix] = tokens[0]?.split('/') ?? [];
+        const isHostAddress = prefix === undefined || Number(prefix) === getHostPrefix(getAddressFamily(vip));
+        if (!isHostAddress || !tokens.includes('noprefixroute')) continue;
+        const announcements = node.frr?.announcements.filter((a) => announcesVip(a, vip)) ?? [];
+        if (announcements[0] && announcements.every((a) => a.line.startsWith('redistribute connected')))
+          yield { at, message: `FRR on ${node.name} does not redistribute ${vip}, because it has noprefixroute` };
+      }
+    },
+  },
+  'bgp-bandwidth': {
+    title: 'a BGP link bandwidth that wraps',
+    reason: `In FRR 10.3, a link bandwidth above ${MAX_LINK_BANDWIDTH_MBPS} Mbit/s wraps around, so a director with 40 Gbit/s gets fewer clients than one with 10 Gbit/s. FRR 10.7.1 is not affected.`,
+    fix: 'Divide the bandwidths of all directors by the same number, since only their ratio matters.',
+    *checkNode({ frr }) {
+      if (!frr) return;
+      const message = 'this bandwidth wraps around in FRR 10.3, so the route gets too small a share of the clients';
+      for (const { text, lineNumber } of parseStatements(readFileText(frr.file)))
+        if (Number(/^set extcommunity bandwidth (\d+)/.exec(text)?.[1]) > MAX_LINK_BANDWIDTH_MBPS)
+          yield { at: { file: frr.file.path, line: lineNumber }, message };
+    },
+  },
+} satisfies LintRules;
 
 /**
  * Returns whether the lab file is the only source of a node's routes. Routers learn VIP routes through OSPF or BGP;
  * directors learn none.
  */
 function hasOnlyDeclaredRoutes(lab: Lab, name: string): boolean {
-  const node = getNode(lab, name);
-  return (
-    !node.manual &&
-    node.setup === undefined &&
-    node.keepalived === undefined &&
-    node.frr === undefined &&
-    node.container === undefined &&
-    !getRoutingDomains(lab).some((d) => d.routers.includes(name))
-  );
+  const { manual, setup, keepalived, frr, container } = getNode(lab, name);
+  return !manual && !setup && !keepalived && !frr && !container && !isRouter(lab, name);
 }
 
-const noRouteRule: LintRule = {
-  title: 'a node without a route',
-  reason:
-    'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
-  fix: "Use the segment's prefix length for the address, or add a route.",
-  find: oncePerNode(function* ({ lab }) {
-    const paths = lab.services.flatMap((service) => buildWalkthroughsByMode(lab, service, []).flat());
-    // A client that reaches no VIP is on no path, so it is paired with a VIP of its address family.
-    const unusedClients = findUnusedClients(lab).flatMap((client) => {
-      const families = getNodeAddresses(client).map(getAddressFamily);
-      const service = lab.services.find((s) => families.includes(getAddressFamily(s.vip)));
-      return service ? { node: client.name, to: service.vip } : [];
-    });
-    for (const { node, to } of [
-      ...paths.flatMap(({ legs }) => legs.flatMap((leg) => leg.unrouted ?? [])),
-      ...unusedClients,
-    ])
-      if (hasOnlyDeclaredRoutes(lab, node)) yield { node, message: `${node} has no route to ${to}` };
-  }),
-};
+function isRouter(lab: Lab, name: string): boolean {
+  return getRoutingDomains(lab).some(({ routers }) => routers.includes(name));
+}
 
 /**
  * Returns the paths from a real server to a client's source address (`to`) on which a director must translate replies.
@@ -96,14 +251,10 @@ function getNatReturnPaths(lab: Lab) {
   });
 }
 
-/** Creates a `find` function that keeps the first finding about each node. Its default location is the node. */
-function oncePerNode(
-  find: (subject: LintSubject) => Iterable<{ node: string; message: string; location?: LintLocation | undefined }>,
-): LintRule['find'] {
-  return (subject) =>
-    [...find(subject)]
-      .filter(({ node }, i, all) => all.findIndex((other) => other.node === node) === i)
-      .map(({ node, message, location = locateKey('nodes', node) }) => ({ location, message }));
+/** Creates a check that keeps the first finding about each node. Its default location is the node. */
+function oncePerNode(find: (subject: LintSubject) => Iterable<LintFinding & { readonly node: string }>) {
+  return (subject: LintSubject) =>
+    uniqueBy([...find(subject)], ({ node }) => node).map((finding) => ({ at: ['nodes', finding.node], ...finding }));
 }
 
 /** Returns whether a non-default gateway route matches an address, and so may override the connected subnet. */
@@ -111,64 +262,6 @@ function hasSpecificGatewayRoute(node: LabNode, to: string): boolean {
   const route = findRoute(node, to);
   return route?.via !== undefined && route.to !== 'default' && !route.to.endsWith('/0');
 }
-
-const natClientSegmentRule: LintRule = {
-  title: "NAT with real servers on the client's segment",
-  reason:
-    "A NAT director can translate only the replies that pass through it. A real server on the client's subnet replies directly, from an address that the client never contacted, so the connection is reset.",
-  fix: 'Put the real servers on a separate subnet behind the director, or use Full-NAT or `masquerade`.',
-  find: oncePerNode(function* ({ lab }) {
-    for (const { service, realServer, client, to } of getNatReturnPaths(lab)) {
-      if (!findSubnetLink(realServer, to) || hasSpecificGatewayRoute(realServer, to)) continue;
-      const message = `${realServer.name} is on the subnet of ${client} (${to}) and replies directly, bypassing the director that must translate replies for ${service.name} (NAT)`;
-      yield { node: realServer.name, message };
-    }
-  }),
-};
-
-const asymmetricRouteRule: LintRule = {
-  title: 'a default route that bypasses the director',
-  reason:
-    "A NAT director can translate only the replies that pass through it. If a real server has no route to the client through the director, its replies keep the real server's address and the client discards them. The same problem occurs when routers spread connections over several directors (`ospf`, `bgp`), or when VRRP moves the VIP but not the gateway address.",
-  fix: "Use the director, or a VRRP address that fails over with it, as the real servers' gateway. Behind ECMP routers, use Full-NAT or `masquerade`.",
-  find: oncePerNode(function* ({ lab }) {
-    const paths = getNatReturnPaths(lab).map((path) => ({
-      ...path,
-      onPath: findDirectorsOnPath(lab, path.realServer, path.to),
-    }));
-    for (const { service, realServer, client, to, onPath } of paths) {
-      if (onPath[0] || findSubnetLink(realServer, to)) continue;
-      const { name: node } = realServer;
-      const route = findRoute(realServer, to);
-      const key = route?.to === 'default' && getAddressFamily(to) === 6 ? '::/0' : route?.to;
-      const message = `${node} ${route ? `routes traffic for ${client} (${to}) via ${route.via ?? route.dev ?? 'a blackhole'}` : `has no route to ${client} (${to})`}: replies for ${service.name} (NAT) do not pass through the director that must translate them`;
-      yield { node, message, location: key ? locateValue('nodes', node, 'routes', key) : undefined };
-    }
-    for (const { service, realServer, onPath } of paths.filter((path) => path.onPath[0])) {
-      const { name: node } = realServer;
-      const members = findRoutingDomain(lab, service.name)?.members ?? [];
-      // Routers pick a director per connection, but all replies go through one director, even with a VRRP gateway.
-      const usesEcmp = members.length > 1 || members.some((name) => !onPath.includes(name));
-      // The VIP may fail over without the gateway.
-      const vrrp = findVrrpInstanceByAddress(lab, service.vip);
-      const bypassed = (vrrp ? getVrrpMemberNames(vrrp) : []).filter((name) => !onPath.includes(name));
-      const consequence = usesEcmp
-        ? `which has no entry for ${service.name} (NAT) connections that the routers send to another director: those get no response`
-        : `even when ${bypassed.join(' or ')} has the VIP of ${service.name} (NAT): after a failover, clients get no response`;
-      if (usesEcmp || (bypassed[0] && realServer.kind !== 'director'))
-        yield { node, message: `${node} replies through one director (${onPath.join(' or ')}), ${consequence}` };
-    }
-  }),
-};
-
-/** Sysctls that a director needs to forward a packet whose source is one of its own addresses (ip-sysctl). */
-const FORWARDING_SYSCTLS = {
-  4: [
-    { name: 'net.ipv4.ip_forward', pattern: /^net\.ipv4\.(ip_forward|conf\..+\.forwarding)$/ },
-    { name: 'accept_local', pattern: /^net\.ipv4\.conf\..+\.accept_local$/ },
-  ],
-  6: [{ name: 'net.ipv6.conf.all.forwarding', pattern: /^net\.ipv6\.conf\..+\.forwarding$/ }],
-} as const;
 
 /** Returns the forwarding sysctls that a director is missing. Assumes that a setup script sets them. */
 function findMissingSysctls(lab: Lab, director: LabNode, family: 4 | 6): readonly string[] {
@@ -180,132 +273,3 @@ function findMissingSysctls(lab: Lab, director: LabNode, family: 4 | 6): readonl
     .filter(({ pattern }) => !sysctls.some((key) => pattern.test(key)))
     .map(({ name }) => name);
 }
-
-const replyDroppedRule: LintRule = {
-  title: 'replies from the VIP routed through the director that has it',
-  reason:
-    'In DR and TUN modes, a real server replies from the VIP. If its gateway is the director, IP forwarding must be enabled there explicitly. Because the director also has the VIP, it drops such IPv4 packets as martians unless `accept_local` is set (ip-sysctl).',
-  fix: "Use a router as the real servers' gateway. Alternatively, set `net.ipv4.ip_forward: 1`, `net.ipv4.conf.INTERFACE.accept_local: 1` and `net.ipv4.conf.all.rp_filter: 0` on the director, or `net.ipv6.conf.all.forwarding: 1` for IPv6.",
-  isKernelOnly: true,
-  find: oncePerNode(function* ({ lab }) {
-    for (const service of lab.services.flatMap(splitServiceByMode))
-      for (const { node } of getForwardingPath(service).replySender === 'real-server' ? service.realServers : [])
-        for (const director of findReturnPathDirectors(lab, service, node).filter((name) => name !== node)) {
-          const missing = findMissingSysctls(lab, getNode(lab, director), getAddressFamily(service.vip));
-          const message = `${node} replies from ${service.vip} (${service.name}, ${service.mode.toUpperCase()}) through ${director}, which also has that address and drops the packets without ${missing.join(' and ')}`;
-          if (missing[0]) yield { node, message };
-        }
-  }),
-};
-
-/** The minimum overhead of a tunnel over IPv6. */
-const IPV6_HEADER_BYTES = 40;
-
-const tunnelMtuRule: LintRule = {
-  title: 'an IPv6 tunnel with a smaller MTU beyond the director',
-  reason:
-    'A director tells clients the packet size that fits its own link after encapsulation. If a later link has a smaller MTU, a router notifies the director, but over IPv6 the kernel does not relay that to the client (ip_vs_in_icmp_v6 in ip_vs_core.c does not handle tunnels). Small requests work and large ones hang.',
-  fix: "Set the MTU of the director's segment to the smallest MTU on the path to its real servers.",
-  isKernelOnly: true,
-  *find({ lab }) {
-    for (const service of lab.services.filter((s) => getAddressFamily(s.vip) === 6)) {
-      const isTunnelled = splitServiceByMode(service).map(({ mode }) => modes[mode].forwardingPath.outer !== 'none');
-      const paths = buildWalkthroughsByMode(lab, service, []).filter((_, i) => isTunnelled[i]);
-      const blocked = paths.flat().find(({ legs }) => {
-        const [requestLeg, tunnelLeg] = legs.filter((leg) => leg.direction === 'request');
-        const [firstHop, ...laterHops] = tunnelLeg?.hops ?? [];
-        if (!requestLeg || !firstHop) return false;
-        const requiredMtu = Math.min(getPathMtu(lab, [firstHop]), getPathMtu(lab, requestLeg.hops) + IPV6_HEADER_BYTES);
-        return getPathMtu(lab, laterHops) < requiredMtu;
-      });
-      const message = `the path to ${blocked?.realServer.node} has a smaller MTU than the director's segment: large requests to ${service.name} will hang`;
-      if (blocked) yield reportService(service, [], message);
-    }
-  },
-};
-
-const ecmpSocketHashRule: LintRule = {
-  title: "an ECMP router that reuses the hash of the client's socket",
-  reason:
-    "With `fib_multipath_hash_policy` 1, Linux reuses the hash that a packet already has (fib_multipath_hash in route.c). If the router shares its kernel with the client, as containers do, that is the hash of the client's socket. It changes at every retransmission timeout, which can move the connection to another director.",
-  fix: 'Remove the sysctl. Routers default to policy 3 with `fib_multipath_hash_fields` 55, which hashes the same fields.',
-  find: ({ lab }) =>
-    findSysctls(lab, /^net\.ipv4\.fib_multipath_hash_policy$/, 1)
-      .filter(({ node }) => ['auto', 'host'].includes(node.kernel))
-      .filter(({ node }) => getRoutingDomains(lab).some(({ routers }) => routers.includes(node.name)))
-      .map(({ node, location }) => ({
-        location,
-        message: `with hash policy 1, ${node.name} can send a retransmission to another director`,
-      })),
-};
-
-const ecmpIcmpRule: LintRule = {
-  title: 'ICMP errors that ECMP sends to another director',
-  reason:
-    'If a response is too large for a link, the ICMP error goes to the VIP. A router that hashes ports can pick another director for it than for the connection. That director has no entry and drops it, so the real server keeps sending packets that do not fit (ipvs-sysctl.rst, schedule_icmp). *Evidence:* with two directors and a link of 1400 bytes, 9 of 16 downloads time out.',
-  fix: 'Set `net.ipv4.vs.schedule_icmp: 1` and `net.ipv4.vs.sloppy_tcp: 1` on every director, and use scheduler mh so that all pick the same real server.',
-  isKernelOnly: true,
-  find: ({ lab }) =>
-    lab.services.flatMap((service) => {
-      const domain = findRoutingDomain(lab, service.name);
-      if (!domain || service.protocol !== 'tcp' || listNextHops(domain).length < 2) return [];
-      // With policy 0, Linux hashes an ICMP error by the addresses of the packet that it quotes (ip-sysctl).
-      const policy = new RegExp(`^net\\.ipv${getAddressFamily(service.vip)}\\.fib_multipath_hash_policy$`);
-      if (findSysctls(lab, policy, 0).some(({ node }) => domain.routers.includes(node.name))) return [];
-      // A setup script may set the sysctl.
-      const dropping = listNextHops(domain)
-        .map((name) => getNode(lab, name))
-        .filter((node) => !node.setup && !node.manual && !isIpvsSysctlEnabled(node, 'schedule_icmp'));
-      const mtu = dropping[0] && findHiddenPathMtu(lab, service);
-      if (mtu === undefined) return [];
-      const message = `the path to the clients of ${service.name} has an MTU of ${mtu}, and ECMP can send the ICMP error to a director that does not know the connection: without net.ipv4.vs.schedule_icmp on ${dropping.map((node) => node.name).join(' and ')}, large responses can hang`;
-      return reportService(service, [], message);
-    }),
-};
-
-const vipNotRedistributedRule: LintRule = {
-  title: 'a VIP that `redistribute connected` skips',
-  reason:
-    'FRR 10.3 and 10.7.1 have no connected route for a /32 or /128 address with `noprefixroute`, so `redistribute connected` does not announce it.',
-  fix: 'Remove `noprefixroute`, or announce the VIP with a `network` statement.',
-  *find({ lab, configs }) {
-    const keywords = ['virtual_ipaddress', 'virtual_ipaddress_excluded', 'static_ipaddress'];
-    for (const [name, { tree }] of configs)
-      for (const { tokens, location } of listChildren(flattenTree(tree), ...keywords)) {
-        const [vip = '', prefix] = tokens[0]?.split('/') ?? [];
-        const isHostAddress = prefix === undefined || Number(prefix) === getHostPrefix(getAddressFamily(vip));
-        if (!isHostAddress || !tokens.includes('noprefixroute')) continue;
-        const announcements = getNode(lab, name).frr?.announcements.filter((a) => announcesVip(a, vip)) ?? [];
-        if (announcements[0] && announcements.every((a) => a.line.startsWith('redistribute connected')))
-          yield reportAt(location, `FRR on ${name} does not redistribute ${vip}, because it has noprefixroute`);
-      }
-  },
-};
-
-/** The largest bandwidth that fits into 32 bits as bytes per second. */
-const MAX_LINK_BANDWIDTH_MBPS = Math.floor(2 ** 32 / 125_000);
-
-const bgpBandwidthRule: LintRule = {
-  title: 'a BGP link bandwidth that wraps',
-  reason: `In FRR 10.3, a link bandwidth above ${MAX_LINK_BANDWIDTH_MBPS} Mbit/s wraps around, so a director with 40 Gbit/s gets fewer clients than one with 10 Gbit/s. FRR 10.7.1 is not affected.`,
-  fix: 'Divide the bandwidths of all directors by the same number, since only their ratio matters.',
-  *find({ lab }) {
-    const message = 'this bandwidth wraps around in FRR 10.3, so the route gets too small a share of the clients';
-    for (const file of lab.nodes.flatMap(({ frr }) => frr?.file ?? []))
-      for (const { text, lineNumber } of parseStatements(readFileText(file)))
-        if (Number(/^set extcommunity bandwidth (\d+)/.exec(text)?.[1]) > MAX_LINK_BANDWIDTH_MBPS)
-          yield reportAt({ file: file.path, line: lineNumber }, message);
-  },
-};
-
-export const routeRules = {
-  'no-route': noRouteRule,
-  'nat-client-segment': natClientSegmentRule,
-  'asymmetric-route': asymmetricRouteRule,
-  'reply-dropped': replyDroppedRule,
-  'tunnel-mtu': tunnelMtuRule,
-  'ecmp-socket-hash': ecmpSocketHashRule,
-  'ecmp-icmp': ecmpIcmpRule,
-  'vip-not-redistributed': vipNotRedistributedRule,
-  'bgp-bandwidth': bgpBandwidthRule,
-};

@@ -1,15 +1,13 @@
 // Rules about what a service forwards, and how it chooses a real server.
 
-import type { Lab } from '../../../core/model/lab.ts';
 import {
   findRoutingDomain,
-  getDirectors,
   getForwardingMode,
-  getNode,
   getRealServerName,
   getService,
   isFtp,
 } from '../../../core/model/lookup.ts';
+import type { LabNode } from '../../../core/model/node.ts';
 import {
   dropsClientsWhenDrained,
   getMaglevWeights,
@@ -35,161 +33,135 @@ import { parseDirectives } from '../../proxy/nginx.ts';
 import {
   findSysctls,
   getUpstreamDirectors,
-  type LintRule,
+  type LintRules,
   type LintSubject,
   listDrainedNodes,
-  listVirtualServers,
   locateKey,
-  reportAt,
-  reportService,
 } from '../rule.ts';
-
-const mappedPortRule: LintRule = {
-  title: 'port mapping in a mode that does not rewrite ports',
-  reason:
-    'In DR and TUN modes the director does not modify the packet, so it arrives with its original destination port. A real_server port that differs from the virtual_server port affects only health checks (ipvsadm(8), -r).',
-  fix: 'Make the real server listen on the service port, or use NAT, which maps ports.',
-  *find(subject) {
-    for (const { node, vip, port, realServers } of listVirtualServers(subject))
-      for (const { address, declaredPort, mode, statement } of realServers) {
-        if (port === 0 || !declaredPort || declaredPort === port || modes[mode].mapsPorts) continue;
-        const message = `${node} forwards ${formatEndpoint(vip.text, port)} to port ${declaredPort} of ${address.text} in ${mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`;
-        yield reportAt(statement.location, message);
-      }
-  },
-};
-
-const opsRepliesRule: LintRule = {
-  title: 'one-packet scheduling in a mode that translates replies',
-  reason:
-    'With one-packet scheduling (`ops`, `ipvsadm -o`), the director keeps no connection entry. It needs that entry to give a reply the VIP as its source address, so the client never accepts a reply.',
-  fix: `Remove \`ops\`, or use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'real-server', 'or')}. If the service sends no replies, set \`app: syslog\`.`,
-  *find({ lab }) {
-    for (const service of lab.services.filter((s) => s.ops && !getServiceApp(s).oneWay)) {
-      const usedModes = service.realServers.map((server) => getForwardingMode(service, server));
-      const translating = usedModes.find((mode) => modes[mode].forwardingPath.replySender === 'director');
-      const message = `clients of ${service.name} get no replies: one-packet scheduling keeps no connection entry, which ${translating} needs to translate them`;
-      if (translating) yield reportService(service, ['ops'], message);
-    }
-  },
-};
-
-/** Returns whether keepalived runs a script on state changes, which might disable balancing on a backup. */
-function hasNotifyScript({ programs }: DirectorConfig): boolean {
-  return programs.some(({ statement }) => /^(vrrp_)?notify/.test(statement.tokens[0] ?? ''));
-}
-
-const balancedTwiceRule: LintRule = {
-  title: 'a backup director that is also a real server and balances packets again',
-  reason:
-    'In DR and TUN modes, packets reach a real server still addressed to the VIP. A backup director has the same service in its table, so it balances them a second time. A packet can bounce between master and backup until its hop limit expires (ipvs-sysctl.rst, backup_only). *Evidence:* in lab dr-localnode with a keepalived.conf that does not prevent this, `dr.localnode` shows a connection bouncing 60 times.',
-  fix: 'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
-  *find({ lab, configs }) {
-    for (const [name, config] of configs) {
-      const node = getNode(lab, name);
-      if (hasNotifyScript(config) || node.setup) continue;
-      const instances = findDoubleBalancedInstances(lab, node).filter((v) => v.members.length > 1);
-      for (const service of instances.flatMap((v) => v.services).map((s) => getService(lab, s))) {
-        const message = `${name} is both a director and a real server of ${service.name}: as a backup, it may forward packets back to the master`;
-        if (service.entry?.kind !== 'mark' && service.realServers.some((r) => r.node === name))
-          yield reportService(service, ['reals', name], message);
-      }
-    }
-  },
-};
-
-const ftpAddressRule: LintRule = {
-  title: 'FTP servers behind NAT',
-  reason:
-    'An FTP server tells the client over the control connection where to open the data connection. By default it advertises its own address. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',
-  fix: 'Configure the FTP servers to advertise the VIP (`pasv_address` in vsftpd, `MasqueradeAddress` in ProFTPD), or use DR or tunnel mode, where they accept connections on the VIP.',
-  find: ({ lab }) =>
-    lab.services
-      .filter((s) => isFtp(s) && getServiceModes(s).some((m) => modes[m].forwardingPath.target === 'real'))
-      .map((s) => ({
-        location: locateKey('services', s.name, 'port'),
-        message: `the FTP servers of ${s.name} advertise their own addresses for data connections, which clients cannot reach`,
-      })),
-};
 
 /** Warn if a server may get less than this fraction of the share that its weight implies. */
 const MIN_SHARE_RATIO = 0.5;
 
-const hashDrainedRule: LintRule = {
-  title: 'a drained real server with sh, dh or mh',
-  reason:
-    'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c). It makes no difference whether an operator or inhibit_on_failure sets the weight.',
-  fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining or inhibiting it.',
-  isKernelOnly: true,
-  *find({ lab }) {
-    const drained = listDrainedNodes(lab);
-    for (const service of lab.services.filter((s) => dropsClientsWhenDrained(s) && getSchedulableServers(s)[0])) {
+/** Warn if a server's share of clients differs by this factor from the one that its weight implies. */
+const MAX_MAGLEV_SHARE_ERROR = 1.5;
+
+/** Warn below this capacity, which a single busy client can exhaust. */
+const MIN_CONCURRENT_CONNECTIONS = 32;
+
+/** Warn if the limit allows a lower rate of new connections than this. */
+const MIN_CONNECTIONS_PER_SECOND = 10;
+
+/** ipvsadm prints a firewall mark as a signed 32-bit number. */
+const MAX_PRINTABLE_MARK = 2 ** 31 - 1;
+
+export const serviceRules = {
+  'mapped-port': {
+    title: 'port mapping in a mode that does not rewrite ports',
+    reason:
+      'In DR and TUN modes the director does not modify the packet, so it arrives with its original destination port. A real_server port that differs from the virtual_server port affects only health checks (ipvsadm(8), -r).',
+    fix: 'Make the real server listen on the service port, or use NAT, which maps ports.',
+    *checkVirtualServer({ node, vip, port, realServers }) {
+      for (const { address, declaredPort, mode, statement } of realServers) {
+        if (port === 0 || !declaredPort || declaredPort === port || modes[mode].mapsPorts) continue;
+        const message = `${node.name} forwards ${formatEndpoint(vip.text, port)} to port ${declaredPort} of ${address.text} in ${mode.toUpperCase()} mode, which does not rewrite ports: packets arrive on port ${port}`;
+        yield { at: statement.location, message };
+      }
+    },
+  },
+  'ops-replies': {
+    title: 'one-packet scheduling in a mode that translates replies',
+    reason:
+      'With one-packet scheduling (`ops`, `ipvsadm -o`), the director keeps no connection entry. It needs that entry to give a reply the VIP as its source address, so the client never accepts a reply.',
+    fix: `Remove \`ops\`, or use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'real-server', 'or')}. If the service sends no replies, set \`app: syslog\`.`,
+    *checkService(service) {
+      const usedModes = service.realServers.map((server) => getForwardingMode(service, server));
+      const translating = usedModes.find((mode) => modes[mode].forwardingPath.replySender === 'director');
+      const message = `clients of ${service.name} get no replies: one-packet scheduling keeps no connection entry, which ${translating} needs to translate them`;
+      if (service.ops && !getServiceApp(service).oneWay && translating) yield { at: ['ops'], message };
+    },
+  },
+  'balanced-twice': {
+    title: 'a backup director that is also a real server and balances packets again',
+    reason:
+      'In DR and TUN modes, packets reach a real server still addressed to the VIP. A backup director has the same service in its table, so it balances them a second time. A packet can bounce between master and backup until its hop limit expires (ipvs-sysctl.rst, backup_only). *Evidence:* in lab dr-localnode with a keepalived.conf that does not prevent this, `dr.localnode` shows a connection bouncing 60 times.',
+    fix: 'Run the sync daemon and use a `notify` script to set /proc/sys/net/ipv4/vs/backup_only to 1 on backups and 0 on the master, as the generated configuration does. Alternatively, balance on a firewall mark that is not applied to packets from the other director.',
+    *checkConfig({ node, programs }, { lab }) {
+      if (hasNotifyScript(programs) || node.setup) return;
+      const instances = findDoubleBalancedInstances(lab, node).filter((v) => v.members.length > 1);
+      for (const { name, entry, realServers } of instances.flatMap((v) => v.services).map((s) => getService(lab, s))) {
+        const message = `${node.name} is both a director and a real server of ${name}: as a backup, it may forward packets back to the master`;
+        if (entry?.kind !== 'mark' && realServers.some((r) => r.node === node.name))
+          yield { at: locateKey('services', name, 'reals', node.name), message };
+      }
+    },
+  },
+  'ftp-address': {
+    title: 'FTP servers behind NAT',
+    reason:
+      'An FTP server tells the client over the control connection where to open the data connection. By default it advertises its own address. A NAT director rewrites that address only if the ip_vs_ftp module is loaded.',
+    fix: 'Configure the FTP servers to advertise the VIP (`pasv_address` in vsftpd, `MasqueradeAddress` in ProFTPD), or use DR or tunnel mode, where they accept connections on the VIP.',
+    *checkService(service) {
+      const message = `the FTP servers of ${service.name} advertise their own addresses for data connections, which clients cannot reach`;
+      if (isFtp(service) && getServiceModes(service).some((m) => modes[m].forwardingPath.target === 'real'))
+        yield { at: ['port'], message };
+    },
+  },
+  'hash-drained': {
+    title: 'a drained real server with sh, dh or mh',
+    reason:
+      'The sh and dh hash tables include every real server, even those with weight 0. Traffic that hashes to such a server gets no response, because the kernel does not try another one (ip_vs_sh.c and ip_vs_dh.c). The mh table omits servers that are added with weight 0, but keeps those whose weight later drops to 0 (`last_weight` in ip_vs_ctl.c). It makes no difference whether an operator or inhibit_on_failure sets the weight.',
+    fix: 'Add `fallback: true` for sh and mh, or remove the server from the table instead of draining or inhibiting it.',
+    isKernelOnly: true,
+    *checkService(service, { lab }) {
+      if (!dropsClientsWhenDrained(service) || !getSchedulableServers(service)[0]) return;
       const { scheduler, vip, health, realServers } = service;
       const table = `stays in the ${scheduler} hash table`;
       const effect = `${scheduler === 'dh' ? `if ${vip} hashes to it, clients get` : 'its clients get'} no response`;
       if (health?.inhibit)
-        yield reportService(service, ['health', 'inhibit'], `a failed real server ${table} with weight 0: ${effect}`);
+        yield { at: ['health', 'inhibit'], message: `a failed real server ${table} with weight 0: ${effect}` };
       for (const server of health?.inhibit ? [] : realServers) {
         const { node, weight } = server;
         const state = weight === 0 ? 'has weight 0' : 'is drained in the scenario';
-        if (weight === 0 ? scheduler !== 'mh' : drained.includes(node))
-          yield reportService(
-            service,
-            ['reals', getRealServerName(server)],
-            `${node} ${state} but ${table}: ${effect}`,
-          );
+        if (weight === 0 ? scheduler !== 'mh' : listDrainedNodes(lab).includes(node))
+          yield { at: ['reals', getRealServerName(server)], message: `${node} ${state} but ${table}: ${effect}` };
       }
-    }
+    },
   },
-};
-
-const hashWeightsRule: LintRule = {
-  title: 'weights too large for the sh hash table',
-  reason: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,
-  fix: 'Divide the weights by their greatest common divisor: use 1 and 2 instead of 100 and 200.',
-  *find({ lab }) {
-    for (const service of lab.services.filter((s) => s.scheduler === 'sh')) {
-      const { name, realServers } = service;
+  'hash-weights': {
+    title: 'weights too large for the sh hash table',
+    reason: `The kernel fills a table of ${HASH_ENTRIES} buckets by giving each real server in turn as many buckets as its weight (ip_vs_sh.c). If the weights add up to more than that, the last servers get few buckets or none.`,
+    fix: 'Divide the weights by their greatest common divisor: use 1 and 2 instead of 100 and 200.',
+    *checkService(service) {
+      const { name, scheduler, realServers } = service;
+      if (scheduler !== 'sh') return;
       const totalWeight = realServers.reduce((sum, r) => sum + r.weight, 0);
       const shares = minSourceHashShares(service);
       const underserved = realServers.filter((r, i) => (shares[i] ?? 0) < (MIN_SHARE_RATIO * r.weight) / totalWeight);
       const message = `the weights of ${name} add up to ${totalWeight}, but the sh table has ${HASH_ENTRIES} buckets: ${underserved.map((r) => r.node).join(' or ')} may get few clients or none`;
-      if (underserved[0]) yield reportService(service, ['reals'], message);
-    }
+      if (underserved[0]) yield { at: ['reals'], message };
+    },
   },
-};
-
-const hashRemapRule: LintRule = {
-  title: 'weights above 1 with sh and fallback',
-  reason:
-    'The sh scheduler gives each real server in turn as many buckets as its weight, and a drained server one. Draining a server with a weight above 1 therefore shifts the table, and clients of the other servers move too (ip_vs_sh_reassign in ip_vs_sh.c).',
-  fix: 'Use weights of 1, or scheduler mh, whose table does not change when a server is drained.',
-  *find({ lab }) {
-    // With two servers, the clients of the remaining one have nowhere to move.
-    for (const service of lab.services.filter((s) => s.fallsBack && !s.hashesPort && getSchedulableServers(s)[2])) {
+  'hash-remap': {
+    title: 'weights above 1 with sh and fallback',
+    reason:
+      'The sh scheduler gives each real server in turn as many buckets as its weight, and a drained server one. Draining a server with a weight above 1 therefore shifts the table, and clients of the other servers move too (ip_vs_sh_reassign in ip_vs_sh.c).',
+    fix: 'Use weights of 1, or scheduler mh, whose table does not change when a server is drained.',
+    *checkService(service) {
+      // With two servers, the clients of the remaining one have nowhere to move.
+      if (!service.fallsBack || service.hashesPort || getSchedulableServers(service).length < 3) return;
       const names = service.realServers.filter((r) => remapsOthersWhenDrained(service, r)).map(getRealServerName);
       const message = `${service.name} uses sh with weights above 1 (${names.join(', ')}): draining such a server also moves clients of the other servers`;
-      if (names[0]) yield reportService(service, ['reals'], message);
-    }
+      if (names[0]) yield { at: ['reals'], message };
+    },
   },
-};
-
-/** Warn if a server's share of clients differs by this factor from the one that its weight implies. */
-const MAX_MAGLEV_SHARE_ERROR = 1.5;
-
-function toShares(weights: readonly number[]): readonly number[] {
-  const total = weights.reduce((sum, weight) => sum + weight, 0);
-  return weights.map((weight) => weight / total);
-}
-
-const mhWeightsRule: LintRule = {
-  title: 'weights too far apart for mh',
-  reason: `The mh scheduler keeps the ${MAGLEV_WEIGHT_BITS} highest bits of the largest weight, scales the others to match, and rounds none down to 0 (ip_vs_mh_shift_weight in ip_vs_mh.c). Beside a weight of 10000, weight 1 gets 2.5% of the clients instead of 0.01%.`,
-  fix: `Use weights from 1 to ${2 ** MAGLEV_WEIGHT_BITS - 1}.`,
-  isKernelOnly: true,
-  *find({ lab }) {
-    const format = (share: number) => `${Number((100 * share).toPrecision(2))}%`;
-    for (const service of lab.services.filter((s) => s.scheduler === 'mh')) {
+  'mh-weights': {
+    title: 'weights too far apart for mh',
+    reason: `The mh scheduler keeps the ${MAGLEV_WEIGHT_BITS} highest bits of the largest weight, scales the others to match, and rounds none down to 0 (ip_vs_mh_shift_weight in ip_vs_mh.c). Beside a weight of 10000, weight 1 gets 2.5% of the clients instead of 0.01%.`,
+    fix: `Use weights from 1 to ${2 ** MAGLEV_WEIGHT_BITS - 1}.`,
+    isKernelOnly: true,
+    *checkService(service) {
+      if (service.scheduler !== 'mh') return;
+      const format = (share: number) => `${Number((100 * share).toPrecision(2))}%`;
       const servers = getSchedulableServers(service);
       const weights = servers.map((r) => r.weight);
       const [expectedShares, actualShares] = [toShares(weights), toShares(getMaglevWeights(weights))];
@@ -197,11 +169,105 @@ const mhWeightsRule: LintRule = {
         const [expected = 0, actual = 0] = [expectedShares[i], actualShares[i]];
         if (Math.max(actual / expected, expected / actual) < MAX_MAGLEV_SHARE_ERROR) continue;
         const message = `mh gives ${name} about ${format(actual)} of the clients, although its weight implies ${format(expected)}`;
-        yield reportService(service, ['reals', name], message);
+        yield { at: ['reals', name], message };
       }
-    }
+    },
   },
-};
+  'hash-order': {
+    title: 'directors whose sh tables can differ',
+    reason:
+      'The sh scheduler fills its table in the order in which real servers were added (ip_vs_sh_reassign in ip_vs_sh.c). Directors with different orders send most clients to different servers, so clients move whenever they reach another director. A server that a health check removes and adds again changes its place. The mh table hardly depends on the order.',
+    fix: 'Use scheduler mh. Alternatively, list the servers in the same order everywhere, and keep them in the table with `inhibit` and `fallback`.',
+    *checkService(service, subject) {
+      const cause = service.scheduler === 'sh' && explainOrderMismatch(subject, service);
+      if (cause) yield { at: ['scheduler'], message: `${cause}, so sh can send the same client to different servers` };
+    },
+  },
+  'ovf-low-weights': {
+    title: 'ovf weights that allow only a few connections',
+    reason:
+      'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',
+    fix: 'Set each weight to the number of connections that the real server can handle, or use wlc.',
+    *checkService(service) {
+      if (service.scheduler !== 'ovf') return;
+      const capacity = getSchedulableServers(service).reduce((sum, r) => sum + r.weight + 1, 0);
+      const message = `with ovf, the weights of ${service.name} allow only ${capacity} concurrent connections; further clients get no response`;
+      if (capacity > 0 && capacity < MIN_CONCURRENT_CONNECTIONS) yield { at: ['reals'], message };
+    },
+  },
+  'limit-counts-inactive': {
+    title: 'a connection limit exhausted by closed connections',
+    reason:
+      "Closed connections count towards a real server's limit until they expire (ip_vs_conn.c): after two minutes in nat mode, otherwise after `timeouts.fin`. A connection limit is therefore also a rate limit.",
+    fix: 'Size the limit for all connections in that period, or shorten the period in dr or tun mode: `timeouts: { fin: 5s, ... }`.',
+    *checkService(service, { lab }) {
+      for (const server of service.realServers) {
+        const lingerMs = maxConnectionLingerMs(lab, service);
+        if (!server.limit || server.limit.upper >= (MIN_CONNECTIONS_PER_SECOND * lingerMs) / 1000) continue;
+        const message = `closed connections count towards the limit for ${formatMs(lingerMs)}: ${getRealServerName(server)} gets at most ${server.limit.upper} connections in that period`;
+        yield { at: ['reals', getRealServerName(server)], message };
+      }
+    },
+  },
+  'conn-max-zero': {
+    title: 'a connection table without room',
+    reason:
+      'Once the IPVS table has `net.ipv4.vs.conn_max` connections, Linux 7.2 drops new flows without a log line or an ICMP error. A value of 0 does not mean unlimited.',
+    fix: 'Remove the sysctl, or set it well above the expected number of connections, including closed ones.',
+    *checkNode(node) {
+      for (const key of findSysctls(node, /^net\.ipv4\.vs\.conn_max$/, 0))
+        yield { at: ['sysctls', key], message: `with conn_max 0, ${node.name} drops every new connection` };
+    },
+  },
+  'high-fwmark': {
+    title: 'a firewall mark that ipvsadm cannot restore',
+    reason: `ipvsadm 1.31 lists and saves marks above ${MAX_PRINTABLE_MARK} as negative numbers, which ipvsadm-restore rejects.`,
+    fix: 'Use a smaller mark.',
+    *checkService({ name, entry }) {
+      if (entry?.kind === 'mark' && entry.mark > MAX_PRINTABLE_MARK)
+        yield { at: ['mark'], message: `ipvsadm saves the mark of ${name} as a negative number and cannot restore it` };
+    },
+  },
+  'haproxy-agent-weight': {
+    title: 'an HAProxy agent that scales a weight of 1',
+    reason:
+      "An agent's percentage scales the configured weight, which defaults to 1, and HAProxy 3.0.11 rounds the result down. Any answer below 100% therefore gives weight 0.",
+    fix: 'Set `weight 100` on the servers. If the agent never answers with a percentage, suppress this warning.',
+    *checkNode(node) {
+      for (const { name, options, weight, location } of listHaproxyServers(listDirectorFiles(node, '/etc/haproxy/'))) {
+        const message = `${name} has weight 1, so it gets no new clients once its agent answers less than 100%`;
+        if (options.includes('agent-check') && weight === 1) yield { at: location, message };
+      }
+    },
+  },
+  'nginx-random-two': {
+    title: '`random two` in nginx with two servers of different weights',
+    reason:
+      'With `random two`, nginx 1.26.3 and 1.30.6 draw two servers by weight, and take the second if both are idle. With only two servers, that is usually the lighter one.',
+    fix: 'Use `least_conn`, or `random` without `two`.',
+    *checkNode(node) {
+      const directives = listDirectorFiles(node, '/etc/nginx/').flatMap((file) => parseDirectives(file, () => []));
+      for (const { tokens, block = [], location: at } of findStatements(flattenTree(directives), 'upstream')) {
+        const weights = findStatements(block, 'server')
+          .filter(({ tokens }) => !tokens.includes('down'))
+          .map(({ tokens }) => tokens.find((token) => token.startsWith('weight=')) ?? 'weight=1');
+        const message = `while its two servers are idle, ${tokens[1]} gives each the share of the other's weight`;
+        if (readStringArg(block, 'random') === 'two' && weights.length === 2 && weights[0] !== weights[1])
+          yield { at, message };
+      }
+    },
+  },
+} satisfies LintRules;
+
+/** Returns whether keepalived runs a script on state changes, which might disable balancing on a backup. */
+function hasNotifyScript(programs: DirectorConfig['programs']): boolean {
+  return programs.some(({ statement }) => /^(vrrp_)?notify/.test(statement.tokens[0] ?? ''));
+}
+
+function toShares(weights: readonly number[]): readonly number[] {
+  const total = weights.reduce((sum, weight) => sum + weight, 0);
+  return weights.map((weight) => weight / total);
+}
 
 /** Explains why the directors of an sh service may have added its real servers in different orders. */
 function explainOrderMismatch({ lab, configs }: LintSubject, service: VirtualService): string | undefined {
@@ -222,140 +288,9 @@ function explainOrderMismatch({ lab, configs }: LintSubject, service: VirtualSer
     : undefined;
 }
 
-const hashOrderRule: LintRule = {
-  title: 'directors whose sh tables can differ',
-  reason:
-    'The sh scheduler fills its table in the order in which real servers were added (ip_vs_sh_reassign in ip_vs_sh.c). Directors with different orders send most clients to different servers, so clients move whenever they reach another director. A server that a health check removes and adds again changes its place. The mh table hardly depends on the order.',
-  fix: 'Use scheduler mh. Alternatively, list the servers in the same order everywhere, and keep them in the table with `inhibit` and `fallback`.',
-  *find(subject) {
-    for (const service of subject.lab.services.filter((s) => s.scheduler === 'sh')) {
-      const cause = explainOrderMismatch(subject, service);
-      if (cause)
-        yield reportService(service, ['scheduler'], `${cause}, so sh can send the same client to different servers`);
-    }
-  },
-};
-
-/** Warn below this capacity, which a single busy client can exhaust. */
-const MIN_CONCURRENT_CONNECTIONS = 32;
-
-const ovfLowWeightsRule: LintRule = {
-  title: 'ovf weights that allow only a few connections',
-  reason:
-    'With ovf, the weight is the number of active connections above which traffic overflows to the next real server. When all servers exceed their weight, the kernel rejects new connections with "no destination available" (ip_vs_ovf.c).',
-  fix: 'Set each weight to the number of connections that the real server can handle, or use wlc.',
-  *find({ lab }) {
-    for (const service of lab.services.filter((s) => s.scheduler === 'ovf')) {
-      const capacity = getSchedulableServers(service).reduce((sum, r) => sum + r.weight + 1, 0);
-      const message = `with ovf, the weights of ${service.name} allow only ${capacity} concurrent connections; further clients get no response`;
-      if (capacity > 0 && capacity < MIN_CONCURRENT_CONNECTIONS) yield reportService(service, ['reals'], message);
-    }
-  },
-};
-
-/** Warn if the limit allows a lower rate of new connections than this. */
-const MIN_CONNECTIONS_PER_SECOND = 10;
-
-const limitCountsInactiveRule: LintRule = {
-  title: 'a connection limit exhausted by closed connections',
-  reason:
-    "Closed connections count towards a real server's limit until they expire (ip_vs_conn.c): after two minutes in nat mode, otherwise after `timeouts.fin`. A connection limit is therefore also a rate limit.",
-  fix: 'Size the limit for all connections in that period, or shorten the period in dr or tun mode: `timeouts: { fin: 5s, ... }`.',
-  *find({ lab }) {
-    for (const service of lab.services)
-      for (const server of service.realServers) {
-        const lingerMs = maxConnectionLingerMs(lab, service);
-        if (!server.limit || server.limit.upper >= (MIN_CONNECTIONS_PER_SECOND * lingerMs) / 1000) continue;
-        const message = `closed connections count towards the limit for ${formatMs(lingerMs)}: ${getRealServerName(server)} gets at most ${server.limit.upper} connections in that period`;
-        yield reportService(service, ['reals', getRealServerName(server)], message);
-      }
-  },
-};
-
-const connMaxZeroRule: LintRule = {
-  title: 'a connection table without room',
-  reason:
-    'Once the IPVS table has `net.ipv4.vs.conn_max` connections, Linux 7.2 drops new flows without a log line or an ICMP error. A value of 0 does not mean unlimited.',
-  fix: 'Remove the sysctl, or set it well above the expected number of connections, including closed ones.',
-  find: ({ lab }) =>
-    findSysctls(lab, /^net\.ipv4\.vs\.conn_max$/, 0).map(({ node, location }) => ({
-      location,
-      message: `with conn_max 0, ${node.name} drops every new connection`,
-    })),
-};
-
-/** ipvsadm prints a firewall mark as a signed 32-bit number. */
-const MAX_PRINTABLE_MARK = 2 ** 31 - 1;
-
-const highFwmarkRule: LintRule = {
-  title: 'a firewall mark that ipvsadm cannot restore',
-  reason: `ipvsadm 1.31 lists and saves marks above ${MAX_PRINTABLE_MARK} as negative numbers, which ipvsadm-restore rejects.`,
-  fix: 'Use a smaller mark.',
-  find: ({ lab }) =>
-    lab.services
-      .filter(({ entry }) => entry?.kind === 'mark' && entry.mark > MAX_PRINTABLE_MARK)
-      .map(({ name }) => ({
-        location: locateKey('services', name, 'mark'),
-        message: `ipvsadm saves the mark of ${name} as a negative number and cannot restore it`,
-      })),
-};
-
-/** Lists each director's files in one of its folders, such as those of a proxy. */
-function listDirectorFiles(lab: Lab, folder: string) {
-  return getDirectors(lab).map(({ files }) =>
-    Object.entries(files).flatMap(([target, { path, base64 }]) =>
-      target.startsWith(folder) ? { path, bytes: Buffer.from(base64, 'base64') } : [],
-    ),
+/** Lists a director's files in one of its folders, such as those of a proxy. Empty for other nodes. */
+function listDirectorFiles({ kind, files }: LabNode, folder: string) {
+  return Object.entries(kind === 'director' ? files : {}).flatMap(([target, { path, base64 }]) =>
+    target.startsWith(folder) ? { path, bytes: Buffer.from(base64, 'base64') } : [],
   );
 }
-
-const haproxyAgentWeightRule: LintRule = {
-  title: 'an HAProxy agent that scales a weight of 1',
-  reason:
-    "An agent's percentage scales the configured weight, which defaults to 1, and HAProxy 3.0.11 rounds the result down. Any answer below 100% therefore gives weight 0.",
-  fix: 'Set `weight 100` on the servers. If the agent never answers with a percentage, suppress this warning.',
-  find: ({ lab }) =>
-    listDirectorFiles(lab, '/etc/haproxy/')
-      .flatMap(listHaproxyServers)
-      .filter(({ options, weight }) => options.includes('agent-check') && weight === 1)
-      .map(({ name, location }) =>
-        reportAt(location, `${name} has weight 1, so it gets no new clients once its agent answers less than 100%`),
-      ),
-};
-
-const nginxRandomTwoRule: LintRule = {
-  title: '`random two` in nginx with two servers of different weights',
-  reason:
-    'With `random two`, nginx 1.26.3 and 1.30.6 draw two servers by weight, and take the second if both are idle. With only two servers, that is usually the lighter one.',
-  fix: 'Use `least_conn`, or `random` without `two`.',
-  find: ({ lab }) =>
-    listDirectorFiles(lab, '/etc/nginx/')
-      .flat()
-      .flatMap((file) => findStatements(flattenTree(parseDirectives(file, () => [])), 'upstream'))
-      .flatMap(({ tokens: [, name], block = [], location }) => {
-        const weights = findStatements(block, 'server')
-          .filter(({ tokens }) => !tokens.includes('down'))
-          .map(({ tokens }) => tokens.find((token) => token.startsWith('weight=')) ?? 'weight=1');
-        return readStringArg(block, 'random') === 'two' && weights.length === 2 && weights[0] !== weights[1]
-          ? reportAt(location, `while its two servers are idle, ${name} gives each the share of the other's weight`)
-          : [];
-      }),
-};
-
-export const serviceRules = {
-  'mapped-port': mappedPortRule,
-  'ops-replies': opsRepliesRule,
-  'balanced-twice': balancedTwiceRule,
-  'ftp-address': ftpAddressRule,
-  'hash-drained': hashDrainedRule,
-  'hash-weights': hashWeightsRule,
-  'hash-remap': hashRemapRule,
-  'mh-weights': mhWeightsRule,
-  'hash-order': hashOrderRule,
-  'ovf-low-weights': ovfLowWeightsRule,
-  'limit-counts-inactive': limitCountsInactiveRule,
-  'conn-max-zero': connMaxZeroRule,
-  'high-fwmark': highFwmarkRule,
-  'haproxy-agent-weight': haproxyAgentWeightRule,
-  'nginx-random-two': nginxRandomTwoRule,
-};
