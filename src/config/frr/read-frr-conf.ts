@@ -53,64 +53,13 @@ function hasStatement(statements: readonly Statement[], pattern: RegExp): boolea
 }
 
 /** The settings of the default VRF. */
-export interface FrrConfig {
-  /** The daemons that it needs besides mgmtd, zebra and staticd, in starting order. */
-  readonly daemons: readonly string[];
-  readonly localAs: number | undefined;
-  readonly neighbours: readonly BgpNeighbour[];
-  /** The `network` statements of OSPFv2. */
-  readonly ospfNetworks: readonly { readonly prefix: string; readonly area: string }[];
-  readonly interfaces: readonly { readonly name: string; readonly addresses: readonly string[] }[];
-  /** The interfaces that have OSPF settings. */
-  readonly ospfInterfaces: readonly OspfInterface[];
-  readonly staticRoutes: readonly StaticRoute[];
-  readonly announcements: readonly FrrAnnouncement[];
-  readonly statements: readonly Statement[];
-}
+export type FrrConfig = ReturnType<typeof readFrrConf>;
 
 /** The timers of one end of a BFD session. */
 export interface BfdTimers {
   readonly transmitMs: number;
   readonly receiveMs: number;
   readonly multiplier: number;
-}
-
-/** A neighbour, with the settings of its peer group. */
-interface BgpNeighbour {
-  /** An address, the network of a `bgp listen range`, or the interface of an unnumbered session. */
-  readonly address: string;
-  /** Undefined for `remote-as external`. */
-  readonly as: number | undefined;
-  readonly keepaliveMs: number;
-  readonly holdTimeMs: number;
-  readonly connectRetryMs: number;
-  readonly advertisementIntervalMs: number;
-  /** The restart time that this node announces (RFC 4724 §3), if it restarts gracefully. */
-  readonly restartTimeMs: number | undefined;
-  /** Whether this node keeps the routes of a neighbour that restarts. */
-  readonly isRestartHelper: boolean;
-  readonly bfd: BfdTimers | undefined;
-  readonly routeMapOut: Readonly<Record<4 | 6, string | undefined>>;
-}
-
-interface OspfInterface {
-  readonly name: string;
-  readonly family: 4 | 6;
-  /** Undefined if only a `network` statement can enable OSPF on it. */
-  readonly area: string | undefined;
-  readonly isPassive: boolean;
-  readonly isPointToPoint: boolean;
-  readonly helloIntervalMs: number;
-  readonly deadIntervalMs: number;
-  readonly retransmitIntervalMs: number;
-  readonly bfd: BfdTimers | undefined;
-}
-
-interface StaticRoute {
-  readonly prefix: string;
-  readonly gateway: string;
-  readonly distance: number;
-  readonly bfd: BfdTimers | undefined;
 }
 
 const OSPF = {
@@ -127,35 +76,32 @@ const DAEMON_STATEMENTS: Readonly<Record<RoutingDaemon | 'bfdd', RegExp>> = {
 };
 
 /** Reads the text of a frr.conf. It skips the statements that it does not know, and never fails. */
-export function readFrrConf(conf: string): FrrConfig {
+export function readFrrConf(conf: string) {
   const all = parseStatements(conf);
   const bgp = all.filter(({ block }) => /^router bgp \d+$/.test(block));
   const localAs = bgp[0] && readNumber(bgp, /^router bgp (\d+)/, 0);
   const names = [...new Set(all.flatMap(({ block }) => /^interface (\S+)$/.exec(block)?.[1] ?? []))];
-  const interfaces = names.map((name) => ({
-    name,
-    addresses: selectBlock(all, `interface ${name}`).flatMap((s) => /^ip(?:v6)? address (\S+)/.exec(s.text)?.[1] ?? []),
-  }));
+  const hasOspfSettings = (name: string, family: 4 | 6) =>
+    selectBlock(all, `interface ${name}`).some(({ text }) => text.includes(`${OSPF[family].keyword} `));
   return {
+    /** The daemons that it needs besides mgmtd, zebra and staticd, in starting order. */
     daemons: Object.entries(DAEMON_STATEMENTS).flatMap(([name, pattern]) => (hasStatement(all, pattern) ? name : [])),
     localAs,
     neighbours: readNeighbours(all, bgp, localAs),
+    /** The `network` statements of OSPFv2. */
     ospfNetworks: selectBlock(all, OSPF[4].router).flatMap(({ text }) => {
       const [, prefix, area] = /^network (\S+) area (\S+)/.exec(text) ?? [];
       return prefix && area ? { prefix, area } : [];
     }),
-    interfaces,
+    interfaces: names.map((name) => ({ name, addresses: listAddresses(all, `interface ${name}`) })),
+    /** The interfaces that have OSPF settings. */
     ospfInterfaces: FAMILIES.flatMap((family) =>
-      names
-        .filter((name) =>
-          selectBlock(all, `interface ${name}`).some((s) => s.text.includes(`${OSPF[family].keyword} `)),
-        )
-        .map((name) => readOspfInterface(all, name, family)),
+      names.filter((name) => hasOspfSettings(name, family)).map((name) => readOspfInterface(all, name, family)),
     ),
     staticRoutes: all.flatMap((statement) => readStaticRoute(all, statement) ?? []),
     announcements: [
       ...bgp.flatMap((statement) => readBgpAnnouncement(statement) ?? []),
-      ...FAMILIES.flatMap((family) => readOspfAnnouncements(all, interfaces, family)),
+      ...FAMILIES.flatMap((family) => readOspfAnnouncements(all, family)),
     ],
     statements: all,
   };
@@ -163,6 +109,10 @@ export function readFrrConf(conf: string): FrrConfig {
 
 function selectBlock(all: readonly Statement[], block: string): readonly Statement[] {
   return all.filter((statement) => statement.block === block);
+}
+
+function listAddresses(all: readonly Statement[], block: string): readonly string[] {
+  return selectBlock(all, block).flatMap(({ text }) => /^ip(?:v6)? address (\S+)/.exec(text)?.[1] ?? []);
 }
 
 /**
@@ -182,44 +132,43 @@ export function readBfd(all: readonly Statement[], client: readonly Statement[],
   };
 }
 
-function readNeighbours(all: readonly Statement[], bgp: readonly Statement[], localAs?: number): BgpNeighbour[] {
+/** Reads each neighbour, with the settings of its peer group. */
+function readNeighbours(all: readonly Statement[], bgp: readonly Statement[], localAs?: number) {
   const isDatacenter = hasStatement(all, /^frr defaults datacenter/);
   const select = (name = '') =>
     bgp.flatMap((s) => (s.text.startsWith(`neighbor ${name} `) ? { ...s, text: s.text.slice(name.length + 10) } : []));
   const names = new Set(bgp.flatMap(({ text }) => /^(?:neighbor|bgp listen range) (\S+)/.exec(text)?.[1] ?? []));
-  return [...names]
-    .filter((name) => !hasStatement(select(name), /^peer-group$/))
-    .map((name) => {
-      const range = bgp.filter(({ text }) => text.startsWith(`bgp listen range ${name} `));
-      const [group] = matchLast([...range, ...select(name)], /\bpeer-group (\S+)/);
-      const own = [...select(group), ...select(name)];
-      const inherited = [...bgp, ...own];
-      const [as] = matchLast(own, /\bremote-as (\S+)/);
-      const [keepalive = isDatacenter ? 3 : 60, hold = isDatacenter ? 9 : 180] = matchLast(
-        inherited,
-        /^timers (?:bgp )?(\d+) (\d+)/,
-      );
-      const [restartMode] = matchLast(inherited, /^(?:bgp )?(graceful-restart(?:-\w+)?)$/);
-      const restartTimeMs = 1000 * readNumber(bgp, /^bgp graceful-restart restart-time (\d+)/, 120);
-      const readRouteMap = (family: 4 | 6) =>
-        matchLast(
-          own.filter((s) => getBgpFamily(s) === family),
-          /^route-map (\S+) out/,
-        )[0];
-      const address = parseAddress(name)?.text ?? name;
-      return {
-        address,
-        as: as === 'internal' ? localAs : Number(as) || undefined,
-        keepaliveMs: 1000 * Number(keepalive),
-        holdTimeMs: 1000 * Number(hold),
-        connectRetryMs: 1000 * readNumber(own, /^timers connect (\d+)/, isDatacenter ? 10 : 120),
-        advertisementIntervalMs: 1000 * readNumber(own, /^advertisement-interval (\d+)/, 0),
-        restartTimeMs: restartMode === 'graceful-restart' ? restartTimeMs : undefined,
-        isRestartHelper: restartMode !== 'graceful-restart-disable',
-        bfd: readBfd(all, own, address),
-        routeMapOut: { 4: readRouteMap(4), 6: readRouteMap(6) },
-      };
-    });
+  return [...names].flatMap((name) => {
+    if (hasStatement(select(name), /^peer-group$/)) return [];
+    const range = bgp.filter(({ text }) => text.startsWith(`bgp listen range ${name} `));
+    const [group] = matchLast([...range, ...select(name)], /\bpeer-group (\S+)/);
+    const own = [...select(group), ...select(name)];
+    const inherited = [...bgp, ...own];
+    const [as] = matchLast(own, /\bremote-as (\S+)/);
+    const timers = matchLast(inherited, /^timers (?:bgp )?(\d+) (\d+)/);
+    const [keepalive = isDatacenter ? 3 : 60, hold = isDatacenter ? 9 : 180] = timers;
+    const [restartMode] = matchLast(inherited, /^(?:bgp )?(graceful-restart(?:-\w+)?)$/);
+    const restartTimeMs = 1000 * readNumber(bgp, /^bgp graceful-restart restart-time (\d+)/, 120);
+    const selectFamily = (family: 4 | 6) => own.filter((s) => getBgpFamily(s) === family);
+    const readRouteMap = (family: 4 | 6) => matchLast(selectFamily(family), /^route-map (\S+) out/)[0];
+    const address = parseAddress(name)?.text ?? name;
+    return {
+      /** An address, the network of a `bgp listen range`, or the interface of an unnumbered session. */
+      address,
+      /** Undefined for `remote-as external`. */
+      as: as === 'internal' ? localAs : Number(as) || undefined,
+      keepaliveMs: 1000 * Number(keepalive),
+      holdTimeMs: 1000 * Number(hold),
+      connectRetryMs: 1000 * readNumber(own, /^timers connect (\d+)/, isDatacenter ? 10 : 120),
+      advertisementIntervalMs: 1000 * readNumber(own, /^advertisement-interval (\d+)/, 0),
+      /** The restart time that this node announces (RFC 4724 §3), if it restarts gracefully. */
+      restartTimeMs: restartMode === 'graceful-restart' ? restartTimeMs : undefined,
+      /** Whether this node keeps the routes of a neighbour that restarts. */
+      isRestartHelper: restartMode !== 'graceful-restart-disable',
+      bfd: readBfd(all, own, address),
+      routeMapOut: { 4: readRouteMap(4), 6: readRouteMap(6) },
+    };
+  });
 }
 
 function getBgpFamily({ subBlock }: Statement): 4 | 6 {
@@ -232,13 +181,14 @@ export function readBgpStartDelayMs(all: readonly Statement[]): number {
 }
 
 /** Returns the OSPF settings of an interface, which need not be in the file. */
-export function readOspfInterface(all: readonly Statement[], name: string, family: 4 | 6): OspfInterface {
+export function readOspfInterface(all: readonly Statement[], name: string, family: 4 | 6) {
   const { keyword, router } = OSPF[family];
   const own = selectBlock(all, `interface ${name}`).filter(({ text }) => text.startsWith(`${keyword} `));
   const helloSeconds = readNumber(own, / hello-interval (\d+)/, 10);
   return {
     name,
     family,
+    /** Undefined if only a `network` statement can enable OSPF on it. */
     area: matchLast(own, / area (\S+)/)[0],
     isPassive:
       hasStatement(own, / passive$/) || selectBlock(all, router).some((s) => s.text === `passive-interface ${name}`),
@@ -259,7 +209,7 @@ export function readOspfThrottleMs(all: readonly Statement[], family: 4 | 6): nu
   return Math.max(Number(delayMs), Number(maxHoldMs), lsaMs);
 }
 
-function readStaticRoute(all: readonly Statement[], statement: Statement): StaticRoute | undefined {
+function readStaticRoute(all: readonly Statement[], statement: Statement) {
   const [, prefix = '', via = '', options = ''] = /^ip(?:v6)? route (\S+) (\S+)(.*)/.exec(statement.text) ?? [];
   const gateway = parseAddress(via)?.text;
   if (!gateway || !parseSubnet(prefix) || statement.block.startsWith('vrf ') || / (vrf|table) /.test(options))
@@ -294,21 +244,22 @@ function readBgpAnnouncement(statement: Statement): FrrAnnouncement | undefined 
 }
 
 /** Redistributed routes have the metric 20, unless they say otherwise (DEFAULT_DEFAULT_METRIC in ospfd). */
-function readOspfAnnouncements(all: readonly Statement[], interfaces: FrrConfig['interfaces'], family: 4 | 6) {
+function readOspfAnnouncements(all: readonly Statement[], family: 4 | 6) {
   const { daemon, router, keyword, everything } = OSPF[family];
   const [cost] = matchLast(selectBlock(all, 'interface lo'), new RegExp(`^${keyword} cost (\\d+)`));
+  const listPrefixes = (line: string, block: string) => {
+    if (block === router) return /^network (\S+) area /.exec(line)?.slice(1) ?? [];
+    if (!line.startsWith(`${keyword} area `) || !/^interface \S+$/.test(block)) return [];
+    return block === 'interface lo' ? [everything] : listAddresses(all, block);
+  };
   return all.flatMap(({ text: line, block }): FrrAnnouncement[] => {
     const common = { daemon, parentBlocks: [block], line };
     if (block === router && REDISTRIBUTE.test(line)) {
       const drainCommands = [block, line.replace(/ metric \d+/, '').replace(REDISTRIBUTE, '$& metric 16777214')];
-      return [
-        { ...common, prefix: everything, ...readOptions(line, 20), drainCommands, restoreCommands: [block, line] },
-      ];
+      const restoreCommands = [block, line];
+      return [{ ...common, prefix: everything, ...readOptions(line, 20), drainCommands, restoreCommands }];
     }
-    const addresses =
-      block === 'interface lo' ? [everything] : interfaces.find((i) => block === `interface ${i.name}`)?.addresses;
-    const network = block === router ? /^network (\S+) area /.exec(line)?.[1] : undefined;
-    return (line.startsWith(`${keyword} area `) ? (addresses ?? []) : [network ?? []].flat()).map((prefix) => ({
+    return listPrefixes(line, block).map((prefix) => ({
       ...common,
       prefix,
       metric: Number(cost ?? 0),
@@ -340,7 +291,7 @@ function findRouteMapEntry(all: readonly Statement[], name: string | undefined, 
   const entries = all
     .filter(({ text }) => text.startsWith(`route-map ${name} permit `))
     .sort((a, b) => Number(a.text.split(' ')[3]) - Number(b.text.split(' ')[3]))
-    .map(({ text }) => all.filter(({ block }) => block === text));
+    .map(({ text }) => selectBlock(all, text));
   const matches = (entry: readonly Statement[]) => {
     const [list] = matchLast(entry, /^match ip(?:v6)? address prefix-list (\S+)/);
     return list === undefined || permitsHostRoute(all, list, vip);
