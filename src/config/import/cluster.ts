@@ -8,11 +8,9 @@ import { modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isLinkLocal, isLoopback } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/stand-ins.ts';
 import {
-  type ConfiguredAddress,
   type DirectorConfig,
   includesAddress,
   listVips,
-  type RealServerConfig,
   type VirtualServerConfig,
   type VrrpInstanceConfig,
 } from '../keepalived/config-model.ts';
@@ -20,6 +18,7 @@ import { createNodeFileSource } from '../keepalived/files.ts';
 import { ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
 import { type PreprocessedConfig, preprocessConfigFrom } from '../keepalived/preprocessor.ts';
 import { type HostContext, readDirectorConfig } from '../keepalived/read-director.ts';
+import type { Endpoint } from '../keepalived/read-endpoints.ts';
 import { findLastStatement, getScriptPath, stripDeviceAlias } from '../keepalived/statements.ts';
 import { readHaproxyConfig } from '../proxy/haproxy.ts';
 import { readNginxConfig } from '../proxy/nginx.ts';
@@ -27,27 +26,17 @@ import type { ProxyConfig, ProxyProgram } from '../proxy/proxy-config.ts';
 import type { MachineFacts } from './facts.ts';
 import { ConfigFolder } from './local-files.ts';
 
-/** A service with its name in the lab. */
-interface NamedVirtualServer extends VirtualServerConfig {
-  readonly name: string;
-}
+export type Cluster = Readonly<ReturnType<typeof buildCluster>>;
 
-export interface Cluster {
-  readonly directors: readonly ImportedDirector[];
-  readonly sharedInstances: readonly SharedVrrpInstance[];
-  /** The addresses of those instances. */
-  readonly vips: readonly ConfiguredAddress[];
-  readonly services: readonly NamedVirtualServer[];
-  readonly ownServers: readonly (LocalServer & { readonly director: string })[];
-  readonly machines: readonly MachineFacts[];
-}
-
-/** Combines the files of the directors. Adds an error to `notes` for whatever makes them unusable together. */
+/**
+ * Combines the files of the directors. Adds an error to `notes` for whatever makes them unusable together. `vips` has the
+ * addresses of the shared instances, and `services` have their names in the lab.
+ */
 export function buildCluster(
   sources: readonly DirectorSource[],
   machines: readonly MachineFacts[],
   notes: ImportNotes,
-): Cluster {
+) {
   const given = sources.filter(({ derived }) => !derived);
   for (const { config, proxy } of given) if (!proxy && config.file !== '') reportEmpty(config, notes);
   for (const { config } of given) reportMissingLips(config, notes);
@@ -57,10 +46,8 @@ export function buildCluster(
   const configs = directors.map(({ config }) => config);
   const sharedInstances = groupVrrpInstances(directors, notes);
   const vips = sharedInstances.flatMap(({ instance }) => instance.vips);
-  const services = nameServices(
-    directors.flatMap(({ config, derived }) => (derived ? [] : config)),
-    notes,
-  );
+  const givenConfigs = directors.flatMap(({ config, derived }) => (derived ? [] : config));
+  const services = nameServices(givenConfigs, notes);
   const ownServers = directors.flatMap(({ name, config }) =>
     listOwnServers(config, configs).map((local) => ({ ...local, director: name })),
   );
@@ -69,12 +56,7 @@ export function buildCluster(
 }
 
 /** Reads the files of a proxy. Returns undefined if one is unreadable, which `notes` then says. */
-export function readProxy(
-  program: ProxyProgram,
-  paths: readonly string[],
-  allowOutside: boolean,
-  notes: ImportNotes,
-): ProxyConfig | undefined {
+export function readProxy(program: ProxyProgram, paths: readonly string[], allowOutside: boolean, notes: ImportNotes) {
   const openFolder = (path: string) => new ConfigFolder(path, allowOutside);
   const files = paths.flatMap((path) => {
     const result = openFolder(path).read(path);
@@ -111,11 +93,10 @@ function reportEmpty({ file, services, instances, snat }: DirectorConfig, notes:
 
 function reportMissingLips({ driver, script, tree, services }: DirectorConfig, notes: ImportNotes): void {
   if (!driver || !(script || tree[0])) return;
+  const problem =
+    'has no LIP, so DPVS cannot connect to its real servers; add laddr_group_name, or ipvsadm --add-laddr';
   for (const service of services.filter(({ mode, lips }) => modes[mode].needsLips && !lips[0]))
-    notes.remark(
-      service.location,
-      `${describeVirtualServer(service)} has no LIP, so DPVS cannot connect to its real servers; add laddr_group_name, or ipvsadm --add-laddr`,
-    );
+    notes.remark(service.location, `${describeVirtualServer(service)} ${problem}`);
 }
 
 /** Rejects directors that claim the same own address, as happens when a file is copied to the backup unchanged. */
@@ -125,21 +106,18 @@ function reportSharedSources(sources: readonly DirectorSource[], notes: ImportNo
   for (const { config } of sources)
     for (const { source, priority, keywordLocations, location } of config.instances) {
       const unicastSource = keywordLocations.get('unicast_src_ip');
-      if (source && unicastSource && includesAddress(vips, source))
-        notes.addError(
-          unicastSource,
-          priority === VRRP_OWNER_PRIORITY
-            ? `${source.text} is both a VIP and the address of its owner. That is valid, but a lab cannot model it; test a copy with a separate VIP`
-            : `${source.text} is a VIP, which a backup does not have; use the director's own address`,
-        );
-      if (!source || includesAddress(vips, source) || isLinkLocal(source)) continue;
+      if (!source) continue;
+      const isVip = includesAddress(vips, source);
+      const problem =
+        priority === VRRP_OWNER_PRIORITY
+          ? 'is both a VIP and the address of its owner. That is valid, but a lab cannot model it; test a copy with a separate VIP'
+          : "is a VIP, which a backup does not have; use the director's own address";
+      if (isVip && unicastSource) notes.addError(unicastSource, `${source.text} ${problem}`);
+      if (isVip || isLinkLocal(source)) continue;
       const owner = owners.get(source.text) ?? config;
       owners.set(source.text, owner);
-      if (owner !== config)
-        notes.addError(
-          unicastSource ?? keywordLocations.get('mcast_src_ip') ?? location,
-          `${source.text} is also the source address of the director in ${toDisplayPath(owner.file)}; give each director its own address`,
-        );
+      const text = `${source.text} is also the source address of the director in ${toDisplayPath(owner.file)}; give each director its own address`;
+      if (owner !== config) notes.addError(unicastSource ?? keywordLocations.get('mcast_src_ip') ?? location, text);
     }
 }
 
@@ -151,11 +129,9 @@ function reportSharedLips(sources: readonly DirectorSource[], notes: ImportNotes
       for (const { text } of lips) owners.set(text, owners.get(text) ?? config);
       const lip = lips.find(({ text }) => owners.get(text) !== config);
       const owner = lip && owners.get(lip.text);
-      if (owner)
-        notes.addError(
-          location,
-          `${lip.text} is also a LIP of the director in ${toDisplayPath(owner.file)}, so replies can reach the backup; give each director its own LIPs`,
-        );
+      if (!owner) continue;
+      const text = `${lip.text} is also a LIP of the director in ${toDisplayPath(owner.file)}, so replies can reach the backup; give each director its own LIPs`;
+      notes.addError(location, text);
     }
 }
 
@@ -168,7 +144,7 @@ function countSafeguards({ realServers, sorry }: VirtualServerConfig): number {
  * Assigns a name to each distinct service. Directors in a cluster usually define the same ones. Otherwise the definition
  * with the most safeguards applies, so that a director without one of them fails the test.
  */
-function nameServices(directors: readonly DirectorConfig[], notes: ImportNotes): readonly NamedVirtualServer[] {
+function nameServices(directors: readonly DirectorConfig[], notes: ImportNotes) {
   const chosen = new Map<string, VirtualServerConfig>();
   for (const service of directors.flatMap(({ services }) => services)) {
     const key = describeVirtualServer(service);
@@ -227,20 +203,11 @@ function reportMissingTakeoverScripts({ members, instance: { vips } }: SharedVrr
 }
 
 /**
- * A real server that is presumably the director itself. Database pairs often use such a virtual server as a tracker: a
- * notify_down script stops keepalived when that server fails.
+ * Lists the real servers that are presumably the director itself: single ones with a `notify_down` script, and health
+ * checks that a web server can pass. Database pairs often use such a virtual server as a tracker: the script, `program`,
+ * stops keepalived when that server fails. `device` is that of the VRRP instance that has the service's VIP.
  */
-interface LocalServer {
-  readonly service: VirtualServerConfig;
-  readonly server: RealServerConfig;
-  /** The device of the VRRP instance that has the service's VIP. */
-  readonly device: string | undefined;
-  /** The program that `notify_down` runs. */
-  readonly program: string;
-}
-
-/** Lists the single real servers that have a `notify_down` script, and health checks that a web server can pass. */
-export function findLocalServers({ services, instances }: DirectorConfig): readonly LocalServer[] {
+export function findLocalServers({ services, instances }: DirectorConfig) {
   return services.flatMap((service) => {
     const [server, other] = service.realServers;
     const instance = instances.find(({ vips }) => includesAddress(vips, service.vip));
@@ -303,25 +270,16 @@ export function findHighestPriorityMember({ members }: SharedVrrpInstance): Inst
  * Returns whether each director forwards a service to a different single server, presumably itself. This is common for
  * database pairs, where keepalived monitors only the local instance.
  */
-export function isLocalOnlyService(
-  configs: readonly DirectorConfig[],
-  { vip, port, protocol }: VirtualServerConfig,
-): boolean {
-  const serversByDirector = configs.map((d) =>
-    d.services
-      .filter((s) => s.vip.text === vip.text && s.port === port && s.protocol === protocol)
-      .flatMap((s) => s.realServers),
-  );
+export function isLocalOnlyService(configs: readonly DirectorConfig[], { vip, port, protocol }: Endpoint): boolean {
+  const isSame = (s: Endpoint) => s.vip.text === vip.text && s.port === port && s.protocol === protocol;
+  const serversByDirector = configs.map(({ services }) => services.filter(isSame).flatMap((s) => s.realServers));
   const machines = serversByDirector.flat().map(({ address }, i) => (isLoopback(address) ? i : address.text));
-  return (
-    serversByDirector.length > 1 &&
-    serversByDirector.every((realServers) => realServers.length === 1) &&
-    new Set(machines).size === serversByDirector.length
-  );
+  const hasOneEach = serversByDirector.every((realServers) => realServers.length === 1);
+  return configs.length > 1 && hasOneEach && new Set(machines).size === configs.length;
 }
 
 /** Lists a director's local servers, except those that the other directors forward to as well. */
-function listOwnServers(config: DirectorConfig, configs: readonly DirectorConfig[]): readonly LocalServer[] {
+function listOwnServers(config: DirectorConfig, configs: readonly DirectorConfig[]) {
   return findLocalServers(config).filter(({ service }) => isLocalOnlyService(configs, service));
 }
 
@@ -341,13 +299,10 @@ function isSameInstance(a: VrrpInstanceConfig, b: VrrpInstanceConfig): boolean {
 }
 
 /** Names the directors of the lab, and finds their addresses and machines. */
-function buildImportedDirectors(
-  sources: readonly DirectorSource[],
-  machines: readonly MachineFacts[],
-): readonly ImportedDirector[] {
+function buildImportedDirectors(sources: readonly DirectorSource[], machines: readonly MachineFacts[]) {
   const configs = sources.map((source) => source.config);
   const taken = configs.map(({ host }) => host);
-  const unmatchedMachines = [...machines];
+  const unmatched = [...machines];
   return sources.map((source, i): ImportedDirector => {
     const { config, configId, derived } = source;
     const name = config.host ?? findUnusedName('lb', taken, i + 1);
@@ -358,16 +313,13 @@ function buildImportedDirectors(
         .map((local) => ({ address: local.server.address, dev: getInstanceDevice(local) }))
         .filter(({ address }) => !isLoopback(address)),
     ];
+    const isOnlyGiven = i === 0 && sources.slice(1).every((s) => s.derived);
     const machine =
-      unmatchedMachines.find((m) => m.name === config.host) ??
-      unmatchedMachines.find((m) => m.addresses.some((a) => includesAddress(knownAddresses, a.address))) ??
-      unmatchedMachines.find(
-        (m) => m.name === name || m.name === configId || (!derived && config.file.includes(m.name)),
-      ) ??
-      (i === 0 && sources.slice(1).every((s) => s.derived)
-        ? unmatchedMachines.find((m) => !isServer(m, configs))
-        : undefined);
-    if (machine) unmatchedMachines.splice(unmatchedMachines.indexOf(machine), 1);
+      unmatched.find((m) => m.name === config.host) ??
+      unmatched.find((m) => m.addresses.some((a) => includesAddress(knownAddresses, a.address))) ??
+      unmatched.find((m) => m.name === name || m.name === configId || (!derived && config.file.includes(m.name))) ??
+      unmatched.find((m) => isOnlyGiven && !isServer(m, configs));
+    if (machine) unmatched.splice(unmatched.indexOf(machine), 1);
     const addresses = [...knownAddresses, ...(machine?.addresses ?? [])].map((a) => a.address);
     return { ...source, name, config: resolveLoopbackServers(config, addresses), machine, knownAddresses };
   });
@@ -431,13 +383,11 @@ function groupVrrpInstances(directors: readonly ImportedDirector[], notes: Impor
   return instances;
 }
 
-function makeUniqueName(name: string, instances: readonly { readonly name: string }[]): string {
+function makeUniqueName(name: string, instances: readonly SharedVrrpInstance[]): string {
   const sanitized = name.replaceAll(/[^A-Za-z0-9_-]/g, '_').slice(0, 28);
   const baseName = /^[A-Za-z]/.test(sanitized) ? sanitized : `VI_${sanitized}`.slice(0, 28);
-  for (let n = 1; ; n++) {
-    const candidate = n === 1 ? baseName : `${baseName}_${n}`;
-    if (!instances.some((s) => s.name === candidate)) return candidate;
-  }
+  const taken = instances.map((shared) => shared.name);
+  return taken.includes(baseName) ? findUnusedName(`${baseName}_`, taken, 2) : baseName;
 }
 
 /** Warns about instance settings that differ between two directors, because the lab has only one value for each. */

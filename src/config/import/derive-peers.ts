@@ -1,7 +1,6 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import {
-  type ConfigStatement,
   type DirectorConfig,
   includesAddress,
   isVipUnmanaged,
@@ -10,6 +9,7 @@ import {
 } from '../keepalived/config-model.ts';
 import { readGroupEntry } from '../keepalived/read-dpvs.ts';
 import { getTrackedWeight } from '../keepalived/read-vrrp.ts';
+import type { ConfigStatement } from '../keepalived/statements.ts';
 import { findLocalServers } from './cluster.ts';
 import type { MachineFacts } from './facts.ts';
 

@@ -1,6 +1,13 @@
 import { dirname, relative, resolve, sep } from 'node:path';
-import { modes } from '../../core/modes/index.ts';
-import { type Address, formatAddress, isLoopback, parseAddress, subnetContains } from '../../core/net/cidr.ts';
+import { modes, requiresSharedLink } from '../../core/modes/index.ts';
+import {
+  type Address,
+  getHostPrefix,
+  isLoopback,
+  parseAddress,
+  parseDestination,
+  subnetContains,
+} from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
 import {
@@ -14,18 +21,19 @@ import { ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
 import { type PreprocessedConfig, preprocessConfig } from '../keepalived/preprocessor.ts';
 import { createEmptyConfig, type HostContext, readDirectorConfig } from '../keepalived/read-director.ts';
 import { toPortAddress } from '../keepalived/read-dpvs.ts';
-import { type FirewallMark, markAnyAddress } from '../keepalived/read-endpoints.ts';
+import { type FirewallMark, markAnyAddress, toAddress } from '../keepalived/read-endpoints.ts';
 import {
   buildCluster,
   type Cluster,
   type DirectorSource,
   describeVirtualServer,
   findUnusedName,
+  type ImportedDirector,
+  listServers,
   readPeer,
   readProxy,
 } from './cluster.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
-import { reportBrokenDirectRouting } from './direct-routing.ts';
 import { type MachineFacts, readMachineFacts } from './facts.ts';
 import { describeForeignFormat, detectProxyProgram } from './formats.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from './read-rules.ts';
@@ -37,11 +45,10 @@ const FIRST_FREE_HOST = 100n;
 
 /**
  * Assumes a firewall rule for each `fwmark` service. It marks the port of the real servers, on a VRRP address if there
- * is one. `readConfigs` reads the directors' configurations with the given rules.
+ * is one.
  */
-function assumeFirewallMarks(
-  readConfigs: (marks: readonly FirewallMark[]) => readonly DirectorConfig[],
-): readonly FirewallMark[] {
+function assumeFirewallMarks(request: ImportRequest): readonly FirewallMark[] {
+  const readConfigs = (marks: FirewallMark[]) => readSources(request, marks, new ImportNotes()).map((s) => s.config);
   const unknown = [...new Set(readConfigs([]).flatMap(({ marks }) => marks))];
   if (unknown.length === 0) return [];
   const configs = readConfigs(unknown.map((mark) => markAnyAddress(mark, undefined)));
@@ -50,11 +57,10 @@ function assumeFirewallMarks(
   return unknown.flatMap((mark) => {
     const service = services.find((s) => s.mark === mark);
     if (!service) return [];
-    const vip = listCandidateVips(service, configs).find(
-      (vip) => !taken.has(describeVirtualServer({ ...service, vip })),
-    );
+    const describe = (vip: Address) => describeVirtualServer({ ...service, vip });
+    const vip = listCandidateVips(service, configs).find((candidate) => !taken.has(describe(candidate)));
     if (!vip) return [];
-    taken.add(describeVirtualServer({ ...service, vip }));
+    taken.add(describe(vip));
     return { mark, vip, port: service.port, protocol: service.protocol };
   });
 }
@@ -73,7 +79,7 @@ function listCandidateVips(service: VirtualServerConfig, configs: readonly Direc
   const servers = configs.flatMap(({ services }) => services.flatMap(({ realServers }) => realServers));
   return Array.from({ length: 100 }, (_, i) => network + FIRST_FREE_HOST + BigInt(i))
     .filter((value) => !servers.some(({ address }) => address.value === value))
-    .map((value) => ({ value, family, text: formatAddress(value, family) }));
+    .map((value) => toAddress(value, server.address));
 }
 
 /** The input files and options of an import. */
@@ -100,17 +106,17 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const findProgram = (file: string) => detectProxyProgram(tryReadConfigText(file, request) ?? '');
   const own = { ...request, files: request.files.filter((file) => !findProgram(file)) };
   const machines = request.facts === undefined ? [] : readMachineFacts(request.facts, notes);
+  // Directors in a cluster usually have the same rules.
+  const allMarks = machines.flatMap((machine) => machine.marks);
+  const distinctMarks = uniqueBy(allMarks, (m) => `${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`);
   // A rule that is missing from the facts may be the user's bug, so the lab must not supply it.
-  const marks =
-    request.facts === undefined
-      ? assumeFirewallMarks((rules) => readSources(own, rules, new ImportNotes()).map(({ config }) => config))
-      : collectMarks(machines);
+  const marks = request.facts === undefined ? assumeFirewallMarks(own) : distinctMarks;
   const sources = readSources(own, marks, notes);
   // An included file is not a separate director.
   const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.localPath)) ?? []));
   const topLevel = sources.filter((s) => !included.has(resolve(s.config.file)));
   reportSplitDirector(topLevel, notes);
-  const given = addProxies(selectDirectors(topLevel, notes), request.files.filter(findProgram), request, notes);
+  const given = addProxies(selectDirectors(topLevel, notes), request, notes);
   if (notes.diagnostics.count > 0) return undefined;
   const [first, second] = given;
   const texts = first && !second ? derivePeerConfigs(first.config, machines) : [];
@@ -127,11 +133,9 @@ function reportSplitDirector(sources: readonly DirectorSource[], notes: ImportNo
     const owner = configs.find(
       (other) => !other.services[0] && services.some((s) => includesAddress(listVips(other), s.vip)),
     );
-    if (owner)
-      notes.addFileError(
-        file,
-        `this file has the virtual servers for a VIP of ${toDisplayPath(owner.file)}, but a director in a lab runs only one keepalived; test a file for each director that has an \`include\` line for both`,
-      );
+    if (!owner) continue;
+    const text = `this file has the virtual servers for a VIP of ${toDisplayPath(owner.file)}, but a director in a lab runs only one keepalived; test a file for each director that has an \`include\` line for both`;
+    notes.addFileError(file, text);
   }
 }
 
@@ -142,37 +146,26 @@ const DEFAULT_PROXY_ADDRESS = '192.0.2.10';
  * Gives each director the proxy files that are closest to its keepalived.conf. If each director would get one main file
  * for every director, they are assigned in order. Without a keepalived.conf, a single director has the listeners' addresses.
  */
-function addProxies(
-  sources: readonly DirectorSource[],
-  paths: readonly string[],
-  options: ImportRequest,
-  notes: ImportNotes,
-): readonly DirectorSource[] {
+function addProxies(sources: readonly DirectorSource[], request: ImportRequest, notes: ImportNotes) {
+  const getText = (path: string) => tryReadConfigText(path, request) ?? '';
+  const paths = request.files.filter((path) => detectProxyProgram(getText(path)));
   const [first] = paths;
   if (first === undefined) return sources;
-  const getText = (path: string) => tryReadConfigText(path, options) ?? '';
   const getCloseness = (path: string, { config }: DirectorSource) =>
     -relative(dirname(config.file), dirname(path))
       .split(sep)
       .filter((part) => part === '..').length;
   const directors = sources[0] ? sources : [{ config: createEmptyConfig(first) }];
-  return directors.map((source, i) => {
-    const near = paths.filter((path) =>
-      directors.every((other) => getCloseness(path, source) >= getCloseness(path, other)),
-    );
+  return directors.map((source, i): DirectorSource => {
+    const near = paths.filter((path) => directors.every((d) => getCloseness(path, source) >= getCloseness(path, d)));
     const mains = near.filter((path) => /^\s*(global\s*$|events\s*\{)/m.test(getText(path)));
-    const main = mains[mains.length === directors.length ? i : 0] ?? near[0];
-    if (mains.length > 1 && mains.length !== directors.length)
-      notes.addFileError(
-        mains[1] ?? '',
-        `cannot tell which director this file belongs to; put it in the folder of that director's keepalived.conf`,
-      );
+    const main = mains[mains.length === directors.length ? i : 0] ?? near[0] ?? '';
+    const text =
+      "cannot tell which director this file belongs to; put it in the folder of that director's keepalived.conf";
+    if (mains[1] !== undefined && mains.length !== directors.length) notes.addFileError(mains[1], text);
     const program = main && detectProxyProgram(getText(main));
-    const files = [
-      main ?? [],
-      program === 'haproxy' ? near.filter((path) => path !== main && !mains.includes(path)) : [],
-    ].flat();
-    const proxy = program ? readProxy(program, files, options.allowOutside, notes) : undefined;
+    const others = program === 'haproxy' ? near.filter((path) => path !== main && !mains.includes(path)) : [];
+    const proxy = program ? readProxy(program, [main, ...others], request.allowOutside, notes) : undefined;
     if (sources[0] || !proxy) return { ...source, proxy };
     const bound = proxy.listeners.flatMap(({ address }) => (address && !isLoopback(address) ? address : []));
     const addresses = bound[0] ? bound : [parseAddress(DEFAULT_PROXY_ADDRESS) ?? []].flat();
@@ -185,12 +178,6 @@ function readSources(request: ImportRequest, marks: readonly FirewallMark[], not
   const sources: DirectorSource[] = [];
   for (const file of request.files) sources.push(...readDirectorsFromFile(file, sources, { ...request, marks }, notes));
   return sources;
-}
-
-/** Collects the distinct firewall marks. Directors in a cluster usually have the same rules. */
-function collectMarks(machines: readonly MachineFacts[]): readonly FirewallMark[] {
-  const marks = machines.flatMap((m) => m.marks);
-  return uniqueBy(marks, (m) => `${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`);
 }
 
 const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
@@ -217,12 +204,10 @@ function readDirectorsFromFile(
   const toSource = (conf: PreprocessedConfig, host?: string, node = host): DirectorSource => {
     const [firstUse] = conf.environmentUses.values();
     if (firstUse) notes.remark(firstUse, `${describeKeywordVersions('_ENV')}; choose the version with --keepalived`);
-    for (const [name, location] of conf.environmentUses)
-      if (!ownValues.some((v) => v.name === name))
-        notes.addError(
-          location,
-          `the environment variable ${name} has no value; add --env ${name}=VALUE, or --env ${file}:${name}=VALUE`,
-        );
+    for (const [name, location] of conf.environmentUses) {
+      const text = `the environment variable ${name} has no value; add --env ${name}=VALUE, or --env ${file}:${name}=VALUE`;
+      if (!ownValues.some((v) => v.name === name)) notes.addError(location, text);
+    }
     return {
       conf,
       config: readDirectorConfig(conf, { host: node, marks }, notes),
@@ -236,11 +221,8 @@ function readDirectorsFromFile(
   // The machines of a cluster often have copies of one file.
   const isKnown = (host: string) => earlier.some(({ configId, config }) => (configId ?? config.host) === host);
   const duplicateHosts = baseConfig.hosts.filter(isKnown);
-  if (duplicateHosts.length > 0)
-    notes.remark(
-      baseConfig.lines[0]?.location,
-      `already configured by an earlier file, so ignored here: ${duplicateHosts.join(' and ')}`,
-    );
+  const remark = `already configured by an earlier file, so ignored here: ${duplicateHosts.join(' and ')}`;
+  if (duplicateHosts.length > 0) notes.remark(baseConfig.lines[0]?.location, remark);
   const hosts = baseConfig.hosts.filter((host) => host !== '' && !isKnown(host));
   const taken = [...earlier.map(({ config }) => config.host), ...hosts];
   return hosts.map((host) => {
@@ -265,4 +247,58 @@ function selectDirectors(sources: readonly DirectorSource[], notes: ImportNotes)
       'this director was not imported: it shares no vrrp_instance with the first one; if routers distribute the VIPs, add it to the lab with `ospf:` or `bgp:`',
     );
   return first ? [first] : [];
+}
+
+/**
+ * Adds an error for each DR service that cannot work on the machine of a director. The lab gives a director any link and
+ * address that DR needs. It must not where the facts show that they are missing.
+ */
+function reportBrokenDirectRouting({ directors }: Cluster, notes: ImportNotes): void {
+  for (const director of directors)
+    for (const service of director.config.services) {
+      const [problem] = listServers(service)
+        .filter(({ mode }) => requiresSharedLink(modes[mode].forwardingPath))
+        .flatMap(({ address }) => explainUnreachable(director, service, address) ?? []);
+      if (problem) notes.addError(service.location, problem);
+    }
+}
+
+function explainUnreachable(director: ImportedDirector, { vip, realServers }: VirtualServerConfig, server: Address) {
+  const { name, config, machine } = director;
+  // ip(8) does not show the addresses and routes of DPVS.
+  if (!machine || config.driver) return undefined;
+  const configured = [...listVips(config), ...config.staticAddresses].flatMap(({ address, prefix }) =>
+    prefix === undefined ? [] : { address, prefix },
+  );
+  const sources = [...machine.addresses, ...configured].filter((subnet) => subnetContains(subnet, server));
+  const router = findRouter(machine, server, Math.max(-1, ...sources.map(({ prefix }) => prefix)));
+  if (router)
+    return `according to the facts of ${machine.name}, ${name} reaches ${server.text} through the router ${router.text}, but DR needs both on one link; give the director an address on that link, or use TUN`;
+  const isChecked = realServers.some(
+    ({ address, checkers }) => address.text === server.text && checkers.some(({ kind }) => kind !== 'misc'),
+  );
+  const own = machine.addresses.filter(({ address }) => address.family === server.family && address.text !== vip.text);
+  const hasOnlyVip =
+    own.length > 0 &&
+    // An address without a subnet, as DHCPv6 assigns it, can be the source of any route.
+    own.every(({ address, prefix }) => prefix < getHostPrefix(address.family)) &&
+    sources.length > 0 &&
+    sources.every(({ address }) => address.text === vip.text);
+  // A real server that has the VIP ignores packets from it. Neighbor solicitations can use the link-local address instead.
+  const ignored = server.family === 4 ? 'ARP requests' : isChecked && 'health checks';
+  return ignored && hasOnlyVip && config.checkSources.length === 0
+    ? `according to the facts of ${machine.name}, ${name} has only the VIP in the subnet of ${server.text}; in DR mode, ${ignored} from the VIP get no reply, so give the director an address of its own there`
+    : undefined;
+}
+
+/** Returns the gateway of the most specific route to an address, if that route is longer than `onLinkPrefix`. */
+function findRouter({ routes, onLink }: MachineFacts, address: Address, onLinkPrefix: number): Address | undefined {
+  const prefixes = onLink.filter((subnet) => subnetContains(subnet, address)).map(({ prefix }) => prefix);
+  const [best] = routes
+    .flatMap(({ to, via }) => {
+      const destination = parseDestination(to, via.family);
+      return destination && subnetContains(destination, address) ? { prefix: destination.prefix, via } : [];
+    })
+    .sort((a, b) => b.prefix - a.prefix);
+  return best && best.prefix > Math.max(onLinkPrefix, ...prefixes) ? best.via : undefined;
 }

@@ -8,12 +8,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { stripShellComments } from '../../core/util/shell.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { findModeByMethodName, getForwardingMethod } from '../../nodes/drivers/methods.ts';
-import type {
-  ConfiguredAddress,
-  DirectorConfig,
-  RealServerConfig,
-  VirtualServerConfig,
-} from '../keepalived/config-model.ts';
+import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
 import { IMPORT_LIMITS } from '../keepalived/files.ts';
 import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
 import { stripConfigComment, tokenizeConfigLine } from '../keepalived/parser.ts';
@@ -32,7 +27,7 @@ import {
   toConnectionLimit,
   toPrefixLength,
 } from '../keepalived/read-service.ts';
-import { readOption } from '../keepalived/statements.ts';
+import { type ConfiguredAddress, readOption } from '../keepalived/statements.ts';
 
 /** One command of a script or transcript. */
 interface ScriptLine {
@@ -118,7 +113,7 @@ const LINE_OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', S
  */
 function normalizeRuleLines(text: string): readonly ScriptLine[] {
   let service = '';
-  return expandScript(splitCommands(text)).flatMap(({ line, text: command }): readonly ScriptLine[] => {
+  return expandScript(splitCommands(text)).flatMap(({ line, text: command }) => {
     if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
     const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
     if (protocol !== undefined) {
@@ -306,24 +301,18 @@ function resolvePortName(endpoint: string): string {
   return endpoint.replace(/(?<=:)[\w-]+$/, (name) => String(PORTS.get(name) ?? name));
 }
 
-/** What the dpip commands of a script set up. */
-interface DpipSetup {
-  readonly addresses: ConfiguredAddress[];
-  /** Directly connected networks. */
-  readonly networks: ConfiguredAddress[];
-  readonly gateways: Address[];
-  /** The entries of each ipset. */
-  readonly ipsets: Map<string, string[]>;
-}
-
 /** Returns the words after `dpip`, without flags, or undefined for another command. */
 function parseDpipCommand(command: string): readonly string[] | undefined {
   const [program = '', ...words] = command.replaceAll(/["']/g, '').split(/\s+/);
   return /(^|\/)dpip$/.test(program) ? words.filter((word) => !word.startsWith('-')) : undefined;
 }
 
-function readDpipCommands(commands: readonly Rule[]): DpipSetup {
-  const setup: DpipSetup = { addresses: [], networks: [], gateways: [], ipsets: new Map() };
+/** Reads what the dpip commands of a script set up. `networks` are directly connected, and `ipsets` has each one's entries. */
+function readDpipCommands(commands: readonly Rule[]) {
+  const addresses: ConfiguredAddress[] = [];
+  const networks: ConfiguredAddress[] = [];
+  const gateways: Address[] = [];
+  const ipsets = new Map<string, string[]>();
   for (const { text, location } of commands) {
     const [object, action, target = '', ...words] = parseDpipCommand(text) ?? [];
     if (action !== 'add') continue;
@@ -334,14 +323,14 @@ function readDpipCommands(commands: readonly Rule[]): DpipSetup {
     const onPort = (value: Address, prefix?: number) =>
       toPortAddress(value, formatKniName(getValue('dev')), location, prefix);
     const member = words.includes('nomatch') ? words.join(' ') : (words[0] ?? '');
-    if (object === 'ipset') setup.ipsets.set(target, [...(setup.ipsets.get(target) ?? []), member]);
-    else if (object === 'addr' && address) setup.addresses.push(onPort(address, subnet?.prefix));
+    if (object === 'ipset') ipsets.set(target, [...(ipsets.get(target) ?? []), member]);
+    else if (object === 'addr' && address) addresses.push(onPort(address, subnet?.prefix));
     else if (object === 'route' && gateway) {
-      setup.gateways.push(gateway);
-      setup.networks.push(onPort(gateway));
-    } else if (object === 'route' && address) setup.networks.push(onPort(address, subnet?.prefix));
+      gateways.push(gateway);
+      networks.push(onPort(gateway));
+    } else if (object === 'route' && address) networks.push(onPort(address, subnet?.prefix));
   }
-  return setup;
+  return { addresses, networks, gateways, ipsets };
 }
 
 /** The arguments of an ipvsadm command, in a script or in `ipvsadm-save` output. */
@@ -469,24 +458,13 @@ function readSnat({ rule, servers }: TableEntry, notes: ImportNotes) {
 }
 
 /** Reads the DPVS options of a service, and finds an option or access list that a lab file cannot state. */
-function readDpvsOptions({ rule: { options, service, location }, lists }: TableEntry, ipsets: DpipSetup['ipsets']) {
+function readDpvsOptions({ rule: { options, service, location }, lists }: TableEntry, ipsets: Map<string, string[]>) {
   const readList = (name: 'blklst' | 'whtlst') =>
     [...lists.values()]
       .flatMap((rule) => rule.options[name] ?? [])
       .flatMap((entry) => (entry.startsWith('ipset:') ? (ipsets.get(entry.slice('ipset:'.length)) ?? []) : entry));
-  const { dpvs, importBlocker } = toDpvsOptions(location, {
-    protocol: service?.protocol,
-    scheduler: options.scheduler,
-    hashTarget: options['hash-target'],
-    quic: 'quic' in options,
-    synproxy: options.synproxy === 'enable',
-    expiresQuiescent: 'expire-quiescent' in options,
-    passiveHealth: options['dest-check'] === 'default',
-    timeoutSeconds: options['conn-timeout'],
-    proxyProtocol: options['proxy-protocol'],
-    deny: readList('blklst'),
-    allow: readList('whtlst'),
-  });
+  const stated = { ...options, protocol: service?.protocol };
+  const { dpvs, importBlocker } = toDpvsOptions(location, stated, readList('blklst'), readList('whtlst'));
   const blockers = [...lists.values()].flatMap(({ options, location }) => {
     const [, name] = /^ipset:(.*)/.exec(options.blklst ?? options.whtlst ?? '') ?? [];
     if (name === undefined || ipsets.get(name)?.every((entry) => parseSubnet(entry) ?? parseAddress(entry))) return [];
@@ -570,7 +548,7 @@ function listEndpoints({ service, options }: Rule, marks: readonly FirewallMark[
 function readServices(
   entry: TableEntry,
   marks: readonly FirewallMark[],
-  ipsets: DpipSetup['ipsets'],
+  ipsets: Map<string, string[]>,
   notes: ImportNotes,
 ): readonly VirtualServerConfig[] {
   const { rule, servers } = entry;
@@ -610,11 +588,8 @@ function readRealServer(rule: Rule, servicePort: number, notes: ImportNotes): Re
   const { options, location } = rule;
   const endpoint = requireDefined(parseServerEndpoint(rule, servicePort), 'real server');
   const mode = readMode(rule);
-  if (![0, endpoint.port].includes(endpoint.declaredPort))
-    notes.remark(
-      location,
-      `${mode.toUpperCase()} does not rewrite ports, so ipvsadm replaces port ${endpoint.declaredPort} with ${endpoint.port} (mapped-port)`,
-    );
+  const text = `${mode.toUpperCase()} does not rewrite ports, so ipvsadm replaces port ${endpoint.declaredPort} with ${endpoint.port} (mapped-port)`;
+  if (![0, endpoint.port].includes(endpoint.declaredPort)) notes.remark(location, text);
   const upper = Number(options['u-threshold'] ?? 0);
   const limit = toConnectionLimit(upper, Number(options['l-threshold'] ?? 0));
   if (upper && !limit) notes.warn(location, `-x ${upper} was not imported: ${LIMIT_TOO_LOW_REASON}`);

@@ -133,10 +133,8 @@ function findRoutedFamily(cluster: Cluster, topology: InferredTopology, notes: I
   if (!far || services[0] || topology.snat[0] || directors.some(({ proxy }) => proxy)) return undefined;
   if (!instances.some(({ instance }) => instance.tracked.some(({ kind }) => kind === 'script' || kind === 'process')))
     return far.address.family;
-  notes.warn(
-    far.shared.instance.location,
-    'forwarding between the segments: directors that track a program count as proxies',
-  );
+  const text = 'forwarding between the segments: directors that track a program count as proxies';
+  notes.warn(far.shared.instance.location, text);
   return undefined;
 }
 
@@ -202,6 +200,8 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ipvsadm: !conf && (config.services[0] ?? config.snat[0]) ? refer(config.file) : undefined,
     ...(proxy && { [proxy.program]: unwrapSingle(proxy.sources.map(refer)) }),
   };
+  const variables = environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)] as const);
+  const describeLip = (lip: string) => `${name} has no LIP of its own for these real servers; expecting ${lip}`;
   const hasDefaultNames = devices.every(([, device], i) => device === `eth${i}`) && !config.driver;
   const forwarding = routedFamily === 4 ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding';
   return renderSection(name, [
@@ -212,18 +212,11 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
       `${name} is a backup with the same files as ${original}, apart from its addresses and a lower priority`,
     ]),
     ...renderEntry('config_id', director.configId),
-    ...renderEntry(
-      'environment',
-      toMapping(environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)])),
-    ),
+    ...renderEntry('environment', toMapping(variables)),
     ...links,
     ...renderEntry('interface_names', hasDefaultNames ? undefined : toMapping(devices)),
     ...renderEntry('routes', toMapping(routes)),
-    ...renderEntry(
-      'lips',
-      guessedLips[0] && guessedLips,
-      guessedLips.map((lip) => `${name} has no LIP of its own for these real servers; expecting ${lip}`),
-    ),
+    ...renderEntry('lips', guessedLips[0] && guessedLips, guessedLips.map(describeLip)),
     ...renderEntry('sysctls', routedFamily && { [forwarding]: 1 }),
   ]);
 }
@@ -245,7 +238,7 @@ function renderSnatHosts({ topology: { segments, snat, directors }, vips }: Impo
   return snat.flatMap((rule) => {
     const { name, director, inside, outside, config } = rule;
     const buildHost = (address: Address, isRouted: boolean) => {
-      const [{ segment, subnet } = { segment: undefined, subnet: undefined }] = locateAddress(segments, address);
+      const { segment, subnet } = locateAddress(segments, address)[0] ?? {};
       const gateway = [...vips, ...(directors.get(director) ?? [])].find(
         (candidate) => isRouted && subnet && subnetContains(subnet, candidate.address),
       );

@@ -1,19 +1,14 @@
 import { type Address, getHostPrefix, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import {
-  type AddressRange,
-  type ConfiguredAddress,
-  type DirectorConfig,
-  isNextTo,
-  type SnatConfig,
-} from '../keepalived/config-model.ts';
+import { type AddressRange, type DirectorConfig, isNextTo, type SnatConfig } from '../keepalived/config-model.ts';
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getPortDevice, toPortAddress } from '../keepalived/read-dpvs.ts';
 import { toAddress } from '../keepalived/read-endpoints.ts';
+import type { ConfiguredAddress } from '../keepalived/statements.ts';
 import type { Cluster } from './cluster.ts';
 
 /** An SNAT rule of the lab, with the two hosts that test it. */
-export interface InferredSnatRule {
+interface InferredSnatRule {
   readonly name: string;
   /** The first director that has the rule. */
   readonly director: string;
@@ -107,11 +102,8 @@ export function inferSnatRules(
     // The lab puts an outside host next to every SNAT address, so it cannot tell a second uplink from a mistyped address.
     const subnet = findSubnet(to);
     const peer = rules.find((other) => other.director !== director && coversSnatRule(rule, other));
-    if (peer && subnet && !subnetContains(subnet, peer.config.to))
-      notes.warn(
-        config.location,
-        `SNAT address ${to.text} is not on the subnet of ${peer.director}'s ${peer.config.to.text}; check that your network routes both, which the lab assumes`,
-      );
+    const text = `SNAT address ${to.text} is not on the subnet of ${peer?.director}'s ${peer?.config.to.text}; check that your network routes both, which the lab assumes`;
+    if (peer && subnet && !subnetContains(subnet, peer.config.to)) notes.warn(config.location, text);
     rules.push(rule);
   }
   return rules;

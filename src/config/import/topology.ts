@@ -32,9 +32,8 @@ import {
   type ImportedDirector,
   listBackendHosts,
   listServers,
-  type SharedVrrpInstance,
 } from './cluster.ts';
-import { type InferredSnatRule, inferSnatRules, listSnatAddresses } from './snat.ts';
+import { inferSnatRules, listSnatAddresses } from './snat.ts';
 
 /** A segment of the lab, with the devices that are on it. */
 interface InferredSegment {
@@ -91,8 +90,8 @@ interface Attachment {
  * Groups the directors' devices into segments by shared subnet or VRRP instance. `vips` holds the addresses that do not
  * permanently belong to a machine.
  */
-function inferSegments({ directors, sharedInstances }: Cluster, vips: ReadonlySet<string>): InferredSegment[] {
-  const attachments = directors.flatMap((director) => collectAttachments(director, sharedInstances, vips));
+function inferSegments(cluster: Cluster, vips: ReadonlySet<string>): InferredSegment[] {
+  const attachments = cluster.directors.flatMap((director) => collectAttachments(director, cluster, vips));
   const known = attachments.flatMap((e) => e.subnets);
   const groups = groupBySegment(attachments).map((group) => {
     const subnets: Subnet[] = [];
@@ -117,11 +116,7 @@ function addGuessedSubnet(segment: InferredSegment, address: Address, label: str
   return subnet;
 }
 
-function collectAttachments(
-  director: ImportedDirector,
-  sharedInstances: readonly SharedVrrpInstance[],
-  vips: ReadonlySet<string>,
-): readonly Attachment[] {
+function collectAttachments(director: ImportedDirector, { sharedInstances }: Cluster, vips: ReadonlySet<string>) {
   const attachments = new Map<string, Attachment>();
   const getAttachment = (alias: string): Attachment => {
     const dev = stripDeviceAlias(alias);
@@ -245,31 +240,11 @@ export interface InferredServer {
   readonly modes: Set<Mode>;
 }
 
-/** A router between the directors and NAT real servers that sends replies to the current master. */
-interface BackendRouter {
-  /** The address facing the directors. */
-  readonly front: AddressAssignment;
-  /** The addresses facing the real servers. */
-  readonly back: readonly AddressAssignment[];
-  /** The router's gateway, which is a floating VRRP address. */
-  readonly via: Address;
-}
-
 /** The segments and node addresses of an imported lab. */
-export interface InferredTopology {
-  readonly segments: readonly InferredSegment[];
-  readonly directors: ReadonlyMap<string, readonly AddressAssignment[]>;
-  readonly router: readonly AddressAssignment[];
-  readonly backendRouters: readonly BackendRouter[];
-  /** One behind the router, or one on each segment of the directors if there are no services. */
-  readonly clients: readonly { readonly name: string; readonly assignments: readonly AddressAssignment[] }[];
-  /** The real servers, sorry servers and backends of proxies. */
-  readonly servers: readonly InferredServer[];
-  /** The host names of backends, by the address that the lab gives them. */
-  readonly hostnames: ReadonlyMap<string, string>;
-  readonly lips: ReadonlyMap<string, readonly Address[]>;
-  readonly snat: readonly InferredSnatRule[];
-}
+export type InferredTopology = ReturnType<TopologyBuilder['build']>;
+
+/** The addresses of each director, by its name. */
+type DirectorAddresses = ReadonlyMap<string, readonly AddressAssignment[]>;
 
 const FALLBACK_SUBNETS = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
 
@@ -308,7 +283,7 @@ export class TopologyBuilder {
     ];
   }
 
-  build(notes: ImportNotes): InferredTopology {
+  build(notes: ImportNotes) {
     const { directors, sharedInstances, machines, services } = this.#cluster;
     const hosts = listBackendHosts(this.#cluster);
     const backends = hosts
@@ -347,20 +322,18 @@ export class TopologyBuilder {
     }
     const directorAddresses = new Map(directors.map((p) => [p.name, this.#assignDirectorAddresses(p)]));
     const router = this.#assignRouterAddresses([...directorAddresses.values()].flat());
-    const backendRouters = [...this.#backendGateways].flatMap(([segment, via]) =>
-      this.#buildBackendRouter(segment, via),
-    );
+    const backendRouters = [...this.#backendGateways].flatMap(([back, via]) => this.#buildBackendRouter(back, via));
     const { client, gateway } =
       this.#services.length > 0
         ? addClientSegment(this.#segments, this.#services)
         : { client: this.#placeOnLinkClients(), gateway: [] };
     nameSegments(this.#segments, this.#services.length === 0 ? this.#vips : this.#services.map((s) => s.vip));
     const [near] = [...backends, ...this.#vips].flatMap((address) => locateAddress(this.#segments, address));
-    const named = hosts
-      .filter((host) => !parseAddress(host) && host !== 'localhost')
-      .flatMap((host) =>
-        (near ? this.#allocate(near.segment, near.subnet) : []).map(({ address }) => ({ host, address })),
-      );
+    const names = hosts.filter((host) => !parseAddress(host) && host !== 'localhost');
+    const named = names.flatMap((host) => {
+      const address = near && this.#allocateAddress(near.subnet);
+      return address ? { host, address } : [];
+    });
     const allBackends = [...backends, ...named.map(({ address }) => address)];
     const servers = this.#inferServers(allBackends, directorAddresses);
     const serverLinks = servers.flatMap((s) => s.assignments);
@@ -372,11 +345,14 @@ export class TopologyBuilder {
       directors: directorAddresses,
       router: [...router, ...gateway, ...routerExtras],
       backendRouters,
+      /** One behind the router, or one on each segment of the directors if there are no services. */
       clients: this.#segments
         .map((segment) => [...client, ...clientExtras].filter((a) => a.segment === segment))
         .filter((assignments) => assignments.length > 0)
         .map((assignments, i) => ({ name: i === 0 ? 'client' : `client${i + 1}`, assignments })),
+      /** The real servers, sorry servers and backends of proxies. */
       servers,
+      /** The host names of backends, by the address that the lab gives them. */
       hostnames: new Map(named.map(({ host, address }) => [address.text, host])),
       lips: this.#assignLips(directorAddresses),
       snat: inferSnatRules(
@@ -389,7 +365,7 @@ export class TopologyBuilder {
   }
 
   /** Returns the node of each real server, sorry server and backend. Addresses of one machine, or of a director, share a node. */
-  #inferServers(backends: readonly Address[], directorAddresses: InferredTopology['directors']): InferredServer[] {
+  #inferServers(backends: readonly Address[], directorAddresses: DirectorAddresses): InferredServer[] {
     const servers = new Map<string, InferredServer>();
     const nodes: InferredServer[] = [];
     const createServer = (address: Address, prefix: string): InferredServer => {
@@ -400,8 +376,7 @@ export class TopologyBuilder {
       return server;
     };
     const add = (address: Address, mode: Mode | undefined, prefix: string) => {
-      const { addresses = [] } =
-        this.#cluster.machines.find((machine) => includesAddress(machine.addresses, address)) ?? {};
+      const addresses = this.#cluster.machines.find((m) => includesAddress(m.addresses, address))?.addresses ?? [];
       const server =
         servers.get(address.text) ??
         nodes.find(({ assignments }) => assignments.some((a) => includesAddress(addresses, a.address))) ??
@@ -452,7 +427,7 @@ export class TopologyBuilder {
   }
 
   /** Connects the directors that are not on a segment yet, each with its first unused ethN name. */
-  #attach(segment: InferredSegment, directors = this.#cluster.directors): void {
+  #attach(segment: InferredSegment, directors: readonly ImportedDirector[] = this.#cluster.directors): void {
     for (const { name } of directors.filter((director) => !segment.devices.has(director.name))) {
       const taken = this.#segments.map(({ devices }) => devices.get(name));
       segment.devices.set(name, findUnusedName('eth', taken, 0));
@@ -514,7 +489,11 @@ export class TopologyBuilder {
     return vip.family === server.family && this.#isFloating(vip) && this.#findSegment(vip) !== undefined;
   }
 
-  #buildBackendRouter(segment: InferredSegment, via: Address): readonly BackendRouter[] {
+  /**
+   * Returns a router between the directors (`front`) and NAT real servers (`back`). It sends replies to the current master,
+   * because its gateway `via` is a floating VRRP address.
+   */
+  #buildBackendRouter(segment: InferredSegment, via: Address) {
     const [front] = locateAddress(this.#segments, via).flatMap((p) => this.#allocate(p.segment, p.subnet));
     const back = segment.subnets.flatMap((subnet) => this.#allocate(segment, subnet));
     return front ? [{ front, back, via }] : [];
@@ -610,16 +589,14 @@ export class TopologyBuilder {
   }
 
   /** Returns each director's LIPs if a service needs them, allocating one on any subnet that has none configured. */
-  #assignLips(directorAddresses: InferredTopology['directors']): InferredTopology['lips'] {
+  #assignLips(directorAddresses: DirectorAddresses) {
     const servers = this.#services.flatMap((s) => s.realServers.filter((r) => modes[r.mode].needsLips));
     const subnets = new Set(servers.flatMap((r) => locateAddress(this.#segments, r.address).map((p) => p.subnet)));
     const used = new Set<string>();
     const lips = new Map<string, readonly Address[]>();
     for (const { name, config } of servers[0] ? this.#cluster.directors : []) {
       const isNearby = (lip: Address) => directorAddresses.get(name)?.some((p) => subnetContains(p.subnet, lip));
-      const configured = uniqueBy(config.lips, ({ text }) => text).filter(
-        (lip) => !used.has(lip.text) && isNearby(lip),
-      );
+      const configured = uniqueBy(config.lips, ({ text }) => text).filter((l) => !used.has(l.text) && isNearby(l));
       for (const { text } of configured) used.add(text);
       const withoutLip = [...subnets].filter((s) => !configured.some((lip) => subnetContains(s, lip)));
       lips.set(name, [...configured, ...withoutLip.flatMap((s) => this.#allocateAddress(s) ?? [])]);

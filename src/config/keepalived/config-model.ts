@@ -2,19 +2,13 @@ import type { DriverName, Mode } from '../../core/model/keywords.ts';
 import type { ConnectionLimit, DpvsServiceOptions, TunnelOptions } from '../../core/model/service.ts';
 import { type Address, subnetContains } from '../../core/net/cidr.ts';
 import type { ConfigLocation } from './notes.ts';
-
-/** A keyword with its arguments and optional block. */
-export interface ConfigStatement {
-  readonly tokens: readonly string[];
-  readonly location: ConfigLocation;
-  readonly block?: Block | undefined;
-}
-
-/** The statements between two braces, or those of a whole file. */
-export type Block = readonly ConfigStatement[];
+import type { readCheckers } from './read-checker.ts';
+import type { readHostSettings } from './read-host.ts';
+import type { readTrackerDefinitions, readVrrpInstance } from './read-vrrp.ts';
+import type { Block, ConfigStatement, ConfiguredAddress } from './statements.ts';
 
 /** The parts of a director's keepalived.conf that a lab can represent. Times are in milliseconds. */
-export interface DirectorConfig {
+export interface DirectorConfig extends ReturnType<typeof readHostSettings> {
   /** The file that it was read from. */
   readonly file: string;
   /** The director's name in `@host` conditionals, if the configuration uses them. */
@@ -27,11 +21,6 @@ export interface DirectorConfig {
   readonly marks: readonly number[];
   /** The scripts, processes and files that instances can track, by `getTrackerKey`. */
   readonly trackers: ReadonlyMap<string, TrackerConfig>;
-  readonly staticAddresses: readonly ConfiguredAddress[];
-  /** The addresses that health checks are sent from (`bindto`), other than VIPs. */
-  readonly checkSources: readonly Address[];
-  /** Gateways of the routes that keepalived sets. */
-  readonly gateways: readonly Address[];
   /** Local addresses of Full-NAT (DPVS). */
   readonly lips: readonly Address[];
   /** Addresses and networks on the ports of DPVS, other than the director's own. `dev` is the port's kernel device. */
@@ -39,25 +28,6 @@ export interface DirectorConfig {
   /** The DPVS port of each kernel device that VRRP uses. */
   readonly ports: ReadonlyMap<string, string>;
   readonly snat: readonly SnatConfig[];
-  readonly timeouts?: { readonly tcpMs: number; readonly finMs: number; readonly udpMs: number } | undefined;
-  /** One entry for each reference to a program. */
-  readonly programs: readonly ReferencedProgram[];
-  /** The accounts under which programs run. */
-  readonly users: readonly {
-    readonly location: ConfigLocation;
-    readonly user: string;
-    readonly group: string | undefined;
-  }[];
-  readonly mailServer: MailServerConfig | undefined;
-  /** The BFD sessions, with the settings that their peer must match. */
-  readonly bfdSessions: readonly {
-    readonly name: string;
-    readonly peer: Address;
-    readonly source: Address | undefined;
-    readonly isMultihop: boolean;
-    /** The shortest interval at which it accepts packets. */
-    readonly minRxMs: number;
-  }[];
   /** The commands that configure DPVS, if the file is a script or a transcript. */
   readonly script?: string | undefined;
   /** The driver that this configuration requires. Undefined if kernel LVS accepts it. */
@@ -84,107 +54,22 @@ export interface SnatConfig {
   readonly alphaCheck?: { readonly command: string; readonly intervalMs: number } | undefined;
 }
 
-export interface MailServerConfig {
-  /** A name or an address. */
-  readonly host: string;
-  readonly port: number;
-  readonly hasRecipients: boolean;
-  readonly location: ConfigLocation;
-}
-
-/** A program that the configuration runs. */
-export interface ReferencedProgram {
-  /** The name or path on the original machine. */
-  readonly path: string;
-  readonly statement: ConfigStatement;
-  /** The top-level block that has the statement, such as `vrrp_instance VI_1`. */
-  readonly owner: string;
-}
-
 /** Why a lab cannot test a part of a configuration. */
 export interface ImportBlocker {
   readonly location: ConfigLocation;
   readonly text: string;
 }
 
-/** An address that a configuration puts on a device. */
-export interface ConfiguredAddress {
-  readonly address: Address;
-  /** Undefined for a host address written without a prefix. */
-  readonly prefix: number | undefined;
-  readonly dev: string | undefined;
-  /** False for a deprecated IPv6 address, which the kernel does not select as a source. */
-  readonly usableAsSource: boolean;
-  /** Whether the instance fails with the address's device. */
-  readonly isTracked: boolean;
-  readonly location: ConfigLocation;
-}
-
-export interface VrrpInstanceConfig {
-  readonly name: string;
-  readonly location: ConfigLocation;
-  /** The last occurrence of each keyword. */
-  readonly keywordLocations: ReadonlyMap<string, ConfigLocation>;
-  readonly startsAsMaster: boolean;
-  readonly device: string | undefined;
-  readonly id: number;
-  readonly priority: number;
-  readonly advertIntervalMs: number;
-  readonly version: 2 | 3 | undefined;
-  readonly password: string | undefined;
-  /** How adverts are authenticated: `PASS`, `AH`, `auth_hmac` or `none`. */
-  readonly authentication: string;
-  readonly vips: readonly ConfiguredAddress[];
-  readonly source: Address | undefined;
-  readonly peers: readonly { readonly address: Address; readonly location: ConfigLocation }[];
-  readonly group: string | undefined;
-  readonly preempt: boolean;
-  readonly preemptDelayMs: number;
-  readonly startupDelayMs: number;
-  readonly garpRefreshMs: number;
-  readonly sync: string | undefined;
-  readonly syncDaemon: boolean;
-  readonly tracked: readonly TrackedItemConfig[];
-  /** The lines of its own `track_bfd` block, and of its sync group's. */
-  readonly trackedBfd: Block;
-  /** What uses the virtual MAC address: both addresses and adverts (`all`), or only the addresses. */
-  readonly vmac: 'all' | 'addresses' | undefined;
-  /** The director's own address on an IPvlan device that holds the addresses. */
-  readonly ipvlan: string | undefined;
-  readonly promote: boolean;
-  /** Whether `smtp_alert` applies to the instance. */
-  readonly sendsMail: boolean;
-  /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
-  readonly noAcceptLocation: ConfigLocation | undefined;
-  /** Set if the instance cannot be imported. */
-  readonly importBlocker: ImportBlocker | undefined;
-}
-
+// Only keepalived.conf has the following parts, so their readers define and document their fields.
+export type VrrpInstanceConfig = NonNullable<ReturnType<typeof readVrrpInstance>>;
 /** Something that an instance tracks, directly or through its sync group. */
-export interface TrackedItemConfig {
-  readonly kind: TrackerConfig['kind'] | 'interface';
-  readonly name: string;
-  readonly weight: number | undefined;
-  readonly location: ConfigLocation;
-}
-
-export interface TrackerConfig {
-  readonly kind: 'script' | 'process' | 'file';
-  readonly name: string;
-  /** The command, the name of the process, or the path of the file. */
-  readonly target: string;
-  readonly intervalMs: number;
-  /** How long a script may run, if that is not its interval. */
-  readonly timeoutMs: number | undefined;
-  readonly weight: number;
-  readonly rise: number;
-  readonly fall: number;
-  /** How long keepalived waits before it reacts to the start or end of a process. */
-  readonly delayMs: number;
-  /** How many instances of a process must run. */
-  readonly quorum: number;
-  readonly location: ConfigLocation;
-}
+export type TrackedItemConfig = VrrpInstanceConfig['tracked'][number];
+export type TrackerConfig = ReturnType<typeof readTrackerDefinitions>[number];
+/** A health check of a real server. */
+export type CheckerConfig = ReturnType<typeof readCheckers>[number];
+export type CheckerKind = CheckerConfig['kind'];
+/** A program that the configuration runs. */
+export type ReferencedProgram = DirectorConfig['programs'][number];
 
 /** A virtual service: one address and port. */
 export interface VirtualServerConfig {
@@ -235,44 +120,6 @@ export interface RealServerConfig {
   readonly limit: ConnectionLimit | undefined;
   readonly inhibit: boolean;
   readonly checkers: readonly CheckerConfig[];
-}
-
-export type CheckerKind = 'tcp' | 'http' | 'ssl' | 'misc' | 'dns' | 'udp' | 'ping' | 'smtp';
-
-/** A page that HTTP_GET or SSL_GET requests. */
-export interface CheckerUrl {
-  readonly path: string;
-  /** The Host header, if it is not the real server's address. */
-  readonly host: string | undefined;
-  /** The expected status, unless 200 is accepted. */
-  readonly status?: number | undefined;
-  /** The MD5 of the expected content, and a regular expression that it must match. */
-  readonly digest?: string | undefined;
-  readonly regex?: string | undefined;
-}
-
-/** A health check of a real server. */
-export interface CheckerConfig {
-  readonly kind: CheckerKind;
-  readonly statement: ConfigStatement;
-  readonly timeoutMs: number;
-  readonly intervalMs: number;
-  readonly retry: number;
-  readonly retryDelayMs: number;
-  /** Maximum delay before the first check. Defaults to one interval. */
-  readonly warmupMs: number | undefined;
-  readonly port: number | undefined;
-  /** The command that is run, or the name that is looked up. */
-  readonly target: string;
-  /** The URLs that HTTP_GET or SSL_GET requests in order. Empty for other checks. */
-  readonly pages: readonly CheckerUrl[];
-  /** The record type of a DNS query. */
-  readonly type: string;
-  readonly dynamic: boolean;
-  /** The statements about page content that only the production servers can meet. */
-  readonly contentRequirements: readonly string[];
-  /** Why the check would fail against the lab's servers or cannot be expressed in a lab file. */
-  readonly importBlocker: ImportBlocker | undefined;
 }
 
 /** A tunnel encapsulation: undefined for plain IP-in-IP, or `unknown` if a lab file cannot express it. */

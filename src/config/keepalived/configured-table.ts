@@ -49,20 +49,19 @@ export function parseConfiguredTable(
     readNodeConfig({ ...node, keepalived }, KEEPALIVED_CONF_DIR, marks).config;
   // The table does not depend on which packets get a mark, so any destination will do.
   const { services, timeouts } = read(read([]).marks.map((mark) => markAnyAddress(mark, 1)));
+  const isUpstream = !(node.driver && drivers[node.driver].keepalivedFork);
   // A timeout of 0 keeps the current value.
   const toSeconds = (ms = 0) => ms / 1000 || undefined;
   return {
     digest: computeDigest([text, services]),
     settings: { tcp: toSeconds(timeouts?.tcpMs), tcpfin: toSeconds(timeouts?.finMs), udp: toSeconds(timeouts?.udpMs) },
-    services: services.map((service) =>
-      toConfiguredService(service, !(node.driver && drivers[node.driver].keepalivedFork)),
-    ),
+    services: services.map((service) => toConfiguredService(service, isUpstream)),
   };
 }
 
 /** @param listsHashFlags Whether the table shows the flags of sh and mh. DPVS's ipvsadm does not. */
 function toConfiguredService(service: VirtualServerConfig, listsHashFlags: boolean): ConfiguredService {
-  const { mark, vip, port, protocol, scheduler, persistence, realServers } = service;
+  const { mark, vip, port, protocol, scheduler, persistence, realServers, ops, hashesPort, fallsBack } = service;
   const family = (mark === undefined ? vip : (realServers[0]?.address ?? vip)).family;
   const hasNamedFlags = listsHashFlags && ['sh', 'mh'].includes(scheduler);
   return {
@@ -75,10 +74,8 @@ function toConfiguredService(service: VirtualServerConfig, listsHashFlags: boole
       lb_algo: scheduler,
       persistence_timeout: (persistence?.timeoutMs ?? 0) / 1000,
       persistence_granularity: persistence && (persistence.mask ?? getHostPrefix(family)),
-      ...(protocol === 'udp' ? { ops: service.ops } : {}),
-      ...(hasNamedFlags
-        ? { [`${scheduler}-port`]: service.hashesPort, [`${scheduler}-fallback`]: service.fallsBack }
-        : {}),
+      ...(protocol === 'udp' && { ops }),
+      ...(hasNamedFlags && { [`${scheduler}-port`]: hashesPort, [`${scheduler}-fallback`]: fallsBack }),
     },
     realServers: realServers.map(toConfiguredServer),
   };

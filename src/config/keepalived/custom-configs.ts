@@ -7,17 +7,9 @@ import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import type { DirectorConfig, VirtualServerConfig } from './config-model.ts';
 import { createNodeFileSource } from './files.ts';
 import { ImportNotes } from './notes.ts';
-import { type LoadedConfigFile, type PreprocessedConfig, preprocessConfigFrom } from './preprocessor.ts';
+import { type LoadedConfigFile, preprocessConfigFrom } from './preprocessor.ts';
 import { readDirectorConfig } from './read-director.ts';
 import type { FirewallMark } from './read-endpoints.ts';
-
-/** The directors' parsed custom configurations and their source files. */
-export interface CustomConfigs {
-  readonly directors: ReadonlyMap<string, DirectorConfig>;
-  readonly files: readonly LoadedConfigFile[];
-  /** Keywords that keepalived would not accept. */
-  readonly rejectedKeywords: ImportNotes['rejectedKeywords'];
-}
 
 /** Reads a node's keepalived.conf, following includes into its `files`. `folder` is the base of their local paths. */
 export function readNodeConfig(
@@ -25,16 +17,12 @@ export function readNodeConfig(
   folder: string,
   marks: readonly FirewallMark[],
   notes = new ImportNotes(),
-): { readonly conf: PreprocessedConfig; readonly config: DirectorConfig } {
+) {
   // Without a config-id, keepalived uses the host name.
   const { configId: host = node.name, environment } = node;
   const files = createNodeFileSource(node, folder);
-  const conf = preprocessConfigFrom(
-    files,
-    files.find(KEEPALIVED_CONF)[0]?.localPath ?? '',
-    { host, environment },
-    notes,
-  );
+  const { localPath = '' } = files.find(KEEPALIVED_CONF)[0] ?? {};
+  const conf = preprocessConfigFrom(files, localPath, { host, environment }, notes);
   return { conf, config: readDirectorConfig(conf, { host, marks }, notes) };
 }
 
@@ -42,30 +30,25 @@ export function readNodeConfig(
  * Parses each director's custom keepalived.conf with its includes, and the files that `reload` faults install.
  * `folder` is the lab file's folder. Invalid content is skipped, because keepalived reports it.
  */
-export function readCustomConfigs(lab: Pick<Lab, 'nodes' | 'scenario'>, folder: string): CustomConfigs {
+export function readCustomConfigs(lab: Pick<Lab, 'nodes' | 'scenario'>, folder: string) {
   const files: LoadedConfigFile[] = [];
-  const rejectedKeywords: ImportNotes['rejectedKeywords'][number][] = [];
+  const notes = new ImportNotes();
   const read = (node: LabNode, keepalived: UserFile) => {
-    const notes = new ImportNotes();
     const { conf, config } = readNodeConfig({ ...node, keepalived }, folder, [], notes);
     files.push(...conf.files);
-    rejectedKeywords.push(...notes.rejectedKeywords);
     return config;
   };
   const directors = new Map<string, DirectorConfig>();
   for (const node of lab.nodes) if (node.keepalived) directors.set(node.name, read(node, node.keepalived));
   for (const { node, configFile } of lab.scenario.flatMap(listStepFaults))
     if (configFile) read(getNode(lab, node), configFile);
-  return { directors, files, rejectedKeywords };
+  return { directors, files, rejectedKeywords: notes.rejectedKeywords };
 }
 
 /** Returns whether a virtual_server corresponds to a lab service. Firewall-mark services never match. */
-export function matchesLabService(
-  { vip, port, protocol, mark }: VirtualServerConfig,
-  service: VirtualService,
-): boolean {
-  if (service.entry?.kind === 'mark' || mark !== undefined) return false;
+export function matchesLabService(config: VirtualServerConfig, service: VirtualService): boolean {
+  if (service.entry?.kind === 'mark' || config.mark !== undefined) return false;
   // IPVS lists a service for all ports under port 0.
   const tablePort = service.entry ? 0 : service.port;
-  return vip.text === service.vip && port === tablePort && protocol === service.protocol;
+  return config.vip.text === service.vip && config.port === tablePort && config.protocol === service.protocol;
 }

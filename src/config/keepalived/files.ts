@@ -2,6 +2,7 @@ import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import { attempt, type FileContent, readFileSafely } from '../safe-read.ts';
 import { toDisplayPath } from './notes.ts';
 
@@ -90,7 +91,7 @@ export function createNodeFileSource(
   { keepalived, files }: Pick<LabNode, 'keepalived' | 'files'>,
   folder: string,
 ): ConfigFileSource {
-  const nodeFiles = { ...files, ...(keepalived ? { [join(KEEPALIVED_CONF_DIR, 'keepalived.conf')]: keepalived } : {}) };
+  const nodeFiles: typeof files = { ...files, ...(keepalived && { [KEEPALIVED_CONF]: keepalived }) };
   return {
     find: (path) => {
       const pattern = compileGlob(basename(path));

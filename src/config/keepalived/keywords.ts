@@ -1,8 +1,7 @@
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
-import type { Block } from './config-model.ts';
 import type { ImportNotes } from './notes.ts';
-import { hasNoBreakSpace } from './statements.ts';
+import { type Block, hasNoBreakSpace } from './statements.ts';
 
 /** The keywords that keepalived 2.4.3 accepts in a block (keepalived.conf(5)), separated by white space. */
 interface BlockKeywords {

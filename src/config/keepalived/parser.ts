@@ -1,6 +1,6 @@
-import type { Block, ConfigStatement } from './config-model.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import type { ConfigLocation, ImportNotes } from './notes.ts';
+import type { Block, ConfigStatement } from './statements.ts';
 
 /** A part of a line: a word without its quotes, or a brace that opens or closes a block. */
 type ConfigToken = { readonly word: string } | { readonly brace: '{' | '}' };
@@ -38,10 +38,7 @@ export function stripConfigComment(line: string): string {
  * Splits a line into whitespace-separated words and braces. Quotes group text and are removed. The braces in `${NAME}`
  * do not form a block (keepalived.conf(5), Quoted strings).
  */
-export function tokenizeConfigLine(line: string): {
-  readonly tokens: readonly ConfigToken[];
-  readonly hasUnclosedQuote: boolean;
-} {
+export function tokenizeConfigLine(line: string): { tokens: ConfigToken[]; hasUnclosedQuote: boolean } {
   const tokens: ConfigToken[] = [];
   let word: string | undefined;
   let quote = '';
@@ -118,12 +115,14 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
   const top: MutableStatement[] = [];
   const openBlocks: MutableStatement[] = [];
   for (const { text, location } of lines) {
+    const abort = (message: string): Block => {
+      notes.addError(location, message, text);
+      return [];
+    };
     const { tokens, hasUnclosedQuote } = tokenizeConfigLine(text);
     if (hasUnclosedQuote) notes.remark(location, 'unterminated quote (keepalived also warns about this)');
-    if (tokens.some((token, i) => isTemplateTag(token, tokens[i + 1]))) {
-      notes.addError(location, 'this is a template, not a configuration; import the rendered file instead', text);
-      return [];
-    }
+    if (tokens.some((token, i) => isTemplateTag(token, tokens[i + 1])))
+      return abort('this is a template, not a configuration; import the rendered file instead');
     let pendingTokens: string[] = [];
     const currentBlock = () => openBlocks.at(-1)?.block ?? top;
     const finishStatement = () => {
@@ -145,16 +144,11 @@ export function parseConfigTree(lines: readonly ConfigLine[], notes: ImportNotes
       } else {
         finishStatement();
         const owner = currentBlock().at(-1);
-        if (!owner || owner.block) {
-          notes.addError(location, 'expected a block name before {', text);
-          return [];
-        }
+        if (!owner || owner.block) return abort('expected a block name before {');
         owner.block = [];
         openBlocks.push(owner);
-        if (openBlocks.length > IMPORT_LIMITS.depth) {
-          notes.addError(location, describeImportLimit(IMPORT_LIMITS.depth, 'nested blocks'), text);
-          return [];
-        }
+        if (openBlocks.length > IMPORT_LIMITS.depth)
+          return abort(describeImportLimit(IMPORT_LIMITS.depth, 'nested blocks'));
       }
     }
     finishStatement();

@@ -1,11 +1,11 @@
 import { dirname, isAbsolute, join } from 'node:path';
+import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
 import {
   type ConfigFilePath,
   type ConfigFileSource,
   createDiskFileSource,
   describeImportLimit,
   IMPORT_LIMITS,
-  KEEPALIVED_CONF_DIR,
 } from './files.ts';
 import { type ConfigLocation, type ImportNotes, toDisplayPath } from './notes.ts';
 import { type ConfigLine, stripConfigComment, trimAsciiWhitespace } from './parser.ts';
@@ -40,25 +40,21 @@ function expandConfigVariables(line: string, variables: ReadonlyMap<string, stri
   return undefined;
 }
 
-/** The rest of a line, to be repeated once for each set of variable bindings. */
-interface Repetition {
-  readonly rest: string;
-  readonly rounds: readonly (readonly (readonly [name: string, value: string])[])[];
-}
+/** The values that one round of a repetition gives its variables. */
+type Bindings = readonly (readonly [name: string, value: string])[];
 
 /**
- * Parses `~SEQ(var, start, step, end) REST` or `~LST(var, values) REST`. Returns undefined for other lines and
- * `invalid` for a syntax error.
+ * Expands `~SEQ(var, start, step, end) REST` or `~LST(var, values) REST` to the rest of the line, once for each set of
+ * bindings. Returns undefined for a syntax error.
  */
-function parseRepetition(line: string): Repetition | 'invalid' | undefined {
-  const [, kind, inner, rest = ''] = /^~(SEQx?|LST)\(((?:[^(){}]|\{[^{}]*\})*)\)\s*(.*)$/s.exec(line) ?? [];
-  if (kind === undefined || inner === undefined) return /^~(SEQ|LST)/.test(line) ? 'invalid' : undefined;
+function expandRepetition(line: string): WorkItem[] | undefined {
+  const [, kind, inner = '', rest = ''] = /^~(SEQx?|LST)\(((?:[^(){}]|\{[^{}]*\})*)\)\s*(.*)$/s.exec(line) ?? [];
   const parts = (inner.match(/\{[^}]*\}|[^,{}]+/g) ?? []).map((part) => part.trim()).filter(Boolean);
   const rounds = kind === 'LST' ? expandList(parts) : expandSequence(parts, kind === 'SEQx' ? 16 : 10);
-  return rounds === undefined ? 'invalid' : { rest, rounds };
+  return rounds?.flatMap((bindings) => [bindings, rest]);
 }
 
-function expandList([names = '', ...values]: readonly string[]): Repetition['rounds'] | undefined {
+function expandList([names = '', ...values]: readonly string[]): Bindings[] | undefined {
   const split = (text: string) => text.replace(/^\{|\}$/g, '').split(',');
   const keys = split(names).map((key) => key.trim());
   const rounds = values.map(split).map((args) => keys.map((key, i) => [key, args[i]?.trim() ?? ''] as const));
@@ -71,17 +67,14 @@ function parseInteger(text: string): number {
   return text.startsWith('-') ? -Number(text.slice(1)) : Number(text);
 }
 
-function expandSequence([name = '', ...args]: readonly string[], base: 10 | 16): Repetition['rounds'] | undefined {
+function expandSequence([name = '', ...args]: readonly string[], base: 10 | 16): Bindings[] | undefined {
   const numbers = args.map(parseInteger);
   if (!/^[A-Za-z_]\w*$/.test(name) || numbers.length < 1 || numbers.length > 3 || numbers.some(Number.isNaN))
     return undefined;
-  const end = numbers.at(-1) ?? 0;
-  const defaultStart = end < 0 ? -1 : 1;
-  const start = numbers.length > 1 ? (numbers[0] ?? 0) : defaultStart;
-  const defaultStep = end < start ? -1 : 1;
-  const step = numbers.length > 2 ? (numbers[1] ?? 0) : defaultStep;
+  const end = numbers.pop() ?? 0;
+  const [start = end < 0 ? -1 : 1, step = end < start ? -1 : 1] = numbers;
   if (step === 0 || Math.abs(end - start) / Math.abs(step) > IMPORT_LIMITS.lines) return undefined;
-  const rounds: (readonly (readonly [string, string])[])[] = [];
+  const rounds: Bindings[] = [];
   for (let n = start; step > 0 ? n <= end : n >= end; n += step) rounds.push([[name, n.toString(base)]]);
   return rounds;
 }
@@ -110,8 +103,8 @@ export interface ConfigContext {
   readonly environment?: readonly string[] | undefined;
 }
 
-/** A line to process, or the values that a repetition gives its variables. */
-type WorkItem = string | Repetition['rounds'][number];
+/** A line to process, or the values for the lines that follow. */
+type WorkItem = string | Bindings;
 
 /** A line that is being processed, in a file that `includeChain` has led to. */
 interface Position {
@@ -142,7 +135,7 @@ export function preprocessConfigFrom(
   notes: ImportNotes,
 ): PreprocessedConfig {
   const preprocessor = new Preprocessor(files, context, notes);
-  preprocessor.readFile({ localPath, originalPath: join(KEEPALIVED_CONF_DIR, 'keepalived.conf') }, []);
+  preprocessor.readFile({ localPath, originalPath: KEEPALIVED_CONF }, []);
   const { lines, hosts, environmentUses } = preprocessor;
   return { lines, files: preprocessor.files, hosts: [...hosts], environmentUses };
 }
@@ -242,12 +235,12 @@ class Preprocessor {
       this.#variables.set(name, value.trim());
       return [];
     }
-    const repeated = parseRepetition(text);
-    if (repeated === 'invalid') {
-      this.#notes.addError(location, 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)', text);
-      return [];
+    if (/^~(SEQ|LST)/.test(text)) {
+      const items = expandRepetition(text);
+      const usage = 'expected ~SEQ(NAME, FIRST, STEP, LAST) or ~LST(NAME, VALUE, VALUE)';
+      if (!items) this.#notes.addError(location, usage, text);
+      return items ?? [];
     }
-    if (repeated) return repeated.rounds.flatMap((values) => [values, repeated.rest]);
     const [, braced, plain] = STANDALONE_REFERENCE.exec(text.trim()) ?? [];
     const standaloneValue = this.#variables.get(braced ?? plain ?? '');
     if (standaloneValue !== undefined) {

@@ -1,7 +1,7 @@
-import type { Block, CheckerConfig, CheckerKind, CheckerUrl } from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ImportNotes } from './notes.ts';
 import {
+  type Block,
   findLastStatement,
   findStatements,
   flattenTree,
@@ -11,7 +11,9 @@ import {
   readStringArg,
 } from './statements.ts';
 
-const KINDS: Readonly<Record<string, CheckerKind>> = {
+type Kind = 'tcp' | 'http' | 'ssl' | 'misc' | 'dns' | 'udp' | 'ping' | 'smtp';
+
+const KINDS: Readonly<Record<string, Kind>> = {
   TCP_CHECK: 'tcp',
   HTTP_GET: 'http',
   SSL_GET: 'ssl',
@@ -27,10 +29,12 @@ const KINDS: Readonly<Record<string, CheckerKind>> = {
 };
 
 /** Default retry counts that differ from 1 (keepalived.conf(5)). */
-const DEFAULT_RETRIES: Readonly<Partial<Record<CheckerKind, number>>> = { dns: 3, misc: 0 };
+const DEFAULT_RETRIES: Readonly<Partial<Record<Kind, number>>> = { dns: 3, misc: 0 };
 
 /** The settings that a virtual server passes on to its real servers, and those to their checkers. */
-interface CheckerSettings extends Pick<CheckerConfig, 'intervalMs' | 'timeoutMs'> {
+interface CheckerSettings {
+  readonly intervalMs: number;
+  readonly timeoutMs: number;
   readonly retry?: number | undefined;
   readonly retryDelayMs?: number | undefined;
   readonly warmupMs?: number | undefined;
@@ -41,28 +45,25 @@ interface CheckerSettings extends Pick<CheckerConfig, 'intervalMs' | 'timeoutMs'
 export const CHECKER_DEFAULTS: CheckerSettings = { intervalMs: 60_000, timeoutMs: 5000 };
 
 /** Overrides the inherited settings with those of a virtual_server, a real_server or a checker of this `kind`. */
-export function readCheckerSettings(block: Block, inherited: CheckerSettings, notes: ImportNotes, kind?: CheckerKind) {
+export function readCheckerSettings(block: Block, inherited: CheckerSettings, notes: ImportNotes, kind?: Kind) {
   const readMs = (keyword: string) => readDurationArgMs(block, notes, keyword);
   return {
     intervalMs: readMs('delay_loop') ?? inherited.intervalMs,
     timeoutMs: readMs(kind === 'misc' ? 'misc_timeout' : 'connect_timeout') ?? inherited.timeoutMs,
     retry: readNumberArg(block, notes, 'retry', ...(isWebCheck(kind) ? ['nb_get_retry'] : [])) ?? inherited.retry,
     retryDelayMs: readMs('delay_before_retry') ?? inherited.retryDelayMs,
+    /** Maximum delay before the first check. Defaults to one interval. */
     warmupMs: readMs('warmup') ?? inherited.warmupMs,
     host: readStringArg(block, 'virtualhost') ?? inherited.host,
   };
 }
 
-function isWebCheck(kind: CheckerKind | undefined): boolean {
+function isWebCheck(kind: Kind | undefined): boolean {
   return kind === 'http' || kind === 'ssl';
 }
 
 /** Reads the checkers of a real server. `addresses` are those of all real servers of its service. */
-export function readCheckers(
-  serverBlock: Block,
-  service: CheckerSettings & { readonly addresses: readonly string[] },
-  notes: ImportNotes,
-): CheckerConfig[] {
+export function readCheckers(serverBlock: Block, service: CheckerSettings, addresses: string[], notes: ImportNotes) {
   const server = readCheckerSettings(serverBlock, service, notes);
   return serverBlock.flatMap((statement) => {
     const { tokens, location, block = [] } = statement;
@@ -76,7 +77,8 @@ export function readCheckers(
     const fixedRetryDelayMs = isWebCheck(kind) ? 3000 : 1000;
     const command = findLastStatement(block, 'misc_path')?.tokens.slice(1).join(' ') ?? '';
     const urls = findStatements(block, 'url');
-    const blocker = explainUnpassable(keyword, block, service.addresses);
+    const pages = urls[0] ? urls.map((url) => readUrl(url.block ?? [], host)) : [readUrl([], host)];
+    const blocker = explainUnpassable(keyword, block, addresses);
     return {
       kind,
       statement,
@@ -84,31 +86,36 @@ export function readCheckers(
       retry: timers.retry ?? DEFAULT_RETRIES[kind] ?? 1,
       retryDelayMs: timers.retryDelayMs ?? (kind === 'dns' ? timers.intervalMs : fixedRetryDelayMs),
       port: readNumberArg(block, notes, 'connect_port'),
+      /** The command that is run, or the name that is looked up. */
       target: kind === 'misc' ? command : (readStringArg(block, 'name') ?? '.'),
-      pages: isWebCheck(kind) ? readUrls(urls, host) : [],
+      /** The URLs that HTTP_GET or SSL_GET requests in order. Empty for other checks. */
+      pages: isWebCheck(kind) ? pages : [],
+      /** The record type of a DNS query. */
       type: (readStringArg(block, 'type') ?? 'SOA').toUpperCase(),
       dynamic: isKeywordEnabled(block, 'misc_dynamic'),
+      /** The statements about page content that only the production servers can meet. */
       contentRequirements: findStatements(flattenTree(urls), 'digest', 'regex', 'regex_no_match', 'status_code')
         .filter(({ tokens: [name, ...values] }) => name !== 'status_code' || !values.some(includesOk))
         .map(({ tokens }) => tokens.join(' ')),
+      /** Why the check would fail against the lab's servers or cannot be expressed in a lab file. */
       importBlocker: blocker === undefined ? undefined : { location, text: blocker },
     };
   });
 }
 
-/** Reads the URLs of an HTTP or SSL check. `host` is the default virtual host. */
-function readUrls(urls: Block, host: string | undefined): readonly CheckerUrl[] {
-  const pages = urls.map(({ block = [] }) => {
-    const codes = findStatements(block, 'status_code').flatMap(({ tokens }) => tokens.slice(1));
-    return {
-      path: readStringArg(block, 'path') ?? '/',
-      host: readStringArg(block, 'virtualhost') ?? host,
-      status: codes.some(includesOk) ? undefined : Number.parseInt(codes[0] ?? '', 10) || undefined,
-      digest: readStringArg(block, 'digest'),
-      regex: findLastStatement(block, 'regex_no_match') ? undefined : readStringArg(block, 'regex'),
-    };
-  });
-  return pages.length > 0 ? pages : [{ path: '/', host }];
+/** Reads a page that an HTTP or SSL check requests. `host` is the default virtual host. */
+function readUrl(block: Block, host: string | undefined) {
+  const codes = findStatements(block, 'status_code').flatMap(({ tokens }) => tokens.slice(1));
+  return {
+    path: readStringArg(block, 'path') ?? '/',
+    /** The Host header, if it is not the real server's address. */
+    host: readStringArg(block, 'virtualhost') ?? host,
+    /** The expected status, unless 200 is accepted. */
+    status: codes.some(includesOk) ? undefined : Number.parseInt(codes[0] ?? '', 10) || undefined,
+    /** The MD5 of the expected content, and a regular expression that it must match. */
+    digest: readStringArg(block, 'digest'),
+    regex: findLastStatement(block, 'regex_no_match') ? undefined : readStringArg(block, 'regex'),
+  };
 }
 
 /** Returns the reason if no lab server can pass the check. */

@@ -5,11 +5,13 @@ import { PROXY_VERSIONS } from '../../core/model/keywords.ts';
 import type { DpvsServiceOptions } from '../../core/model/service.ts';
 import { type Address, getHostPrefix, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type { Block, ConfigStatement, ConfiguredAddress, DirectorConfig, SnatConfig } from './config-model.ts';
+import type { DirectorConfig, SnatConfig } from './config-model.ts';
 import type { ConfigLocation, ImportNotes } from './notes.ts';
 import { CHECKER_DEFAULTS } from './read-checker.ts';
 import { expandAddressRange, parseAddressRange } from './read-endpoints.ts';
 import {
+  type Block,
+  type ConfigStatement,
   findLastStatement,
   findStatements,
   isKeywordEnabled,
@@ -50,20 +52,13 @@ export function getPortDevice(ports: DirectorConfig['ports'], port: string): str
   return [...ports].find(([, name]) => name === port)?.[0] ?? formatKniName(port);
 }
 
-export function toPortAddress(
-  address: Address,
-  dev: string,
-  location: ConfigLocation,
-  prefix?: number,
-): ConfiguredAddress {
+/** Returns a `ConfiguredAddress` that no VRRP instance tracks. */
+export function toPortAddress(address: Address, dev: string, location: ConfigLocation, prefix?: number) {
   return { address, prefix, dev, location, usableAsSource: true, isTracked: false };
 }
 
 /** Reads the ports, LIPs and SNAT services of a configuration. */
-export function readDpvsNetwork(
-  tree: Block,
-  notes: ImportNotes,
-): Pick<DirectorConfig, 'ports' | 'lips' | 'portAddresses' | 'snat'> {
+export function readDpvsNetwork(tree: Block, notes: ImportNotes) {
   const ports = new Map(
     findStatements(tree, 'vrrp_instance').flatMap(({ block = [] }) => {
       const device = readStringArg(block, 'interface');
@@ -101,22 +96,19 @@ export function toSnatConfig(
   location: ConfigLocation,
   notes: ImportNotes,
 ): readonly SnatConfig[] {
-  const [source, destination] = ['src-range', 'dst-range'].map((key) => {
-    const range = parseAddressRange((getField(key) ?? '').replace(/:0-0$/, '').replaceAll(/[[\]]/g, ''));
+  const ranges = ['src-range', 'dst-range'].map((key) => getField(key) ?? '');
+  const [source, destination] = ranges.map((text) => {
+    const range = parseAddressRange(text.replace(/:0-0$/, '').replaceAll(/[[\]]/g, ''));
     return range?.last.value === 0n ? undefined : range;
   });
   const [to, ...others] = targets.flatMap((text) => parseAddress(text) ?? []);
   const oif = getField('oif');
   const protocol = (getField('proto') ?? '').toLowerCase().replace('icmpv6', 'icmp');
-  const hasPorts = ['src-range', 'dst-range'].some((key) =>
-    /^[^:]*:(?!0-0$)[\d-]+$|\]:(?!0-0$)/.test(getField(key) ?? ''),
-  );
+  const hasPorts = ranges.some((text) => /^[^:]*:(?!0-0$)[\d-]+$|\]:(?!0-0$)/.test(text));
   if (source && oif && to && others.length === 0 && !hasPorts)
     return [{ location, protocol, source, destination, iif: getField('iif') || undefined, oif, to }];
-  notes.warn(
-    location,
-    'this SNAT service was not imported: a lab needs a src-range without ports, an oif and exactly one address',
-  );
+  const needs = 'a lab needs a src-range without ports, an oif and exactly one address';
+  notes.warn(location, `this SNAT service was not imported: ${needs}`);
   return [];
 }
 
@@ -137,23 +129,19 @@ export function readDpvsOptions({ block = [], location }: ConfigStatement, tree:
     notes.remark(synproxy.location, 'syn_proxy takes no value, so this line turns it on; remove it to turn it off');
   const timeout = findLastStatement(block, 'establish_timeout');
   const isTooShort = timeout && !(Number.parseInt(timeout.tokens[1] ?? '', 10) >= MIN_ESTABLISHED_SECONDS);
-  if (isTooShort)
-    notes.remark(
-      timeout.location,
-      `keepalived raises this timeout to ${MIN_ESTABLISHED_SECONDS} s, after which idle connections are reset; remove the line for the default`,
-    );
-  const { dpvs, importBlocker } = toDpvsOptions(location, {
+  const remark = `keepalived raises this timeout to ${MIN_ESTABLISHED_SECONDS} s, after which idle connections are reset; remove the line for the default`;
+  if (isTooShort) notes.remark(timeout.location, remark);
+  const stated = {
     protocol: readStringArg(block, 'protocol')?.toLowerCase(),
     scheduler: readStringArg(block, 'lb_algo', 'lvs_sched'),
-    hashTarget: readStringArg(block, 'hash_target'),
-    quic: findLastStatement(block, 'quic') !== undefined,
-    synproxy: synproxy !== undefined,
-    expiresQuiescent: findLastStatement(block, 'expire_quiescent_conn') !== undefined,
-    timeoutSeconds: isTooShort ? String(MIN_ESTABLISHED_SECONDS) : timeout?.tokens[1],
-    proxyProtocol: readStringArg(block, 'proxy_protocol'),
-    deny,
-    allow,
-  });
+    'hash-target': readStringArg(block, 'hash_target'),
+    quic: findLastStatement(block, 'quic') && 'enable',
+    synproxy: synproxy && 'enable',
+    'expire-quiescent': findLastStatement(block, 'expire_quiescent_conn') && 'enable',
+    'conn-timeout': isTooShort ? String(MIN_ESTABLISHED_SECONDS) : timeout?.tokens[1],
+    'proxy-protocol': readStringArg(block, 'proxy_protocol'),
+  };
+  const { dpvs, importBlocker } = toDpvsOptions(location, stated, deny, allow);
   const ipset = ACCESS_GROUPS.flatMap((group) => findGroupEntries(block, tree, group)).find(isIpset);
   const text = `this file does not define the addresses of ${ipset?.tokens[0]}`;
   return {
@@ -174,50 +162,31 @@ function reportIneffectiveGroup(block: Block, tree: Block, kind: GroupKind, note
   }
   for (const entry of findGroupEntries(block, tree, kind)) {
     const { address, prefix = 0 } = parseSubnet(entry.tokens[0] ?? '') ?? {};
-    if (address && prefix < getHostPrefix(address.family))
-      notes.addError(
-        entry.location,
-        `DPVS's keepalived ignores the prefix length, so this line matches only ${address.text}; use a range or an ipset`,
-      );
+    const text = `DPVS's keepalived ignores the prefix length, so this line matches only ${address?.text}; use a range or an ipset`;
+    if (address && prefix < getHostPrefix(address.family)) notes.addError(entry.location, text);
   }
 }
 
-/** The options of a service as keepalived.conf and ipvsadm state them. */
-interface StatedOptions {
-  readonly protocol: string | undefined;
-  readonly scheduler: string | undefined;
-  readonly hashTarget: string | undefined;
-  readonly quic: boolean;
-  readonly synproxy: boolean;
-  readonly expiresQuiescent: boolean;
-  readonly passiveHealth?: boolean;
-  readonly timeoutSeconds: string | undefined;
-  readonly proxyProtocol: string | undefined;
-  readonly deny: readonly string[];
-  readonly allow: readonly string[];
-}
+/** The options of a service, with the names and values of DPVS's ipvsadm. A flag is set if it has any value. */
+type StatedOptions = Readonly<Record<string, string | undefined>>;
 
 /** Converts the options of a service to those of a lab, and explains why a lab cannot test them, if it cannot. */
-export function toDpvsOptions(location: ConfigLocation, { deny, allow, ...stated }: StatedOptions) {
-  const timeoutSeconds = Math.min(Number.parseInt(stated.timeoutSeconds ?? '', 10), MAX_ESTABLISHED_SECONDS);
-  const proxyProtocol = PROXY_VERSIONS.find((version) => version === stated.proxyProtocol?.toLowerCase());
+export function toDpvsOptions(location: ConfigLocation, stated: StatedOptions, deny: string[], allow: string[]) {
+  const { protocol = 'udp', scheduler, synproxy, quic, 'proxy-protocol': version = 'disable' } = stated;
+  const timeoutSeconds = Math.min(Number.parseInt(stated['conn-timeout'] ?? '', 10), MAX_ESTABLISHED_SECONDS);
+  const proxyProtocol = PROXY_VERSIONS.find((known) => known === version.toLowerCase());
   const dpvs: DpvsServiceOptions = {
-    ...(stated.synproxy ? { synproxy: true } : {}),
-    ...(stated.expiresQuiescent ? { expiresQuiescent: true } : {}),
-    ...(stated.passiveHealth ? { passiveHealth: true } : {}),
-    ...(timeoutSeconds > 0 ? { establishedTimeoutMs: 1000 * timeoutSeconds } : {}),
-    ...(proxyProtocol ? { proxyProtocol } : {}),
-    ...(deny.length > 0 ? { deny } : {}),
-    ...(allow.length > 0 ? { allow } : {}),
+    ...(synproxy === 'enable' && { synproxy: true }),
+    ...(stated['expire-quiescent'] !== undefined && { expiresQuiescent: true }),
+    ...(stated['dest-check'] === 'default' && { passiveHealth: true }),
+    ...(timeoutSeconds > 0 && { establishedTimeoutMs: 1000 * timeoutSeconds }),
+    ...(proxyProtocol && { proxyProtocol }),
+    ...(deny.length > 0 && { deny }),
+    ...(allow.length > 0 && { allow }),
   };
-  const { protocol = 'udp', scheduler, hashTarget, quic, proxyProtocol: version = 'disable' } = stated;
-  const text = [
-    protocol === 'udp' &&
-      (quic || (scheduler === 'conhash' && hashTarget === 'qid')) &&
-      "the service is set up for QUIC, which the lab's clients do not send",
-    !proxyProtocol &&
-      version.toLowerCase() !== 'disable' &&
-      `the lab tests the PROXY protocol ${PROXY_VERSIONS.join(' and ')}, not ${version}`,
-  ].find(Boolean);
-  return { dpvs, importBlocker: text ? { location, text } : undefined };
+  const reject = (text: string) => ({ dpvs, importBlocker: { location, text } });
+  if (protocol === 'udp' && (quic !== undefined || (scheduler === 'conhash' && stated['hash-target'] === 'qid')))
+    return reject("the service is set up for QUIC, which the lab's clients do not send");
+  if (proxyProtocol || version.toLowerCase() === 'disable') return { dpvs, importBlocker: undefined };
+  return reject(`the lab tests the PROXY protocol ${PROXY_VERSIONS.join(' and ')}, not ${version}`);
 }

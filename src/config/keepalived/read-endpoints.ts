@@ -6,10 +6,10 @@ import {
   parseSubnet,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import type { AddressRange, Block, ConfigStatement, VirtualServerConfig } from './config-model.ts';
+import type { AddressRange, VirtualServerConfig } from './config-model.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import type { ImportNotes } from './notes.ts';
-import { findStatements, listChildren, readStringArg } from './statements.ts';
+import { type Block, type ConfigStatement, findStatements, listChildren, readStringArg } from './statements.ts';
 
 /** A firewall rule that marks packets to an address. */
 export interface FirewallMark {
@@ -52,13 +52,16 @@ export function explainUnresolvedMark(marks: readonly FirewallMark[], mark: numb
     : 'its address and port are defined only by firewall rules; add the output of iptables-save or nft list ruleset to the --facts folder (rules that match only some clients are ignored)';
 }
 
+/** What a virtual server can refer to, and where its reader reports. */
+export type ServiceScope = {
+  readonly tree: Block;
+  readonly marks: readonly FirewallMark[];
+  readonly notes: ImportNotes;
+};
+
 /** Returns the endpoints of a virtual server: its own, or those of its group or firewall mark. */
-export function readEndpoints(
-  { tokens, location, block = [] }: ConfigStatement,
-  tree: Block,
-  marks: readonly FirewallMark[],
-  notes: ImportNotes,
-): readonly Endpoint[] {
+export function readEndpoints(statement: ConfigStatement, { tree, marks, notes }: ServiceScope): readonly Endpoint[] {
+  const { tokens, location, block = [] } = statement;
   const [, first, name = ''] = tokens;
   if (first === 'match') return []; // see readDpvsNetwork
   const group = findStatements(tree, 'virtual_server_group').findLast((g) => (g.tokens[1] ?? '') === name);

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { type Mode, SCHEDULERS, type Scheduler } from '../../core/model/keywords.ts';
 import { requireDefined } from '../../core/model/lookup.ts';
 import type { ConnectionLimit } from '../../core/model/service.ts';
@@ -7,21 +8,16 @@ import { GUE_PORT, TUNNEL_KINDS } from '../../core/net/packet.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { findModeByMethodName } from '../../nodes/drivers/methods.ts';
-import type {
-  Block,
-  ConfigStatement,
-  ImportBlocker,
-  ImportedTunnel,
-  RealServerConfig,
-  VirtualServerConfig,
-} from './config-model.ts';
+import type { ImportBlocker, ImportedTunnel, RealServerConfig, VirtualServerConfig } from './config-model.ts';
 import { describeImportLimit, IMPORT_LIMITS } from './files.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ImportNotes } from './notes.ts';
 import { CHECKER_DEFAULTS, readCheckerSettings, readCheckers } from './read-checker.ts';
 import { readDpvsOptions } from './read-dpvs.ts';
-import { type FirewallMark, readEndpoints } from './read-endpoints.ts';
+import { readEndpoints, type ServiceScope } from './read-endpoints.ts';
 import {
+  type Block,
+  type ConfigStatement,
   findLastStatement,
   findStatements,
   isKeywordEnabled,
@@ -35,11 +31,7 @@ import {
 } from './statements.ts';
 
 /** Parses a real server's tunnel options. `checksum` is csum, nocsum or remcsum. */
-export function parseTunnelOptions(
-  type = 'ipip',
-  port: string | undefined,
-  checksum: string | undefined,
-): ImportedTunnel {
+export function parseTunnelOptions(type = 'ipip', port?: string, checksum?: string): ImportedTunnel {
   const kind = TUNNEL_KINDS.find((k) => k === type);
   if (kind === undefined || checksum === 'remcsum' || (kind === 'gue' && port !== String(GUE_PORT))) return 'unknown';
   return kind === 'ipip' ? undefined : { kind, checksum: checksum === 'csum' };
@@ -47,10 +39,8 @@ export function parseTunnelOptions(
 
 /** Returns the tunnel shared by a service's real servers, or `unknown` if they differ or it is unsupported. */
 export function getCommonTunnel({ realServers }: Pick<VirtualServerConfig, 'realServers'>): ImportedTunnel {
-  const [first, ...others] = realServers
-    .filter((r) => modes[r.mode].forwardingPath.outer !== 'none')
-    .map((r) => r.tunnel);
-  return others.every((t) => JSON.stringify(t) === JSON.stringify(first)) ? first : 'unknown';
+  const tunnels = realServers.filter((r) => modes[r.mode].forwardingPath.outer !== 'none').map((r) => r.tunnel);
+  return tunnels.every((tunnel) => isDeepStrictEqual(tunnel, tunnels[0])) ? tunnels[0] : 'unknown';
 }
 
 /** The keywords that set the forwarding method (keepalived.conf(5)). */
@@ -62,14 +52,9 @@ const DEFAULT_SCHEDULER: Scheduler = 'wlc';
 const DEFAULT_PERSISTENCE_MS = 360_000;
 
 /** Reads all virtual servers, expanding groups and firewall marks into one service per endpoint. */
-export function readVirtualServers(
-  tree: Block,
-  marks: readonly FirewallMark[],
-  notes: ImportNotes,
-): readonly VirtualServerConfig[] {
-  const services = mergeServices(
-    findStatements(tree, 'virtual_server').flatMap((statement) => readVirtualServer(statement, tree, marks, notes)),
-  );
+export function readVirtualServers(scope: ServiceScope): readonly VirtualServerConfig[] {
+  const { tree, notes } = scope;
+  const services = mergeServices(findStatements(tree, 'virtual_server').flatMap((s) => readVirtualServer(s, scope)));
   const serverAddresses = new Set<string>();
   const firstOverLimit = services.find(({ realServers: servers }) => {
     for (const { address } of servers) serverAddresses.add(address.text);
@@ -78,11 +63,8 @@ export function readVirtualServers(
   if (firstOverLimit)
     notes.addError(firstOverLimit.location, describeImportLimit(IMPORT_LIMITS.realServers, 'real servers'));
   const [first] = services.slice(IMPORT_LIMITS.services);
-  if (first)
-    notes.warn(
-      first.location,
-      `this service and the following ones were not imported: ${describeImportLimit(IMPORT_LIMITS.services, 'services')}`,
-    );
+  const limit = describeImportLimit(IMPORT_LIMITS.services, 'services');
+  if (first) notes.warn(first.location, `this service and the following ones were not imported: ${limit}`);
   return services.slice(0, IMPORT_LIMITS.services);
 }
 
@@ -108,15 +90,11 @@ export function findReferencedMarks(tree: Block): readonly number[] {
   return [...new Set(marks)].filter((mark) => mark > 0);
 }
 
-function readVirtualServer(
-  statement: ConfigStatement,
-  tree: Block,
-  marks: readonly FirewallMark[],
-  notes: ImportNotes,
-): readonly VirtualServerConfig[] {
+function readVirtualServer(statement: ConfigStatement, scope: ServiceScope): readonly VirtualServerConfig[] {
+  const { tree, notes } = scope;
   const { location } = statement;
   const block = omitRejectedZeros(statement, notes);
-  const endpoints = readEndpoints(statement, tree, marks, notes);
+  const endpoints = readEndpoints(statement, scope);
   if (endpoints.length === 0) return [];
   reportUnsupportedKeywords('virtual_server', block, notes);
   const { mode, tunnel } = readForwardingMethod(block, { mode: DEFAULT_MODE, tunnel: undefined }, notes);
@@ -124,22 +102,19 @@ function readVirtualServer(
   const engine = findLastStatement(block, 'persistence_engine');
   const hysteresis = findLastStatement(block, 'hysteresis');
   const unmarked = endpoints.filter(({ mark }) => mark === undefined);
-  if (!mentionsKeyword(block, 'protocol') && unmarked[0])
-    notes.remark(
-      location,
-      'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service',
-    );
-  const [up, down] = (['quorum_up', 'quorum_down'] as const).map((w) => findLastStatement(block, w)?.tokens[1]);
+  const text =
+    'this virtual_server has no protocol, so keepalived defaults to UDP; add protocol TCP if it is a TCP service';
+  if (!mentionsKeyword(block, 'protocol') && unmarked[0]) notes.remark(location, text);
+  const [up, down] = [readStringArg(block, 'quorum_up'), readStringArg(block, 'quorum_down')];
   const sorry = findLastStatement(block, 'sorry_server');
   const sorryAddress = sorry && readAddressArg(sorry, 1, notes);
   const addresses = findStatements(block, 'real_server').flatMap(({ tokens }) => tokens[1] ?? []);
-  const checks = { ...readCheckerSettings(block, CHECKER_DEFAULTS, notes), addresses };
+  const checks = readCheckerSettings(block, CHECKER_DEFAULTS, notes);
   // Only in a real_server does this keyword take a value.
   const inhibit = findLastStatement(block, 'inhibit_on_failure') !== undefined;
   const weight = readNumberArg(block, notes, 'weight') || 1;
-  const realServers = findStatements(block, 'real_server').flatMap(
-    (s) => readRealServer(s, { checks, inhibit, weight, mode, tunnel }, notes) ?? [],
-  );
+  const inherited = { checks, addresses, inhibit, weight, mode, tunnel };
+  const realServers = findStatements(block, 'real_server').flatMap((s) => readRealServer(s, inherited, notes) ?? []);
   // keepalived caps the quorum (validate_check_config in check/check_data.c).
   const totalWeight = realServers.reduce((sum, { weight }) => sum + weight, 0);
   const quorum = Math.max(1, Math.min(readNumberArg(block, notes, 'quorum') ?? 1, totalWeight));
@@ -188,11 +163,8 @@ function readVirtualServer(
 /** net/netfilter/ipvs/ip_vs_xmit.c, ip_vs_nat_xmit: "stopping DNAT to loopback address" */
 function reportLoopbackTranslation({ tokens, location }: ConfigStatement, mode: Mode, notes: ImportNotes): void {
   const address = parseAddress(tokens[1] ?? '');
-  if (!address || !isLoopback(address) || modes[mode].forwardingPath.target !== 'real') return;
-  notes.remark(
-    location,
-    `${tokens[0]} ${address.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`,
-  );
+  const text = `${tokens[0]} ${address?.text}: in ${mode.toUpperCase()} mode the kernel does not forward to a loopback address, so clients get no response`;
+  if (address && isLoopback(address) && modes[mode].forwardingPath.target === 'real') notes.remark(location, text);
 }
 
 /** Returns a block without the settings that keepalived rejects if they are 0. In a checker, `retry 0` is valid. */
@@ -204,17 +176,14 @@ function omitRejectedZeros({ block = [] }: ConfigStatement, notes: ImportNotes):
 }
 
 /** In a mode that does not map ports, the port of a `real_server` is only the default of its health checks. */
-function applyServicePort(server: Omit<RealServerConfig, 'port'>, port: number): RealServerConfig {
+function applyServicePort(server: DeclaredServer, port: number): RealServerConfig {
   const { declaredPort, mode, checkers } = server;
   if (!declaredPort || declaredPort === port || modes[mode].mapsPorts) return { ...server, port: declaredPort || port };
   return { ...server, port, checkers: checkers.map((checker) => ({ ...checker, port: checker.port ?? declaredPort })) };
 }
 
 /** Reads the flags of sh and mh from their names. The numbered names stand for the same bits (linux/ip_vs.h). */
-export function readHashFlags(
-  scheduler: string,
-  flags: readonly string[],
-): Pick<VirtualServerConfig, 'hashesPort' | 'fallsBack'> {
+export function readHashFlags(scheduler: string, flags: readonly string[]) {
   const has = (name: string, bit: number) =>
     flags.some((f) => f === `sh-${name}` || f === `mh-${name}` || (f === `flag-${bit}` && /^[sm]h$/.test(scheduler)));
   return { hashesPort: has('port', 2), fallsBack: has('fallback', 1) };
@@ -248,10 +217,7 @@ function readScheduler(block: Block, notes: ImportNotes): string {
 }
 
 /** Finds anything that would make the director's table differ from the imported service. */
-function findImportBlocker(
-  block: Block,
-  realServers: readonly Omit<RealServerConfig, 'port'>[],
-): ImportBlocker | undefined {
+function findImportBlocker(block: Block, realServers: readonly DeclaredServer[]): ImportBlocker | undefined {
   for (const statements of [block, ...realServers.map((r) => r.statement.block ?? [])]) {
     const { tokens = [], location } = findLastStatement(statements, ...METHOD_KEYWORDS) ?? {};
     if (location && tokens[1] !== undefined && !findModeByMethodName(tokens[1].toUpperCase()))
@@ -275,11 +241,8 @@ export function toConnectionLimit(upper = 0, lower = 0): ConnectionLimit | undef
 /** Finds a setting with which the requests of a lab would fail, although the table is as configured. */
 export function findTrafficBlocker({ persistenceEngine, realServers }: VirtualServerConfig): ImportBlocker | undefined {
   // ip_vs_sip_fill_param in the kernel's ip_vs_pe_sip.c: a datagram without a Call-ID has no real server.
-  if (persistenceEngine)
-    return {
-      location: persistenceEngine.location,
-      text: `persistence_engine ${persistenceEngine.name}: the director would forward only SIP messages, which the lab's clients do not send`,
-    };
+  const text = `persistence_engine ${persistenceEngine?.name}: the director would forward only SIP messages, which the lab's clients do not send`;
+  if (persistenceEngine) return { location: persistenceEngine.location, text };
   for (const { statement, limit } of realServers) {
     const threshold = findLastStatement(statement.block ?? [], 'uthreshold');
     if (threshold && !limit && Number(threshold.tokens[1]) > 0)
@@ -288,11 +251,13 @@ export function findTrafficBlocker({ persistenceEngine, realServers }: VirtualSe
   return undefined;
 }
 
+type DeclaredServer = Omit<RealServerConfig, 'port'>;
 type ForwardingSettings = Pick<RealServerConfig, 'mode' | 'tunnel'>;
 
 /** Settings that a real server inherits from its service. */
 interface InheritedSettings extends ForwardingSettings, Pick<RealServerConfig, 'inhibit' | 'weight'> {
-  readonly checks: Parameters<typeof readCheckers>[1];
+  readonly checks: typeof CHECKER_DEFAULTS;
+  readonly addresses: string[];
 }
 
 /**
@@ -306,23 +271,15 @@ function readForwardingMethod(block: Block, inherited: ForwardingSettings, notes
     const mode = findModeByMethodName(method);
     const valueAfter = (word: string) => readOption(options, word);
     const checksum = options.find((word) => word.endsWith('csum'));
+    const text = `unknown forwarding method "${method}", so keepalived uses ${settings.mode.toUpperCase()} instead; did you mean "${method.toUpperCase()}"?`;
     if (mode) settings = { mode, tunnel: parseTunnelOptions(valueAfter('type'), valueAfter('port'), checksum) };
-    else if (findModeByMethodName(method.toUpperCase()))
-      notes.rejectKeyword(
-        'unknown',
-        location,
-        `unknown forwarding method "${method}", so keepalived uses ${settings.mode.toUpperCase()} instead; did you mean "${method.toUpperCase()}"?`,
-      );
+    else if (findModeByMethodName(method.toUpperCase())) notes.rejectKeyword('unknown', location, text);
   }
   return settings;
 }
 
-function readRealServer(
-  statement: ConfigStatement,
-  { checks, inhibit, weight, mode, tunnel }: InheritedSettings,
-  notes: ImportNotes,
-): Omit<RealServerConfig, 'port'> | undefined {
-  const { tokens } = statement;
+function readRealServer(statement: ConfigStatement, inherited: InheritedSettings, notes: ImportNotes) {
+  const { checks, addresses, inhibit, weight, mode, tunnel } = inherited;
   const block = omitRejectedZeros(statement, notes);
   const address = readAddressArg(statement, 1, notes);
   if (!address) return undefined;
@@ -330,12 +287,12 @@ function readRealServer(
   return {
     statement,
     address,
-    declaredPort: tokens[2] === undefined ? undefined : Number(tokens[2]),
+    declaredPort: statement.tokens[2] === undefined ? undefined : Number(statement.tokens[2]),
     ...readForwardingMethod(block, { mode, tunnel }, notes),
     weight: readNumberArg(block, notes, 'weight') ?? weight,
     limit: toConnectionLimit(readNumberArg(block, notes, 'uthreshold'), readNumberArg(block, notes, 'lthreshold')),
     inhibit: findLastStatement(block, 'inhibit_on_failure') ? isKeywordEnabled(block, 'inhibit_on_failure') : inhibit,
-    checkers: readCheckers(block, checks, notes),
+    checkers: readCheckers(block, checks, addresses, notes),
   };
 }
 

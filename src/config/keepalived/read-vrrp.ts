@@ -1,17 +1,12 @@
 import { basename } from 'node:path';
 import { VRRP_OWNER_PRIORITY, VRRP_PASSWORD_PATTERN } from '../../core/model/vrrp.ts';
 import { isLinkLocal, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import type {
-  Block,
-  ConfigStatement,
-  ConfiguredAddress,
-  TrackedItemConfig,
-  TrackerConfig,
-  VrrpInstanceConfig,
-} from './config-model.ts';
 import { reportUnsupportedKeywords } from './keywords.ts';
 import type { ConfigLocation, ImportNotes } from './notes.ts';
 import {
+  type Block,
+  type ConfigStatement,
+  type ConfiguredAddress,
   findLastStatement,
   findStatements,
   isKeywordEnabled,
@@ -26,52 +21,58 @@ import {
   TUNNEL_DEVICE,
 } from './statements.ts';
 
-/** For each kind of tracker: the blocks that define one, the keyword of its target, and its default weight. */
-const DEFINITIONS = {
-  script: { blocks: ['vrrp_script'], target: 'script', weight: 0 },
-  process: { blocks: ['vrrp_track_process'], target: 'process', weight: 0 },
-  file: { blocks: ['track_file', 'vrrp_track_file'], target: 'file', weight: 1 },
-} as const;
-
-const PROCESS_DELAYS = ['delay', 'terminate_delay', 'fork_delay'];
+/** Each kind of tracker, which is also the keyword of its target, with the blocks that define one and its default weight. */
+const DEFINITIONS = [
+  { kind: 'script', blocks: ['vrrp_script'], weight: 0 },
+  { kind: 'process', blocks: ['vrrp_track_process'], weight: 0 },
+  { kind: 'file', blocks: ['track_file', 'vrrp_track_file'], weight: 1 },
+] as const;
 
 /** Returns the key of a tracker in `DirectorConfig.trackers`, which is also its name in messages. */
-export function getTrackerKey({ kind, name }: Pick<TrackedItemConfig, 'kind' | 'name'>): string {
+export function getTrackerKey({ kind, name }: { readonly kind: string; readonly name: string }): string {
   return `${kind} "${name}"`;
 }
 
 /** Reads the scripts, processes and files that instances can track. */
-export function readTrackers(tree: Block, notes: ImportNotes): ReadonlyMap<string, TrackerConfig> {
-  const trackers = new Map<string, TrackerConfig>();
-  for (const kind of Object.keys(DEFINITIONS) as TrackerConfig['kind'][])
-    for (const { tokens, location, block = [] } of findStatements(tree, ...DEFINITIONS[kind].blocks)) {
-      const [keyword = '', name = ''] = tokens;
+export function readTrackerDefinitions(tree: Block, notes: ImportNotes) {
+  return DEFINITIONS.flatMap(({ kind, blocks, weight }) =>
+    findStatements(tree, ...blocks).flatMap(({ tokens: [keyword = '', name = ''], location, block = [] }) => {
       reportUnsupportedKeywords(keyword, block, notes);
-      const statement = findLastStatement(block, DEFINITIONS[kind].target);
+      const statement = findLastStatement(block, kind);
       const [, first, ...rest] = statement?.tokens ?? [];
       if (!statement || !first) {
         notes.remark(location, `ignored ${kind} "${name}": it has no ${kind === 'script' ? 'command' : kind}`);
-        continue;
+        return [];
       }
-      trackers.set(getTrackerKey({ kind, name }), {
+      return {
         kind,
         name,
+        /** The command, the name of the process, or the path of the file. */
         target: kind === 'process' ? basename(first) : [first, ...rest].join(' '),
         intervalMs: readDurationArgMs(block, notes, 'interval') ?? 1000,
+        /** How long a script may run, if that is not its interval. */
         timeoutMs: readDurationArgMs(block, notes, 'timeout'),
-        weight: readNumberArg(block, notes, 'weight') ?? DEFINITIONS[kind].weight,
+        weight: readNumberArg(block, notes, 'weight') ?? weight,
         rise: readNumberArg(block, notes, 'rise') ?? 1,
         fall: readNumberArg(block, notes, 'fall') ?? 1,
-        delayMs: Math.max(...PROCESS_DELAYS.map((keyword) => readDurationArgMs(block, notes, keyword) ?? 0)),
+        /** How long keepalived waits before it reacts to the start or end of a process. */
+        delayMs: readLongestMs(block, notes, 'delay', 'terminate_delay', 'fork_delay'),
+        /** How many instances of a process must run. */
         quorum: readNumberArg(block, notes, 'quorum') ?? 1,
         location: statement.location,
-      });
-    }
-  return trackers;
+      };
+    }),
+  );
 }
 
+function readLongestMs(block: Block, notes: ImportNotes, ...keywords: string[]): number {
+  return Math.max(...keywords.map((keyword) => readDurationArgMs(block, notes, keyword) ?? 0));
+}
+
+type TrackedItem = ReturnType<typeof readTrackedItems>[number];
+
 /** Reads what an instance or a sync group tracks. */
-function readTrackedItems(block: Block, notes: ImportNotes): readonly TrackedItemConfig[] {
+function readTrackedItems(block: Block, notes: ImportNotes) {
   return (['script', 'process', 'file', 'interface'] as const).flatMap((kind) =>
     listChildren(block, `track_${kind}`).flatMap(({ tokens, location }) => {
       const weight = Number(readOption(tokens, 'weight'));
@@ -84,79 +85,52 @@ function readTrackedItems(block: Block, notes: ImportNotes): readonly TrackedIte
 }
 
 /** Returns the weight with which an instance tracks an item. */
-export function getTrackedWeight(item: TrackedItemConfig, trackers: ReadonlyMap<string, TrackerConfig>): number {
+export function getTrackedWeight(item: TrackedItem, trackers: ReadonlyMap<string, { weight: number }>): number {
   return item.weight ?? trackers.get(getTrackerKey(item))?.weight ?? 0;
 }
 
 const DEFAULT_PRIORITY = 100;
+const MAC_ADDRESS = /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i;
 
 /** lvs_sync_daemon options that take a value (keepalived.conf(5)). */
 const SYNC_DAEMON_OPTIONS = ['inst', 'id', 'maxlen', 'port', 'ttl', 'group'];
 
-/** Global settings that apply to all VRRP instances. */
-export interface VrrpGlobals {
-  readonly group: string | undefined;
-  readonly version: 2 | 3 | undefined;
-  readonly garpRefreshMs: number;
-  readonly startupDelayMs: number;
-  readonly device: string | undefined;
-  /**
-   * The sync daemon's interface and the instance it follows. Without an instance, it always both sends and receives.
-   */
-  readonly daemon: { readonly device: string | undefined; readonly instance: string | undefined };
-  readonly sendsMail: boolean;
-  /** Where strict mode is turned on. */
-  readonly strict: ConfigLocation | undefined;
-}
-
-/** Reads the VRRP settings in `global_defs`. */
-export function readVrrpGlobals(globals: Block, notes: ImportNotes): VrrpGlobals {
+/** Reads the settings in `global_defs` that apply to all VRRP instances, and the sync groups. */
+export function readVrrpGlobals(globals: Block, tree: Block, notes: ImportNotes) {
   const [, device, ...daemon] = findLastStatement(globals, 'lvs_sync_daemon')?.tokens ?? [];
   const positionalInstance = SYNC_DAEMON_OPTIONS.includes(daemon[0] ?? '') ? undefined : daemon[0];
-  const version = readNumberArg(globals, notes, 'vrrp_version');
   return {
     group: readStringArg(globals, 'vrrp_mcast_group4'),
-    version: version === 2 || version === 3 ? version : undefined,
+    version: readNumberArg(globals, notes, 'vrrp_version'),
     garpRefreshMs: readDurationArgMs(globals, notes, 'vrrp_garp_master_refresh') ?? 0,
     // A lab node starts keepalived as soon as it has booted.
-    startupDelayMs: Math.max(
-      ...['vrrp_startup_delay', 'vrrp_delay_after_boot'].map((k) => readDurationArgMs(globals, notes, k) ?? 0),
-    ),
+    startupDelayMs: readLongestMs(globals, notes, 'vrrp_startup_delay', 'vrrp_delay_after_boot'),
     device: readStringArg(globals, 'default_interface'),
+    /** The sync daemon's interface and the instance it follows. Without an instance, it always both sends and receives. */
     daemon: { device, instance: readOption(daemon, 'inst') ?? positionalInstance },
     sendsMail: isKeywordEnabled(globals, findLastStatement(globals, 'smtp_alert_vrrp')?.tokens[0] ?? 'smtp_alert'),
+    /** Where strict mode is turned on. */
     strict: findLastStatement(globals, 'vrrp_strict')?.location,
+    /** The sync group of each instance, by the instance's name. */
+    syncGroups: new Map(findStatements(tree, 'vrrp_sync_group').flatMap((group) => readSyncGroup(group, notes))),
   };
 }
 
-interface SyncGroupConfig {
-  readonly name: string;
-  readonly block: Block;
-  readonly tracked: readonly TrackedItemConfig[];
-}
+type VrrpGlobals = ReturnType<typeof readVrrpGlobals>;
 
-/** Returns the sync group of each instance, by the instance's name. */
-export function readSyncGroups(tree: Block, notes: ImportNotes): ReadonlyMap<string, SyncGroupConfig> {
-  const groups = new Map<string, SyncGroupConfig>();
-  for (const { tokens, block = [] } of findStatements(tree, 'vrrp_sync_group')) {
-    reportUnsupportedKeywords('vrrp_sync_group', block, notes);
-    const inline = findStatements(block, 'group').flatMap((group) => group.tokens.slice(1));
-    const members = [...inline, ...listChildren(block, 'group').flatMap((line) => line.tokens)];
-    for (const member of members)
-      groups.set(member, { name: tokens[1] ?? '', block, tracked: readTrackedItems(block, notes) });
-  }
-  return groups;
+/** Pairs the name of each member with the group. */
+function readSyncGroup({ tokens: [, name = ''], block = [] }: ConfigStatement, notes: ImportNotes) {
+  reportUnsupportedKeywords('vrrp_sync_group', block, notes);
+  const inline = findStatements(block, 'group').flatMap((group) => group.tokens.slice(1));
+  const members = [...inline, ...listChildren(block, 'group').flatMap((line) => line.tokens)];
+  return members.map((member) => [member, { name, block, tracked: readTrackedItems(block, notes) }] as const);
 }
 
 /** Reads a vrrp_instance. Warns and returns undefined if it has no virtual_router_id. */
-export function readVrrpInstance(
-  statement: ConfigStatement,
-  globals: VrrpGlobals,
-  sync: ReadonlyMap<string, SyncGroupConfig>,
-  notes: ImportNotes,
-): VrrpInstanceConfig | undefined {
+export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobals, notes: ImportNotes) {
   const { tokens, location, block = [] } = statement;
   const name = tokens[1] ?? '';
+  const sync = globals.syncGroups.get(name);
   reportUnsupportedKeywords('vrrp_instance', block, notes);
   const id = readNumberArg(block, notes, 'virtual_router_id');
   if (id === undefined) {
@@ -179,12 +153,14 @@ export function readVrrpInstance(
   const auth = findLastStatement(block, 'authentication')?.block ?? [];
   reportUnsupportedKeywords('authentication', auth, notes);
   const startsAsMaster = readStringArg(block, 'state') === 'MASTER';
-  const tracked = [...readTrackedItems(block, notes), ...(sync.get(name)?.tracked ?? [])];
+  const tracked = [...readTrackedItems(block, notes), ...(sync?.tracked ?? [])];
   const vmac = findLastStatement(block, 'use_vmac');
-  const hasCustomMac = vmac?.tokens.some((word) => /^([0-9a-f]{2}:){4,5}[0-9a-f]{2}$/i.test(word));
+  const ipvlan = findLastStatement(block, 'use_ipvlan')?.tokens ?? [];
+  const customMac = vmac?.tokens.some((word) => MAC_ADDRESS.test(word)) ? vmac.location : undefined;
   return {
     name,
     location,
+    /** The last occurrence of each keyword. */
     keywordLocations: new Map(block.map((s) => [s.tokens[0] ?? '', s.location])),
     startsAsMaster,
     device,
@@ -193,6 +169,7 @@ export function readVrrpInstance(
     advertIntervalMs: readAdvertIntervalMs(block, version === 3 || vips[0]?.address.family === 6, notes),
     version: version === 2 || version === 3 ? version : undefined,
     password: readPassword(auth, notes),
+    /** How adverts are authenticated: `PASS`, `AH`, `auth_hmac` or `none`. */
     authentication: findLastStatement(block, 'auth_hmac')?.tokens[0] ?? readStringArg(auth, 'auth_type') ?? 'none',
     vips,
     source: source && readAddressArg(source, 1, notes),
@@ -202,22 +179,26 @@ export function readVrrpInstance(
     preemptDelayMs: readDurationArgMs(block, notes, 'preempt_delay') ?? 0,
     startupDelayMs: globals.startupDelayMs,
     garpRefreshMs: readDurationArgMs(block, notes, 'garp_master_refresh') ?? globals.garpRefreshMs,
-    sync: sync.get(name)?.name,
+    sync: sync?.name,
     syncDaemon: usesSyncDaemon || findLastStatement(block, 'lvs_sync_daemon_interface') !== undefined,
     tracked: [...tracked, ...listImplicitInterfaces(vips, [device, ...tracked.map((item) => item.name)])],
-    trackedBfd: listChildren([...block, ...(sync.get(name)?.block ?? [])], 'track_bfd'),
+    /** The lines of its own `track_bfd` block, and of its sync group's. */
+    trackedBfd: listChildren([...block, ...(sync?.block ?? [])], 'track_bfd'),
+    /** What uses the virtual MAC address: both addresses and adverts (`all`), or only the addresses. */
     vmac: vmac && (isKeywordEnabled(block, 'vmac_xmit_base') ? 'addresses' : 'all'),
-    ipvlan: findLastStatement(block, 'use_ipvlan')?.tokens.flatMap(
-      (w) => parseSubnet(w)?.address.text ?? parseAddress(w)?.text ?? [],
-    )[0],
+    /** The director's own address on an IPvlan device that holds the addresses. */
+    ipvlan: ipvlan.flatMap((word) => parseSubnet(word)?.address ?? parseAddress(word) ?? [])[0]?.text,
     promote: isKeywordEnabled(block, 'promote_secondaries'),
+    /** Whether `smtp_alert` applies to the instance. */
     sendsMail: findLastStatement(block, 'smtp_alert') ? isKeywordEnabled(block, 'smtp_alert') : globals.sendsMail,
+    /** The keyword that makes keepalived drop packets to the VIPs with netfilter rules, unless the priority is 255. */
     noAcceptLocation: findNoAcceptLocation(block, globals.strict),
-    importBlocker:
-      vmac && hasCustomMac
-        ? { location: vmac.location, text: 'lab files do not support use_vmac with a custom MAC address' }
-        : undefined,
-  };
+    /** Set if the instance cannot be imported. */
+    importBlocker: customMac && {
+      location: customMac,
+      text: 'lab files do not support use_vmac with a custom MAC address',
+    },
+  } as const;
 }
 
 /** Applies keepalived's defaults (vrrp_prio_handler in vrrp/vrrp_parser.c, vrrp_complete_instance in vrrp/vrrp.c). */
@@ -231,10 +212,7 @@ function readPriority(block: Block, startsAsMaster: boolean, notes: ImportNotes)
 }
 
 /** keepalived also tracks each interface that has one of an instance's addresses (keepalived.conf(5), no_track). */
-function listImplicitInterfaces(
-  vips: readonly ConfiguredAddress[],
-  explicit: readonly (string | undefined)[],
-): readonly TrackedItemConfig[] {
+function listImplicitInterfaces(vips: readonly ConfiguredAddress[], explicit: (string | undefined)[]): TrackedItem[] {
   const known = new Set([...explicit.map((name = '') => stripDeviceAlias(name)), 'lo', TUNNEL_DEVICE]);
   return vips.flatMap(({ dev = 'lo', isTracked, location }) => {
     const name = stripDeviceAlias(dev);
@@ -248,11 +226,8 @@ function listImplicitInterfaces(
 function readAdvertIntervalMs(block: Block, allowsFractions: boolean, notes: ImportNotes): number {
   const configuredMs = readDurationArgMs(block, notes, 'advert_int') ?? 1000;
   const effectiveMs = allowsFractions ? configuredMs : Math.max(1000, 1000 * Math.round(configuredMs / 1000));
-  if (effectiveMs !== configuredMs)
-    notes.remark(
-      findLastStatement(block, 'advert_int')?.location,
-      `advert_int ${configuredMs / 1000}: VRRP version 2 only supports whole seconds, so keepalived uses ${effectiveMs / 1000}; add vrrp_version 3 for shorter intervals`,
-    );
+  const text = `advert_int ${configuredMs / 1000}: VRRP version 2 only supports whole seconds, so keepalived uses ${effectiveMs / 1000}; add vrrp_version 3 for shorter intervals`;
+  if (effectiveMs !== configuredMs) notes.remark(findLastStatement(block, 'advert_int')?.location, text);
   return effectiveMs;
 }
 

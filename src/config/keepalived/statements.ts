@@ -1,6 +1,15 @@
 import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import type { Block, ConfigStatement, ConfiguredAddress } from './config-model.ts';
-import type { ImportNotes } from './notes.ts';
+import type { ConfigLocation, ImportNotes } from './notes.ts';
+
+/** A keyword with its arguments and optional block. */
+export interface ConfigStatement {
+  readonly tokens: readonly string[];
+  readonly location: ConfigLocation;
+  readonly block?: Block | undefined;
+}
+
+/** The statements between two braces, or those of a whole file. */
+export type Block = readonly ConfigStatement[];
 
 /** Finds the last statement with one of these keywords, which is the one that takes effect. */
 export function findLastStatement(block: Block, ...keywords: string[]): ConfigStatement | undefined {
@@ -59,6 +68,19 @@ export function readDurationArgMs(block: Block, notes: ImportNotes, ...keywords:
 export function isKeywordEnabled(block: Block, name: string): boolean {
   const statement = findLastStatement(block, name);
   return statement !== undefined && !['off', 'false', 'no'].includes(statement.tokens[1] ?? '');
+}
+
+/** An address that a configuration puts on a device. */
+export interface ConfiguredAddress {
+  readonly address: Address;
+  /** Undefined for a host address written without a prefix. */
+  readonly prefix: number | undefined;
+  readonly dev: string | undefined;
+  /** False for a deprecated IPv6 address, which the kernel does not select as a source. */
+  readonly usableAsSource: boolean;
+  /** Whether the instance fails with the address's device. */
+  readonly isTracked: boolean;
+  readonly location: ConfigLocation;
 }
 
 /** Reads addresses with their devices: `ADDRESS[/PREFIX] [dev DEVICE] ...`, one on a line. */

@@ -61,9 +61,7 @@ export function lintLab({
   folder = dirname(lab.origin?.file ?? ''),
 }: Pick<LabFile, 'lab'> & Partial<LabFile>): readonly LintWarning[] {
   const { directors: configs, files, rejectedKeywords } = readCustomConfigs(lab, folder);
-  const virtualServers = lab.nodes.flatMap(
-    (node) => configs.get(node.name)?.services.map((s) => ({ ...s, node })) ?? [],
-  );
+  const virtualServers = [...configs.values()].flatMap(({ services }) => services);
   const subject = { lab, configs, virtualServers, elections: getVrrpElections(lab, configs), rejectedKeywords };
   const redactor = collectLabSecrets(lab);
   const describe = ([own, message]: LocatedMessage): readonly [Diagnostic, readonly string[]] => {
@@ -95,7 +93,7 @@ type LocatedMessage = readonly [LintLocation, string];
 
 /** Runs each check of a rule on the items of its kind. */
 function* runRule(rule: LintRule, subject: LintSubject): Iterable<LocatedMessage> {
-  const { lab, configs, elections, virtualServers } = subject;
+  const { lab, configs, elections } = subject;
   const locate = (findings: Iterable<LintFinding> = [], ...entry: YamlPath) =>
     [...findings].map(({ at = [], message }) => ['length' in at ? locateKey(...entry, ...at) : at, message] as const);
   const nodes = rule.isUpstreamOnly ? getUpstreamDirectors(lab) : lab.nodes;
@@ -107,9 +105,8 @@ function* runRule(rule: LintRule, subject: LintSubject): Iterable<LocatedMessage
     const config = configs.get(node.name);
     yield* locate(rule.checkNode?.(node, subject), 'nodes', node.name);
     if (config) yield* locate(rule.checkConfig?.({ ...config, node }, subject));
+    for (const server of config?.services ?? []) yield* locate(rule.checkVirtualServer?.({ ...server, node }, subject));
   }
-  for (const server of virtualServers)
-    if (nodes.includes(server.node)) yield* locate(rule.checkVirtualServer?.(server, subject));
   yield* locate(rule.checkLab?.(subject));
 }
 

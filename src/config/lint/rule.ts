@@ -17,7 +17,7 @@ export interface LintSubject {
   /** The parsed custom keepalived.conf of each director that has one. */
   readonly configs: ReadonlyMap<string, DirectorConfig>;
   /** The virtual servers of those files. */
-  readonly virtualServers: readonly (VirtualServerConfig & { readonly node: LabNode })[];
+  readonly virtualServers: readonly VirtualServerConfig[];
   /** One for each VRRP instance. */
   readonly elections: readonly VrrpElection[];
   /** Keywords in those files that keepalived would not accept. */
@@ -79,7 +79,7 @@ export interface LintRule {
   readonly checkNode?: Check<LabNode>;
   /** Runs for each custom keepalived.conf. */
   readonly checkConfig?: Check<DirectorConfig & { readonly node: LabNode }>;
-  readonly checkVirtualServer?: Check<LintSubject['virtualServers'][number]>;
+  readonly checkVirtualServer?: Check<VirtualServerConfig & { readonly node: LabNode }>;
   /** Runs once, for a rule that relates several items. */
   readonly checkLab?: (subject: LintSubject) => Iterable<LintFinding>;
 }

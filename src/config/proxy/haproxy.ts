@@ -4,7 +4,7 @@ import { basename, posix } from 'node:path';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import type { ConfigFolder, LocalFile } from '../import/local-files.ts';
-import type { ConfigLocation } from '../keepalived/notes.ts';
+import { type Block, type ConfigStatement, findStatements } from '../keepalived/statements.ts';
 import {
   type Backend,
   type BackendServer,
@@ -26,16 +26,11 @@ const LAB_SETTINGS = { path: '/lab/haproxy.cfg', text: 'global\n    no strict-li
 const SECTION =
   /^(global|defaults|frontend|backend|listen|resolvers|userlist|peers|mailers|cache|program|ring|http-errors|fcgi-app|log-forward|crt-store)$/;
 
-interface Line {
-  readonly words: readonly string[];
-  readonly location: ConfigLocation;
-}
-
 interface Section {
   readonly kind: string;
   readonly name: string;
   /** Those of its `defaults` come first. */
-  readonly lines: Line[];
+  readonly lines: ConfigStatement[];
 }
 
 export function isHaproxyConfig(text: string): boolean {
@@ -62,7 +57,7 @@ function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[]): rea
       const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
       const inherits = /end$|listen/.test(kind) || parent !== undefined;
       if (SECTION.test(kind)) sections.push({ kind, name, lines: inherits ? [...(defaults?.lines ?? [])] : [] });
-      else if (kind !== '') sections.at(-1)?.lines.push({ words, location: { file: path, line: i + 1 } });
+      else if (kind !== '') sections.at(-1)?.lines.push({ tokens: words, location: { file: path, line: i + 1 } });
     }
   return sections;
 }
@@ -72,15 +67,14 @@ function getValue(words: readonly string[], keyword: string): string | undefined
   return words.includes(keyword) ? words[words.lastIndexOf(keyword) + 1] : undefined;
 }
 
-function findLines({ lines }: Pick<Section, 'lines'>, start: RegExp): readonly (readonly string[])[] {
-  return lines.map(({ words }) => words).filter((words) => start.test(words.join(' ')));
+function findLines({ lines }: { readonly lines: Block }, start: RegExp): readonly (readonly string[])[] {
+  return lines.map(({ tokens }) => tokens).filter((words) => start.test(words.join(' ')));
 }
 
 /** Lists the servers of a section. Their options follow those of `default-server`, unless a `no-` option cancels them. */
 function listSectionServers(section: Section) {
   const defaults = findLines(section, /^default-server /).flat();
-  return section.lines.flatMap(({ words: [keyword, name, endpoint = '', ...own], location }) => {
-    if (keyword !== 'server') return [];
+  return findStatements(section.lines, 'server').map(({ tokens: [, name, endpoint = '', ...own], location }) => {
     const options = [...defaults, ...own].filter((option, _, all) => !all.includes(`no-${option}`));
     return { name, endpoint, location, options, weight: Number(getValue(options, 'weight') ?? 1) };
   });
@@ -172,21 +166,15 @@ function solveCondition(section: Section, condition: readonly string[]): ProxyRo
   const [keyword, ...words] = condition;
   if (keyword !== 'if') return {};
   const terms = (words.join(' ').split(/ (?:\|\||or) /)[0] ?? '').match(/!? ?\{.*?\}|!? ?[^\s!]+/g) ?? [];
-  const parts = terms
-    .map((term) => term.trim())
-    .filter((term) => !term.startsWith('!'))
-    .map((term) => {
-      const acl = term.startsWith('{')
-        ? term.slice(1, -1).trim().split(' ')
-        : findLines(section, /^acl /)
-            .find((w) => w[1] === term)
-            ?.slice(2);
-      const [, method = '', value = ''] =
-        /^(\S+(?: -m \w+)?) (\S+)/.exec((acl ?? []).filter((w) => w !== '-i').join(' ')) ?? [];
-      const [, key, start, end] = ACL_METHODS.find(([pattern]) => pattern.test(method)) ?? [];
-      const text = `${start}${value}${end}`.replace(/:\d+$/, '');
-      return key && (key === 'host' ? /^\w[\w.-]*$/ : /^\/[!-~]*$/).test(text) ? { [key]: text } : undefined;
-    });
+  const required = terms.map((term) => term.trim()).filter((term) => !term.startsWith('!'));
+  const parts = required.map((term) => {
+    const named = findLines(section, /^acl /).find(([, name]) => name === term) ?? [];
+    const acl = term.startsWith('{') ? term.slice(1, -1).trim().split(' ') : named.slice(2);
+    const [, method = '', value = ''] = /^(\S+(?: -m \w+)?) (\S+)/.exec(acl.filter((w) => w !== '-i').join(' ')) ?? [];
+    const [, key, start, end] = ACL_METHODS.find(([pattern]) => pattern.test(method)) ?? [];
+    const text = `${start}${value}${end}`.replace(/:\d+$/, '');
+    return key && (key === 'host' ? /^\w[\w.-]*$/ : /^\/[!-~]*$/).test(text) ? { [key]: text } : undefined;
+  });
   return parts.includes(undefined) ? undefined : Object.assign({}, ...parts);
 }
 
@@ -202,78 +190,65 @@ function readMapRules(expression: string, folder: ConfigFolder) {
   });
 }
 
-function readListeners(
-  section: Section,
-  findBackend: (name: string) => Backend | undefined,
-  folder: ConfigFolder,
-): readonly Listener[] {
+function readListeners(section: Section, findBackend: (name: string) => Backend | undefined, folder: ConfigFolder) {
   const has = (start: RegExp) => findLines(section, start).length > 0;
-  const rules = findLines(section, /^use_backend /)
-    .flatMap(([, name = '', ...condition]) => [
-      { name, request: solveCondition(section, condition) },
-      ...readMapRules(name, folder),
-    ])
-    .map(({ name, request }) => ({ backend: findBackend(name), request }));
-  const fallback = findBackend(
-    findLines(section, /^default_backend /).at(-1)?.[1] ?? (has(/^server/) ? section.name : ''),
-  );
-  const routes = [...rules, { backend: fallback, request: {} }].flatMap(({ backend, request }) =>
-    backend && request ? { backend, request } : [],
-  );
+  const rules = findLines(section, /^use_backend /).flatMap(([, name = '', ...condition]) => [
+    { name, request: solveCondition(section, condition) },
+    ...readMapRules(name, folder),
+  ]);
+  const fallback = findLines(section, /^default_backend /).at(-1)?.[1] ?? (has(/^server/) ? section.name : '');
+  const routes = [...rules, { name: fallback, request: {} }].flatMap(({ name, request }) => {
+    const backend = findBackend(name);
+    return backend && request ? { backend, request } : [];
+  });
   const servesItself = has(/^(stats |monitor-uri |http-request (use-service|return) |mode health)/);
-  return section.lines
-    .filter(({ words }) => words[0] === 'bind')
-    .flatMap(({ words, location }) =>
-      (words[1] ?? '').split(',').flatMap((endpoint): Listener | [] => {
-        const { host, port } = splitEndpoint(endpoint.replace(/^ipv[46]@/, ''));
-        if (port === undefined || /[@/]/.test(host)) return [];
-        const usesTls = words.includes('ssl');
-        const redirect = '^(http-request )?redirect ((?! (if|unless) ).)*';
-        const redirects =
-          has(new RegExp(`${redirect}$`)) ||
-          (!usesTls && has(new RegExp(String.raw`${redirect} (if ! ?|unless )\{ ssl_fc \}$`)));
-        const ownRoutes = redirects || (!routes[0] && !servesItself) ? [{ request: {}, backend: undefined }] : routes;
-        const { address, obstacle } = readBinding(host, {
-          proxyHeader: words.includes('accept-proxy'),
-          clientCertificate: getValue(words, 'verify') === 'required',
-        });
-        const isOpaque = !redirects && rules[0] && !routes[0];
-        return {
-          location,
-          address,
-          families: host === '::' ? [6, ...(words.includes('v6only') ? [] : ([4] as const))] : [4],
-          port,
-          protocol: 'tcp',
-          usesTls,
-          isTransparent: findLines(section, /^mode /).at(-1)?.[1] !== 'http',
-          mayRefuse: has(/^((http|tcp)-request .*\b(deny|auth|tarpit|reject|redirect|silent-drop|return)\b|redirect )/),
-          routes: ownRoutes,
-          obstacle: obstacle ?? (isOpaque ? 'the lab cannot tell which request leads to a backend' : undefined),
-        };
-      }),
-    );
+  return findStatements(section.lines, 'bind').flatMap(({ tokens: words, location }) =>
+    (words[1] ?? '').split(',').flatMap((endpoint): Listener | [] => {
+      const { host, port } = splitEndpoint(endpoint.replace(/^ipv[46]@/, ''));
+      if (port === undefined || /[@/]/.test(host)) return [];
+      const usesTls = words.includes('ssl');
+      const redirect = '^(http-request )?redirect ((?! (if|unless) ).)*';
+      const redirects =
+        has(new RegExp(`${redirect}$`)) ||
+        (!usesTls && has(new RegExp(String.raw`${redirect} (if ! ?|unless )\{ ssl_fc \}$`)));
+      const ownRoutes = redirects || (!routes[0] && !servesItself) ? [{ request: {}, backend: undefined }] : routes;
+      const { address, obstacle } = readBinding(host, {
+        proxyHeader: words.includes('accept-proxy'),
+        clientCertificate: getValue(words, 'verify') === 'required',
+      });
+      const isOpaque = !redirects && rules[0] && !routes[0];
+      return {
+        location,
+        address,
+        families: host === '::' ? [6, ...(words.includes('v6only') ? [] : ([4] as const))] : [4],
+        port,
+        protocol: 'tcp',
+        usesTls,
+        isTransparent: findLines(section, /^mode /).at(-1)?.[1] !== 'http',
+        mayRefuse: has(/^((http|tcp)-request .*\b(deny|auth|tarpit|reject|redirect|silent-drop|return)\b|redirect )/),
+        routes: ownRoutes,
+        obstacle: obstacle ?? (isOpaque ? 'the lab cannot tell which request leads to a backend' : undefined),
+      };
+    }),
+  );
 }
 
 /** Lists the files that a configuration reads. A relative certificate is in `crt-base` or `ca-base`. */
-function listRequiredFiles(lines: readonly Line[]): readonly RequiredFile[] {
-  const getBase = (keyword: string) => findLines({ lines: [...lines] }, new RegExp(`^${keyword} `))[0]?.[1] ?? FOLDER;
-  return lines.flatMap(({ words }) =>
+function listRequiredFiles(lines: Block): readonly RequiredFile[] {
+  const getBase = (keyword: string) => findLines({ lines }, new RegExp(`^${keyword} `))[0]?.[1] ?? FOLDER;
+  return lines.flatMap(({ tokens: words }) =>
     words.flatMap((word, i): RequiredFile | [] => {
       const [previous = '', first = ''] = [words[i - 1], words[0]];
       const map = /\bmap\w*\((\/[^,)]+)/.exec(word)?.[1];
-      if (previous === 'crt')
-        return {
-          path: posix.resolve(getBase('crt-base'), word) + (word.endsWith('/') ? '/lab.pem' : ''),
-          kind: 'bundle',
-        };
+      const bundleName = word.endsWith('/') ? '/lab.pem' : '';
+      if (previous === 'crt') return { path: posix.resolve(getBase('crt-base'), word) + bundleName, kind: 'bundle' };
       if (/^ca-(verify-)?file$/.test(previous) && !word.startsWith('@'))
         return { path: posix.resolve(getBase('ca-base'), word), kind: 'authority' };
       if (previous === 'ssl-dh-param-file') return { path: word, kind: 'dhparam' };
       if (first === 'errorfile' && i === 2) return { path: word, kind: 'error-page' };
       if (map || previous === '-f') return { path: map ?? word, kind: 'empty' };
-      return /^(crt-list|crl-file|lua-load|config)$/.test(previous) && word.startsWith('/')
-        ? { path: word, kind: 'own' }
-        : [];
+      const isOwn = /^(crt-list|crl-file|lua-load|config)$/.test(previous) && word.startsWith('/');
+      return isOwn ? { path: word, kind: 'own' } : [];
     }),
   );
 }
@@ -324,9 +299,7 @@ export function readHaproxyConfig(given: readonly LocalFile[], folder: ConfigFol
   const owners = findLines({ lines }, /^(user|group|stats socket|bind) /).filter(
     (words) => !words.includes('password') && !words.includes('insecure-password'),
   );
-  const [users = [], groups = []] = ['user', 'group'].map((keyword) =>
-    owners.flatMap((words) => getValue(words, keyword) ?? []),
-  );
+  const listOwners = (keyword: string) => owners.flatMap((words) => getValue(words, keyword) ?? []);
   const sockets = findLines({ lines }, /^(stats socket|bind) (unix@)?\//).map((words) =>
     words.find((w) => w.includes('/'))?.replace('unix@', ''),
   );
@@ -347,8 +320,8 @@ export function readHaproxyConfig(given: readonly LocalFile[], folder: ConfigFol
       [...sockets, getGlobal('pidfile')].flatMap((path) => (path ? posix.dirname(path) : [])),
     ].flat(),
     accounts: [
-      ...users.map((user) => ({ user, group: getGlobal('group') })),
-      ...groups.map((group) => ({ user: 'haproxy', group })),
+      ...listOwners('user').map((user) => ({ user, group: getGlobal('group') })),
+      ...listOwners('group').map((group) => ({ user: 'haproxy', group })),
     ],
     logSocket: log && posix.join(chroot ?? '/', log[1] ?? ''),
     listeners: frontends.flatMap((section) => readListeners(section, findBackend, folder)),

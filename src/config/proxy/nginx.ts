@@ -3,9 +3,10 @@
 import { posix } from 'node:path';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
 import type { ConfigFolder, LocalFile } from '../import/local-files.ts';
-import type { ConfigStatement } from '../keepalived/config-model.ts';
 import { IMPORT_LIMITS } from '../keepalived/files.ts';
 import {
+  type Block,
+  type ConfigStatement,
   findLastStatement,
   findStatements,
   flattenTree,
@@ -54,18 +55,16 @@ export function isNginxConfig(text: string): boolean {
   return /^[ \t]*(http|events|stream|server|upstream[ \t]+\S+)\s*\{/m.test(text);
 }
 
+/** A line break, a comment, a quoted string, punctuation or a word. */
+const TOKEN = /\n|#.*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{\w+\}|\\.|[^\s{};])+/g;
+
 /** Parses a file into directives, and replaces each `include` with those of the files that it finds. */
-export function parseDirectives(
-  file: Pick<LocalFile, 'path' | 'bytes'>,
-  include: (pattern: string) => readonly ConfigStatement[],
-): readonly ConfigStatement[] {
+export function parseDirectives(file: Pick<LocalFile, 'path' | 'bytes'>, include: (pattern: string) => Block): Block {
   const root: ConfigStatement[] = [];
   const blocks = [root];
   let tokens: string[] = [];
   let line = 1;
-  for (const [token] of file.bytes
-    .toString()
-    .matchAll(/\n|#.*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[{};]|(?:\$\{\w+\}|\\.|[^\s{};])+/g)) {
+  for (const [token] of file.bytes.toString().matchAll(TOKEN)) {
     const location = { file: file.path, line };
     line += token.split('\n').length - 1;
     const block: ConfigStatement[] = [];
@@ -83,7 +82,7 @@ export function parseDirectives(
 const PLAIN_TCP: Omit<BackendPort, 'port'> = { protocol: 'tcp', expectsProxyHeader: false };
 
 /** Returns the backend of a `proxy_pass`: an upstream, or a single server. */
-function readBackend(target: string, context: readonly ConfigStatement[], options = PLAIN_TCP): Backend {
+function readBackend(target: string, context: Block, options = PLAIN_TCP): Backend {
   const [, scheme, name = ''] = /^(?:(\w+):\/\/)?([^/]*)/.exec(target) ?? [];
   const { block: upstream } = findStatements(context, 'upstream').find(({ tokens }) => tokens[1] === name) ?? {};
   const entries = upstream ? findStatements(upstream, 'server').map(({ tokens }) => tokens.slice(1)) : [[name]];
@@ -108,7 +107,7 @@ function readBackend(target: string, context: readonly ConfigStatement[], option
 }
 
 /** Returns the routes of a `server` block in `http`: one for each prefix location with a `proxy_pass`. */
-function readHttpRoutes(server: readonly ConfigStatement[], http: readonly ConfigStatement[]): readonly ProxyRoute[] {
+function readHttpRoutes(server: Block, http: Block): readonly ProxyRoute[] {
   const host = findStatements(server, 'server_name')
     .flatMap(({ tokens }) => tokens.slice(1))
     .map((name) => name.replace(/^\*?\./, 'www.'))
@@ -168,7 +167,7 @@ function readListeners({ tokens: [kind], block: outer = [], location }: ConfigSt
 export function readNginxConfig(main: LocalFile, folder: ConfigFolder): ProxyConfig {
   const files = new Map<string, LocalFile | string>([[NGINX_CONF, main]]);
   const missingFiles: RequiredFile[] = [];
-  const include = (pattern: string): readonly ConfigStatement[] => {
+  const include = (pattern: string): Block => {
     const path = posix.resolve(posix.dirname(NGINX_CONF), pattern);
     const found = [...folder.findAll(path)];
     if (!found[0] && !path.includes('*')) missingFiles.push({ path, kind: 'own' });

@@ -2,11 +2,11 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
-import type { ConfigStatement } from '../../../src/config/keepalived/config-model.ts';
 import { IMPORT_LIMITS } from '../../../src/config/keepalived/files.ts';
 import { ImportNotes } from '../../../src/config/keepalived/notes.ts';
 import { parseConfigTree, stripConfigComment, tokenizeConfigLine } from '../../../src/config/keepalived/parser.ts';
 import { preprocessConfig } from '../../../src/config/keepalived/preprocessor.ts';
+import type { ConfigStatement } from '../../../src/config/keepalived/statements.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
 
 /** Parses files from a temporary folder, starting with the first. Returns the syntax tree and diagnostics as text. */

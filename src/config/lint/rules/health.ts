@@ -184,11 +184,8 @@ function* findUnserved(service: VirtualService, { lab, virtualServers }: LintSub
   const describeEffect = (servers: readonly RealServer[]) =>
     `on ${formatNames(servers)}, so the health check removes ${servers.length === 1 ? 'it' : 'them'}`;
   const notListening = builtIn.filter((server) => health?.port && !listensOn(lab, server, health.port));
-  if (notListening[0])
-    yield {
-      at: locate('health', 'port'),
-      message: `nothing serves port ${health?.port} ${describeEffect(notListening)}`,
-    };
+  const unserved = `nothing serves port ${health?.port} ${describeEffect(notListening)}`;
+  if (notListening[0]) yield { at: locate('health', 'port'), message: unserved };
   const configured = virtualServers.filter((s) => matchesLabService(s, service));
   for (const { address, checkers } of configured.flatMap((s) => s.realServers))
     for (const { port, statement, importBlocker } of checkers) {

@@ -8,9 +8,10 @@ import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
-import type { ConfigStatement, VirtualServerConfig } from '../../keepalived/config-model.ts';
+import type { VirtualServerConfig } from '../../keepalived/config-model.ts';
 import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import {
+  type ConfigStatement,
   findLastStatement,
   findStatements,
   flattenTree,
