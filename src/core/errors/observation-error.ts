@@ -6,3 +6,8 @@ export class ObservationError extends Failure {
     super('environment', 'observation-failed', message, hint);
   }
 }
+
+/** A handler for `catch` that resolves to undefined after an ObservationError, and throws any other error again. */
+export function ignoreObservationError(error: unknown): undefined {
+  if (!(error instanceof ObservationError)) throw error;
+}

@@ -209,7 +209,8 @@ export function getServiceLips(node: LabNode, service: VirtualService): readonly
   return egressLips.length > 0 ? egressLips : sameFamily;
 }
 
-function getByName<T extends { readonly name: string }>(items: readonly T[], kind: string, name: string): T {
+/** Returns the item with a name that must exist. `kind` describes it in the error. */
+export function getByName<T extends { readonly name: string }>(items: readonly T[], kind: string, name: string): T {
   const item = items.find((other) => other.name === name);
   return requireDefined(item, `${kind} ${name}`);
 }
