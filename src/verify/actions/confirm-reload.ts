@@ -81,21 +81,17 @@ async function restartKeepalived(executor: LabExecutor, name: string): Promise<v
  * error in its configuration. That function resolves to undefined if none began.
  */
 async function watchNextLoad(executor: LabExecutor, name: string): Promise<() => Promise<ConfigLoad | undefined>> {
-  const { engine, signal } = executor;
-  const readLoads = async () =>
-    parseConfigLoads(
-      (await readContainerLog(engine, executor.getContainerId(name), { timestamps: false })).split('\n'),
-    );
+  const { engine, clock, signal } = executor;
+  const readLog = () => readContainerLog(engine, executor.getContainerId(name), { timestamps: false });
+  const readLoads = async () => parseConfigLoads((await readLog()).split('\n'));
   const { length } = await readLoads();
   const readNext = async () => (await readLoads())[length];
   const readIfComplete = () => readNext().then((load) => (load?.complete ? load : undefined));
+  const wait = { intervalMs: 20, signal };
   return async () => {
-    const load = await executor.clock.pollUntil(readNext, { timeoutMs: APPLY_TIMEOUT_MS, intervalMs: 20, signal });
+    const load = await clock.pollUntil(readNext, { ...wait, timeoutMs: APPLY_TIMEOUT_MS });
     if (!load || load.complete) return load;
-    return (
-      (await executor.clock.pollUntil(readIfComplete, { timeoutMs: CONFIG_LOAD_TIMEOUT_MS, intervalMs: 20, signal })) ??
-      load
-    );
+    return (await clock.pollUntil(readIfComplete, { ...wait, timeoutMs: CONFIG_LOAD_TIMEOUT_MS })) ?? load;
   };
 }
 
@@ -103,17 +99,13 @@ async function watchNextLoad(executor: LabExecutor, name: string): Promise<() =>
  * Waits until keepalived runs and the table matches its configuration. Returns the differences on timeout.
  * @param oldLab The entries that only this lab has must be gone.
  */
-async function waitForTable(
-  executor: LabExecutor,
-  lab: Lab,
-  name: string,
-  oldLab = executor.lab,
-): Promise<readonly string[]> {
+async function waitForTable(executor: LabExecutor, lab: Lab, name: string, oldLab = executor.lab) {
   const [oldConfig, config] = [readConfiguredTable(oldLab, name), readConfiguredTable(lab, name)];
   const director = getNode(lab, name);
   const admin = getDriver(director).createAdmin((command) => executor.run(name, command), director);
   // A backup has no entries for a service with ha_suspend.
-  const ignored = [...(lab.untestedServices ?? []), ...listSuspendedKeys(lab)];
+  const suspended = lab.services.filter(({ suspends }) => suspends === 'table').map(getTableEntryKey);
+  const ignored = [...(lab.untestedServices ?? []), ...suspended.map(formatTableEntryKey)];
   const findTableDifferences = async () => {
     if (oldConfig.services.length + config.services.length === 0) return [];
     const [table, { checkers = [] }] = await Promise.all([admin.readTable(), readCheckerStates(executor, name)]);
@@ -121,10 +113,8 @@ async function waitForTable(
   };
   let differences: readonly string[] = [];
   const isApplied = async () => {
-    const [status, table] = await Promise.all([
-      executor.run(name, ['svc', 'status', KEEPALIVED]),
-      findTableDifferences(),
-    ]);
+    const readingStatus = executor.run(name, ['svc', 'status', KEEPALIVED]);
+    const [status, table] = await Promise.all([readingStatus, findTableDifferences()]);
     differences = status.includes(' running ') ? table : ['it is not running'];
     return differences.length === 0 || undefined;
   };
@@ -136,10 +126,6 @@ function readConfiguredTable(lab: Lab, name: string): ConfiguredTable {
   const node = getNode(lab, name);
   const file = node.files[KEEPALIVED_CONF] ?? buildNodeConfig(lab, node).files[KEEPALIVED_CONF];
   return parseConfiguredTable(node, readFileText(file));
-}
-
-function listSuspendedKeys({ services }: Lab): readonly string[] {
-  return services.filter(({ suspends }) => suspends === 'table').map((s) => formatTableEntryKey(getTableEntryKey(s)));
 }
 
 /** After a reload, keepalived 2.3.3 and 2.4.3 give weight 0 to a server whose `misc_dynamic` script exits with 0. */

@@ -1,4 +1,4 @@
-import { ObservationError } from '../../core/errors/observation-error.ts';
+import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import type { ListeningPort } from '../../core/model/derived-services.ts';
 import {
   listDeclaredPorts,
@@ -9,8 +9,8 @@ import {
 import type { App, Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getNodeAddresses, getPrimaryClient, listServices } from '../../core/model/lookup.ts';
-import type { BlackBoxService, Service } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -55,11 +55,10 @@ export async function discoverServices(executor: LabExecutor, lab = executor.lab
   const ports = await Promise.all(vips.map((vip) => listServedPorts(executor, lab, vip)));
   const { services, blackBoxServices, ...rest } = withDerivedServices(lab, (vip) => ports[vips.indexOf(vip)] ?? []);
   const observe = <S extends Service>(all: readonly S[]) =>
-    Promise.all(all.map((s) => observeService(executor, lab, s).catch((error) => ignoreUnreadable(error, s))));
+    Promise.all(all.map(async (s) => (await observeService(executor, lab, s).catch(ignoreObservationError)) ?? s));
   const [virtual, others] = await Promise.all([observe(services), blackBoxServices && observe(blackBoxServices)]);
-  const untestedServices = [
-    ...new Set([...(lab.untestedServices ?? []), ...(await listUndeclaredPorts(executor, lab, vips))]),
-  ];
+  const undeclared = lab.blackBoxServices ? await listUndeclaredPorts(executor, lab, vips) : [];
+  const untestedServices = [...new Set([...(lab.untestedServices ?? []), ...undeclared])];
   return {
     ...rest,
     services: virtual,
@@ -69,61 +68,43 @@ export async function discoverServices(executor: LabExecutor, lab = executor.lab
 }
 
 /** Lists the ports that the directors serve on VRRP addresses beside the declared services, such as `tcp 10.0.0.100:8080`. */
-async function listUndeclaredPorts(
-  executor: LabExecutor,
-  lab: Lab,
-  derivedVips: readonly string[],
-): Promise<readonly string[]> {
+async function listUndeclaredPorts(executor: LabExecutor, lab: Lab, derivedVips: readonly string[]) {
   const vips = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)).filter((vip) => !derivedVips.includes(vip));
-  const lists = (lab.blackBoxServices ? vips : []).map(async (vip) =>
+  const lists = vips.map(async (vip) =>
     (await listServedPorts(executor, lab, vip))
-      .filter(
-        ({ port, protocol }) =>
-          !listServices(lab).some((s) => s.vip === vip && s.port === port && s.protocol === protocol),
-      )
+      .filter((port) => !listServices(lab).some((s) => s.vip === vip && isSamePort(s, port)))
       .map(({ port, protocol }) => `${protocol} ${formatEndpoint(vip, port)}`),
   );
   return (await Promise.all(lists)).flat();
 }
 
-function ignoreUnreadable<T>(error: unknown, fallback: T): T {
-  if (error instanceof ObservationError) return fallback;
-  throw error;
+function isSamePort(a: ListeningPort, b: ListeningPort): boolean {
+  return a.port === b.port && a.protocol === b.protocol;
 }
 
 /** Returns the ports on which any director of a VIP accepts requests for it, and those that the lab file declares. */
 async function listServedPorts(executor: LabExecutor, lab: Lab, vip: string): Promise<readonly ListeningPort[]> {
   const declared = listDeclaredPorts(lab, vip);
   const directors = listVipDirectors(lab, vip).filter((d) => d.programs ?? d.setup);
-  const outputs = await Promise.all(
-    directors.map(({ name }) => executor.run(name, ['ss', '-Hlntup']).catch((error) => ignoreUnreadable(error, ''))),
-  );
-  const sockets = outputs.flatMap((output) => parseListeners(output, vip));
-  const isSame = (a: ListeningPort, b: ListeningPort) => a.port === b.port && a.protocol === b.protocol;
+  const readSockets = ({ name }: LabNode) => executor.run(name, ['ss', '-Hlntup']).catch(ignoreObservationError);
+  const sockets = (await Promise.all(directors.map(readSockets))).flatMap((output = '') => parseListeners(output, vip));
   // A port that is bound only to loopback or to other VIPs is no service of this one.
   const ownAddresses = directors.flatMap(getNodeAddresses);
   const isElsewhere = (port: ListeningPort) =>
-    sockets.some((s) => isSame(s, port)) &&
-    !sockets.some((s) => isSame(s, port) && (s.servesVip || ownAddresses.includes(s.address)));
+    sockets.some((s) => isSamePort(s, port)) &&
+    !sockets.some((s) => isSamePort(s, port) && (s.servesVip || ownAddresses.includes(s.address)));
   const found = sockets.filter((s) => s.servesVip && (s.protocol === 'tcp' || s.port < FIRST_EPHEMERAL_PORT));
   return [...declared.filter((port) => !isElsewhere(port)), ...found.sort((a, b) => a.port - b.port)];
 }
 
 /** Parses the output of `ss -Hlntup`. `*` is an IPv6 socket that also accepts IPv4. */
-export function parseListeners(
-  output: string,
-  vip: string,
-): readonly (ListeningPort & { readonly address: string; readonly servesVip: boolean })[] {
+export function parseListeners(output: string, vip: string) {
   const wildcard = getAddressFamily(vip) === 4 ? '0.0.0.0' : '::';
   return output.split('\n').flatMap((line) => {
     const [, protocol, address = '', port] = /^(tcp|udp) +\S+ +\d+ +\d+ +\[?(\S+?)\]?(?:%\S+)?:(\d+) /.exec(line) ?? [];
     if (!protocol || INFRASTRUCTURE.test(line)) return [];
-    return {
-      protocol: protocol as Protocol,
-      port: Number(port),
-      address,
-      servesVip: ['*', wildcard, vip].includes(address),
-    };
+    const servesVip = ['*', wildcard, vip].includes(address);
+    return { protocol: protocol as Protocol, port: Number(port), address, servesVip };
   });
 }
 
@@ -136,26 +117,19 @@ async function observeService<S extends Service>(executor: LabExecutor, lab: Lab
     return parseRequests(await executor.run(client, buildRequestCommand(candidate, { count, timeoutMs })), candidate);
   };
   const wait = { timeoutMs: maxStartupMs(lab, service), intervalMs: 100, signal: executor.signal };
-  if (
-    service.protocol === 'tcp' &&
-    !(await executor.clock.pollUntil(async () => (await send('connect', 500))[0]?.status || undefined, wait))
-  )
-    return service;
+  const connect = async () => (await send('connect', 500))[0]?.status || undefined;
+  if (service.protocol === 'tcp' && !(await executor.clock.pollUntil(connect, wait))) return service;
+  const possible = [...(service.port === DNS_PORT ? [['dns', 1000] as const] : []), ...CANDIDATES[service.protocol]];
   const candidates = needsDetection
-    ? [...(service.port === DNS_PORT ? [['dns', 1000] as const] : []), ...CANDIDATES[service.protocol]].filter(
-        ([app]) => fitsDeclaration(service, app),
-      )
+    ? possible.filter(([app]) => fitsDeclaration(service, app))
     : [[service.app, SLOW_RESPONSE_MS] as const];
   const detect = async () => {
     for (const [app, timeoutMs] of candidates) {
       const [first] = await send(app, timeoutMs);
       if (!first?.status) continue;
       // The servers may differ, so each should get a request.
-      const others = await send(
-        app,
-        Math.ceil(2 * first.ms) + SLOWER_SERVER_MS,
-        isVirtualService(service) ? service.realServers.length : 3,
-      );
+      const count = isVirtualService(service) ? service.realServers.length : 3;
+      const others = await send(app, Math.ceil(2 * first.ms) + SLOWER_SERVER_MS, count);
       const responses = [first, ...others.filter(({ status }) => status > 0)];
       const latencyMs = Math.round(Math.max(...responses.map(({ ms }) => ms)));
       const responseBytes = Math.max(...responses.map(({ bytes }) => bytes));
@@ -166,9 +140,8 @@ async function observeService<S extends Service>(executor: LabExecutor, lab: Lab
   // The first attempt can meet an election. Over UDP, nothing else shows that the VIP is up.
   const result =
     (await detect()) ?? (await (service.protocol === 'udp' ? executor.clock.pollUntil(detect, wait) : detect()));
-  return (
-    result ?? (needsDetection && !service.request && !service.response?.status ? { ...service, app: 'raw' } : service)
-  );
+  if (result) return result;
+  return needsDetection && !service.request && !service.response?.status ? { ...service, app: 'raw' } : service;
 }
 
 /** A Host, path or status implies HTTP. */

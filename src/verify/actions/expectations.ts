@@ -1,14 +1,12 @@
 import { ok } from '../../core/errors/result.ts';
 import { findRoutingDomain, getNode, getRealServerName } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
-import { getRealServers, isVirtualService } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import type { DocumentedOutput, Expectation, RequestSources, RunCommand } from '../../core/model/step.ts';
 import { diffOutputLines, normalizeOutputLines } from '../../core/text/output-diff.ts';
 import { matchWithTimeout } from '../../core/text/patterns.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
-import type { RequestBatch } from '../analysis/requests.ts';
-import { isBatchSuccessful } from '../analysis/requests.ts';
+import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
 import { getServerWeights } from '../analysis/tables.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
@@ -29,23 +27,17 @@ export function createPollAction<T>(
   { intervalMs, timeoutMs, durationMs }: Expectation,
   poll: Action<T>['run'],
 ): Action<T> {
-  const action: Action<T> = {
-    name: `expectation ${key}`,
-    repeatMs: 0,
-    run: async (testbed) => {
-      const { recording, signal } = testbed;
-      const previous = recording.results(action).at(-1);
-      if (previous) {
-        const remainingMs = timeoutMs - (recording.nowUs - recording.stageStartUs) / 1000;
-        const dueMs = intervalMs - (recording.nowUs - previous.endUs) / 1000;
-        await testbed.clock.sleep(
-          Math.max(0, Math.min(dueMs, durationMs || dueMs, remainingMs > 0 ? remainingMs / 2 : durationMs)),
-          signal,
-        );
-      }
-      return poll(testbed);
-    },
+  const run = async (testbed: Testbed) => {
+    const { recording, clock, signal } = testbed;
+    const previous = recording.results(action).at(-1);
+    if (!previous) return poll(testbed);
+    const remainingMs = timeoutMs - (recording.nowUs - recording.stageStartUs) / 1000;
+    const dueMs = intervalMs - (recording.nowUs - previous.endUs) / 1000;
+    const delayMs = Math.min(dueMs, durationMs || dueMs, remainingMs > 0 ? remainingMs / 2 : durationMs);
+    await clock.sleep(Math.max(0, delayMs), signal);
+    return poll(testbed);
   };
+  const action: Action<T> = { name: `expectation ${key}`, repeatMs: 0, run };
   return action;
 }
 
@@ -74,20 +66,12 @@ export async function sampleService(
   const isBalanced = isVirtualService(service) && !schedulesBySource(service) && (!options.onePort || service.ops);
   while (isBalanced && batches.every(isBatchSuccessful)) {
     const responders = batches.flatMap((batch) => batch.requests.map((r) => r.server));
-    const servers = service.realServers.map(getRealServerName).map((name) => ({
-      name,
-      weight: Math.max(
-        0,
-        ...getServerWeights(testbed.recording, service, name, directors).map((w) => Number(w.weight) || 0),
-      ),
-    }));
+    const getWeight = (name: string) =>
+      Math.max(0, ...getServerWeights(testbed.recording, service, name, directors).map((w) => Number(w.weight) || 0));
+    const servers = service.realServers.map(getRealServerName).map((name) => ({ name, weight: getWeight(name) }));
     const total = servers.reduce((sum, { weight }) => sum + weight, 0);
-    const untested = servers
-      .filter(
-        ({ name, weight }) =>
-          weight > 0 && !responders.includes(name) && responders.length * weight < DUE_REQUESTS * total,
-      )
-      .map(({ name }) => name);
+    const needsMore = (weight: number) => weight > 0 && responders.length * weight < DUE_REQUESTS * total;
+    const untested = servers.filter((s) => needsMore(s.weight) && !responders.includes(s.name)).map(({ name }) => name);
     if (untested.length === 0 || responders.length >= MAX_REQUESTS) return { batches, untested };
     batches.push(await send(responders.length));
   }
@@ -96,9 +80,7 @@ export async function sampleService(
 
 /** Sends requests until one gets a response, or the scheduler has had time to try every real server. */
 export async function sampleUnreachableService(testbed: Testbed, service: Service): Promise<ServiceSample> {
-  const weights = getRealServers(service)
-    .map((r) => r.weight)
-    .filter((weight) => weight > 0);
+  const weights = getRealServers(service).flatMap(({ weight }) => (weight > 0 ? weight : []));
   const rotation = weights.reduce((sum, weight) => sum + weight, 0) / Math.min(...weights);
   const deadlineUs = testbed.recording.nowUs + 1000 * MAX_ROTATION_MS;
   const batches: RequestBatch[] = [];

@@ -3,12 +3,7 @@ import type { Fault } from '../../core/model/step.ts';
 import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { VrrpPacket } from '../../core/net/packet.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
-import {
-  copyKeepalived,
-  installKeepalived,
-  type KeepalivedIdentity,
-  readRunningKeepalived,
-} from '../../deploy/upgrade.ts';
+import { copyKeepalived, installKeepalived, readRunningKeepalived } from '../../deploy/upgrade.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
 import { findKeepalivedReadyUs, findScriptRecoveryUs, findTimerStartUs } from '../analysis/keepalived-startup.ts';
@@ -21,26 +16,22 @@ import type { Action } from './action.ts';
 
 /** Injects a fault. The result is the interval within which it took effect. */
 export function createInjectAction(fault: Fault): Action<TimeRange> {
-  return {
-    name: `inject ${fault.text}`,
-    run: async (testbed) => {
-      if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'running') testbed.unwatchNode(fault.node);
-      return recordChange(testbed, fault, await injectFault(testbed, fault), false);
-    },
+  const run = async (testbed: Testbed) => {
+    if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'running') testbed.unwatchNode(fault.node);
+    return recordChange(testbed, fault, await injectFault(testbed, fault), false);
   };
+  return { name: `inject ${fault.text}`, run };
 }
 
 /** Heals a fault that this step injected. The result is the interval within which the change took effect. */
 export function createHealAction(fault: Fault): Action<TimeRange> {
-  return {
-    name: `heal ${fault.text}`,
-    run: async (testbed) => {
-      testbed.recording.result(createInjectAction(fault)); // throws if there is nothing to heal
-      const window = await recordChange(testbed, fault, await healFault(testbed, fault, testbed.bootTimeoutMs), true);
-      await testbed.watchNodes();
-      return window;
-    },
+  const run = async (testbed: Testbed) => {
+    testbed.recording.result(createInjectAction(fault)); // throws if there is nothing to heal
+    const window = await recordChange(testbed, fault, await healFault(testbed, fault, testbed.bootTimeoutMs), true);
+    await testbed.watchNodes();
+    return window;
   };
+  return { name: `heal ${fault.text}`, run };
 }
 
 async function recordChange(testbed: Testbed, fault: Fault, timeUs: number, healed: boolean): Promise<TimeRange> {
@@ -101,20 +92,19 @@ export function findVrrpSettleTimeUs(recording: Recording, { lab, fault, failove
 /** Returns the actions that replace the keepalived that the fault `stop` stops. */
 export function createUpgradeActions(stop: Fault, build: string) {
   const { node } = stop;
-  const identify = (age: 'old' | 'new'): Action<KeepalivedIdentity | undefined> => ({
-    name: `identify the ${age} keepalived`,
-    run: (testbed) => readRunningKeepalived(testbed, node),
-  });
-  const copy: Action<KeepalivedIdentity> = {
+  const identify = (testbed: Testbed) => readRunningKeepalived(testbed, node);
+  const copy = {
     name: 'copy keepalived',
-    run: (testbed) => copyKeepalived(testbed, node, build, (text) => testbed.emit({ type: 'note', text })),
+    run: (testbed: Testbed) => copyKeepalived(testbed, node, build, (text) => testbed.emit({ type: 'note', text })),
   };
-  const install: Action = {
-    name: 'install keepalived',
-    run: (testbed) => {
-      for (const action of [copy, createInjectAction(stop)]) testbed.recording.result<unknown>(action); // throws if it failed
-      return installKeepalived(testbed, node);
-    },
+  const install = (testbed: Testbed) => {
+    for (const action of [copy, createInjectAction(stop)]) testbed.recording.result<unknown>(action); // throws if it failed
+    return installKeepalived(testbed, node);
   };
-  return { identifyOld: identify('old'), copy, install, identifyNew: identify('new') };
+  return {
+    identifyOld: { name: 'identify the old keepalived', run: identify },
+    copy,
+    install: { name: 'install keepalived', run: install },
+    identifyNew: { name: 'identify the new keepalived', run: identify },
+  };
 }

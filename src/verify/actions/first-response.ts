@@ -5,6 +5,7 @@ import type { Service } from '../../core/model/service.ts';
 import { JITTER_MS, masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
@@ -82,16 +83,10 @@ export async function waitForFirstResponses(
     for (const service of pending) report(service, 1, ''); // the client exited
   };
   const pollServices = async (targets: readonly Service[]) => {
-    for (const service of targets)
-      emit({
-        type: 'wait',
-        lab: lab.name,
-        text: `service ${service.name} to respond at ${formatEndpoint(service.vip, service.port)}`,
-      });
-    const clients = new Set(targets.map((service) => getPrimaryClient(lab, service).name));
-    const getClientServices = (client: string) =>
-      targets.filter((service) => getPrimaryClient(lab, service).name === client);
-    await Promise.all([...clients].map((client) => pollFromClient(client, getClientServices(client))));
+    for (const { name, vip, port } of targets)
+      emit({ type: 'wait', lab: lab.name, text: `service ${name} to respond at ${formatEndpoint(vip, port)}` });
+    const groups = groupBy(targets, (service) => getPrimaryClient(lab, service).name);
+    await Promise.all([...groups].map(([client, own]) => pollFromClient(client, own)));
   };
   const firstBatchSize = services.length > MAX_CONCURRENT_BEFORE_ELECTION ? 1 : 0;
   await pollServices(services.slice(0, firstBatchSize));

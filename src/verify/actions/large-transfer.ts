@@ -8,15 +8,13 @@ import {
   getSegmentMtu,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
-import type { Service, VirtualService } from '../../core/model/service.ts';
-import { getRealServers, isVirtualService } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
 import { getEgressSegment } from '../analysis/directors.ts';
-import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
-import { limitRequestCount } from '../analysis/requests.ts';
+import { limitRequestCount, type RequestBatch, type RequestOptions } from '../analysis/requests.ts';
 import { findBaseline } from '../analysis/responses.ts';
 import { isTooBig } from '../analysis/traffic.ts';
 import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
@@ -62,16 +60,13 @@ export function getLargeRequestBytes(
   if (service.protocol !== 'udp') return largeResponseBytes ?? (service.protocol === 'tcp' ? PADDING_BYTES : undefined);
   if (service.request?.data !== undefined) return undefined;
   if (service.app === 'dns' && service.hasCustomServers) return MAX_DNS_DATAGRAM_BYTES;
-  const mtu = getSegmentMtu(lab, getEgressSegment(client, service.vip));
+  const segmentMtu = getSegmentMtu(lab, getEgressSegment(client, service.vip));
+  const mtu = Math.min(segmentMtu, ...client.interfaces.map((i) => getInterfaceMtu(client, i)));
   const headerBytes = getAddressFamily(service.vip) === 4 ? 28 : 48;
   // The capture cannot match the fragments of a datagram to its receipt, so it must fit into any tunnel.
   const isTunnelled =
     isVirtualService(service) && splitServiceByMode(service).some((s) => getForwardingPath(s).outer !== 'none');
-  return (
-    Math.min(mtu, ...client.interfaces.map((i) => getInterfaceMtu(client, i))) -
-    headerBytes -
-    (oneWay && isTunnelled ? 64 : 0)
-  );
+  return mtu - headerBytes - (oneWay && isTunnelled ? 64 : 0);
 }
 
 /** Returns the options that pad a request to a server without the built-in pages. */
@@ -84,32 +79,20 @@ async function transfer(testbed: Testbed, service: Service, options: RequestOpti
   const { lab } = testbed;
   const payloadBytes =
     getLargeRequestBytes(lab, service, options.client ? getNode(lab, options.client) : undefined) ?? 0;
-  const send = (more: RequestOptions) =>
-    sendBatch(testbed, service, { count: countLargeRequests(lab, service), ...options, ...more });
+  const count = countLargeRequests(lab, service);
+  const send = (more: RequestOptions, status?: number) =>
+    sendBatch(testbed, status ? { ...service, response: { status } } : service, { count, ...options, ...more });
   if (getServiceApp(service).largeResponseBytes === undefined) {
     const { hasLargePage, paddedStatus } = findBaseline(testbed.recording, service) ?? {};
-    const sendExpecting = (status: number | undefined, more: RequestOptions) =>
-      sendBatch(testbed, status ? { ...service, response: { status } } : service, {
-        count: countLargeRequests(lab, service),
-        ...options,
-        ...more,
-      });
-    return {
-      payloadBytes,
-      downloads: hasLargePage ? [await sendExpecting(200, { path: '/big' })] : [],
-      uploads: [await sendExpecting(paddedStatus, getPaddingOptions(service, payloadBytes))],
-    };
+    const downloads = hasLargePage ? [await send({ path: '/big' }, 200)] : [];
+    return { payloadBytes, downloads, uploads: [await send(getPaddingOptions(service, payloadBytes), paddedStatus)] };
   }
   const downloads = [await send({ path: '/big' })];
   // A server remembers the path MTU after one ICMP error, which would hide that other errors do not reach it.
   const needsDiscovery = downloads.some((batch) => testbed.recording.packets(batch).some(isTooBig));
   const servers = needsDiscovery ? getRealServers(service).map(({ node }) => node) : [];
   const flush = shellCommand('ip route flush cache; ip -6 route flush cache');
-  while (
-    servers[0] &&
-    downloads.length <= countLargeRequests(lab, service) &&
-    downloads.at(-1)?.requests.every((r) => r.ok)
-  ) {
+  while (servers[0] && downloads.length <= count && downloads.at(-1)?.requests.every((r) => r.ok)) {
     const faulty = testbed.recording.faultsAt().map(({ node }) => node);
     await Promise.all(servers.map((node) => faulty.includes(node) || testbed.tryRun(node, flush)));
     downloads.push(await send({ path: '/big', count: 1 }));

@@ -1,3 +1,4 @@
+import type { Lab } from '../../core/model/lab.ts';
 import {
   getAddressFamily,
   getEgressLinkOrFirst,
@@ -41,54 +42,38 @@ const ADDRESS_TIMEOUT_MS = 5000;
 
 /** Waits until an instance has a master with the address. */
 export function createAddressWaitAction(vrrp: VrrpInstance, address: string): Action {
-  return {
-    name: `wait for ${vrrp.name}`,
-    run: async (testbed) => {
-      await waitForSoleMaster(testbed, vrrp);
-      const admin = testbed.getAdmin(getMaster(testbed.recording, vrrp).name);
-      const poll = async () => includesAddress(await admin.listAddresses(), address) || undefined;
-      return testbed.clock.pollUntil(poll, { timeoutMs: ADDRESS_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
-    },
+  const run = async (testbed: Testbed) => {
+    await waitForSoleMaster(testbed, vrrp);
+    const admin = testbed.getAdmin(getMaster(testbed.recording, vrrp).name);
+    const poll = async () => includesAddress(await admin.listAddresses(), address) || undefined;
+    return testbed.clock.pollUntil(poll, { timeoutMs: ADDRESS_TIMEOUT_MS, intervalMs: 50, signal: testbed.signal });
   };
+  return { name: `wait for ${vrrp.name}`, run };
 }
 
 /** Empties the neighbour and path MTU caches of nodes, which can hide that an address or an ICMP error no longer arrives. */
 export function createCacheFlushAction(nodes: readonly string[]): Action {
   const run = async (testbed: Testbed) => {
-    const { lab } = testbed;
-    const floating = [
-      ...listServices(lab).map((s) => s.vip),
-      ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)),
-    ];
-    const flush = (node: string) => {
-      const families = new Set([4, ...[...getNodeAddresses(getNode(lab, node)), ...floating].map(getAddressFamily)]);
-      // ECMP skips a next hop while its neighbour is being resolved, which would move connections to another director
-      // (nexthop_is_good_nh in net/ipv4/nexthop.c).
-      const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(node));
-      return [...families].map((family) => {
-        if (!isRouter)
-          return testbed.run(node, [
-            'ip',
-            `-${family}`,
-            '-force',
-            '-batch',
-            `${NODE_SCRIPTS_FOLDER}/flush-caches.batch`,
-          ]);
-        const lines = floating.filter((a) => getAddressFamily(a) === family).map((a) => `neigh flush to ${a}`);
-        return testbed.run(
-          node,
-          shellCommand(
-            'family=$1; shift; printf "%s\\n" "$@" | ip -$family -force -batch -',
-            String(family),
-            ...lines,
-            'route flush cache',
-          ),
-        );
-      });
-    };
+    const flush = (node: string) => buildFlushCommands(testbed.lab, node).map((command) => testbed.run(node, command));
     await Promise.all(nodes.flatMap(flush));
   };
   return { name: 'flush caches', run };
+}
+
+/** Returns one command for each address family. */
+function buildFlushCommands(lab: Lab, node: string): readonly (readonly string[])[] {
+  const vrrpAddresses = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+  const floating = [...listServices(lab).map((s) => s.vip), ...vrrpAddresses];
+  const families = new Set([4, ...[...getNodeAddresses(getNode(lab, node)), ...floating].map(getAddressFamily)]);
+  // ECMP skips a next hop while its neighbour is being resolved, which would move connections to another director
+  // (nexthop_is_good_nh in net/ipv4/nexthop.c).
+  const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(node));
+  return [...families].map((family) => {
+    if (!isRouter) return ['ip', `-${family}`, '-force', '-batch', `${NODE_SCRIPTS_FOLDER}/flush-caches.batch`];
+    const lines = floating.filter((a) => getAddressFamily(a) === family).map((a) => `neigh flush to ${a}`);
+    const script = 'family=$1; shift; printf "%s\\n" "$@" | ip -$family -force -batch -';
+    return shellCommand(script, String(family), ...lines, 'route flush cache');
+  });
 }
 
 /**

@@ -29,6 +29,7 @@ const LINK_FIELDS = ['ifname', 'address', 'mtu', 'flags', 'addr_info', 'local', 
 const REUSE_FACTOR = 10;
 
 export type InspectedNode = Awaited<ReturnType<typeof inspectNode>>;
+type NodeReading = { readonly expiresUs: number; readonly states: readonly InspectedNode[] };
 
 const expectedConfigs = new WeakMap<Lab, ReadonlyMap<string, NodeConfig>>();
 
@@ -40,26 +41,21 @@ export function getExpectedConfig(lab: Lab, { name }: LabNode): NodeConfig {
 }
 
 /** Reads the state of nodes, in the given order. */
-export function createInspectAction(
-  nodes: readonly LabNode[],
-): Action<{ expiresUs: number; states: readonly InspectedNode[] }> {
+export function createInspectAction(nodes: readonly LabNode[]): Action<NodeReading> {
   const name = 'inspect nodes';
-  return {
-    name,
-    repeatMs: 250,
-    run: async (testbed) => {
-      const { recording, lab } = testbed;
-      const step = recording.entries('step').at(-2);
-      const last = recording.entries('action').findLast((entry) => entry.name === name);
-      const reading = last?.value as { expiresUs: number; states: InspectedNode[] } | undefined;
-      const followsContract =
-        step && lab.scenario[step.step]?.kind === 'contract' && last && last.timeUs <= recording.stepStartUs;
-      if (followsContract && reading?.states.length === nodes.length && recording.nowUs < reading.expiresUs)
-        return reading;
-      const states = await Promise.all(nodes.map((node) => inspectNode(testbed, node)));
-      return { states, expiresUs: recording.nowUs + REUSE_FACTOR * ((await testbed.sync()) - recording.nowUs) };
-    },
+  const run = async (testbed: Testbed) => {
+    const { recording, lab } = testbed;
+    const step = recording.entries('step').at(-2);
+    const last = recording.entries('action').findLast((entry) => entry.name === name);
+    const reading = last?.value as NodeReading | undefined;
+    const followsContract =
+      step && lab.scenario[step.step]?.kind === 'contract' && last && last.timeUs <= recording.stepStartUs;
+    if (followsContract && reading?.states.length === nodes.length && recording.nowUs < reading.expiresUs)
+      return reading;
+    const states = await Promise.all(nodes.map((node) => inspectNode(testbed, node)));
+    return { states, expiresUs: recording.nowUs + REUSE_FACTOR * ((await testbed.sync()) - recording.nowUs) };
   };
+  return { name, repeatMs: 250, run };
 }
 
 async function inspectNode(testbed: Testbed, node: LabNode) {
@@ -100,17 +96,15 @@ function hashFile(file: NodeFile): string {
 
 /** Reads a director's current keepalived.conf, and the files that it may include. An earlier step may have edited them. */
 export function createReadConfigurationAction(name: string, director: string): Action<ConfiguredTable> {
-  return {
-    name,
-    run: async (testbed) => {
-      const text = await testbed.run(director, ['cat', KEEPALIVED_CONF]);
-      const files = text.includes('include') ? { ...getNode(testbed.lab, director).files } : {};
-      for (const [path, file] of Object.entries(files))
-        if (!file.external)
-          files[path] = { ...file, base64: (await testbed.tryRun(director, ['base64', '-w0', path])).stdout };
-      return parseConfiguredTable({ ...getNode(testbed.lab, director), files }, text);
-    },
+  const run = async (testbed: Testbed) => {
+    const text = await testbed.run(director, ['cat', KEEPALIVED_CONF]);
+    const files = text.includes('include') ? { ...getNode(testbed.lab, director).files } : {};
+    for (const [path, file] of Object.entries(files))
+      if (!file.external)
+        files[path] = { ...file, base64: (await testbed.tryRun(director, ['base64', '-w0', path])).stdout };
+    return parseConfiguredTable({ ...getNode(testbed.lab, director), files }, text);
   };
+  return { name, run };
 }
 
 /** Waits until the node's LACP bonds use all their members. Returns the names of those that do not. */
@@ -144,11 +138,8 @@ function findPeerBond(lab: Lab, node: LabNode, bond: Bond): { readonly node: Lab
       .flatMap((iface) => (over.includes(iface.name) ? iface.segment : []))
       .sort()
       .join();
-  const others = lab.nodes.filter((other) => other !== node);
-  const peers = others.flatMap((other) =>
-    other.devices.flatMap((d) =>
-      d.kind === 'bond' && getSegmentKey(other, d) === getSegmentKey(node, bond) ? { node: other, bond: d } : [],
-    ),
-  );
-  return peers[0] ?? { node, bond };
+  for (const other of lab.nodes.filter((n) => n !== node))
+    for (const d of other.devices)
+      if (d.kind === 'bond' && getSegmentKey(other, d) === getSegmentKey(node, bond)) return { node: other, bond: d };
+  return { node, bond };
 }

@@ -139,10 +139,8 @@ export function explainIncompleteRecovery(
   { deadServers, stream, settledUs }: OutageObservation,
 ): string | undefined {
   const isStreamStuck = stream && stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs;
-  return (
-    deadServers.problem ??
-    (isStreamStuck && awaitsStream(damage) ? 'the existing UDP flow gets no responses' : undefined)
-  );
+  if (deadServers.problem !== undefined) return deadServers.problem;
+  return isStreamStuck && awaitsStream(damage) ? 'the existing UDP flow gets no responses' : undefined;
 }
 
 /** Returns when to stop waiting for a series: for its recovery, or to see that its damage lasts. */
@@ -155,55 +153,49 @@ function getDeadlineUs(phase: Phase, damage: Damage, { startUs, settledUs }: Out
     const predictedMs = (lasting === 'down' ? getOutageBudget(phase, reduced) : removal)?.ms ?? 0;
     return Math.max(settledUs, startUs + 1000 * Math.max(predictedMs + WATCH_MS, getTimerCycleMs(phase.lab)));
   }
-  const limitMs = Math.max(
-    budget?.ms ?? 0,
-    streamBudget && awaitsStream(damage) ? Math.min(streamBudget.ms, MAX_STREAM_WAIT_MS) : 0,
-  );
+  const streamMs = streamBudget && awaitsStream(damage) ? Math.min(streamBudget.ms, MAX_STREAM_WAIT_MS) : 0;
+  const limitUs = Math.max(settledUs, startUs + 1000 * Math.max(budget?.ms ?? 0, streamMs));
   const overtimeMs =
     !budget && dependsOnUserPrograms(phase.lab, service)
       ? UNKNOWN_RECOVERY_MS + Math.max(0, ...Object.values(phase.lab.proxyTimers ?? {}))
       : OVERTIME_MS;
-  return (
-    Math.max(settledUs, startUs + 1000 * limitMs) +
-    1000 * (overtimeMs + getRequestTimeoutMs(service, getAddedLatencyMs(phase.active)))
-  );
+  return limitUs + 1000 * (overtimeMs + getRequestTimeoutMs(service, getAddedLatencyMs(phase.active)));
+}
+
+/** Returns whether a series has recovered, or has been watched for long enough. */
+function isOutageOver(recording: Recording, phase: Phase, damage: Damage): boolean {
+  const observed = observeOutage(recording, phase, damage, Infinity);
+  const lastUs = observed.requests.at(-1)?.at ?? 0;
+  const deadlineUs = getDeadlineUs(phase, damage, observed);
+  if (!mustRecover(damage)) return lastUs >= deadlineUs || recording.nowUs > deadlineUs + 1000 * OVERTIME_MS;
+  if (recording.nowUs >= deadlineUs) return true;
+  return hasRecovered(observed.outage.attempts, observed.settledUs) && !explainIncompleteRecovery(damage, observed);
 }
 
 /** Waits until every series has recovered or run out of time, tests the held connections, and ends the outage. */
 export function createOutageEndAction(phase: Phase, damages: readonly Damage[]): Action<OutageEnd> {
   const run = async (testbed: Testbed) => {
-    const isOver = (recording: Recording, damage: Damage) => {
-      const seen = observeOutage(recording, phase, damage, Infinity);
-      const lastUs = seen.requests.at(-1)?.at ?? 0;
-      const deadlineUs = getDeadlineUs(phase, damage, seen);
-      if (!mustRecover(damage)) return lastUs >= deadlineUs || recording.nowUs > deadlineUs + 1000 * OVERTIME_MS;
-      return (
-        recording.nowUs >= deadlineUs ||
-        (hasRecovered(seen.outage.attempts, seen.settledUs) && !explainIncompleteRecovery(damage, seen))
-      );
-    };
     const deadlinesUs = damages.map((damage) =>
       getDeadlineUs(phase, damage, observeOutage(testbed.recording, phase, damage, Infinity)),
     );
     const timeoutMs = (Math.max(0, ...deadlinesUs) - testbed.recording.nowUs) / 1000 + OVERTIME_MS;
-    await testbed.waitUntil((recording) => damages.every((damage) => isOver(recording, damage)), timeoutMs);
+    await testbed.waitUntil(
+      (recording) => damages.every((damage) => isOutageOver(recording, phase, damage)),
+      timeoutMs,
+    );
     const { recording } = testbed;
     const { startUs } = readChange(recording, phase);
     // The probes can be ahead of the capture, and their latest requests may be those that ended the wait.
     const waitEndUs = recording.samples(startUs).reduce((maxUs, s) => Math.max(maxUs, s.timeUs), recording.nowUs);
     const getTimeoutMs = ({ flow, service }: Damage) => {
-      const usualMs = getRequestTimeoutMs(
-        { latencyMs: (service.latencyMs ?? 0) + getAddedLatencyMs(phase.active) },
-        PROBE_TIMEOUT_MS,
-      );
+      const latencyMs = (service.latencyMs ?? 0) + getAddedLatencyMs(phase.active);
+      const usualMs = getRequestTimeoutMs({ latencyMs }, PROBE_TIMEOUT_MS);
       // The retransmission timeout doubles, so the next attempt can be as far away as the outage was long.
       if (flow === 'survives') return usualMs + HELD_SILENCE_MS + (testbed.recording.nowUs - startUs) / 1000;
       return usualMs + (flow || phase.step.flows > 1 ? HELD_SILENCE_MS : 0);
     };
-    await testHeldConnections(
-      testbed,
-      damages.filter((d) => d.isSelected).map((damage) => ({ ...damage, timeoutMs: getTimeoutMs(damage) })),
-    );
+    const held = damages.filter((d) => d.isSelected).map((damage) => ({ ...damage, timeoutMs: getTimeoutMs(damage) }));
+    await testHeldConnections(testbed, held);
     return { ...(await testbed.probes.sync()), waitEndUs };
   };
   return { name: `wait for the end of the outage (${phase.key})`, run };

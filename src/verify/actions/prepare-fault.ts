@@ -5,7 +5,8 @@ import type { Fault, FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/format.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
-import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
+import type { TableConnection } from '../../nodes/drivers/table-entry.ts';
+import { getPossibleSuccessors, restartsKeepalived, type VrrpFailover } from '../../nodes/faults/failovers.ts';
 import { createStopFault } from '../../nodes/faults/fault.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
@@ -16,7 +17,6 @@ import { maxStartupElectionMs } from '../prediction/budget.ts';
 import type { Phase } from '../prediction/phases.ts';
 import type { Action } from './action.ts';
 import { waitForKeepalivedStartup, waitForServersListening, waitForSoleMaster } from './readiness.ts';
-import { waitForConnectionSync } from './settle.ts';
 
 /** Returns whether a director may have to be made master before a step, which loses requests. */
 export function mayNeedHandOver(lab: Lab, step: FaultStep): boolean {
@@ -38,28 +38,23 @@ function listMemberInstances(lab: Lab, { node }: Target): readonly VrrpInstance[
 
 /** Makes a fault have the same effect in every run, by choosing the master where the election does not. */
 export function createHandOverAction(step: FaultStep): Action {
-  return {
-    name: 'choose the master',
-    run: (testbed) => handOver(testbed, findTarget(testbed.lab, step)),
-  };
+  return { name: 'choose the master', run: (testbed) => handOver(testbed, findTarget(testbed.lab, step)) };
 }
 
 /** Waits until the backups know the held connections and the master's timers, and confirms that the fault will hit it. */
 export function createSyncAction({ lab, step, fault, failovers }: Phase): Action {
-  return {
-    name: 'synchronize the directors',
-    run: async (testbed) => {
-      if (step.flow === 'survives') await waitForConnectionSync(testbed, failovers);
-      for (const vrrp of listMemberInstances(lab, fault)) await waitForBackups(testbed, vrrp);
-      for (const { vrrp, from } of failovers) {
-        const masters = getCurrentMasters(testbed.recording, vrrp);
-        if (!masters.includes(from.name))
-          throw new ObservationError(
-            `${fault.text} would cause no failover: the master of ${vrrp.name} is ${formatList(masters) || 'unknown'}`,
-          );
-      }
-    },
+  const run = async (testbed: Testbed) => {
+    if (step.flow === 'survives') await waitForConnectionSync(testbed, failovers);
+    for (const vrrp of listMemberInstances(lab, fault)) await waitForBackups(testbed, vrrp);
+    for (const { vrrp, from } of failovers) {
+      const masters = getCurrentMasters(testbed.recording, vrrp);
+      if (!masters.includes(from.name))
+        throw new ObservationError(
+          `${fault.text} would cause no failover: the master of ${vrrp.name} is ${formatList(masters) || 'unknown'}`,
+        );
+    }
   };
+  return { name: 'synchronize the directors', run };
 }
 
 /**
@@ -68,29 +63,23 @@ export function createSyncAction({ lab, step, fault, failovers }: Phase): Action
  */
 export function createAdvertWaitAction({ lab, fault, failovers }: Phase): Action {
   const vrrp = listMemberInstances(lab, fault).find((v) => !failovers[0] && restartsKeepalived(lab, fault, v));
-  return {
-    name: 'wait for an advert',
-    run: async (testbed) => {
-      const startUs = testbed.recording.nowUs;
-      const hasAdvert = async () =>
-        !vrrp || (await testbed.sync().then(() => readAdverts(testbed.recording, vrrp, startUs).length > 0));
-      await testbed.poll(hasAdvert, vrrp?.advertIntervalMs ?? 0, 50);
-    },
+  const run = async (testbed: Testbed) => {
+    const startUs = testbed.recording.nowUs;
+    const hasAdvert = async () =>
+      !vrrp || (await testbed.sync().then(() => readAdverts(testbed.recording, vrrp, startUs).length > 0));
+    await testbed.poll(hasAdvert, vrrp?.advertIntervalMs ?? 0, 50);
   };
+  return { name: 'wait for an advert', run };
 }
 
 /** Waits until the programs of a healed node have started. */
 export function createRestartWaitAction({ lab, fault, key }: Phase): Action {
-  return {
-    name: `wait for programs (${key})`,
-    run: async (testbed) => {
-      await waitForServersListening(
-        testbed,
-        lab.services.filter((s) => s.realServers.some((r) => r.node === fault.node)),
-      );
-      if (getNode(lab, fault.node).kind === 'director') await waitForKeepalivedStartup(testbed, [fault.node]);
-    },
+  const run = async (testbed: Testbed) => {
+    const services = lab.services.filter((s) => s.realServers.some((r) => r.node === fault.node));
+    await waitForServersListening(testbed, services);
+    if (getNode(lab, fault.node).kind === 'director') await waitForKeepalivedStartup(testbed, [fault.node]);
   };
+  return { name: `wait for programs (${key})`, run };
 }
 
 /** Waits for an advert that every member is ready to receive, so that their timers all run from the last advert. */
@@ -137,4 +126,36 @@ async function handOver(testbed: Testbed, target: Target) {
     throw new ObservationError(
       `could not make ${failed.to} master of ${failed.vrrp.name}: adverts come from ${formatList(failed.masters) || 'no director'}`,
     );
+}
+
+/** The sync daemon (lvs_sync_daemon) buffers connections for up to 2 s. The rest is margin. */
+const SYNC_TIMEOUT_MS = 4000;
+
+/**
+ * Waits until the connection table of every possible successor satisfies `isSynced`. Returns silently on timeout; the
+ * check reports the problem.
+ */
+export async function waitForBackupConnections(
+  testbed: Testbed,
+  failovers: readonly VrrpFailover[],
+  isSynced: (connections: readonly TableConnection[]) => boolean,
+): Promise<void> {
+  const successors = [...new Set(failovers.flatMap((m) => getPossibleSuccessors(m).map((n) => n.name)))];
+  const readAll = () => Promise.all(successors.map((successor) => testbed.getAdmin(successor).listConnections()));
+  await testbed.poll(async () => (await readAll()).every(isSynced), SYNC_TIMEOUT_MS, 100);
+}
+
+/**
+ * If the sync daemon is enabled, waits until the backups have the master's current connections. Otherwise a newly
+ * opened connection would only survive by luck.
+ */
+async function waitForConnectionSync(testbed: Testbed, failovers: readonly VrrpFailover[]): Promise<void> {
+  const master = failovers.find((m) => m.vrrp.syncDaemon)?.from;
+  if (!master) return;
+  const toKey = ({ client, clientPort }: TableConnection) => `${client} ${clientPort}`;
+  const masterKeys = (await testbed.getAdmin(master.name).listConnections()).map(toKey);
+  await waitForBackupConnections(testbed, failovers, (connections) => {
+    const backupKeys = new Set(connections.map(toKey));
+    return masterKeys.every((connection) => backupKeys.has(connection));
+  });
 }

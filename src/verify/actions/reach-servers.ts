@@ -33,30 +33,27 @@ export async function withServersExcluded<T>(
 ): Promise<T> {
   const directors = getActiveDirectors(testbed.recording, service);
   testbed.probes.addTableChange(directors);
-  const changes = await Promise.all(
-    directors.map(async ({ name }) => {
-      const match = findTableEntry(await testbed.getAdmin(name).readServers(), service);
-      return realServers.map((requested) => {
-        const realServer = match?.service.realServers.find(
-          (r) => getRealServerName(r) === getRealServerName(requested),
-        );
-        const row = match && realServer && findRealServerRow(match.entry, realServer);
-        if (!row) throw new ObservationError(`${getRealServerName(requested)} is not in the table of ${name}`);
-        const admin = testbed.getAdmin(name);
-        const target = [match.service, realServer] as const;
-        const [action, command, undo] =
-          exclusion === 'removed'
-            ? ['removed from', admin.removeServer(...target), admin.restoreServer(...target, row.weight)]
-            : ['drained in', admin.setWeight(...target, 0), admin.restoreWeight(...target, row.weight)];
-        const description = `${getRealServerName(realServer)} ${action} ${service.name} on ${name}`;
-        return { director: name, command, change: createCommandChange(description, name, undo) };
-      });
-    }),
-  );
+  const planChanges = async (director: string) => {
+    const admin = testbed.getAdmin(director);
+    const match = findTableEntry(await admin.readServers(), service);
+    return realServers.map(getRealServerName).map((name) => {
+      const realServer = match?.service.realServers.find((r) => getRealServerName(r) === name);
+      const row = match && realServer && findRealServerRow(match.entry, realServer);
+      if (!row) throw new ObservationError(`${name} is not in the table of ${director}`);
+      const target = [match.service, realServer] as const;
+      const [action, command, undo] =
+        exclusion === 'removed'
+          ? ['removed from', admin.removeServer(...target), admin.restoreServer(...target, row.weight)]
+          : ['drained in', admin.setWeight(...target, 0), admin.restoreWeight(...target, row.weight)];
+      const description = `${name} ${action} ${service.name} on ${director}`;
+      return { director, command, change: createCommandChange(description, director, undo) };
+    });
+  };
+  const planned = (await Promise.all(directors.map(({ name }) => planChanges(name)))).flat();
   return testbed.changes.withChanges(
-    changes.flat().map(({ change }) => change),
+    planned.map(({ change }) => change),
     async (executor) => {
-      for (const { director, command } of changes.flat()) await executor.run(director, command);
+      for (const { director, command } of planned) await executor.run(director, command);
     },
     work,
   );
@@ -97,9 +94,8 @@ export async function sendToMissedServers(
 }
 
 function findMissedServers({ recording }: Testbed, service: VirtualService, batches: Batches): readonly RealServer[] {
-  return batches.every(isBatchSuccessful)
-    ? findUnreachedServers(service, readTraffic(recording, service, batches))
-    : [];
+  if (!batches.every(isBatchSuccessful)) return [];
+  return findUnreachedServers(service, readTraffic(recording, service, batches));
 }
 
 /** Calls `send` for each real server that successful batches missed, while it is the only one that can be scheduled. */
@@ -111,12 +107,8 @@ export async function forEachMissedServer(
 ): Promise<void> {
   const directors = batches[0]?.directors ?? [];
   // Weight 0 spares open connections, but does not move a client that a template or a hash ties to its server.
-  const exclusion =
-    ['rr', 'wrr', 'lc', 'wlc', 'sed', 'nq', 'fo', 'ovf'].includes(service.scheduler) &&
-    !service.persistence &&
-    !service.expiresQuiescent
-      ? 'drained'
-      : 'removed';
+  const followsWeights = ['rr', 'wrr', 'lc', 'wlc', 'sed', 'nq', 'fo', 'ovf'].includes(service.scheduler);
+  const exclusion = followsWeights && !service.persistence && !service.expiresQuiescent ? 'drained' : 'removed';
   for (const server of findMissedServers(testbed, service, batches)) {
     // The recorded tables may not show yet that the previous exclusion was undone.
     const tables = await Promise.all(directors.map((name) => testbed.getAdmin(name).readServers()));
@@ -125,13 +117,8 @@ export async function forEachMissedServer(
     );
     if (!listed.includes(server)) continue;
     const description = `with only ${getRealServerName(server)} in service on ${formatList(directors)}`;
-    await withServersExcluded(
-      testbed,
-      service,
-      listed.filter((r) => r !== server),
-      exclusion,
-      () => send(description),
-    );
+    const others = listed.filter((r) => r !== server);
+    await withServersExcluded(testbed, service, others, exclusion, () => send(description));
   }
 }
 

@@ -1,9 +1,10 @@
-import { ObservationError } from '../../core/errors/observation-error.ts';
+import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { getNode, getRealServerPorts, getRoutingDomains, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { HealthTimers, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
@@ -41,11 +42,8 @@ const MAX_READ_INTERVAL_MS = 1000;
 export async function readCheckerStates(executor: LabExecutor, director: string): Promise<DirectorCheckers> {
   const [uptime, ...dump] = (await executor.run(director, ['dump-checkers'])).trim().split('\n');
   if (!uptime) return { director };
-  return {
-    director,
-    uptimeMs: 1000 * Number(uptime),
-    ...(dump.length > 0 ? { checkers: parseCheckerDump(dump.join('\n')) } : {}),
-  };
+  const state = { director, uptimeMs: 1000 * Number(uptime) };
+  return dump.length > 0 ? { ...state, checkers: parseCheckerDump(dump.join('\n')) } : state;
 }
 
 /** Returns how long after it starts a checker can take to give a result. */
@@ -64,6 +62,7 @@ export async function waitForHealthResults(
   { bail = false } = {},
 ): Promise<readonly DirectorCheckers[]> {
   const healthChecks = services.flatMap(({ health }) => health ?? []);
+  const firstResultMs = healthChecks[0] ? Math.max(...healthChecks.map(maxFirstResultMs)) : PROCESS_START_TIMEOUT_MS;
   const startUs = await testbed.sync();
   const downSinceMs = new Map<string, number>();
   const getElapsedMs = () => (testbed.recording.nowUs - startUs) / 1000;
@@ -75,9 +74,6 @@ export async function waitForHealthResults(
     const isAnyActive = states.some(({ checkers }) => checkers?.some((c) => c.state !== 'suspended'));
     const deadlinesMs = states.flatMap(({ director, uptimeMs, checkers }) => {
       if (uptimeMs === undefined) return PROCESS_START_TIMEOUT_MS;
-      const firstResultMs = healthChecks[0]
-        ? Math.max(...healthChecks.map(maxFirstResultMs))
-        : PROCESS_START_TIMEOUT_MS;
       if (!checkers) return PROCESS_START_TIMEOUT_MS + (uptimeMs < firstResultMs ? firstResultMs : 0);
       return checkers.flatMap((checker, i) => {
         const key = `${director} ${i}`;
@@ -90,10 +86,8 @@ export async function waitForHealthResults(
     const pending = bail ? [] : states.flatMap(({ checkers = [] }) => checkers.filter((c) => c.state === 'pending'));
     const deadlineMs = Math.max(Math.min(...deadlinesMs), ...pending.map((c) => getDeadlineMs(c, undefined)));
     if (deadlinesMs.length === 0 || elapsedMs > deadlineMs) return states;
-    await testbed.waitUntil(
-      () => countLogLines() > logLines,
-      Math.min(MAX_READ_INTERVAL_MS, Math.max(0, deadlineMs - getElapsedMs())),
-    );
+    const remainingMs = Math.max(0, deadlineMs - getElapsedMs());
+    await testbed.waitUntil(() => countLogLines() > logLines, Math.min(MAX_READ_INTERVAL_MS, remainingMs));
   }
 }
 
@@ -123,9 +117,8 @@ export function readServiceCheckers(
       selectEntryCheckers(checkers, findTableEntry(table, s)?.entry ?? getTableEntryKey(s), s.realServers);
     return { ...state, checkers: [...new Set(services.flatMap(select))] };
   };
-  return Promise.all(
-    [...new Set(directors.map(({ name }) => name))].filter((name) => !excluded.includes(name)).map(read),
-  );
+  const names = [...new Set(directors.map(({ name }) => name))];
+  return Promise.all(names.filter((name) => !excluded.includes(name)).map(read));
 }
 
 /** Time allowed for the programs of a new lab to start listening. */
@@ -144,24 +137,13 @@ export async function waitForServersListening(testbed: Testbed, services: readon
     const servers = server.program === undefined ? [] : service.realServers;
     return servers.flatMap((r) => getRealServerPorts(service, r).map((port) => ({ node: r.node, server, port })));
   });
-  const nodes = [...new Set(listeners.map(({ node }) => node))];
-  await Promise.all(
-    nodes.map((node) =>
-      waitForPorts(
-        testbed,
-        node,
-        listeners.filter((l) => l.node === node),
-      ),
-    ),
-  );
+  await Promise.all([...groupBy(listeners, ({ node }) => node)].map(([node, own]) => waitForPorts(testbed, node, own)));
 }
 
 /** Waits until the outside host of an SNAT rule is listening. */
 export function waitForOutsideListening(testbed: Testbed, { outside }: SnatRule): Promise<void> {
-  const listeners = getNode(testbed.lab, outside).serve.map(({ port, protocol }) => ({
-    server: serversByProtocol[protocol],
-    port,
-  }));
+  const { serve } = getNode(testbed.lab, outside);
+  const listeners = serve.map(({ port, protocol }) => ({ server: serversByProtocol[protocol], port }));
   return waitForPorts(testbed, outside, listeners);
 }
 
@@ -202,9 +184,7 @@ export async function waitForSoleMaster(testbed: Testbed, vrrp: VrrpInstance, no
 /** Waits until every router has routes to all directors, with BFD up if configured. */
 export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Promise<void> {
   const timeoutMs = 2 * (getAdjacencyBudget(domain).ms + getPropagationBudget(domain).ms);
-  await waitForRoutingSessions(testbed, domain, timeoutMs).catch((error: unknown) => {
-    if (!(error instanceof ObservationError)) throw error;
-  });
+  await waitForRoutingSessions(testbed, domain, timeoutMs).catch(ignoreObservationError);
 }
 
 /**
@@ -213,26 +193,20 @@ export async function waitForRoutes(testbed: Testbed, domain: RoutingDomain): Pr
  */
 export async function waitForLab(testbed: Testbed): Promise<void> {
   const { lab } = testbed;
-  const ignoreUnreadable = (error: unknown) => {
-    if (!(error instanceof ObservationError)) throw error;
-  };
   const waits = [
     waitForServersListening(testbed, lab.services),
     ...lab.nodes.map((node) => waitForBonds(testbed, node, LACP_STARTUP_MS)),
     ...lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)),
     ...getRoutingDomains(lab).map((domain) => waitForRoutes(testbed, domain)),
   ];
-  await Promise.all(waits.map((wait) => wait.catch(ignoreUnreadable)));
-  await waitForHealthResults(testbed, lab.services, { bail: true }).catch(ignoreUnreadable);
+  await Promise.all(waits.map((wait) => wait.catch(ignoreObservationError)));
+  await waitForHealthResults(testbed, lab.services, { bail: true }).catch(ignoreObservationError);
   const series = listProbeSeries(lab);
   const startUs = await testbed.sync();
   await testbed.probes.setRates({ series, urgent: series });
   const hasResponded = (recording: Recording) =>
     series.every((s) => readSeries(recording, s, { startUs, endUs: Infinity }).samples.some(({ ok }) => ok));
-  const mayStartSlowly = lab.services.some((s) => s.hasCustomServers);
-  await testbed.waitUntil(
-    hasResponded,
-    (mayStartSlowly ? CUSTOM_STARTUP_MS : LISTEN_TIMEOUT_MS) + PROBE_INTERVAL_MS * series.length,
-  );
+  const startupMs = lab.services.some((s) => s.hasCustomServers) ? CUSTOM_STARTUP_MS : LISTEN_TIMEOUT_MS;
+  await testbed.waitUntil(hasResponded, startupMs + PROBE_INTERVAL_MS * series.length);
   await testbed.probes.setRates({ series });
 }

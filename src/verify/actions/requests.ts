@@ -40,10 +40,7 @@ const NO_SUMMARY = { server: '', digest: 0, hasText: false };
 const TRANSFER_LINE = /^(\d+) (\d+) (\d+) ([\d.]+) (\d+) (\S*) (.*)$/gm;
 
 /** Returns curl's options for one transfer, each with its value. */
-function getTransferOptions(
-  service: Service,
-  { port = service.port, path, postBytes, timeoutMs }: CurlOptions,
-): string[] {
+function getTransferOptions(service: Service, { port = service.port, path, postBytes, timeoutMs }: CurlOptions) {
   const { scheme = 'http' } = getServiceApp(service);
   const endpoint = formatEndpoint(service.vip, port);
   const host = service.request?.host;
@@ -229,12 +226,11 @@ export async function withClientAddresses<T>(
   sources: readonly string[],
   work: (sources: readonly string[]) => Promise<T>,
 ): Promise<T> {
+  if (sources.length === 0) return work(sources);
   const client = getPrimaryClient(testbed.lab, service);
   const device = getEgressLinkOrFirst(client, service.vip);
-  const family = getAddressFamily(service.vip);
-  const prefix = family === 4 ? 32 : 128;
-  if (sources.length === 0) return work(sources);
-  const args = [String(prefix), device.name, family === 6 ? 'nodad' : '', ...sources];
+  const [prefix, flag] = getAddressFamily(service.vip) === 4 ? ['32', ''] : ['128', 'nodad'];
+  const args = [prefix, device.name, flag, ...sources];
   const description = `${sources.length} extra addresses on ${client.name}, starting at ${sources[0]}`;
   return testbed.changes.withChanges(
     [createCommandChange(description, client.name, shellCommand(REMOVE_ADDRESSES_SCRIPT, ...args))],
@@ -251,13 +247,10 @@ export async function sendFromClients(
   requestsPerClient: number,
   order: (sources: readonly string[]) => readonly string[] = (sources) => sources,
 ): Promise<RequestBatch> {
-  return withExtraClientAddresses(testbed, service, clients, (sources) =>
-    sendBatch(testbed, service, {
-      sources: order(sources),
-      count: clients * requestsPerClient,
-      description: `from ${sources.length} extra client addresses`,
-    }),
-  );
+  return withExtraClientAddresses(testbed, service, clients, (sources) => {
+    const description = `from ${sources.length} extra client addresses`;
+    return sendBatch(testbed, service, { sources: order(sources), count: clients * requestsPerClient, description });
+  });
 }
 
 const OPEN_TIMEOUT_MS = 15_000;

@@ -10,6 +10,11 @@ import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import type { Action } from './action.ts';
 
+/** Runs `show` commands in a node's FRR shell. */
+function show(testbed: Testbed, node: string, ...topics: string[]): Promise<string> {
+  return testbed.run(node, ['vtysh', ...topics.flatMap((topic) => ['-c', `show ${topic}`])]);
+}
+
 const BFD_PEERS = z.array(
   z.object({
     peer: z.string(),
@@ -23,8 +28,7 @@ const BFD_PEERS = z.array(
 /** Reads the routers' BFD sessions in the domain's address family, with their negotiated timers (RFC 5880 §6.8.4). */
 async function readBfdSessions(testbed: Testbed, { routers, family }: RoutingDomain) {
   const read = async (router: string) => {
-    const text = await testbed.run(router, ['vtysh', '-c', 'show bfd peers json']);
-    const peers = parseJsonWithSchema(BFD_PEERS, text.trim() || '[]');
+    const peers = parseJsonWithSchema(BFD_PEERS, (await show(testbed, router, 'bfd peers json')).trim() || '[]');
     if (!peers) throw new ObservationError(`could not parse the BFD sessions of ${router}`);
     return peers
       .filter(({ peer, status }) => status === 'up' && getAddressFamily(peer) === family)
@@ -48,14 +52,10 @@ export function hasPendingLsas(neighbours: string): boolean {
  */
 async function waitForLsaExchange(testbed: Testbed, domain: RoutingDomain, timeoutMs: number): Promise<void> {
   if (!isOspf(domain) || domain.family !== 4 || !keepsDefaultOspfTimers(domain.throttleMs)) return;
-  const read = (node: string) => testbed.run(node, ['vtysh', '-c', 'show ip ospf neighbor']);
+  const read = (node: string) => show(testbed, node, 'ip ospf neighbor');
+  const isExchanged = async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas);
   // Starting vtysh takes a guest as long as several seconds of waiting do.
-  const intervalMs = testbed.clock.isVirtual ? 2500 : 500;
-  await testbed.poll(
-    async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas),
-    timeoutMs,
-    intervalMs,
-  );
+  await testbed.poll(isExchanged, timeoutMs, testbed.clock.isVirtual ? 2500 : 500);
 }
 
 /**
@@ -69,17 +69,11 @@ export async function waitForRoutingSessions(
 ): Promise<void> {
   const { bfd, members } = domain;
   if (testbed.recording.entries('fault').length > 0) await waitForLsaExchange(testbed, domain, timeoutMs);
-  const hasRoutes = await testbed.waitUntil(
-    (r) => hasNextHops(r, domain, listNextHops(domain)),
-    timeoutMs + SCHEDULING_MARGIN_MS,
-  );
-  if (hasRoutes && listStandbys(domain)[0])
-    await testbed.poll(
-      async () => (await findSilentStandbys(testbed, domain)).length === 0,
-      timeoutMs + SCHEDULING_MARGIN_MS,
-      500,
-    );
-  if (!hasRoutes || !bfd) return;
+  const waitMs = timeoutMs + SCHEDULING_MARGIN_MS;
+  if (!(await testbed.waitUntil((r) => hasNextHops(r, domain, listNextHops(domain)), waitMs))) return;
+  const areStandbysReady = async () => (await findSilentStandbys(testbed, domain)).length === 0;
+  if (listStandbys(domain)[0]) await testbed.poll(areStandbysReady, waitMs, 500);
+  if (!bfd) return;
   const isNegotiated = async () =>
     (await readBfdSessions(testbed, domain)).every((sessions) =>
       members.every((name) => sessions.some((s) => s.director === name && s.intervalMs <= bfd.intervalMs)),
@@ -89,51 +83,35 @@ export async function waitForRoutingSessions(
 
 /** Lists the established BFD sessions of each router, optionally after waiting for the routes to return. */
 export function createBfdAction(domain: RoutingDomain, routeTimeoutMs?: number) {
-  return {
-    name: `BFD sessions of ${domain.name}`,
-    run: async (testbed: Testbed) => {
-      if (routeTimeoutMs !== undefined) await waitForRoutingSessions(testbed, domain, routeTimeoutMs);
-      return readBfdSessions(testbed, domain);
-    },
+  const run = async (testbed: Testbed) => {
+    if (routeTimeoutMs !== undefined) await waitForRoutingSessions(testbed, domain, routeTimeoutMs);
+    return readBfdSessions(testbed, domain);
   };
+  return { name: `BFD sessions of ${domain.name}`, run };
 }
 
-const BGP_PATHS = z.object({
-  paths: z
-    .array(
-      z.object({
-        valid: z.boolean().optional(),
-        stale: z.boolean().optional(),
-        peer: z.object({ peerId: z.string() }),
-      }),
-    )
-    .default([]),
+const BGP_PATH = z.object({
+  valid: z.boolean().optional(),
+  stale: z.boolean().optional(),
+  peer: z.object({ peerId: z.string() }),
 });
+const BGP_ROUTE = z.object({ paths: z.array(BGP_PATH).default([]) });
 
 /** Returns whether the routers have a route to a VIP from a director, although they may not use it. */
-async function hasLearnedRoute(
-  testbed: Testbed,
-  domain: RoutingDomain,
-  director: string,
-  vip: string,
-): Promise<boolean> {
-  const show = (node: string, ...topics: string[]) =>
-    testbed.run(node, ['vtysh', ...topics.flatMap((topic) => ['-c', `show ${topic}`])]);
+async function hasLearnedRoute(testbed: Testbed, domain: RoutingDomain, director: string, vip: string) {
   if (isOspf(domain)) {
     // Neighbours in the state Full have each other's LSAs (RFC 2328 §10.1).
     const topics =
       domain.family === 4
         ? ['ip ospf neighbor', 'ip ospf database router self-originate', 'ip ospf database external self-originate']
         : ['ipv6 ospf6 neighbor', 'ipv6 ospf6 database self-originated detail'];
-    const words = (await show(director, ...topics).catch(() => '')).split(/[\s/]+/);
+    const words = (await show(testbed, director, ...topics).catch(() => '')).split(/[\s/]+/);
     return words.includes(vip) && words.filter((word) => word === 'Full').length >= domain.routers.length;
   }
   if (!isBgp(domain)) return true;
   const hasPath = async (router: string) => {
-    const route = parseJsonWithSchema(
-      BGP_PATHS,
-      await show(router, `bgp ipv${domain.family} unicast ${vip}/${domain.family === 4 ? 32 : 128} json`),
-    );
+    const topic = `bgp ipv${domain.family} unicast ${vip}/${domain.family === 4 ? 32 : 128} json`;
+    const route = parseJsonWithSchema(BGP_ROUTE, await show(testbed, router, topic));
     if (!route) throw new ObservationError(`could not parse the BGP routes of ${router}`);
     return route.paths.some(
       ({ valid, stale, peer }) => valid && !stale && findNodeByAddress(testbed.lab, peer.peerId)?.name === director,
@@ -144,10 +122,9 @@ async function hasLearnedRoute(
 
 /** Returns the standbys that could not take over, because they do not announce every VIP. */
 async function findSilentStandbys(testbed: Testbed, domain: RoutingDomain): Promise<readonly string[]> {
+  const vips = getDomainVips(testbed.lab, domain);
   const results = listStandbys(domain).map(async (name) => {
-    const learned = await Promise.all(
-      getDomainVips(testbed.lab, domain).map((vip) => hasLearnedRoute(testbed, domain, name, vip)),
-    );
+    const learned = await Promise.all(vips.map((vip) => hasLearnedRoute(testbed, domain, name, vip)));
     return learned.every(Boolean) ? [] : name;
   });
   return (await Promise.all(results)).flat();
@@ -155,13 +132,11 @@ async function findSilentStandbys(testbed: Testbed, domain: RoutingDomain): Prom
 
 /** Lists the standbys that announce nothing, optionally after waiting for the routes to return. */
 export function createStandbyAction(domain: RoutingDomain, routeTimeoutMs?: number): Action<readonly string[]> {
-  return {
-    name: `standbys of ${domain.name}`,
-    run: async (testbed) => {
-      if (routeTimeoutMs !== undefined) await waitForRoutingSessions(testbed, domain, routeTimeoutMs);
-      return findSilentStandbys(testbed, domain);
-    },
+  const run = async (testbed: Testbed) => {
+    if (routeTimeoutMs !== undefined) await waitForRoutingSessions(testbed, domain, routeTimeoutMs);
+    return findSilentStandbys(testbed, domain);
   };
+  return { name: `standbys of ${domain.name}`, run };
 }
 
 /** Returns the actions that read what the next hops do not show: BFD sessions and standbys. */
@@ -173,10 +148,8 @@ export function listSessionActions(domain: RoutingDomain, routeTimeoutMs?: numbe
 }
 
 export function createUpdateDelayAction(node: string, domain: RoutingDomain): Action<number> {
-  return {
-    name: `update delay of ${domain.name} on ${node}`,
-    run: (testbed) => readUpdateDelayMs(testbed, node, domain),
-  };
+  const name = `update delay of ${domain.name} on ${node}`;
+  return { name, run: (testbed) => readUpdateDelayMs(testbed, node, domain) };
 }
 
 const BGP_NEIGHBOURS = z.record(z.string(), z.object({ minBtwnAdvertisementRunsTimerMsecs: z.number() }));
@@ -186,15 +159,14 @@ const BGP_NEIGHBOURS = z.record(z.string(), z.object({ minBtwnAdvertisementRunsT
  * throttles.
  */
 async function readUpdateDelayMs(testbed: Testbed, node: string, domain: RoutingDomain): Promise<number> {
-  const show = async (topic: string) => await testbed.run(node, ['vtysh', '-c', `show ${topic}`]);
   if (isBgp(domain)) {
-    const neighbours = parseJsonWithSchema(BGP_NEIGHBOURS, await show('bgp neighbors json'));
+    const neighbours = parseJsonWithSchema(BGP_NEIGHBOURS, await show(testbed, node, 'bgp neighbors json'));
     if (!neighbours) throw new ObservationError(`could not parse the BGP neighbours of ${node}`);
     const sessions = Object.entries(neighbours).filter(([address]) => getAddressFamily(address) === domain.family);
     if (sessions.length === 0) throw new ObservationError(`${node} has no BGP neighbours`);
     return Math.max(...sessions.map(([, n]) => n.minBtwnAdvertisementRunsTimerMsecs));
   }
-  const text = await show(domain.family === 4 ? 'ip ospf' : 'ipv6 ospf6');
+  const text = await show(testbed, node, domain.family === 4 ? 'ip ospf' : 'ipv6 ospf6');
   const timerPattern =
     /(?:Initial SPF scheduling delay|Maximum hold time between consecutive SPFs|LSA minimum interval) (\d+)/g;
   const timersMs = [...text.matchAll(timerPattern)].map(([, ms]) => Number(ms));

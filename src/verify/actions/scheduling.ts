@@ -9,9 +9,9 @@ import { getActiveDirector, getActiveDirectors } from '../analysis/directors.ts'
 import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
+import { waitForBackupConnections } from './prepare-fault.ts';
 import { type ServerExclusion, withServersExcluded } from './reach-servers.ts';
 import { holdConnections, sendBatch, sendFromClients } from './requests.ts';
-import { waitForBackupConnections } from './settle.ts';
 
 /** Time allowed for the client to close its open connections. */
 const CLOSE_TIMEOUT_MS = 5000;
@@ -133,9 +133,7 @@ async function countTemplates(testbed: Testbed, service: VirtualService): Promis
 }
 
 /** Counts the persistence templates of a service on its active director, more often as their timeout nears. */
-export function createTemplateCountAction(
-  service: VirtualService,
-): Action<{ readonly startUs: number; readonly count: number }> {
+export function createTemplateCountAction(service: VirtualService) {
   const { timeoutMs = 0 } = service.persistence ?? {};
   const run = async (testbed: Testbed) => {
     const { nowUs, stageStartUs } = testbed.recording;

@@ -4,8 +4,6 @@ import { isVirtualService, type VirtualService } from '../../core/model/service.
 import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { JITTER_MS, soleMasterConfirmationMs, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
-import type { TableConnection } from '../../nodes/drivers/table-entry.ts';
-import { getPossibleSuccessors, type VrrpFailover } from '../../nodes/faults/failovers.ts';
 import type { CheckerStatus } from '../../nodes/keepalived/checker-dump.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import { isHeld, listHeldConnections, type ProbeSeries, readSeries } from '../analysis/samples.ts';
@@ -85,10 +83,10 @@ export async function testHeldConnections(
 ): Promise<void> {
   const wakeUs = await testbed.sync();
   for (const series of held) testbed.probes.wake(series);
-  const hasSilent = (recording: Recording, series: ProbeSeries) =>
-    listHeldConnections(
-      readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity }).samples,
-    ).some((s) => s.ok && s.end < wakeUs);
+  const hasSilent = (recording: Recording, series: ProbeSeries) => {
+    const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+    return listHeldConnections(samples).some((s) => s.ok && s.end < wakeUs);
+  };
   const isDecided = (recording: Recording) =>
     held.every((s) => !hasSilent(recording, s) || recording.nowUs > wakeUs + 1000 * s.timeoutMs);
   await testbed.waitUntil(isDecided, Math.max(0, ...held.map(({ timeoutMs }) => timeoutMs)) + SCHEDULING_MARGIN_MS);
@@ -109,20 +107,16 @@ export function readChange(recording: Recording, phase: Phase): ActionResult<Tim
 /** Returns the weights, settings and next hops that a recovery has not put back as they were before the fault. */
 export function findUnrestored(recording: Recording, phase: Phase): readonly Transition[] {
   const { step, fault, lab, active } = phase;
-  const [injection] = recording.results(
-    createInjectAction(fault === step.interruption?.fault ? step.faults[0] : fault),
-  );
+  const first = fault === step.interruption?.fault ? step.faults[0] : fault;
+  const [injection] = recording.results(createInjectAction(first));
+  if (!phase.heals || !injection) return [];
+  const expected = step.healed.filter((e) => e.kind === 'weight' && (e.node !== fault.node || !Number(e.weight)));
   const excused: readonly TransitionPattern[] = [
     ...active.flatMap(listLastingTransitions),
-    ...listExpectedTransitions(
-      lab,
-      step.healed.filter((e) => e.kind === 'weight' && (e.node !== fault.node || !Number(e.weight))),
-    ),
+    ...listExpectedTransitions(lab, expected),
     ...lab.services.flatMap((s) => (s.suspends ? ({ signal: 'weight', subject: s.name } as const) : [])),
   ];
-  return phase.heals && injection
-    ? findChangesSince(recording, injection.startUs).filter((t) => !matchesAny(t, excused))
-    : [];
+  return findChangesSince(recording, injection.startUs).filter((t) => !matchesAny(t, excused));
 }
 
 /**
@@ -160,11 +154,8 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     // The first health checks of a new master, or the last ones of an isolated one, can still change where traffic goes.
     const checked = lab.services.filter((s) => reconnectsDirector(phase) || (s.suspends && phase.failovers[0]));
     if (checked[0]) {
-      await waitForCheckers(
-        testbed,
-        checked,
-        phase.active.map((p) => p.fault),
-      );
+      const faults = phase.active.map((p) => p.fault);
+      await waitForCheckers(testbed, checked, faults);
       await testbed.waitUntil(isSettled, timeoutMs);
     }
     if (!heals || phase.active[0]) return [];
@@ -178,11 +169,7 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
 const CHECKER_POLL_MS = 500;
 
 /** Waits until no health checker is pending or being retried, other than those that these faults disturb. */
-async function waitForCheckers(
-  testbed: Testbed,
-  services: readonly VirtualService[],
-  faults: readonly Fault[],
-): Promise<readonly CheckerStatus[]> {
+async function waitForCheckers(testbed: Testbed, services: readonly VirtualService[], faults: readonly Fault[]) {
   const nodes = faults.flatMap(listFaultNodes);
   const addresses = nodes.flatMap((node) => getNodeAddresses(getNode(testbed.lab, node)));
   const startUs = testbed.recording.nowUs;
@@ -229,36 +216,4 @@ export async function waitForTimerCycle(
     const eventUs = findTrackerEventUs(testbed.recording, vrrp, sinceUs + 1000 * SCHEDULING_MARGIN_MS) ?? 0;
     await testbed.waitUntil(({ nowUs }) => nowUs >= eventUs + 1000 * maxElectionMs(vrrp), maxElectionMs(vrrp));
   }
-}
-
-/** The sync daemon (lvs_sync_daemon) buffers connections for up to 2 s. The rest is margin. */
-const SYNC_TIMEOUT_MS = 4000;
-
-/**
- * Waits until the connection table of every possible successor satisfies `isSynced`. Returns silently on timeout; the
- * check reports the problem.
- */
-export async function waitForBackupConnections(
-  testbed: Testbed,
-  failovers: readonly VrrpFailover[],
-  isSynced: (connections: readonly TableConnection[]) => boolean,
-): Promise<void> {
-  const successors = [...new Set(failovers.flatMap((m) => getPossibleSuccessors(m).map((n) => n.name)))];
-  const readAll = () => Promise.all(successors.map((successor) => testbed.getAdmin(successor).listConnections()));
-  await testbed.poll(async () => (await readAll()).every(isSynced), SYNC_TIMEOUT_MS, 100);
-}
-
-/**
- * If the sync daemon is enabled, waits until the backups have the master's current connections. Otherwise a newly
- * opened connection would only survive by luck.
- */
-export async function waitForConnectionSync(testbed: Testbed, failovers: readonly VrrpFailover[]): Promise<void> {
-  const master = failovers.find((m) => m.vrrp.syncDaemon)?.from;
-  if (!master) return;
-  const toKey = ({ client, clientPort }: TableConnection) => `${client} ${clientPort}`;
-  const masterKeys = (await testbed.getAdmin(master.name).listConnections()).map(toKey);
-  await waitForBackupConnections(testbed, failovers, (connections) => {
-    const backupKeys = new Set(connections.map(toKey));
-    return masterKeys.every((connection) => backupKeys.has(connection));
-  });
 }

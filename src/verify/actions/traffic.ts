@@ -20,33 +20,29 @@ const START_TIMEOUT_MS = 3000;
 
 /** Starts wrk on a client, and records its requests. */
 export function createLoadStartAction(service: Service, client: string, load: Load): Action {
-  return {
-    name: 'start the load',
-    run: async (testbed) => {
-      testbed.emit({ type: 'note', text: `  ${LOAD_DISCLAIMER}` });
-      let hasReported = false;
-      await testbed.startCollector(COLLECTOR, client, buildLoadCommand(service, load), (line) => {
-        const batch = parseJsonWithSchema(LOAD_BATCH_SCHEMA, line);
-        const [startUs, latencyUs = 0] = batch?.requests.at(-1) ?? [];
-        if (!batch || startUs === undefined) return;
-        testbed.record({ kind: 'load', timeUs: startUs + latencyUs, ...batch });
-        hasReported = true;
-      });
-      await testbed.waitForCollector(() => hasReported, START_TIMEOUT_MS);
-    },
+  const run = async (testbed: Testbed) => {
+    testbed.emit({ type: 'note', text: `  ${LOAD_DISCLAIMER}` });
+    let hasReported = false;
+    await testbed.startCollector(COLLECTOR, client, buildLoadCommand(service, load), (line) => {
+      const batch = parseJsonWithSchema(LOAD_BATCH_SCHEMA, line);
+      const [startUs, latencyUs = 0] = batch?.requests.at(-1) ?? [];
+      if (!batch || startUs === undefined) return;
+      testbed.record({ kind: 'load', timeUs: startUs + latencyUs, ...batch });
+      hasReported = true;
+    });
+    await testbed.waitForCollector(() => hasReported, START_TIMEOUT_MS);
   };
+  return { name: 'start the load', run };
 }
 
 /** Stops wrk. The result is whether it was still running. */
 export function createLoadStopAction(client: string): Action<boolean> {
-  return {
-    name: 'stop the load',
-    run: async (testbed) => {
-      const wasRunning = testbed.recording.isCollecting(COLLECTOR, client);
-      await testbed.stopCollector(COLLECTOR, client);
-      return wasRunning;
-    },
+  const run = async (testbed: Testbed) => {
+    const wasRunning = testbed.recording.isCollecting(COLLECTOR, client);
+    await testbed.stopCollector(COLLECTOR, client);
+    return wasRunning;
   };
+  return { name: 'stop the load', run };
 }
 
 export const SNAT_REQUEST_COUNT = 5;
