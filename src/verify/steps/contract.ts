@@ -2,18 +2,19 @@ import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
   getAnyService,
+  getByName,
   getServiceVrrpInstances,
-  requireDefined,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
 import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
 import type { StepOf } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
+import { createSnatReadyAction, createSnatTrafficAction } from '../actions/traffic.ts';
 import { type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
 import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
-import { buildTableChecks } from '../checks/configuration/table.ts';
+import { buildSnatTableChecks, buildTableChecks } from '../checks/configuration/table.ts';
 import { buildSynproxyChecks, planAccessChecks, planExpiryChecks, planPassiveHealthChecks } from '../checks/dpvs.ts';
 import { planIsolatedModeChecks } from '../checks/forwarding/mode.ts';
 import {
@@ -21,6 +22,7 @@ import {
   isRoutingError,
   planRetransmissionCheck,
 } from '../checks/forwarding/network-errors.ts';
+import { buildSnatChecks } from '../checks/forwarding/snat.ts';
 import { buildHealthTrafficChecks, getHealthPrerequisites, planHealthResults } from '../checks/health.ts';
 import { buildStandbyCheck, buildVrrpChecks } from '../checks/redundancy/adverts.ts';
 import { planLipOwnerCheck, planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
@@ -43,26 +45,22 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     const service = getAnyService(lab, step.service);
     const vrrpChecks = getServiceVrrpInstances(lab, service).flatMap((vrrp) => buildVrrpChecks(lab, vrrp));
     const configuration = { checks: buildConfigurationChecks(lab, service.name) };
+    const state = createHealthyState(lab);
     if (!isVirtualService(service))
-      return [configuration, { checks: vrrpChecks }, ...planSteadyState(lab, [service], createHealthyState(lab))];
+      return [configuration, { checks: vrrpChecks }, ...planSteadyState(lab, [service], state)];
     const domain = findRoutingDomain(lab, service.name);
     const health = getHealthPrerequisites(lab, service);
-    const steady = planSteadyState(lab, [service], createHealthyState(lab), {
-      extend: (traffic) => planDetails(lab, service, traffic),
-    });
+    const steady = planSteadyState(lab, [service], state, { extend: (traffic) => planDetails(lab, service, traffic) });
+    const tableChecks = buildTableChecks(lab, service, tableTimeoutMs(service.health));
+    const withLips = splitServiceByMode(service).filter(({ mode }) => modes[mode].needsLips);
     return [
       configuration,
       planNodeStateCheck(lab, service.name),
       ...(domain ? [planRoutingChecks(lab, domain)] : []),
       ...planHealthResults(lab, service),
       ...withPrerequisites<Stage>(health, [
-        {
-          waitingFor: 'the tables to match the lab file',
-          checks: buildTableChecks(lab, service, tableTimeoutMs(service.health)),
-        },
-        ...splitServiceByMode(service).flatMap((part) =>
-          modes[part.mode].needsLips ? planLipOwnerCheck(lab, part) : [],
-        ),
+        { waitingFor: 'the tables to match the lab file', checks: tableChecks },
+        ...withLips.flatMap((part) => planLipOwnerCheck(lab, part)),
         ...steady.slice(0, -1),
       ]),
       // These come last because they need periodic packets, most of which have been captured by now.
@@ -90,47 +88,28 @@ function planDetails(lab: Lab, service: VirtualService, { send, batches, traffic
     const startUs = hasFailed ? recording.stepStartUs : readyUs;
     return [...recording.packets({ startUs }).filter(isRoutingError), ...traffic(recording).packets];
   });
+  const explainsFailure = ({ checks }: Stage) => checks?.some(({ id }) => EXPLANATORY_CHECKS.includes(id));
+  const details = [...buildRoundRobinChecks(lab, service, traffic), ...buildSynproxyChecks(lab, service, traffic)];
+  const dpvs = [planAccessChecks, planExpiryChecks, planPassiveHealthChecks].flatMap((plan) => plan(lab, service));
   return {
-    early: early.flatMap((stage) =>
-      withPrerequisites(stage.checks?.some(({ id }) => EXPLANATORY_CHECKS.includes(id)) ? [] : [responds], [stage]),
-    ),
+    early: early.flatMap((stage) => withPrerequisites(explainsFailure(stage) ? [] : [responds], [stage])),
     late: [
-      {
-        checks: [
-          ...withPrerequisites(
-            [responds],
-            [...buildRoundRobinChecks(lab, service, traffic), ...buildSynproxyChecks(lab, service, traffic)],
-          ),
-          errors,
-        ],
-      },
+      { checks: [...withPrerequisites([responds], details), errors] },
       ...(service.protocol === 'udp' ? [] : [planRetransmissionCheck(lab, service.name, batches, sendAgain)]),
-      ...withPrerequisites(
-        [responds],
-        [
-          ...planAccessChecks(lab, service),
-          ...planExpiryChecks(lab, service),
-          ...planPassiveHealthChecks(lab, service),
-        ],
-      ),
+      ...withPrerequisites([responds], dpvs),
     ],
   };
 }
 
 function planVrrpStep(lab: Lab, { instance }: StepOf<'vrrp'>): readonly Stage[] {
-  const vrrp = requireDefined(
-    lab.vrrp.find((v) => v.name === instance),
-    `instance ${instance}`,
-  );
+  const vrrp = getByName(lab.vrrp, 'instance', instance);
   const state = createHealthyState(lab);
   const owners = vrrp.addresses.map(({ address }) => planVipOwnerCheck(lab, { name: address, vip: address }, state));
+  const master = { id: 'vrrp.master', subject: instance };
   return [
     { checks: buildConfigurationChecks(lab, instance) },
     { waitingFor: 'a master', checks: buildVrrpChecks(lab, vrrp) },
-    ...withPrerequisites(
-      [{ id: 'vrrp.master', subject: instance }],
-      [...owners, { checks: [buildStandbyCheck(vrrp, state)] }],
-    ),
+    ...withPrerequisites([master], [...owners, { checks: [buildStandbyCheck(vrrp, state)] }]),
   ];
 }
 
@@ -139,4 +118,23 @@ export const vrrpStepHandler: StepHandler<StepOf<'vrrp'>> = {
   title: ({ vrrp }, { instance }) =>
     `${instance} has one master${vrrp.some((v) => v.name === instance && v.addresses[0]) ? ', which holds its addresses' : ''}`,
   plan: planVrrpStep,
+};
+
+/** The contract of an SNAT rule. */
+export const snatStepHandler: StepHandler<StepOf<'snat'>> = {
+  title: (_lab, { rule }) => `${rule} translates the source address of outbound traffic`,
+  plan(lab, { rule: name }) {
+    const rule = getByName(lab.snat, 'SNAT rule', name);
+    const traffic = createSnatTrafficAction(rule);
+    const errorCheck = buildErrorPacketsCheck(lab, name, (recording) => recording.packets(recording.result(traffic)));
+    return [
+      { waitingFor: 'the table to match the lab file', actions: [createSnatReadyAction(rule)] },
+      planNodeStateCheck(lab, name),
+      { checks: buildSnatTableChecks(lab, rule, tableTimeoutMs(rule.health)) },
+      { waitingFor: 'traffic', actions: [traffic], checks: [...buildSnatChecks(rule), errorCheck] },
+      ...(rule.protocols.includes('tcp')
+        ? [planRetransmissionCheck(lab, name, (recording) => [recording.result(traffic).value], traffic.run)]
+        : []),
+    ];
+  },
 };

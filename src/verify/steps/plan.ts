@@ -4,16 +4,10 @@ import type { Step, StepOf } from '../../core/model/step.ts';
 import { describeExpectation, planExpectation } from '../checks/availability/expectations.ts';
 import { type Check, type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks, buildFindingCheck } from '../checks/configuration/configuration.ts';
-import { contractStepHandler, vrrpStepHandler } from './contract.ts';
+import { contractStepHandler, snatStepHandler, vrrpStepHandler } from './contract.ts';
 import { faultStepHandler } from './fault.ts';
 import type { StepHandler } from './step-handler.ts';
-import {
-  arpStepHandler,
-  idleStepHandler,
-  loadStepHandler,
-  persistenceStepHandler,
-  snatStepHandler,
-} from './traffic.ts';
+import { arpStepHandler, idleStepHandler, loadStepHandler, persistenceStepHandler } from './traffic.ts';
 import { withClusterChecks } from './watch.ts';
 
 /** A stage whose checks have keys. A key identifies a check within its step in the recording. */
@@ -36,26 +30,19 @@ export function planStep(lab: Lab, step: Step): StepPlan {
     occurrences.set(name, count);
     return { ...check, key: count === 1 ? name : `${name} #${count}` };
   };
+  const stages = [...planConfigurationCheck(lab, step), ...withClusterChecks(lab, step, handler.plan(lab, step))];
   return {
     title: handler.title(lab, step),
     repetitions: step.kind === 'fault' ? step.repeat : 1,
-    stages: withFileFindings(lab, step, [
-      ...planConfigurationCheck(lab, step),
-      ...withClusterChecks(lab, step, handler.plan(lab, step)),
-    ])
+    stages: withFileFindings(lab, step, stages)
       .filter(({ actions, checks }) => actions?.[0] ?? checks?.[0])
-      .map((stage) => ({
-        ...stage,
-        checks: withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addKey),
-      })),
+      .map((stage) => ({ ...stage, checks: withPrerequisites(stage.requires ?? [], stage.checks ?? []).map(addKey) })),
   };
 }
 
 /** Reports the findings on the user's files in the first step. A fatal one blocks every other check. */
 function withFileFindings({ findings = [], scenario }: Lab, step: Step, stages: readonly Stage[]): readonly Stage[] {
-  const fatal = findings.flatMap(({ id, subject, isFatal }) =>
-    isFatal ? ({ id, subject, mustPass: true } as const) : [],
-  );
+  const fatal = findings.filter((f) => f.isFatal).map(({ id, subject }) => ({ id, subject, mustPass: true }) as const);
   const checks = step === scenario[0] ? findings.map(buildFindingCheck) : [];
   return [{ checks, isFirstRunOnly: true }, ...withPrerequisites(fatal, stages)];
 }
@@ -63,8 +50,7 @@ function withFileFindings({ findings = [], scenario }: Lab, step: Step, stages: 
 /** Contracts check keepalived's warnings. A scenario without one does so in its first step. */
 function planConfigurationCheck(lab: Lab, step: Step): readonly Stage[] {
   if (step !== lab.scenario[0] || lab.scenario.some(({ kind }) => kind === 'contract' || kind === 'vrrp')) return [];
-  const checks = buildConfigurationChecks(lab, 'keepalived');
-  return checks.length > 0 ? [{ checks }] : [];
+  return [{ checks: buildConfigurationChecks(lab, 'keepalived') }];
 }
 
 /** Lists the checks that a step reports, in order. */

@@ -1,5 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getService, requireDefined } from '../../core/model/lookup.ts';
+import { getNode, getService } from '../../core/model/lookup.ts';
 import { getRealServers } from '../../core/model/service.ts';
 import { isSelected, type ServiceSelection, type StepOf } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
@@ -10,19 +10,13 @@ import type { Action } from '../actions/action.ts';
 import { createAddressWaitAction } from '../actions/neighbours.ts';
 import type { OutageEnd } from '../actions/outage.ts';
 import { holdConnectionsOpen, testHeldConnections } from '../actions/settle.ts';
-import { createSnatReadyAction, createSnatTrafficAction } from '../actions/traffic.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { planLoad } from '../checks/availability/load.ts';
 import { buildIdleCheck } from '../checks/availability/outage.ts';
 import { type Evaluation, type Stage, withPrerequisites } from '../checks/check.ts';
-import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
-import { buildSnatTableChecks } from '../checks/configuration/table.ts';
-import { buildErrorPacketsCheck, planRetransmissionCheck } from '../checks/forwarding/network-errors.ts';
-import { buildSnatChecks } from '../checks/forwarding/snat.ts';
 import { planArpRepliesCheck } from '../checks/redundancy/neighbour.ts';
 import { planPersistenceChecks } from '../checks/scheduling/persistence.ts';
-import { tableTimeoutMs } from '../prediction/budget.ts';
 import { listAllSeries, listProbeSeries } from '../prediction/probe-series.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { StepHandler } from './step-handler.ts';
@@ -34,10 +28,8 @@ function findSeries(lab: Lab, step: ServiceSelection): ProbeSeries | undefined {
 }
 
 function planNothingSelected(id: string, { vip = '' }: ServiceSelection): readonly Stage[] {
-  const evaluate = (): Evaluation => ({
-    verdict: 'inconclusive',
-    actual: `no suitable service responds on ${vip || 'any VIP'}`,
-  });
+  const actual = `no suitable service responds on ${vip || 'any VIP'}`;
+  const evaluate = (): Evaluation => ({ verdict: 'inconclusive', actual });
   return [{ checks: [{ id, subject: vip, expected: 'the step has a service to send requests to', evaluate }] }];
 }
 
@@ -70,22 +62,18 @@ export const idleStepHandler: StepHandler<StepOf<'idle'>> = {
       ({ service }) => isSelected(step, service) && canHoldIdleConnections(service),
     );
     if (!selected[0]) return planNothingSelected('service.idle', step);
+    // Two for each real server, so that most schedulers give each of them one.
+    const count = ({ service }: ProbeSeries) =>
+      getServiceApp(service).countPersistentFlows(Math.max(4, 2 * getRealServers(service).length));
+    const wanted = selected.map((series) => ({ ...series, active: 0, idle: count(series) }));
+    const held = selected.map((series) => ({ ...series, timeoutMs: getRequestTimeoutMs(series.service, WATCH_MS) }));
     const idle: Action<OutageEnd> = {
       name: 'leave connections idle',
       run: async (testbed) => {
         await testbed.probes.setRates({ series: listProbeSeries(lab, step) });
-        // Two for each real server, so that most schedulers give each of them one.
-        const count = ({ service }: ProbeSeries) =>
-          getServiceApp(service).countPersistentFlows(Math.max(4, 2 * getRealServers(service).length));
-        await holdConnectionsOpen(
-          testbed,
-          selected.map((series) => ({ ...series, active: 0, idle: count(series) })),
-        );
+        await holdConnectionsOpen(testbed, wanted);
         await testbed.sleep(step.durationMs);
-        await testHeldConnections(
-          testbed,
-          selected.map((series) => ({ ...series, timeoutMs: getRequestTimeoutMs(series.service, WATCH_MS) })),
-        );
+        await testHeldConnections(testbed, held);
         return testbed.probes.sync();
       },
     };
@@ -116,25 +104,4 @@ export const arpStepHandler: StepHandler<StepOf<'arp'>> = {
 export const persistenceStepHandler: StepHandler<StepOf<'persistence'>> = {
   title: (_lab, { service }) => `${service} keeps a client on the same real server until persistence expires`,
   plan: (lab, { service }) => planPersistenceChecks(lab, getService(lab, service)),
-};
-
-export const snatStepHandler: StepHandler<StepOf<'snat'>> = {
-  title: (_lab, { rule }) => `${rule} translates the source address of outbound traffic`,
-  plan(lab, { rule: name }) {
-    const rule = requireDefined(
-      lab.snat.find((s) => s.name === name),
-      `SNAT rule ${name}`,
-    );
-    const traffic = createSnatTrafficAction(rule);
-    const errorCheck = buildErrorPacketsCheck(lab, name, (recording) => recording.packets(recording.result(traffic)));
-    return [
-      { waitingFor: 'the table to match the lab file', actions: [createSnatReadyAction(rule)] },
-      planNodeStateCheck(lab, name),
-      { checks: buildSnatTableChecks(lab, rule, tableTimeoutMs(rule.health)) },
-      { waitingFor: 'traffic', actions: [traffic], checks: [...buildSnatChecks(rule), errorCheck] },
-      ...(rule.protocols.includes('tcp')
-        ? [planRetransmissionCheck(lab, name, (recording) => [recording.result(traffic).value], traffic.run)]
-        : []),
-    ];
-  },
 };
