@@ -1,6 +1,9 @@
+// The collectors that watch a node: its table or routes, its log, and its stalls.
+
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getDirectors, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { shellCommand } from '../../core/util/shell.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { getDomainVips } from '../../nodes/frr/domain.ts';
@@ -8,7 +11,7 @@ import { maxKeepalivedTimerDelayMs } from '../../nodes/keepalived/log.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { raceWithAbort, readContainerLog } from '../../runtime/engine/streams.ts';
-import type { RecordingEntry } from '../recording/entries.ts';
+import { HEARTBEAT_TICK_MS, type RecordingEntry } from '../recording/entries.ts';
 import type { Recorder } from './recorder.ts';
 
 const MAX_REPORT_LENGTH = 8 * 1024 * 1024;
@@ -44,6 +47,11 @@ export function createMonitors(recorder: Recorder, tableOptions: MonitorOptions 
   return [...tables, ...routes];
 }
 
+function isEmulated({ running }: Recorder, node: string): boolean {
+  const kernel = getRunningKernels(running).get(node);
+  return kernel !== undefined && kernels[kernel].isEmulated === true;
+}
+
 function createTableMonitor(recorder: Recorder, director: LabNode, options: MonitorOptions) {
   const { lab } = recorder;
   const node = director.name;
@@ -51,16 +59,13 @@ function createTableMonitor(recorder: Recorder, director: LabNode, options: Moni
   const parse: ReadingParser = (text, time) => [
     { kind: 'table', ...time, node, table: { ...tableMonitor.parse(text), director: node } },
   ];
-  const kernel = buildSlowMonitorCommand && getRunningKernels(recorder.running).get(node);
-  if (!buildSlowMonitorCommand || !kernel || !kernels[kernel].isEmulated)
+  if (!buildSlowMonitorCommand || !isEmulated(recorder, node))
     return createMonitor(recorder, 'table', node, tableMonitor.buildCommand(options.withCounters), parse, options);
   // Readings compete with forwarding for the CPU. Without keepalived, only commands and faults change the table.
   const isStatic = !director.keepalived && lab.vrrp.length === 0 && lab.services.every((s) => !s.health);
   const command = buildSlowMonitorCommand(isStatic ? 60_000 : 1000, options.withCounters);
-  const monitor = createMonitor(recorder, 'table', node, command, parse, {
-    ...options,
-    timeoutMs: SLOW_READING_TIMEOUT_MS,
-  });
+  const slowOptions = { ...options, timeoutMs: SLOW_READING_TIMEOUT_MS };
+  const monitor = createMonitor(recorder, 'table', node, command, parse, slowOptions);
   const refresh = async (afterAction: boolean) => {
     const { recording } = recorder;
     const step = lab.scenario[recording.entries('step').at(-1)?.step ?? 0];
@@ -183,11 +188,55 @@ export function createLogCollector(recorder: Recorder, node: string) {
 /** Records a stall if keepalived was starved. An emulated guest can delay it by seconds while its heartbeat is on time. */
 async function recordStarvation(recorder: Recorder, node: string, line: string, timeUs: number): Promise<void> {
   const delayMs = maxKeepalivedTimerDelayMs([line]);
-  if (delayMs === 0) return;
-  const kernel = getRunningKernels(recorder.running).get(node);
-  if (!kernel || !kernels[kernel].isEmulated) return;
+  if (delayMs === 0 || !isEmulated(recorder, node)) return;
   if (!recorder.recording.isCollecting('heartbeat', node, timeUs - 1000 * delayMs)) return;
   const pressure = await recorder.run(node, ['cat', '/proc/pressure/cpu']);
   if (Number(/^some .*\bavg60=([\d.]+)/m.exec(pressure)?.[1]) >= STARVED_CPU_PRESSURE_PERCENT)
     recorder.record({ kind: 'stall', timeUs, node, startUs: timeUs - 1000 * delayMs });
+}
+
+/** A longer scheduling delay is a stall, and a shorter one is jitter. */
+const MIN_STALL_MS = 100;
+/** An idle machine stays below this. */
+const MIN_JITTER_MS = 2;
+const HEARTBEAT_REPORT_MS = 500;
+const HEARTBEAT_COMMAND = ['heartbeat', ...[HEARTBEAT_TICK_MS, MIN_STALL_MS, HEARTBEAT_REPORT_MS].map(String)];
+/** Begins with the stalls since a restart, which images/node/lib/init.sh saves. The busier a node, the later this starts. */
+const HEARTBEAT_RESTART_COMMAND = shellCommand(
+  'grep -sv jitter /run/boot-heartbeat || true; rm -f /run/boot-heartbeat; exec "$@"',
+  ...HEARTBEAT_COMMAND,
+);
+
+/** Records a node's stalls and jitter (images/node/src/heartbeat/heartbeat.c). */
+export function createHeartbeatCollector(recorder: Recorder, node: string) {
+  const isRunning = () => recorder.recording.isCollecting('heartbeat', node);
+  let current = { reportedUs: 0 };
+  return {
+    async start(): Promise<void> {
+      if (isRunning()) return;
+      const command = current.reportedUs > 0 ? HEARTBEAT_RESTART_COMMAND : HEARTBEAT_COMMAND;
+      const heartbeat = { reportedUs: 0 };
+      current = heartbeat;
+      await recorder.startCollector('heartbeat', node, command, (line) => {
+        const match = /^\{"at":(\d{1,16}),"late":(\d{1,12})(?:,"jitter":(\d{1,6}))?\}$/.exec(line);
+        // A stall that ends after its collector was stopped was intended.
+        if (!match || heartbeat !== current || !isRunning()) return;
+        const timeUs = Number(match[1]);
+        const stalledUs = Number(match[2]);
+        if (stalledUs > 0) return recorder.record({ kind: 'stall', timeUs, node, startUs: timeUs - stalledUs });
+        const delayMs = Math.round(Number(match[3]) / 1000);
+        if (delayMs >= MIN_JITTER_MS && delayMs <= MIN_STALL_MS)
+          recorder.record({ kind: 'jitter', timeUs, node, startUs: heartbeat.reportedUs || timeUs, delayMs });
+        heartbeat.reportedUs = timeUs;
+      });
+      await recorder.waitForCollector(() => heartbeat.reportedUs > 0 || !isRunning());
+    },
+
+    /** Waits until every delay up to `timeUs` is recorded. A heartbeat that has fallen silent counts as stalled. */
+    async waitUntilReported(timeUs: number): Promise<void> {
+      if (await recorder.waitForCollector(() => current.reportedUs >= timeUs || !isRunning())) return;
+      const startUs = current.reportedUs + 1000 * HEARTBEAT_REPORT_MS;
+      if (current.reportedUs > 0 && startUs < timeUs) recorder.record({ kind: 'stall', timeUs, node, startUs });
+    },
+  };
 }

@@ -4,8 +4,7 @@ import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { getProbeIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';
-import type { ProbeSample } from '../recording/entries.ts';
-import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, parseProbeSample } from '../recording/entries.ts';
+import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample, parseProbeSample } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Recorder } from './recorder.ts';
 
@@ -20,15 +19,8 @@ function buildProbeCommand(services: readonly Service[]): readonly string[] {
     const { host, path, message } = getServiceRequest(service);
     const { probeMode } = getServiceApp(service).client;
     const request = speaksHttp(service) || probeMode === 'sctp' ? path : message;
-    return [
-      probeMode,
-      service.vip,
-      service.port,
-      host,
-      request,
-      getExpectedStatus(service) ?? 0,
-      service.response?.contains ?? '',
-    ];
+    const status = getExpectedStatus(service) ?? 0;
+    return [probeMode, service.vip, service.port, host, request, status, service.response?.contains ?? ''];
   };
   return ['probe', ...services.flatMap(toArgs).map(String)];
 }
@@ -39,6 +31,10 @@ function formatRateCommand(target: number, service: Service, intervalMs: number,
     getRequestTimeoutMs({ latencyMs }, PROBE_TIMEOUT_MS),
   );
   return `rate ${target} ${[intervalMs, ...timeoutsMs].map(Math.ceil).join(' ')}\n`;
+}
+
+function listClients(series: readonly ProbeSeries[]): readonly string[] {
+  return [...new Set(series.map(({ client }) => client))];
 }
 
 interface ProbeRates {
@@ -78,11 +74,8 @@ export class Probes {
   async setRates(rates: ProbeRates): Promise<void> {
     this.#rates = rates;
     const down = this.#recorder.recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
-    await Promise.all(
-      [...new Set(rates.series.map(({ client }) => client))]
-        .filter((c) => !down.includes(c))
-        .map((client) => this.#start(client)),
-    );
+    const clients = listClients(rates.series).filter((client) => !down.includes(client));
+    await Promise.all(clients.map((client) => this.#start(client)));
     this.#sendRates();
   }
 
@@ -120,7 +113,7 @@ export class Probes {
     const timeUs = await recorder.sync();
     const count = ++this.#syncCount;
     const { series = [], addedLatencyMs = 0 } = this.#rates ?? {};
-    const clients = [...new Set(series.map(({ client }) => client))];
+    const clients = listClients(series);
     for (const client of clients) recorder.writeToCollector(COLLECTOR, client, `sync ${count}\n`);
     const latencyMs = addedLatencyMs + Math.max(0, ...series.map(({ service }) => service.latencyMs ?? 0));
     const timeoutMs = getRequestTimeoutMs({ latencyMs }, PROBE_TIMEOUT_MS) + SYNC_MARGIN_MS;
@@ -147,16 +140,12 @@ export class Probes {
       const n = this.#sessionCount++;
       const session: Session = { ...series, kind, n, collector: `session ${n}` };
       this.#sessions.push(session);
-      await this.#recorder.startCollector(
-        session.collector,
-        series.client,
-        buildPersistentCommand(series.service, kind, n),
-        (line) => {
-          const sample = parseProbeSample(line);
-          if (sample && session.last?.ok !== false) this.#recordSession(session, sample);
-        },
-        { readsInput: true },
-      );
+      const onLine = (line: string) => {
+        const sample = parseProbeSample(line);
+        if (sample && session.last?.ok !== false) this.#recordSession(session, sample);
+      };
+      const command = buildPersistentCommand(series.service, kind, n);
+      await this.#recorder.startCollector(session.collector, series.client, command, onLine, { readsInput: true });
     }
   }
 
@@ -181,9 +170,8 @@ export class Probes {
   /** Closes all held connections. */
   async release(): Promise<void> {
     for (const series of this.#rates?.series ?? []) this.#send(series, 'release');
-    await Promise.all(
-      this.#sessions.splice(0).map(({ collector, client }) => this.#recorder.stopCollector(collector, client)),
-    );
+    const sessions = this.#sessions.splice(0);
+    await Promise.all(sessions.map(({ collector, client }) => this.#recorder.stopCollector(collector, client)));
   }
 
   #listTargets(client: string): readonly ProbeSeries[] {
@@ -231,7 +219,7 @@ export class Probes {
   #sendRates(): void {
     const { series = [], urgent = [], addedLatencyMs } = this.#rates ?? {};
     const probed = new Set(this.isPaused ? [] : series.map(({ client, service }) => `${client} ${service.name}`));
-    for (const client of new Set(listAllSeries(this.#recorder.lab).map((s) => s.client))) {
+    for (const client of listClients(listAllSeries(this.#recorder.lab))) {
       const lines = this.#listTargets(client).map((target, i) => {
         const intervalMs = probed.has(`${client} ${target.service.name}`)
           ? Math.max(this.#minIntervalMs, getProbeIntervalMs(series, urgent, target))
@@ -269,12 +257,8 @@ export class ReceiptTracker {
       );
       if (!receipt && recording.nowUs < deadlineUs) return [];
       this.#pending.delete(pending);
-      return [
-        [
-          series,
-          receipt ? { ...sample, end: receipt.timeUs, ok: true } : { ...sample, end: deadlineUs, why: 'timeout' },
-        ] as const,
-      ];
+      const result = receipt ? { end: receipt.timeUs, ok: true } : { end: deadlineUs, why: 'timeout' };
+      return [[series, { ...sample, ...result }] as const];
     });
   }
 }

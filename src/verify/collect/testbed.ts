@@ -8,8 +8,7 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Evidence } from '../results/evidence.ts';
-import { createHeartbeatCollector } from './heartbeat.ts';
-import { createLogCollector, createMonitors } from './monitors.ts';
+import { createHeartbeatCollector, createLogCollector, createMonitors } from './monitors.ts';
 import { Probes } from './probes.ts';
 import { Recorder, type RecorderOptions } from './recorder.ts';
 
