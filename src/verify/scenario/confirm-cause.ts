@@ -1,5 +1,6 @@
 // Confirms the cause of a failure by experiment: correct a setting, repeat the failed request, and undo the correction.
-import { ObservationError } from '../../core/errors/observation-error.ts';
+
+import { ignoreObservationError, ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -16,6 +17,7 @@ import { getRealServers, isVirtualService, type Service } from '../../core/model
 import type { Fault } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { injectFault } from '../../deploy/faults/active.ts';
@@ -119,11 +121,8 @@ function listAlternativeRoutes(lab: Lab, suspect: Suspect): readonly Suspect[] {
   // Another route on a router could lead around the mistake.
   if (!destination || getNode(lab, node).kind === 'switch') return [];
   const routers = lab.nodes.filter(({ name, kind }) => name !== node && (kind === 'director' || kind === 'switch'));
-  const gateways = [
-    ...lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address)),
-    ...routers.flatMap(getNodeAddresses),
-  ];
-  return gateways
+  const vrrpAddresses = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+  return [...vrrpAddresses, ...routers.flatMap(getNodeAddresses)]
     .filter((via) => getAddressFamily(via) === getAddressFamily(destination) && findSubnetLink(getNode(lab, node), via))
     .filter((via) => !listServices(lab).some(({ vip }) => vip === via))
     .map((via) => {
@@ -167,8 +166,7 @@ export function createConfirmAction(
         // No experiment can follow one with a fault, because there is no time to heal that.
         if (confirmed || faults[0]) return confirmed;
       } catch (error) {
-        if (error instanceof ObservationError) return undefined;
-        throw error;
+        return ignoreObservationError(error);
       }
     }
     return undefined;
@@ -191,8 +189,8 @@ async function runExperiment(testbed: Testbed, experiment: Experiment, hasTime: 
   let needed = groups[0] && (await tryCorrections(groups)) ? await minimize(groups, tryCorrections) : undefined;
   // One correction can break what another repairs.
   for (const group of groups) if (!needed && (await tryCorrections([group]))) needed = [group];
-  for (const description of new Set(experiment.alternatives.map(({ correction }) => correction?.description))) {
-    const routes = groupByCorrection(experiment.alternatives.filter((s) => s.correction?.description === description));
+  for (const alternatives of groupBy(experiment.alternatives, ({ correction }) => correction?.description).values()) {
+    const routes = groupByCorrection(alternatives);
     if (!needed && (await tryCorrections(routes))) needed = await minimize(routes, tryCorrections);
   }
   // Without time to finish, `needed` may still hold innocent settings. The lab may also have recovered by itself.
@@ -317,25 +315,19 @@ function listTrials(testbed: Testbed, { trials, service, faults, faultyNodes }: 
     const startUs = await testbed.sync();
     if (!(await send())) return undefined;
     const claims = findAddressClaims(testbed.recording.packets({ startUs }, 'control'), [service.vip]);
-    const owners = [...new Set(claims.map(({ srcMac }) => describeMacOwner(lab, srcMac)))];
-    return owners.length === 1 && directors.includes(owners[0] ?? '')
-      ? `only ${owners[0]} claims ${service.vip}`
-      : undefined;
+    const [owner = '', ...others] = new Set(claims.map(({ srcMac }) => describeMacOwner(lab, srcMac)));
+    return others.length === 0 && directors.includes(owner) ? `only ${owner} claims ${service.vip}` : undefined;
   };
   // A failed health check hides its server from the requests, and takes too long to recover.
   const health = isVirtualService(service) && service.protocol === 'tcp' ? service.health : undefined;
   const servers = getRealServers(service).filter(({ node }) => isUnaffected(node));
+  const targets = servers.map(({ address, port }) => ({ address, port: health?.port ?? port }));
   const connectToServers: Trial = async () => {
     await flush();
-    const connections = directors.flatMap((director) =>
-      servers.map(({ address, port }) =>
-        testbed.tryRun(director, ['timeout', '0.3', 'nc', '-z', address, String(health?.port ?? port)]),
-      ),
-    );
-    const endpoints = formatList(servers.map(({ address, port }) => formatEndpoint(address, health?.port ?? port)));
-    return (await Promise.all(connections)).every(({ code }) => code === 0)
-      ? `the health checks can connect to ${endpoints}`
-      : undefined;
+    const commands = targets.map(({ address, port }) => ['timeout', '0.3', 'nc', '-z', address, String(port)]);
+    const connections = directors.flatMap((director) => commands.map((command) => testbed.tryRun(director, command)));
+    if ((await Promise.all(connections)).some(({ code }) => code !== 0)) return undefined;
+    return `the health checks can connect to ${formatList(targets.map((t) => formatEndpoint(t.address, t.port)))}`;
   };
 
   const all = {
@@ -354,7 +346,6 @@ function findSourceLine(lab: Lab, name: string, keywords: readonly string[] = []
   const lines = readFileText(setup).split('\n');
   const index = lines.findLastIndex((line) => matches(line.replace(/#.*/, '')));
   if (setup && index >= 0) return `${setup.path}:${index + 1} has "${lines[index]?.trim()}"`;
-  return Object.entries(sysctls).some((entry) => matches(entry.join('=')))
-    ? `The lab file sets it in \`sysctls\` of ${name}`
-    : undefined;
+  const isInLabFile = Object.entries(sysctls).some((entry) => matches(entry.join('=')));
+  return isInLabFile ? `The lab file sets it in \`sysctls\` of ${name}` : undefined;
 }

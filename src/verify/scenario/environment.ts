@@ -41,17 +41,18 @@ export async function describeEnvironment(
     const upgrades = results.filter((r) => r.id === UPGRADE_CHECK_ID && r.subject === node && r.verdict === 'passed');
     return [line, ...(line.startsWith(`${KEEPALIVED} `) ? upgrades.map((r) => `upgraded ${r.actual}`) : [])].join(', ');
   };
-  const driverInfo = running ? await describeDrivers(engine, running) : new Map<string, string>();
+  const descriptions = running && (await describeDrivers(engine, running));
   return {
     engine: { version: info.version, apiVersion: info.apiVersion, kernel: info.kernel, address: info.address },
     nodes: lab.nodes.map((n) => {
       const kernel = kernels.get(n.name);
+      const driver = descriptions?.get(n.name);
       return {
         name: n.name,
         kind: n.kind,
         kernel: kernel ?? 'none',
         kernelVersion: (kernel && versions.get(kernel)) ?? '',
-        ...(driverInfo.has(n.name) ? { driver: driverInfo.get(n.name) ?? '' } : {}),
+        ...(driver !== undefined && { driver }),
         software: listSoftware(n).map((line) => addUpgrades(n.name, line)),
       };
     }),
@@ -60,20 +61,15 @@ export async function describeEnvironment(
 }
 
 /** Describes the load balancer on each director that responds. */
-async function describeDrivers(engine: Engine, running: RunningLab): Promise<ReadonlyMap<string, string>> {
+async function describeDrivers(engine: Engine, running: RunningLab) {
   const executor = new LabExecutor(engine, running, engine.clock.createTimeoutSignal(DRIVER_INFO_TIMEOUT_MS));
   const isPort = (condition: string) => /^(tcp|udp):/.test(condition);
-  const described = await Promise.all(
-    getDirectors(running.lab).map(async (d): Promise<readonly [string, string][]> => {
-      // Without virtual services, the director's own programs balance the load.
-      const proxies = running.lab.services[0] ? [] : (d.programs ?? []).filter(({ ready }) => ready.some(isPort));
-      if (proxies[0] && !running.lab.snat[0]) return [[d.name, formatList(proxies.map(({ name }) => name))]];
-      const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);
-      return admin.describe().then(
-        (description) => [[d.name, description]],
-        () => [], // it exited or hung, which the check results already show
-      );
-    }),
-  );
-  return new Map(described.flat());
+  const describe = async (d: LabNode) => {
+    // Without virtual services, the director's own programs balance the load.
+    const proxies = running.lab.services[0] ? [] : (d.programs ?? []).filter(({ ready }) => ready.some(isPort));
+    if (proxies[0] && !running.lab.snat[0]) return formatList(proxies.map(({ name }) => name));
+    const admin = getDriver(d).createAdmin((command) => executor.run(d.name, command), d);
+    return admin.describe().catch(() => undefined); // it exited or hung, which the check results already show
+  };
+  return new Map(await Promise.all(getDirectors(running.lab).map(async (d) => [d.name, await describe(d)] as const)));
 }

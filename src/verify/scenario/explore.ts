@@ -8,10 +8,8 @@ import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
 import { describeFaultTarget } from '../../nodes/faults/fault.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { listDisconnectedClients } from '../prediction/probe-series.ts';
-import type { Report } from '../results/history.ts';
-import { getRunVerdict } from '../results/history.ts';
-import type { Trial } from '../results/statistics.ts';
-import { compareTrials, describeImpact } from '../results/statistics.ts';
+import { getRunVerdict, type Report } from '../results/history.ts';
+import { compareTrials, describeImpact, type Trial } from '../results/statistics.ts';
 
 export interface ExplorationOptions {
   /** Tests the lab with this step as its scenario. `index` counts the runs, from 1. */
@@ -57,13 +55,11 @@ export function listFaultPairs(
   harmless: readonly Fault[],
   seed: number,
 ): readonly (readonly [Fault, Fault])[] {
+  const hash = (text: string) => createHash('sha256').update(text).digest('hex');
   return harmless
     .flatMap((first) => harmless.filter(({ node }) => node !== first.node).map((second) => [first, second] as const))
     .filter((pair) => listDisconnectedClients(lab, pair).length === 0)
-    .map((pair) => ({
-      pair,
-      key: createHash('sha256').update(`${seed} ${pair[0].text} ${pair[1].text}`).digest('hex'),
-    }))
+    .map((pair) => ({ pair, key: hash(`${seed} ${pair[0].text} ${pair[1].text}`) }))
     .sort((a, b) => a.key.localeCompare(b.key, 'en'))
     .map(({ pair }) => pair);
 }
@@ -87,14 +83,13 @@ export async function explore(lab: Lab, options: ExplorationOptions): Promise<Ex
   };
   const singles = listSingleFaults(lab);
   await tryAll(singles.map((fault) => [fault]));
-  const harmless = singles.filter(({ text }) =>
-    trials.some(
-      ({ faults, verdict, outage }) => faults[0] === text && verdict === 'passed' && outage !== 'until-healed',
-    ),
-  );
+  const survived = trials.filter(({ verdict, outage }) => verdict === 'passed' && outage !== 'until-healed');
+  const harmless = singles.filter(({ text }) => survived.some(({ faults }) => faults[0] === text));
   const untriedPairs = await tryAll(listFaultPairs(lab, harmless, seed), realClock.nowMs() + pairsBudgetMs);
   return { trials: trials.sort(compareTrials), untriedPairs };
 }
+
+const STEP_DEFAULTS = { flows: 1, expectsSameServer: false, during: [], healed: [], repeat: 1 } as const;
 
 async function runTrial(
   lab: Lab,
@@ -102,16 +97,7 @@ async function runTrial(
   runStep: (step: FaultStep) => ReturnType<ExplorationOptions['runStep']>,
 ): Promise<Trial> {
   const run = async (limits: Pick<FaultStep, 'services' | 'clients' | 'outage'>) => {
-    const step = {
-      kind: 'fault',
-      faults,
-      flows: 1,
-      expectsSameServer: false,
-      during: [],
-      healed: [],
-      repeat: 1,
-    } as const;
-    const { report, folder } = await runStep({ ...step, ...limits });
+    const { report, folder } = await runStep({ kind: 'fault', faults, ...STEP_DEFAULTS, ...limits });
     const texts = faults.map(({ text }) => text);
     const fault = { inject: texts[1] ? texts : texts[0], ...limits };
     const yaml = stringify(fault, { collectionStyle: 'flow', lineWidth: 0 }).trim();
@@ -128,10 +114,8 @@ async function runTrial(
   // The node works without this program, so the usual limits apply.
   if (report.results.some(({ id, verdict }) => id === 'fault.unreachable' && verdict === 'failed'))
     return (await run({})).trial;
-  return {
-    ...trial,
-    finding: trial.finding || `no path is left: nothing can take the place of ${describeFaultTarget(faults[0])}`,
-  };
+  const reason = `no path is left: nothing can take the place of ${describeFaultTarget(faults[0])}`;
+  return { ...trial, finding: trial.finding || reason };
 }
 
 /** Returns the verdict of a run, its longest outage, and its first problem. */

@@ -5,8 +5,7 @@ import { Failure } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import { ensureFolder, prepareOutputPath } from '../../core/util/safe-files.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
-import type { Report } from '../results/history.ts';
-import { getRunVerdict } from '../results/history.ts';
+import { getRunVerdict, type Report } from '../results/history.ts';
 import { type TestOutcome, type TestRun, testLab } from './test-lab.ts';
 
 export interface RepeatOptions {
@@ -75,27 +74,23 @@ export async function testRepeatedly(
   emit: EventSink,
   { signal, onRunEnd, shouldStop }: StopCondition & { readonly signal: AbortSignal },
 ): Promise<readonly TestOutcome[]> {
+  const { times, retries } = options;
   if (!isRepeated(options) && !shouldStop()) {
-    const outcome = await testUntilConclusive(engine, run, options.retries, emit, signal);
+    const outcome = await testUntilConclusive(engine, run, retries, emit, signal);
     onRunEnd(outcome);
     return [outcome];
   }
   const folder = run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
   const outcomes: TestOutcome[] = [];
-  while (outcomes.length < options.times && !signal.aborted && !shouldStop()) {
+  while (outcomes.length < times && !signal.aborted && !shouldStop()) {
     const previous = outcomes.at(-1)?.report;
     if (options.discardPassedRuns && previous && getRunVerdict(previous) === 'passed' && !previous.attempts)
       rmSync(join(folder, `run-${outcomes.length}`), { recursive: true, force: true });
     const runNumber = outcomes.length + 1;
-    emit({
-      type: 'run',
-      lab: run.lab.name,
-      run: runNumber,
-      ...(options.times === Infinity ? {} : { total: options.times }),
-    });
+    emit({ type: 'run', lab: run.lab.name, run: runNumber, ...(times !== Infinity && { total: times }) });
     const report = prepareOutputPath(join(folder, `run-${runNumber}`));
     const nextRun: TestRun = { ...run, report, previousReports: outcomes.map((earlier) => earlier.report) };
-    const outcome = await testUntilConclusive(engine, nextRun, options.retries, emit, signal);
+    const outcome = await testUntilConclusive(engine, nextRun, retries, emit, signal);
     outcomes.push(outcome);
     onRunEnd(outcome);
     if (outcome.failure !== undefined && !hasRunFailed(outcome)) break;

@@ -1,5 +1,5 @@
 import { lintLab } from '../../config/lint/lint.ts';
-import { ObservationError } from '../../core/errors/observation-error.ts';
+import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
@@ -39,8 +39,8 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
   name: SNAPSHOT_ACTION_NAME,
   run: async (testbed) => {
     const downNodes = testbed.recording.faultsAt().flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
-    const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | never[]> => {
-      if (!downNodes.includes(node.name)) return snapshotNode(testbed, node).catch(ignoreUnreadable);
+    const snapshots = testbed.lab.nodes.map(async (node): Promise<OfflineSnapshot | undefined> => {
+      if (!downNodes.includes(node.name)) return snapshotNode(testbed, node).catch(ignoreObservationError);
       const keepalived = readFileText(node.keepalived);
       return { node: node.name, differences: compareConfigFiles(testbed.lab, node, { keepalived, frr: '' }) };
     });
@@ -49,7 +49,8 @@ export const snapshotNodesAction: Action<readonly (NodeSnapshot | OfflineSnapsho
       return { cause: 'lint', rule: id, text: message, evidence, fix } as const;
     });
     const directors = getDirectors(testbed.lab).map(({ name }) => name);
-    return (await Promise.all(snapshots)).flat().map(({ differences, ...snapshot }) => {
+    const readable = (await Promise.all(snapshots)).filter((snapshot) => snapshot !== undefined);
+    return readable.map(({ differences, ...snapshot }) => {
       const own = directors.includes(snapshot.node) ? warnings.map((w) => ({ ...w, node: snapshot.node })) : [];
       return { ...snapshot, differences: [...differences, ...own] };
     });
@@ -69,7 +70,7 @@ export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<Nod
   const outputs = Object.fromEntries(Object.keys(COMMANDS).map((name, i) => [name, parts[i] ?? '']));
   const { keepalived, frr, ...output } = outputs as typeof COMMANDS;
   const admin = node.driver && testbed.getAdmin(node.name);
-  const networkDifferences = (await admin?.findDifferences(testbed.lab).catch(ignoreUnreadable)) ?? [];
+  const networkDifferences = (await admin?.findDifferences(testbed.lab).catch(ignoreObservationError)) ?? [];
   return {
     node: node.name,
     output,
@@ -79,9 +80,4 @@ export async function snapshotNode(testbed: Testbed, node: LabNode): Promise<Nod
       ...networkDifferences.map((text) => ({ cause: 'dpvs-network' as const, node: node.name, text })),
     ],
   };
-}
-
-function ignoreUnreadable(error: unknown): never[] {
-  if (error instanceof ObservationError) return [];
-  throw error;
 }

@@ -31,13 +31,11 @@ import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
 import { loadSavedRun } from '../recording/saved-run.ts';
 import { Evidence, getPcapFileName, getReportModes, redactLab, SAVED_LAB_FILE } from '../results/evidence.ts';
-import type { Report } from '../results/history.ts';
-import { buildRunHistory, getRunVerdict } from '../results/history.ts';
+import { buildRunHistory, getRunVerdict, type Report } from '../results/history.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { formatJunit } from '../results/report.ts';
 import { observeScripts } from '../scripts/observe.ts';
-import type { ClockOptions } from './choose-clock.ts';
-import { createSeed, suggestVirtualTime, usesVirtualTime } from './choose-clock.ts';
+import { type ClockOptions, createSeed, suggestVirtualTime, usesVirtualTime } from './choose-clock.ts';
 import { describeEnvironment } from './environment.ts';
 import { runScenario, skipScenario } from './run-scenario.ts';
 
@@ -92,7 +90,7 @@ export async function testLab(
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
-  const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs } = requested;
+  const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs, previousReports } = requested;
   const isStarted = !alreadyRunning && skipReason === undefined && !cellFailure;
   const run = isStarted
     ? { ...requested, lab: await observeScripts(host, requested.lab, { emit, signal, bootTimeoutMs }) }
@@ -132,62 +130,47 @@ export async function testLab(
   const fabricWatch = new AbortController();
   const labRemoved = new AbortController();
   await attempt(async () => {
-    if (run.cellFailure) throw run.cellFailure;
+    if (cellFailure) throw cellFailure;
     if (skipReason !== undefined) return;
-    if (isVirtual)
-      engine = virtual = await startLabGuest(host, run.lab, record, { seed, timeoutMs: run.bootTimeoutMs });
+    if (isVirtual) engine = virtual = await startLabGuest(host, run.lab, record, { seed, timeoutMs: bootTimeoutMs });
     while (!releaseLock || !running) {
       if (alreadyRunning && !running) running = await requireRunningLab(engine, lab.name);
       else {
-        const up = await bringUp(engine, lab, {
-          emit: record,
-          signal,
-          recreate: false,
-          bootTimeoutMs: run.bootTimeoutMs,
-        });
+        const up = await bringUp(engine, lab, { emit: record, signal, recreate: false, bootTimeoutMs });
         running = up.running;
         if (up.outcome === 'created') createdFabricId = running.fabric.id;
       }
       releaseLock = await acquireTestLock(engine, running, record, signal);
     }
-    if (
-      createdFabricId === undefined &&
-      (await inspectDeployment(engine, lab.name)).revision?.id !== running.revision?.id
-    )
-      throw usageError(
-        'edited-before-test',
-        `"${lab.name}" was edited while this test waited for it`,
-        'nothing was tested; test again',
-      );
+    const existed = createdFabricId === undefined;
+    if (existed && (await inspectDeployment(engine, lab.name)).revision?.id !== running.revision?.id) {
+      const message = `"${lab.name}" was edited while this test waited for it`;
+      throw usageError('edited-before-test', message, 'nothing was tested; test again');
+    }
     if (alreadyRunning) collectLabSecrets(running.lab, redactor);
     const hadLeftovers =
-      createdFabricId === undefined &&
-      (await undoLeftoverChanges(new LabExecutor(engine, running, signal), run.bootTimeoutMs, record));
-    if (createdFabricId === undefined) running = await requireRunningLab(engine, lab.name);
+      existed && (await undoLeftoverChanges(new LabExecutor(engine, running, signal), bootTimeoutMs, record));
+    if (existed) running = await requireRunningLab(engine, lab.name);
     engine.waitForExit(running.fabric.id, fabricWatch.signal).then(
       () => labRemoved.abort(createTakenDownFailure(lab.name, 'tested')),
       () => undefined,
     );
-    const keepsRunning = createdFabricId === undefined || run.keep;
-    const session = { evidence, emit: record, labRemoved: labRemoved.signal, results, leftoverChanges };
     const tested = running;
-    lab = {
-      ...(await discoverServices(new LabExecutor(engine, tested, signal), lab)),
-      ...(run.strict && { isStrict: true }),
-    };
+    lab = await discoverServices(new LabExecutor(engine, tested, signal), lab);
+    if (run.strict) lab = { ...lab, isStrict: true };
     evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
     await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);
+    const keepsRunning = existed || run.keep;
+    const session = { ...run, lab, evidence, emit: record, results, leftoverChanges, keepsRunning, hadLeftovers };
     await withCombinedSignal([signal, labRemoved.signal], (signal) =>
-      runTest(engine, tested, { ...session, signal }, { ...run, lab, keepsRunning, hadLeftovers }),
+      runTest(engine, tested, { ...session, signal, labRemoved: labRemoved.signal }),
     ).finally(() => keepsRunning && setLabCpuWeight(engine, tested, 1));
   });
-  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === run.cellFailure))
+  if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));
   else if (skipReason !== undefined) results.push(...skipScenario(lab, record, skipReason));
   const interrupted = signal.aborted;
-  const untested = [
-    ...new Set([...(lab.caveats?.untested ?? []), ...results.flatMap((result) => result.untested ?? [])]),
-  ];
+  const untested = [...new Set([...(lab.caveats?.untested ?? []), ...results.flatMap((r) => r.untested ?? [])])];
   const caveats = untested[0] ? { ...lab.caveats, untested } : lab.caveats;
   let report: Report = {
     lab: lab.name,
@@ -213,11 +196,9 @@ export async function testLab(
     const observed = running ?? (await inspectDeployment(engine, lab.name));
     await attempt(() => saveLogs(engine, evidence, observed.nodes));
     // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
+    const wait = { timeoutMs: TEARDOWN_TIMEOUT_MS, intervalMs: 20 };
     if (running && failure instanceof EngineError)
-      await engine.clock.pollUntil(() => (labRemoved.signal.aborted ? true : undefined), {
-        timeoutMs: TEARDOWN_TIMEOUT_MS,
-        intervalMs: 20,
-      });
+      await engine.clock.pollUntil(() => labRemoved.signal.aborted || undefined, wait);
     const alive = labRemoved.signal.aborted ? undefined : running;
     report = { ...report, ...(await describeEnvironment(engine, lab, getRunningKernels(observed), alive, report)) };
   });
@@ -244,19 +225,14 @@ export async function testLab(
     record({ type: 'cleanup-failed', lab: lab.name, changes: leftoverChanges });
     failure = createUndoFailure(lab.name, leftoverChanges, failure);
   }
-  report = {
-    ...report,
-    ms: performance.now() - startMs,
-    ...(failure && !interrupted ? describeEarlyExit(failure) : {}),
-  };
-  if (report.error !== undefined) report = { ...report, error: redactor.redact(report.error) };
+  report = { ...report, ms: performance.now() - startMs };
+  if (failure && !interrupted) {
+    const error = redactor.redact(failure instanceof Error ? failure.message : String(failure));
+    report = { ...report, error, errorKind: failure instanceof Failure ? failure.kind : 'environment' };
+  }
   if (run.cell !== undefined) report = { ...report, cell: run.cell };
-  if (run.previousReports !== undefined)
-    report = {
-      ...report,
-      run: run.previousReports.length + 1,
-      history: buildRunHistory([...run.previousReports, report]),
-    };
+  if (previousReports)
+    report = { ...report, run: previousReports.length + 1, history: buildRunHistory([...previousReports, report]) };
   const { counts, ms, virtualTime } = report;
   record({ type: 'summary', lab: lab.name, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
   const suggestion = alreadyRunning || run.keep ? undefined : suggestVirtualTime(run.lab, run, report);
@@ -265,9 +241,8 @@ export async function testLab(
   evidence.write('junit.xml', formatJunit([report]));
   record({ type: 'note', text: `report: ${evidence.folder}` });
   evidence.close();
-  if (['passed', 'skipped'].includes(getRunVerdict(report)) && !report.attempts && !evidence.writeError) {
-    if (run.compressEvidence) await evidence.compress(recordingFiles);
-  }
+  const hadProblem = !['passed', 'skipped'].includes(getRunVerdict(report)) || report.attempts || evidence.writeError;
+  if (run.compressEvidence && !hadProblem) await evidence.compress(recordingFiles);
   failure ??= evidence.writeError;
   return { report, files: evidence.fileNames, ...(failure === undefined ? {} : { failure }) };
 }
@@ -294,16 +269,11 @@ function describeStalledChecks({ results }: Report): string {
   return results.flatMap((r) => (r.stalled ? `${r.id} ${r.subject}: ${r.actual}` : [])).join('; ');
 }
 
-/** Returns why a run ended early, for its report. */
-function describeEarlyExit(failure: unknown): Pick<Report, 'error' | 'errorKind'> {
-  return {
-    error: failure instanceof Error ? failure.message : String(failure),
-    errorKind: failure instanceof Failure ? failure.kind : 'environment',
-  };
-}
-
-/** The outputs and abort signals of a test. */
-interface TestSession {
+/** A test whose lab is up, with its outputs and abort signals. */
+interface TestSession extends TestRun {
+  readonly keepsRunning: boolean;
+  /** Whether changes of an earlier process had to be undone first. */
+  readonly hadLeftovers: boolean;
   readonly evidence: Evidence;
   readonly emit: EventSink;
   readonly results: CheckResult[];
@@ -315,45 +285,29 @@ interface TestSession {
 }
 
 /** Runs a lab's scenario. If the lab keeps running, changes that could not be undone are added to `leftoverChanges`. */
-async function runTest(
-  engine: Engine,
-  running: RunningLab,
-  { evidence, emit, signal, labRemoved, results, leftoverChanges }: TestSession,
-  {
-    lab,
-    bootTimeoutMs,
-    bail,
-    keepsRunning,
-    hadLeftovers,
-  }: TestRun & { readonly keepsRunning: boolean; readonly hadLeftovers: boolean },
-): Promise<void> {
+async function runTest(engine: Engine, running: RunningLab, session: TestSession): Promise<void> {
+  const { lab, bootTimeoutMs, evidence, emit, signal, labRemoved, keepsRunning } = session;
   const segments = running.lab.segments.map((s) => s.name);
   const savePackets = createRedactingSink(evidence.appendPacket, evidence.redactor);
-  const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, {
-    signal,
-    labRemoved,
-  });
+  const capture = await startPacketCapture(engine, running.fabric.id, segments, savePackets, { signal, labRemoved });
   const undoTimeoutMs = Math.max(UNDO_TIMEOUT_MS, bootTimeoutMs);
   const options = { capture, evidence, emit, bootTimeoutMs, labRemoved, undoTimeoutMs, isTest: true };
   const testbed = new Testbed(engine, { ...running, lab }, signal, options);
   try {
-    if (hadLeftovers) await forgetFormerMasters(testbed);
-    await runScenario(testbed, bail, results, keepsRunning);
+    if (session.hadLeftovers) await forgetFormerMasters(testbed);
+    await runScenario(testbed, session.bail, session.results, keepsRunning);
   } finally {
     const { activeDescriptions } = testbed.changes;
     if (keepsRunning && activeDescriptions.length > 0) {
       const text = `changes to be undone: ${activeDescriptions.join(', ')} (up to ${formatMs(ABORT_GRACE_MS + undoTimeoutMs)})`;
       emit({ type: 'wait', lab: running.name, text });
-      leftoverChanges.push(...(await testbed.changes.undoAll()));
+      session.leftoverChanges.push(...(await testbed.changes.undoAll()));
     }
     await testbed.release();
     const droppedPackets = await capture.close(labRemoved);
     testbed.recordEnd();
-    if (droppedPackets > 0)
-      emit({
-        type: 'note',
-        text: `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`,
-      });
+    const text = `${droppedPackets} packets are missing from the captures of ${running.name}: the machine was too busy`;
+    if (droppedPackets > 0) emit({ type: 'note', text });
   }
 }
 
