@@ -9,10 +9,10 @@ import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { formatList } from '../../core/text/format.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { faultInjectors } from '../../deploy/faults/injectors.ts';
-import type { DeployOptions } from '../../deploy/lifecycle.ts';
-import { bringUp, takeDown } from '../../deploy/lifecycle.ts';
+import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { listNodePrograms, parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
@@ -54,34 +54,31 @@ export async function observeScripts(engine: Engine, lab: Lab, options: ObserveO
   const { scripts } = lab;
   if (!scripts || lab.scriptObservation) return lab;
   const name = `${lab.name.slice(0, 33)}-scripts`;
-  const signal = options.signal ?? new AbortController().signal;
+  const { signal = new AbortController().signal, bootTimeoutMs } = options;
   const emit: EventSink = (event) => event.type === 'note' && options.emit(event);
   options.emit({ type: 'wait', lab: lab.name, text: 'the scripts to show what they need' });
+  const testScripts = scripts.filter(({ role }) => role !== 'notify');
+  const notifyScripts = scripts.filter(({ role }) => role === 'notify');
   const supplies: Supply[] = [];
   const succeededAtFirst = new Set<UserScript>();
   try {
     for (let round = 1; ; round++) {
       const supplied = withSupplies(lab, supplies);
       const { running } = await bringUp(engine, toRehearsal(supplied, name), { ...options, emit, recreate: true });
-      const rehearsal = new Rehearsal(
-        new LabExecutor(engine, running, signal),
-        supplied,
-        supplies,
-        options.bootTimeoutMs,
-      );
-      const isLast = round === MAX_ROUNDS;
-      const tests = await rehearsal.runAll(scripts.filter(({ role }) => role !== 'notify'));
+      const executor = new LabExecutor(engine, running, signal);
+      const rehearsal: Rehearsal = { executor, lab: supplied, supplies, bootTimeoutMs, wanted: [], needed: new Set() };
+      const needsRestart = () => rehearsal.wanted.length > 0 && round < MAX_ROUNDS;
+      const tests = await runScripts(rehearsal, testScripts);
       for (const { script, run } of tests) if (round === 1 && run.succeeded) succeededAtFirst.add(script);
-      const results = rehearsal.wanted[0] && !isLast ? [] : await rehearsal.takeDependenciesAway(tests);
+      const results = needsRestart() ? [] : await takeDependenciesAway(rehearsal, tests);
       // Notify scripts come last, because they may stop programs.
-      const notified =
-        rehearsal.wanted[0] && !isLast ? [] : await rehearsal.runAll(scripts.filter(({ role }) => role === 'notify'));
-      if (rehearsal.wanted[0] && !isLast) supplies.push(...rehearsal.wanted);
+      const notified = needsRestart() ? [] : await runScripts(rehearsal, notifyScripts);
+      if (needsRestart()) supplies.push(...rehearsal.wanted);
       else
         return withScriptObservation(lab, {
-          supplies: supplies.filter((supply) => rehearsal.isNeeded(supply, notified)),
+          supplies: supplies.filter((supply) => isNeeded(rehearsal, supply, notified)),
           dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
-            role === 'tracker' ? effects.filter(isDependency(results)).map(({ fault }) => ({ instances, fault })) : [],
+            role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
           ),
           findings: judgeScripts([...results, ...notified], succeededAtFirst, supplied),
         });
@@ -105,142 +102,106 @@ function readSource(lab: Lab, { node, argv }: UserScript, { foundPaths }: Script
 }
 
 /** One start of the copy. */
-class Rehearsal {
+interface Rehearsal {
+  readonly executor: LabExecutor;
+  /** The original lab with `supplies`. */
+  readonly lab: Lab;
+  readonly supplies: readonly Supply[];
+  readonly bootTimeoutMs: number;
   /** What the scripts have looked for, and the copy does not have. */
-  readonly wanted: Supply[] = [];
-  readonly #executor: LabExecutor;
-  readonly #lab: Lab;
-  readonly #supplies: readonly Supply[];
-  readonly #bootTimeoutMs: number;
+  readonly wanted: Supply[];
   /** The faults whose stand-in made a difference, or whose absence was never tried. */
-  readonly #needed = new Set<string>();
+  readonly needed: Set<string>;
+}
 
-  constructor(executor: LabExecutor, lab: Lab, supplies: readonly Supply[], bootTimeoutMs: number) {
-    this.#executor = executor;
-    this.#lab = lab;
-    this.#supplies = supplies;
-    this.#bootTimeoutMs = bootTimeoutMs;
+async function runScripts(rehearsal: Rehearsal, scripts: readonly UserScript[]): Promise<readonly ScriptResult[]> {
+  const { executor, lab, supplies, wanted } = rehearsal;
+  const isNew = (supply: Supply) => ![...supplies, ...wanted].some((other) => isDeepStrictEqual(other, supply));
+  const results: ScriptResult[] = [];
+  for (const script of scripts) {
+    let run = await traceScript(executor, script);
+    for (const supply of listWantedSupplies(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew))
+      if (isNew(supply)) wanted.push(supply);
+    if (!run.succeeded && !wanted[0]) run = await waitForProxy(rehearsal, script, run);
+    results.push({ script, run, effects: [] });
   }
+  return results;
+}
 
-  async runAll(scripts: readonly UserScript[]): Promise<readonly ScriptResult[]> {
-    const results: ScriptResult[] = [];
-    for (const script of scripts) {
-      const node = getNode(this.#lab, script.node);
-      const isNew = (supply: Supply) =>
-        ![...this.#supplies, ...this.wanted].some((other) => isDeepStrictEqual(other, supply));
-      const run = await traceScript(this.#executor, script);
-      for (const supply of listWantedSupplies(run, readSource(this.#lab, script, run), node, this.#lab, isNew))
-        if (isNew(supply)) this.wanted.push(supply);
-      results.push({
-        script,
-        run: run.succeeded || this.wanted[0] ? run : await this.#waitForProxy(script, run),
-        effects: [],
-      });
+/** A proxy that started before its backends uses them only after its health checks have passed. */
+async function waitForProxy({ executor, lab }: Rehearsal, script: UserScript, failed: ScriptRun): Promise<ScriptRun> {
+  const timeoutMs = lab.proxyTimers?.recoveryMs;
+  if (!timeoutMs || !failed.contacts[0] || script.role === 'notify') return failed;
+  const trace = () => traceScript(executor, script).then((run) => (run.succeeded ? run : undefined));
+  return (await executor.clock.pollUntil(trace, { timeoutMs, intervalMs: 500, signal: executor.signal })) ?? failed;
+}
+
+/** Lists the faults that would each take away one thing that a successful run used. */
+function listFaults({ lab, supplies }: Rehearsal, { script, run }: ScriptResult): readonly Omit<Effect, 'outcome'>[] {
+  const node = getNode(lab, script.node);
+  const isSupplied = (path: string) => supplies.some((s) => s.kind === 'file' && s.path === path && !s.linkTo);
+  const absent = selectOwnPaths(run.missingPaths, readSource(lab, script, run));
+  const pidFiles = run.foundPaths.flatMap((path) => /([\w-]+)\.pid$/.exec(path)?.[1] ?? []);
+  // A script can depend on a proxy without naming it, as through its control socket.
+  const proxies =
+    node.programs?.flatMap(({ name, configPaths }) => (configPaths && script.role === 'tracker' ? name : [])) ?? [];
+  const programs = [...listProcessLookups(run).map(({ name }) => name), ...pidFiles, ...proxies].filter(
+    (name) => name !== KEEPALIVED && listNodePrograms(lab, node).includes(name),
+  );
+  const network = listNetworkLookups(run, node, lab).flatMap((lookup) => {
+    if (lookup.kind === 'host')
+      return script.role === 'check' ? [] : { fault: `remove:NODE=${lookup.address}`, label: lookup.address };
+    const { address, port } = lookup;
+    const server = address === undefined ? node : script.role === 'check' && findNodeByAddress(lab, address);
+    const program = server && findListeningProgram(lab, server, port);
+    if (!server || !program) return [];
+    if (server === node) return { fault: `disable:NODE/${program}`, label: `port ${port}` };
+    return { fault: `disable:${server.name}/${program}`, label: `port ${port} of ${server.name}` };
+  });
+  const faults = [
+    ...network,
+    ...programs.map((name) => ({ fault: `disable:NODE/${name}`, label: name })),
+    ...run.foundPaths.filter(isSupplied).map((path) => ({ fault: `remove:NODE=${path}`, label: path })),
+    ...absent.map((path) => ({ fault: `write:NODE=${path}`, label: `the absence of ${path}` })),
+  ];
+  return uniqueBy(faults, ({ fault }) => fault);
+}
+
+/** A stand-in process that makes no difference stays away, so that it cannot replace the next one. */
+async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly ScriptResult[]) {
+  const { executor, supplies, needed, bootTimeoutMs } = rehearsal;
+  const standIns = supplies.flatMap((supply) => (supply.kind === 'process' ? `disable:NODE/${supply.name}` : []));
+  const results: ScriptResult[] = [];
+  for (const [node, nodeTests] of groupBy(tests, ({ script }) => script.node)) {
+    const own = nodeTests.map((test) => ({
+      ...test,
+      faults: test.run.succeeded ? listFaults(rehearsal, test) : [],
+      effects: [] as Effect[],
+    }));
+    const haveSucceeded = own.every(({ run }) => run.succeeded);
+    const used = own.flatMap(({ faults }) => faults.map(({ fault }) => fault));
+    // What only a failing run looked for is an alternative to something else.
+    const unused = haveSucceeded ? standIns.filter((fault) => !used.includes(fault)) : [];
+    for (const text of new Set([...unused, ...used])) {
+      const fault = parseFaultOrThrow(executor.lab, text.replace('NODE', node));
+      await faultInjectors[fault.kind].inject(executor, fault, []);
+      for (const { script, run, faults, effects } of own)
+        for (const candidate of faults.filter((one) => one.fault === text))
+          effects.push({ ...candidate, outcome: compareRuns(run, await traceScript(executor, script), candidate) });
+      const matters = own.some(({ effects }) => effects.some((e) => e.fault === text && e.outcome !== 'none'));
+      if (matters) needed.add(text);
+      if (matters || !standIns.includes(text))
+        await faultInjectors[fault.kind].heal(executor, fault, [], bootTimeoutMs);
     }
-    return results;
+    if (!haveSucceeded) for (const text of standIns) needed.add(text);
+    results.push(...own);
   }
+  return results;
+}
 
-  /** A proxy that started before its backends uses them only after its health checks have passed. */
-  async #waitForProxy(script: UserScript, failed: ScriptRun): Promise<ScriptRun> {
-    const timeoutMs = this.#lab.proxyTimers?.recoveryMs;
-    if (!timeoutMs || !failed.contacts[0] || script.role === 'notify') return failed;
-    const trace = () => traceScript(this.#executor, script).then((run) => (run.succeeded ? run : undefined));
-    return (
-      (await this.#executor.clock.pollUntil(trace, { timeoutMs, intervalMs: 500, signal: this.#executor.signal })) ??
-      failed
-    );
-  }
-
-  /** Lists the faults that would each take away one thing that a successful run used. */
-  #listFaults({ script, run }: ScriptResult): readonly Omit<Effect, 'outcome'>[] {
-    const lab = this.#lab;
-    const node = getNode(lab, script.node);
-    const source = readSource(lab, script, run);
-    const isSupplied = (path: string) =>
-      this.#supplies.some((supply) => supply.kind === 'file' && supply.path === path && !supply.linkTo);
-    const pidFiles = run.foundPaths.flatMap((path) => /([\w-]+)\.pid$/.exec(path)?.[1] ?? []);
-    // A script can depend on a proxy without naming it, as through its control socket.
-    const proxies =
-      node.programs?.flatMap(({ name, configPaths }) => (configPaths && script.role === 'tracker' ? name : [])) ?? [];
-    const programs = [...listProcessLookups(run).map(({ name }) => name), ...pidFiles, ...proxies].filter(
-      (name) => name !== KEEPALIVED && listNodePrograms(lab, node).includes(name),
-    );
-    const network = listNetworkLookups(run, node, lab).flatMap((lookup) => {
-      if (lookup.kind === 'host')
-        return script.role === 'check' ? [] : { fault: `remove:NODE=${lookup.address}`, label: lookup.address };
-      const server =
-        lookup.address === undefined ? node : script.role === 'check' && findNodeByAddress(lab, lookup.address);
-      const program = server && findListeningProgram(lab, server, lookup.port);
-      return server && program
-        ? {
-            fault: `disable:${server === node ? 'NODE' : server.name}/${program}`,
-            label: `port ${lookup.port}${server === node ? '' : ` of ${server.name}`}`,
-          }
-        : [];
-    });
-    const faults = [
-      ...network,
-      ...programs.map((name) => ({ fault: `disable:NODE/${name}`, label: name })),
-      ...run.foundPaths.filter(isSupplied).map((path) => ({ fault: `remove:NODE=${path}`, label: path })),
-      ...selectOwnPaths(run.missingPaths, source).map((path) => ({
-        fault: `write:NODE=${path}`,
-        label: `the absence of ${path}`,
-      })),
-    ];
-    return faults.filter(({ fault }, i) => faults.findIndex((other) => other.fault === fault) === i);
-  }
-
-  /** Injects a fault, and returns the function that heals it. */
-  async #inject(text: string, node: string): Promise<() => Promise<unknown>> {
-    const fault = parseFaultOrThrow(this.#executor.lab, text.replace('NODE', node));
-    await faultInjectors[fault.kind].inject(this.#executor, fault, []);
-    return () => faultInjectors[fault.kind].heal(this.#executor, fault, [], this.#bootTimeoutMs);
-  }
-
-  /** A stand-in process that makes no difference stays away, so that it cannot replace the next one. */
-  async takeDependenciesAway(tests: readonly ScriptResult[]): Promise<readonly ScriptResult[]> {
-    const standIns = this.#supplies.flatMap((supply) =>
-      supply.kind === 'process' ? `disable:NODE/${supply.name}` : [],
-    );
-    const results: ScriptResult[] = [];
-    for (const node of new Set(tests.map(({ script }) => script.node))) {
-      const own = tests
-        .filter(({ script }) => script.node === node)
-        .map((test) => ({
-          ...test,
-          faults: test.run.succeeded ? this.#listFaults(test) : [],
-          effects: [] as Effect[],
-        }));
-      const used = own.flatMap(({ faults }) => faults.map(({ fault }) => fault));
-      // What only a failing run looked for is an alternative to something else.
-      const unused = own.every(({ run }) => run.succeeded) ? standIns.filter((fault) => !used.includes(fault)) : [];
-      for (const fault of new Set([...unused, ...used])) {
-        const heal = await this.#inject(fault, node);
-        for (const { script, run, faults, effects } of own)
-          for (const candidate of faults.filter((one) => one.fault === fault))
-            effects.push({
-              ...candidate,
-              outcome: compareRuns(run, await traceScript(this.#executor, script), candidate),
-            });
-        const matters = own.some(({ effects }) =>
-          effects.some((effect) => effect.fault === fault && effect.outcome !== 'none'),
-        );
-        if (matters) this.#needed.add(fault);
-        if (matters || !standIns.includes(fault)) await heal();
-      }
-      if (own.some(({ run }) => !run.succeeded)) for (const fault of standIns) this.#needed.add(fault);
-      results.push(...own);
-    }
-    return results;
-  }
-
-  isNeeded(supply: Supply, notified: readonly ScriptResult[]): boolean {
-    if (supply.kind !== 'process') return true;
-    return (
-      this.#needed.has(`disable:NODE/${supply.name}`) ||
-      notified.some(({ run }) => listProcessLookups(run).some(({ name }) => name === supply.name))
-    );
-  }
+function isNeeded({ needed }: Rehearsal, supply: Supply, notified: readonly ScriptResult[]): boolean {
+  if (supply.kind !== 'process' || needed.has(`disable:NODE/${supply.name}`)) return true;
+  return notified.some(({ run }) => listProcessLookups(run).some(({ name }) => name === supply.name));
 }
 
 function compareRuns(before: ScriptRun, after: ScriptRun, { label }: Pick<Effect, 'label'>): Effect['outcome'] {
@@ -256,14 +217,11 @@ function compareRuns(before: ScriptRun, after: ScriptRun, { label }: Pick<Effect
 }
 
 /** A script that fails without a stand-in's port need not also fail without a process: in reality, that process may have the port. */
-function isDependency(results: readonly ScriptResult[]): (effect: Effect) => boolean {
-  return (effect) => {
-    const { effects = [] } = results.find((result) => result.effects.includes(effect)) ?? {};
-    const testsPort = effects.some(({ fault, outcome }) => outcome === 'fails' && fault.includes('/port-'));
-    return (
-      effect.outcome === 'fails' || (effect.outcome === 'ignored' && !(testsPort && !effect.label.startsWith('port ')))
-    );
-  };
+function selectDependencies(effects: readonly Effect[]): readonly Effect[] {
+  const testsPort = effects.some(({ fault, outcome }) => outcome === 'fails' && fault.includes('/port-'));
+  return effects.filter(
+    ({ outcome, label }) => outcome === 'fails' || (outcome === 'ignored' && (!testsPort || label.startsWith('port '))),
+  );
 }
 
 /** Describes the command that made a run fail, and the key of the lab file that can supply what it lacks. */
@@ -305,17 +263,13 @@ function judgeScripts(
       return succeededAtFirst.has(script)
         ? judge('failed', `on ${node}, it succeeds while what it looks for is missing, and fails once that exists`)
         : judge('inconclusive', explainFailure(result, lab));
-    const isNoticed = (fault: string) =>
-      results.some(
-        (other) =>
-          other.script.node === node &&
-          other.script.instances.some((i) => instances.includes(i)) &&
-          other.effects.some((e) => e.fault === fault && e.outcome === 'fails'),
-      );
-    const required = effects.filter(({ outcome }) => outcome === 'fails');
-    const ignored = effects.filter(
-      (effect) => effect.outcome === 'ignored' && isDependency(results)(effect) && !isNoticed(effect.fault),
+    const peers = results.filter(
+      (r) => r.script.node === node && r.script.instances.some((i) => instances.includes(i)),
     );
+    const isNoticed = (fault: string) =>
+      peers.some((peer) => peer.effects.some((e) => e.fault === fault && e.outcome === 'fails'));
+    const required = effects.filter(({ outcome }) => outcome === 'fails');
+    const ignored = selectDependencies(effects).filter((e) => e.outcome === 'ignored' && !isNoticed(e.fault));
     if (ignored[0])
       return judge('failed', `on ${node}, it looks for ${listLabels(ignored)}, but still succeeds without`);
     const itself = listProcessLookups(run).find(
@@ -331,15 +285,12 @@ function judgeScripts(
     const processes = [...new Set(listProcessLookups(run).map((process) => process.name))];
     if (processes[0] && effects.every(({ outcome }) => outcome === 'none'))
       return judge('failed', `on ${node}, it succeeds with and without ${formatList(processes)}`);
-    return effects.some(({ outcome }) => outcome === 'ignored')
-      ? judge('passed', 'it succeeds')
-      : judge(
-          'inconclusive',
-          `it succeeds on ${node}, and the lab found nothing that makes it fail; test it with a \`scenario\``,
-        );
+    if (effects.some(({ outcome }) => outcome === 'ignored')) return judge('passed', 'it succeeds');
+    const text = `it succeeds on ${node}, and the lab found nothing that makes it fail; test it with a \`scenario\``;
+    return judge('inconclusive', text);
   });
   const rank = ({ verdict, isFatal }: FileFinding) =>
     ['failed', 'inconclusive', 'passed'].indexOf(verdict) - (isFatal ? 3 : 0);
   const sorted = findings.toSorted((a, b) => rank(a) - rank(b));
-  return sorted.filter(({ subject }, i) => sorted.findIndex((other) => other.subject === subject) === i);
+  return uniqueBy(sorted, ({ subject }) => subject);
 }

@@ -35,9 +35,9 @@ export interface ScriptRun {
 
 interface TracedCommand {
   readonly argv: readonly string[];
-  readonly exitCode: number | undefined;
+  exitCode: number | undefined;
   /** Whether it read the table of processes. */
-  readonly listsProcesses: boolean;
+  listsProcesses: boolean;
 }
 
 /** Long enough for a script that sleeps between attempts. */
@@ -65,8 +65,8 @@ function parseStrings(text: string): readonly string[] {
 
 /** Parses the lines of `strace -f`, each of which starts with a process ID. */
 export function parseTrace(lines: readonly string[]): Omit<ScriptRun, 'succeeded' | 'exitCode' | 'stderr'> {
-  const commands: { argv: readonly string[]; exitCode: number | undefined; listsProcesses: boolean }[] = [];
-  const commandsByPid = new Map<string, (typeof commands)[number]>();
+  const commands: TracedCommand[] = [];
+  const commandsByPid = new Map<string, TracedCommand>();
   const isTcpByDescriptor = new Map<string, boolean>();
   const [found, missing, missingFolders] = [new Set<string>(), new Set<string>(), new Set<string>()];
   const contacts: ScriptRun['contacts'][number][] = [];
@@ -79,11 +79,11 @@ export function parseTrace(lines: readonly string[]): Omit<ScriptRun, 'succeeded
     if (command && exitCode) command.exitCode = Number(exitCode);
     if (command && /^\/proc(\/?|\/\d+\/(stat|cmdline))$/.test(path) && !path.includes(`/${pid}/`))
       command.listsProcesses = true;
-    if (call === 'execve' && result === '0')
-      commandsByPid.set(
-        pid,
-        commands[commands.push({ argv, exitCode: undefined, listsProcesses: false }) - 1] as (typeof commands)[number],
-      );
+    if (call === 'execve' && result === '0') {
+      const started = { argv, exitCode: undefined, listsProcesses: false };
+      commands.push(started);
+      commandsByPid.set(pid, started);
+    }
     if (call === 'socket') isTcpByDescriptor.set(`${pid} ${result}`, args.includes('SOCK_STREAM'));
     else if (address)
       contacts.push({
@@ -108,6 +108,8 @@ export function parseTrace(lines: readonly string[]): Omit<ScriptRun, 'succeeded
 
 // Turns what a script did into what the lab can supply. These are only candidates: taking each away shows whether it matters.
 
+type SupplyOf<K extends Supply['kind']> = Extract<Supply, { kind: K }>;
+
 const PROGRAM_FOLDER = /^(\/usr(\/local)?)?\/s?bin\/[^/]+$|^\/etc\/init\.d\//;
 
 /** Libraries and interpreters look for many files of their own here. */
@@ -126,9 +128,7 @@ function listFilters({ commands }: ScriptRun): readonly TracedCommand[] {
 }
 
 /** Lists the processes that a run may have looked for: the operands of the programs that read or filtered the process table. */
-export function listProcessLookups(
-  run: ScriptRun,
-): readonly (Extract<Supply, { kind: 'process' }> & { readonly isFound: boolean })[] {
+export function listProcessLookups(run: ScriptRun): readonly (SupplyOf<'process'> & { readonly isFound: boolean })[] {
   const scanners = run.commands.filter(({ listsProcesses }) => listsProcesses);
   const filters = scanners[0] ? listFilters(run) : [];
   return [...scanners, ...filters].flatMap((command) =>
@@ -140,44 +140,26 @@ export function listProcessLookups(
         const isName =
           /^[A-Za-z][\w.-]{0,30}$/.test(name) && /^[\w ./:=-]+$/.test(title) && !['grep', KEEPALIVED].includes(name);
         // A filter can find itself in the table.
-        return isName
-          ? {
-              kind: 'process',
-              name,
-              ...(title !== name && { title }),
-              isFound: scanners.includes(command) && command.exitCode === 0,
-            }
-          : [];
+        const isFound = scanners.includes(command) && command.exitCode === 0;
+        return isName ? { kind: 'process', name, ...(title !== name && { title }), isFound } : [];
       }),
   );
 }
 
 /** Lists the ports and hosts that a run used. A port without an address is the director's own. */
-export function listNetworkLookups(
-  run: ScriptRun,
-  node: LabNode,
-  lab: Lab,
-): readonly Extract<Supply, { kind: 'port' | 'host' }>[] {
+export function listNetworkLookups(run: ScriptRun, node: LabNode, lab: Lab): readonly SupplyOf<'port' | 'host'>[] {
   const words = run.commands.flatMap(({ argv }) => argv);
   const usesTls = (port: number) =>
     words.some((word) => word.startsWith('https://') && (port === 443 || word.includes(`:${port}`)));
-  const listed = run.listsSockets
-    ? words
-        .slice(1)
-        .flatMap((word) => /^(?:[^/]*:)?(\d{2,5})\W*$/.exec(word)?.[1] ?? [])
-        .map(Number)
-        .filter((port) => port < 65_536)
-    : [];
+  const operands = run.listsSockets ? words.slice(1) : [];
+  const numbers = operands.flatMap((word) => /^(?:[^/]*:)?(\d{2,5})\W*$/.exec(word)?.[1] ?? []).map(Number);
+  const listed = numbers.filter((port) => port < 65_536);
   const contacts = [...run.contacts, ...listed.map((port) => ({ address: '127.0.0.1', port }))];
-  return contacts.flatMap(({ address: text, port }): readonly Extract<Supply, { kind: 'port' | 'host' }>[] => {
+  return contacts.flatMap(({ address: text, port }): readonly SupplyOf<'port' | 'host'>[] => {
     const address = parseAddress(text);
+    if (!address) return [];
     // Only a master has a VIP.
-    if (
-      !address ||
-      findVrrpInstanceByAddress(lab, address.text) ||
-      lab.services.some(({ vip }) => vip === address.text)
-    )
-      return [];
+    if (findVrrpInstanceByAddress(lab, address.text) || lab.services.some(({ vip }) => vip === address.text)) return [];
     const server = port === undefined ? [] : [{ kind: 'port', port, usesTls: usesTls(port) } as const];
     if (isLoopback(address) || address.value === 0n || hasAddress(node, address.text)) return server;
     return describeSpecialAddress(address)
@@ -226,6 +208,10 @@ export function listWantedSupplies(
     findListeningProgram(lab, findNodeByAddress(lab, address ?? '') ?? node, port) &&
     (!address || findNodeByAddress(lab, address));
   const initScripts = run.foundPaths.filter((path) => path.startsWith('/etc/init.d/'));
+  const programs = [...listMissingPrograms(run, source), ...initScripts].filter(
+    (path) => SAFE_PATH.test(path) || canSupplyProgram(path),
+  );
+  const folders = run.missingFolders.filter((path) => SAFE_PATH.test(path) && !SYSTEM_FOLDER.test(path));
   const lookups = listNetworkLookups(run, node, lab);
   // Only one host at a time: the next may be a fallback, which would hide the loss of this one.
   const [, ...laterHosts] = new Set(
@@ -238,12 +224,8 @@ export function listWantedSupplies(
     ...lookups
       .filter(({ address }) => !address || !laterHosts.includes(address))
       .filter((s) => (s.kind === 'host' ? !findNodeByAddress(lab, s.address) : !hasPort(s.port, s.address))),
-    ...[...listMissingPrograms(run, source), ...initScripts].flatMap(
-      (path): Supply | [] => ((SAFE_PATH.test(path) || canSupplyProgram(path)) && { kind: 'program', path }) || [],
-    ),
-    ...run.missingFolders.flatMap((path): Supply | [] =>
-      SAFE_PATH.test(path) && !SYSTEM_FOLDER.test(path) ? { kind: 'folder', path } : [],
-    ),
+    ...programs.map((path) => ({ kind: 'program', path }) as const),
+    ...folders.map((path) => ({ kind: 'folder', path }) as const),
   ];
   if (needed.some(isNew) || run.succeeded) return needed.filter(isNew);
   const patterns = listFilters(run).flatMap(
@@ -251,20 +233,9 @@ export function listWantedSupplies(
   );
   const path = selectOwnPaths(run.missingPaths, source).at(-1);
   const process = path && /([\w-]+)\.pid$/.exec(path)?.[1];
-  const guesses: readonly Supply[] = [
-    ...(run.contacts[0] ? patterns.map((text) => ({ kind: 'text', text }) as const) : []),
-    ...(process && !listNodePrograms(lab, node).includes(process) ? [{ kind: 'process', name: process } as const] : []),
-    ...(path
-      ? [
-          {
-            kind: 'file',
-            path,
-            ...(process
-              ? { text: '', linkTo: `/run/${process}.pid` }
-              : { text: patterns.map((text) => `${text}\n`).join('') }),
-          } as const,
-        ]
-      : []),
-  ];
+  const guesses: Supply[] = run.contacts[0] ? patterns.map((text) => ({ kind: 'text', text })) : [];
+  if (process && !listNodePrograms(lab, node).includes(process)) guesses.push({ kind: 'process', name: process });
+  if (path && process) guesses.push({ kind: 'file', path, text: '', linkTo: `/run/${process}.pid` });
+  else if (path) guesses.push({ kind: 'file', path, text: patterns.map((text) => `${text}\n`).join('') });
   return guesses.filter(isNew);
 }
