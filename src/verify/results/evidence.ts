@@ -156,11 +156,8 @@ export function redactLab(lab: Lab): Lab {
     vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
     scenario: lab.scenario.map((step) => {
       if (step.kind !== 'fault') return step;
-      const {
-        faults: [first, ...others],
-        interruption,
-        upgrade,
-      } = step;
+      const { interruption, upgrade } = step;
+      const [first, ...others] = step.faults;
       return {
         ...step,
         faults: [redactFault(first), ...others.map(redactFault)],

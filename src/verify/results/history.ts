@@ -1,6 +1,7 @@
 import { type Failure, type FailureCategory, usageError } from '../../core/errors/failure.ts';
 import type { CheckResult, Counts, Diagnosis, Verdict, VirtualTime } from '../../core/events.ts';
 import type { Caveats } from '../../core/model/user-files.ts';
+import { groupBy } from '../../core/util/lists.ts';
 
 /** The machine-readable result of a test run (results.json). */
 export interface Report {
@@ -129,11 +130,8 @@ export function groupVerdictsByCheck(reports: readonly Report[]): ReadonlyMap<st
   for (const [run, { results }] of reports.entries()) {
     for (const result of results) {
       const key = getCheckKey(result);
-      const entry = groups.get(key) ?? {
-        check: `${result.id} ${result.subject}`,
-        step: result.step,
-        verdicts: reports.map(() => null),
-      };
+      const check = `${result.id} ${result.subject}`;
+      const entry = groups.get(key) ?? { check, step: result.step, verdicts: reports.map(() => null) };
       groups.set(key, entry);
       // If a step reports a check several times, a failure takes precedence.
       if (entry.verdicts[run] !== 'failed') entry.verdicts[run] = result.verdict;
@@ -161,7 +159,5 @@ export function describeRunHistory({ runs }: RunHistory): string {
 
 /** Returns the reports of each lab, in the order in which the labs appear. */
 export function groupReportsByLab(reports: readonly Report[]): readonly (readonly Report[])[] {
-  const groups = new Map<string, Report[]>();
-  for (const report of reports) groups.set(report.lab, [...(groups.get(report.lab) ?? []), report]);
-  return [...groups.values()];
+  return [...groupBy(reports, ({ lab }) => lab).values()];
 }

@@ -10,14 +10,8 @@ export function listResultDetails({ expected, actual, reproduce }: CheckResult):
 }
 
 /** Returns a diagnosis as lines: its summary, then `label: text`. A cause that no experiment confirmed is marked as likely. */
-export function listDiagnosisDetails({
-  cause,
-  summary,
-  nodes,
-  evidence,
-  fix,
-  confirmation,
-}: Diagnosis): readonly string[] {
+export function listDiagnosisDetails(diagnosis: Diagnosis): readonly string[] {
+  const { cause, summary, nodes, evidence, fix, confirmation } = diagnosis;
   return [
     confirmation === undefined && cause !== 'unknown' ? `(likely) ${summary}` : summary,
     ...(nodes.length > 0 ? [`node: ${nodes.join(', ')}`] : []),
@@ -32,12 +26,7 @@ function buildOutput(lines: readonly string[]): readonly XmlElement[] {
 }
 
 /** A step repeats a check in each state. CI tools merge cases of the same name, so `occurrence` numbers them. */
-function buildTestCase(
-  lab: string,
-  result: CheckResult,
-  runs: readonly (Verdict | null)[],
-  occurrence: number,
-): XmlElement {
+function buildTestCase(lab: string, result: CheckResult, runs: readonly (Verdict | null)[], occurrence: number) {
   const passed = runs.filter((v) => v === 'passed').length;
   const flaky = passed > 0 ? `flaky, passed in ${passed} of ${runs.length} runs: ` : '';
   const details = listResultDetails(result).join('\n');

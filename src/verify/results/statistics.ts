@@ -148,9 +148,6 @@ export function compareTrials(a: Trial, b: Trial): number {
     typeof outage === 'number' ? -outage : Number.MIN_SAFE_INTEGER,
   ];
   const others = rank(b);
-  return (
-    rank(a)
-      .map((value, i) => value - (others[i] ?? 0))
-      .find(Boolean) ?? 0
-  );
+  const differences = rank(a).map((value, i) => value - (others[i] ?? 0));
+  return differences.find(Boolean) ?? 0;
 }
