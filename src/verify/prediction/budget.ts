@@ -86,10 +86,8 @@ export function maxRecoveryAfterPartitionMs(health: HealthCheck): number {
  * Returns how far beyond one interval a director can delay its first health check (register_checkers_thread in
  * keepalived's check/check_api.c).
  */
-export function extraWarmupMs({
-  intervalMs,
-  warmupMs = intervalMs,
-}: Pick<HealthCheck, 'intervalMs' | 'warmupMs'>): number {
+export function extraWarmupMs(timers: Pick<HealthCheck, 'intervalMs' | 'warmupMs'>): number {
+  const { intervalMs, warmupMs = intervalMs } = timers;
   return Math.max(0, warmupMs - intervalMs);
 }
 
@@ -183,24 +181,27 @@ function getNeighbourTimeoutBudget(domain: RoutingDomain): Budget | undefined {
 }
 
 function getBfdBudget({ bfd }: RoutingDomain): Budget | undefined {
-  return (
-    bfd && { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` }
-  );
+  if (!bfd) return undefined;
+  return { ms: bfd.multiplier * bfd.intervalMs, description: `BFD ${bfd.multiplier} × ${formatMs(bfd.intervalMs)}` };
 }
 
+/** ospfd updates external routes this long after an SPF run, whatever its throttle (FRR, OSPF_ASE_CALC_INTERVAL). */
+const EXTERNAL_ROUTE_CALCULATION = createBudget('external route calculation', 1000);
+
 /** Returns how long routers may keep sending to a failed director. */
-export function getWithdrawalBudget(routeWithdrawal: Withdrawal): Budget {
+export function getWithdrawalBudget(withdrawal: Withdrawal): Budget {
+  const { domain, dataPlane, quorum, notified, detectedByBfd, redistributes, restartTimeMs } = withdrawal;
   return addBudgets(
-    routeWithdrawal.dataPlane?.detection ?? getSlowestBudget(routeWithdrawal.quorum, getQuorumLossBudget),
-    getRouteRemovalBudget(routeWithdrawal),
+    dataPlane?.detection ?? getSlowestBudget(quorum, getQuorumLossBudget),
+    !notified && ((detectedByBfd && getBfdBudget(domain)) || getNeighbourTimeoutBudget(domain)),
+    restartTimeMs ? createBudget('restart time', restartTimeMs) : undefined,
+    getPropagationBudget(domain),
+    !notified && redistributes && isOspf(domain) && domain.family === 4 && EXTERNAL_ROUTE_CALCULATION,
   );
 }
 
 /** Returns the longest of the budgets of several services; undefined if there is none. */
-function getSlowestBudget(
-  services: readonly VirtualService[] = [],
-  getBudget: (health: HealthCheck) => Budget,
-): Budget | undefined {
+function getSlowestBudget(services: readonly VirtualService[] = [], getBudget: (health: HealthCheck) => Budget) {
   return findLongestBudget(services.flatMap(({ health }) => (health ? getBudget(health) : [])));
 }
 
@@ -239,18 +240,6 @@ export function maxFailureDetectionMs(lab: Lab): number {
   );
 }
 
-/** ospfd updates external routes this long after an SPF run, whatever its throttle (FRR, OSPF_ASE_CALC_INTERVAL). */
-const EXTERNAL_ROUTE_CALCULATION = createBudget('external route calculation', 1000);
-
-function getRouteRemovalBudget({ domain, notified, detectedByBfd, redistributes, restartTimeMs }: Withdrawal): Budget {
-  return addBudgets(
-    !notified && ((detectedByBfd && getBfdBudget(domain)) || getNeighbourTimeoutBudget(domain)),
-    restartTimeMs ? createBudget('restart time', restartTimeMs) : undefined,
-    getPropagationBudget(domain),
-    !notified && redistributes && isOspf(domain) && domain.family === 4 && EXTERNAL_ROUTE_CALCULATION,
-  );
-}
-
 /** Returns how long routers may take to use a recovered director again. */
 export function getRouteRecoveryBudget({ domain, dataPlane, quorum }: Withdrawal): Budget {
   return addBudgets(
@@ -273,11 +262,9 @@ function getElectionBudget(vrrp: VrrpInstance, priority: number, restarts: boole
 export function getRejoinBudget(instances: readonly VrrpInstance[], node: string, restarts: boolean): Budget {
   const budgets = instances.map((vrrp) => {
     const election = getElectionBudget(vrrp, getVrrpMember(vrrp, node).priority, restarts);
-    const delay = [
-      createBudget('first advert', vrrp.advertIntervalMs),
-      createBudget('preempt_delay', vrrp.preemptDelayMs),
-    ];
-    return addBudgets(election, ...(vrrp.preemptDelayMs > 0 ? delay : []));
+    if (vrrp.preemptDelayMs <= 0) return election;
+    const firstAdvert = createBudget('first advert', vrrp.advertIntervalMs);
+    return addBudgets(election, firstAdvert, createBudget('preempt_delay', vrrp.preemptDelayMs));
   });
   return budgets.reduce(getLongerBudget);
 }
@@ -428,18 +415,14 @@ export function getUdpFlowBudget(lab: Lab, service: Service, fault: Fault, budge
     health !== undefined && service.realServers.some((r) => r.node === fault.node) && budget.ms > 0;
   if (protocol !== 'udp' || !serverIsRemoved) return undefined;
   const balancers = getDirectors(lab);
-  if (balancers.every((d) => getDriver(d).reschedulesFlows(d)) && !health.inhibit) return undefined;
   if (health.inhibit)
-    return {
-      ms: Number.POSITIVE_INFINITY,
-      description: 'with inhibit, the server stays in the table and keeps its flows',
-    };
-  const expiryMs = Math.max(
-    ...balancers.map((d) => {
-      const timeoutMs = lab.timeouts?.udpMs ?? getDriver(d).defaultTimeouts.udp * 1000;
-      return timeoutMs + getDriver(d).maxExpiryDelayMs(timeoutMs);
-    }),
-  );
+    return { ms: Infinity, description: 'with inhibit, the server stays in the table and keeps its flows' };
+  if (balancers.every((d) => getDriver(d).reschedulesFlows(d))) return undefined;
+  const expiriesMs = balancers.map(getDriver).map((driver) => {
+    const timeoutMs = lab.timeouts?.udpMs ?? driver.defaultTimeouts.udp * 1000;
+    return timeoutMs + driver.maxExpiryDelayMs(timeoutMs);
+  });
+  const expiryMs = Math.max(...expiriesMs);
   const description = `connection entry expiry ${formatMs(expiryMs)} (expire_nodest_conn is 0)`;
   return addBudgets(budget, { ms: expiryMs, description });
 }

@@ -1,7 +1,6 @@
 // The damage that a phase permits for each client and service. Everything else that the probes record is a failure.
 
-import type { Budget } from '../../core/model/budget.ts';
-import { addBudgets, createBudget, getLongerBudget } from '../../core/model/budget.ts';
+import { addBudgets, type Budget, createBudget, getLongerBudget } from '../../core/model/budget.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -14,10 +13,8 @@ import {
   getServiceVrrpInstances,
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
-import { getRealServers, isVirtualService } from '../../core/model/service.ts';
-import type { AllowedOutage, Fault, FaultStep } from '../../core/model/step.ts';
-import { getServiceOutage, isSelected } from '../../core/model/step.ts';
+import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { type AllowedOutage, type Fault, type FaultStep, getServiceOutage, isSelected } from '../../core/model/step.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import {
   findMasterlessInstances,
@@ -46,8 +43,7 @@ import {
   getUdpFlowBudget,
   getWithdrawalBudget,
 } from './budget.ts';
-import type { Phase } from './phases.ts';
-import { isBackup, listFaultNodes, listTrackedInstances, reconnectsDirector } from './phases.ts';
+import { isBackup, listFaultNodes, listTrackedInstances, type Phase, reconnectsDirector } from './phases.ts';
 import { listProbeSeries } from './probe-series.ts';
 import { listExpectedTransitions, predictServerRemovals } from './transitions.ts';
 
@@ -151,15 +147,13 @@ function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage 
   const { lab, step, fault } = phase;
   const service = getAnyService(lab, series.service.name);
   const outage = getOutageLimit(step, series);
-  const isDeepest = phase.active.length === step.faults.length && fault !== step.interruption?.fault;
+  const isInterruption = fault === step.interruption?.fault;
+  const isDeepest = phase.active.length === step.faults.length && !isInterruption;
   const expectsDown = step.during.some((e) => e.kind === 'unreachable' && e.service === service.name);
   if (isDeepest && (outage === 'until-healed' || expectsDown)) return 'down';
   // Of overlapping faults, those that the cluster is configured to survive do not explain lasting losses.
-  const isSurvivable =
-    !isDeepest &&
-    fault !== step.interruption?.fault &&
-    !!getOutageBudget(phase, service) &&
-    !faultDefinitions[fault.kind].isErratic;
+  const { isErratic } = faultDefinitions[fault.kind];
+  const isSurvivable = !isDeepest && !isInterruption && !!getOutageBudget(phase, service) && !isErratic;
   if (outage === 'partial' && !(isSurvivable && getNode(lab, fault.node).kind === 'director'))
     return isVirtualService(service) && schedulesBySource(service) && affectsOnlyRealServer(lab, service, fault)
       ? 'pinned'
@@ -169,7 +163,7 @@ function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage 
   if (!hasLimit && selectsSeries(step, series) && disablesLastServer(lab, service, fault)) return 'down';
   if (getServiceVrrpInstances(lab, service).some((vrrp) => findSplitBrainInstances(lab, fault).includes(vrrp)))
     return 'moving';
-  if (!faultDefinitions[fault.kind].isErratic || getOutageBudget(phase, service)?.ms === 0) return undefined;
+  if (!isErratic || getOutageBudget(phase, service)?.ms === 0) return undefined;
   return fault.kind === 'loss' && !hasLimit ? 'most' : 'erratic';
 }
 
@@ -222,11 +216,8 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
     ...withdrawals.filter(({ domain }) => domain.services.includes(service.name)).map(getRoutingOutageBudget),
     ...(isBondMember(lab, fault) ? [BOND_FAILOVER] : []),
   ];
-  if (
-    isVirtualService(service) &&
-    service.realServers.some((r) => r.node === fault.node) &&
-    !isBondMember(lab, fault)
-  ) {
+  const isServer = getRealServers(service).some((r) => r.node === fault.node);
+  if (isVirtualService(service) && isServer && !isBondMember(lab, fault)) {
     // If a director is also a real server, both failures must be detected.
     const removal = getServerOutageBudget(lab, service, fault);
     if (!leavesServerUnaffected(lab, service, fault)) return removal && [...budgets, removal].reduce(getLongerBudget);
@@ -252,15 +243,14 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
   if (!isBounded && dependsOnUserPrograms(lab, service) && (continues || !instances[0])) return undefined;
   // A director that received no adverts may have become a second master, and now yields.
   const maySplit = !isBounded && maySkipGarpOnRecovery(fault, lab);
-  const expected = listExpectedTransitions(
-    lab,
-    step.during.filter((e) => e.kind === 'master'),
-  );
+  const masters = step.during.filter((e) => e.kind === 'master');
+  const expected = listExpectedTransitions(lab, masters);
+  const trackers = listTrackedInstances(phase).filter((vrrp) => instances.includes(vrrp));
   const changing = instances.filter(
     (vrrp) =>
       failovers.some((f) => f.failsBack && f.vrrp === vrrp) ||
       findSplitBrainInstances(lab, fault).includes(vrrp) ||
-      listTrackedInstances(phase).includes(vrrp) ||
+      trackers.includes(vrrp) ||
       (!failovers[0] && expected.some(({ subject }) => subject === vrrp.name)) ||
       (healsByRestart?.(fault, lab) && !isBackup(vrrp, fault.node)) ||
       (maySplit && getVrrpMemberNames(vrrp).includes(fault.node)),
@@ -268,7 +258,6 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
   const handover = getHandoverBudget(lab, fault, changing);
   // A restarted director uses the real servers that other faults have disabled until its first health check.
   const staleServers = getNode(lab, fault.node).kind === 'director' ? active.flatMap(predictServerRemovals) : [];
-  const trackers = listTrackedInstances(phase).filter((vrrp) => instances.includes(vrrp));
   const parts = [
     isBounded
       ? changing[0] && reconnectsDirector(phase) && getHealthRecoveryBudget(service)

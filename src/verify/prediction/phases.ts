@@ -39,13 +39,8 @@ export function listPhases(fullLab: Lab, step: FaultStep): readonly Phase[] {
   };
   const heal = ({ interrupted: _, ...injection }: Phase): Phase => {
     const active = injection.active.slice(0, -1);
-    return {
-      ...injection,
-      key: `heal ${injection.key}`,
-      heals: true,
-      active,
-      expectations: active[0] ? [] : step.healed,
-    };
+    const expectations = active[0] ? [] : step.healed;
+    return { ...injection, key: `heal ${injection.key}`, heals: true, active, expectations };
   };
   const injections: Phase[] = [];
   for (const [i, fault] of step.faults.entries())
@@ -118,9 +113,6 @@ export function getAddedLatencyMs(phases: readonly Phase[]): number {
 
 /** Returns whether a phase reconnects a director that kept running, so that its health checks may have failed or be failing. */
 export function reconnectsDirector({ lab, fault, heals }: Phase): boolean {
-  return (
-    heals &&
-    getNode(lab, fault.node).kind === 'director' &&
-    faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)
-  );
+  const isDirector = getNode(lab, fault.node).kind === 'director';
+  return heals && isDirector && faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
 }

@@ -63,16 +63,11 @@ export function getProbeIntervalMs(
 ): number {
   const own = urgent.filter(({ client }) => client === series.client);
   const index = own.findIndex((other) => isSameSeries(other, series));
-  const minMs = Math.max(
-    getServiceApp(series.service).probeIntervalMs ?? PROBE_INTERVAL_MS,
-    minRequestIntervalMs(series.service),
-  );
+  const { probeIntervalMs = PROBE_INTERVAL_MS } = getServiceApp(series.service);
+  const minMs = Math.max(probeIntervalMs, minRequestIntervalMs(series.service));
   if (index >= 0) return Math.max(minMs, index === 0 ? 0 : PROBE_INTERVAL_MS * (own.length - 1));
-  return Math.max(
-    minMs,
-    BACKGROUND_INTERVAL_MS,
-    PROBE_INTERVAL_MS * all.filter(({ client }) => client === series.client).length,
-  );
+  const count = all.filter(({ client }) => client === series.client).length;
+  return Math.max(minMs, BACKGROUND_INTERVAL_MS, PROBE_INTERVAL_MS * count);
 }
 
 /** A client and a service. The service is absent if the lab declares none, and they are only discovered in a test. */
@@ -123,10 +118,6 @@ function listPossibleServers(lab: Lab, service: Service | undefined): readonly s
       : [];
     return [...realServers.filter((r) => r.weight > 0).map((r) => r.node), ...substitutes];
   }
-  return (
-    lab.blackBoxServices?.find(({ name }) => name === service?.name)?.servers ??
-    lab.nodes
-      .filter(({ kind, serve }) => kind === 'realserver' || (kind === 'host' && serve[0]))
-      .map(({ name }) => name)
-  );
+  const servers = lab.nodes.filter(({ kind, serve }) => kind === 'realserver' || (kind === 'host' && serve[0]));
+  return lab.blackBoxServices?.find(({ name }) => name === service?.name)?.servers ?? servers.map(({ name }) => name);
 }

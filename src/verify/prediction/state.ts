@@ -1,11 +1,9 @@
 import type { Lab } from '../../core/model/lab.ts';
-import type { Fault } from '../../core/model/step.ts';
-import { listStepFaults } from '../../core/model/step.ts';
+import { type Fault, listStepFaults } from '../../core/model/step.ts';
 import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import type { Damage } from './damage.ts';
-import type { Phase } from './phases.ts';
-import { describePhase, getAddedLatencyMs, withoutDisabledParts } from './phases.ts';
+import { describePhase, getAddedLatencyMs, type Phase, withoutDisabledParts } from './phases.ts';
 import { isSameSeries, listAllSeries } from './probe-series.ts';
 
 /** A state in which a lab has settled, as far as the scenario shows it. */

@@ -10,8 +10,7 @@ import {
 } from '../../core/model/lookup.ts';
 import { listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { HealthTimers, RealServer, VirtualService } from '../../core/model/service.ts';
-import type { Expectation, Fault } from '../../core/model/step.ts';
-import { getServiceOutage } from '../../core/model/step.ts';
+import { type Expectation, type Fault, getServiceOutage } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
@@ -30,8 +29,7 @@ import {
   getWithdrawalBudget,
   maxStartupElectionMs,
 } from './budget.ts';
-import type { Phase } from './phases.ts';
-import { listFaultNodes, listTrackedInstances, reconnectsDirector } from './phases.ts';
+import { listFaultNodes, listTrackedInstances, type Phase, reconnectsDirector } from './phases.ts';
 
 /** How long to observe a lab if no timer says when a fault takes effect. */
 export const WATCH_MS = 3000;
@@ -78,9 +76,7 @@ export function listLastingTransitions(phase: Phase): readonly TransitionPattern
       ...(phase.withdrawals[0] ? [] : [node, ...listSuccessors(getRoutingDomains(lab), node)]).map(
         (director) => ({ signal: 'nexthop', director }) as const,
       ),
-      ...flapping.map(
-        (s) => ({ signal: 'weight', subject: s.name, ...(!losesQuorum(s, node) && { server: node }) }) as const,
-      ),
+      ...flapping.map((s) => ({ ...permitAnyWeight(s), ...(!losesQuorum(s, node) && { server: node }) })),
       ...unstable.map(({ name }) => ({ signal: 'master', subject: name }) as const),
     ];
   });
@@ -91,25 +87,21 @@ export function listPermittedTransitions(phase: Phase): readonly TransitionPatte
   const { lab, fault, heals, withdrawals, interrupted, step } = phase;
   const masters = listMasterTransitions(phase);
   const affected = lab.services.filter((s) => (s.suspends && masters[0]) || losesQuorum(s, fault.node));
+  const domains = withdrawals.map((w) => w.domain);
+  const announced = [...step.during, ...step.healed].filter((e) => !isPredicted(phase, e));
+  const permitNextHop = (director: string, isUp: boolean) =>
+    ({ signal: 'nexthop', director, ...(!heals && { isUp }) }) as const;
   const patterns: readonly TransitionPattern[] = [
     ...listLastingTransitions(phase),
     ...masters,
     { signal: 'weight', server: fault.node, isUp: heals },
-    ...affected.map(({ name }) => ({ signal: 'weight', subject: name }) as const),
+    ...affected.map(permitAnyWeight),
     // Quorum commands can withdraw a VIP on every director.
     ...(affected.some((s) => s.quorum) ? [{ signal: 'nexthop' } as const] : []),
     // A route can return on the LSA from before a restart, and vanish once more.
-    ...listSuccessors(
-      withdrawals.map((w) => w.domain),
-      fault.node,
-    ).map((director) => ({ signal: 'nexthop', director, ...(!heals && { isUp: true }) }) as const),
-    ...withdrawals
-      .filter((w) => !isOfStandby(w))
-      .map(({ from }) => ({ signal: 'nexthop', director: from, ...(!heals && { isUp: false }) }) as const),
-    ...listExpectedTransitions(
-      lab,
-      [...step.during, ...step.healed].filter((e) => !isPredicted(phase, e)),
-    ),
+    ...listSuccessors(domains, fault.node).map((director) => permitNextHop(director, true)),
+    ...withdrawals.filter((w) => !isOfStandby(w)).map(({ from }) => permitNextHop(from, false)),
+    ...listExpectedTransitions(lab, announced),
   ];
   if (!interrupted) return patterns;
   return [...patterns, ...listPermittedTransitions(interrupted)].map(({ isUp: _, ...pattern }) => pattern);
@@ -118,15 +110,13 @@ export function listPermittedTransitions(phase: Phase): readonly TransitionPatte
 /** An expectation that only repeats a prediction must not permit more than it. */
 function isPredicted(phase: Phase, expectation: Expectation): boolean {
   if (expectation.kind === 'weight') return expectation.node === phase.fault.node;
-  return (
-    expectation.kind !== 'master' ||
-    phase.lab.vrrp.every((vrrp) => {
-      const isNamed = (expectation.instance ?? vrrp.name) === vrrp.name;
-      const failover = phase.failovers.find((f) => f.vrrp === vrrp);
-      const masters = [...getPreferredMasters(vrrp).map((m) => m.node), ...(failover ? [failover.to.name] : [])];
-      return !isNamed || (expectation.nodes.length === 1 && masters.includes(expectation.nodes.join()));
-    })
-  );
+  if (expectation.kind !== 'master') return true;
+  return phase.lab.vrrp.every((vrrp) => {
+    const isNamed = (expectation.instance ?? vrrp.name) === vrrp.name;
+    const failover = phase.failovers.find((f) => f.vrrp === vrrp);
+    const masters = [...getPreferredMasters(vrrp).map((m) => m.node), ...(failover ? [failover.to.name] : [])];
+    return !isNamed || (expectation.nodes.length === 1 && masters.includes(expectation.nodes.join()));
+  });
 }
 
 function listMasterTransitions(phase: Phase): readonly TransitionPattern[] {
@@ -161,21 +151,23 @@ function listMasterTransitions(phase: Phase): readonly TransitionPattern[] {
 export function listExpectedTransitions(lab: Lab, expectations: readonly Expectation[]): readonly TransitionPattern[] {
   return expectations.flatMap((e): readonly TransitionPattern[] => {
     if (e.kind === 'unreachable') return [{}];
-    if (e.kind === 'weight')
-      return [{ signal: 'weight', server: parseRealServerKey(e.node).node }, ...listQuorumTransitions(lab, e.node)];
+    if (e.kind === 'weight') {
+      const withoutQuorum = lab.services.filter((s) => losesQuorum(s, e.node));
+      return [{ signal: 'weight', server: parseRealServerKey(e.node).node }, ...withoutQuorum.map(permitAnyWeight)];
+    }
     if (e.kind !== 'master') return [];
     const sync = lab.vrrp.find(({ name }) => name === e.instance)?.sync;
     return [
       ...lab.vrrp
         .filter((v) => (e.instance ?? v.name) === v.name || (sync !== undefined && v.sync === sync))
         .map(({ name }) => ({ signal: 'master', subject: name }) as const),
-      ...lab.services.filter((s) => s.suspends).map(({ name }) => ({ signal: 'weight', subject: name }) as const),
+      ...lab.services.filter((s) => s.suspends).map(permitAnyWeight),
     ];
   });
 }
 
-function listQuorumTransitions({ services }: Lab, server: string): readonly TransitionPattern[] {
-  return services.filter((s) => losesQuorum(s, server)).map(({ name }) => ({ signal: 'weight', subject: name }));
+function permitAnyWeight({ name }: VirtualService): TransitionPattern {
+  return { signal: 'weight', subject: name };
 }
 
 /** Returns how long after a phase's change a transition can occur that no check waits for, trackers aside. */
