@@ -23,6 +23,9 @@ import { buildNodeConfig } from './provision/build-node-config.ts';
 
 const FOLDER = '/lab/stand-ins';
 
+/** The lab's certificate authority. Every node has it. */
+export const AUTHORITY = { certificate: '/lab/tls/cert.pem', key: '/lab/tls/key.pem' };
+
 /** Only names and paths that match these patterns go into generated commands. */
 export const SAFE_NAME = /^\w[\w.-]*$/;
 export const SAFE_PATH = /^(\/(?!\.\.(\/|$))[\w.@+-]+)+$/;
@@ -123,6 +126,10 @@ function withSupply(lab: Lab, supply: Supply): Lab {
       const link = `[ "$(realpath -m ${path})" = ${linkTo} ] || ln -sf ${linkTo} ${path}`;
       return onDirectors(() => ({ preparation: [`mkdir -p ${posix.dirname(path)}; ${link}`] }));
     }
+    case 'certificate': {
+      const copy = `cat ${AUTHORITY.certificate} ${AUTHORITY.key} > ${supply.path}`;
+      return onDirectors(() => ({ preparation: [`mkdir -p ${posix.dirname(supply.path)}; ${copy}`] }));
+    }
     case 'folder':
       return onDirectors(() => ({ preparation: [`mkdir -p ${supply.path}`] }));
     case 'program':
@@ -144,6 +151,8 @@ export function describeSupply(supply: Supply): string {
     case 'file':
       if (supply.linkTo) return `${supply.path}, by a link to ${supply.linkTo}`;
       return `${supply.path}, by a file with ${supply.text.trim() === '' ? 'no content' : `"${supply.text.trim()}"`}`;
+    case 'certificate':
+      return `${supply.path}, by a test certificate and its key`;
     case 'folder':
       return `${supply.path}, by an empty folder`;
     case 'program':

@@ -19,6 +19,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { getPortKind } from '../../nodes/apps/app.ts';
 import {
+  AUTHORITY,
   buildWebServer,
   createFile,
   extendNode,
@@ -39,9 +40,6 @@ import {
   type RequiredFile,
 } from '../proxy/proxy-config.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
-
-/** The lab's certificate authority. Every node has it. */
-const AUTHORITY = { certificate: '/lab/tls/cert.pem', key: '/lab/tls/key.pem' };
 
 /** A director's certificate, which names every host that its services are asked for. */
 const CERTIFICATE = '/lab/tls/proxy.pem';

@@ -1,6 +1,6 @@
 // The programs that keepalived runs. A supplied one runs as written, and only a missing one gets a stand-in.
 
-import { basename, dirname } from 'node:path';
+import { basename, dirname, posix } from 'node:path';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
@@ -25,7 +25,7 @@ import type {
 import type { ImportNotes } from '../keepalived/notes.ts';
 import { getTrackerKey } from '../keepalived/read-vrrp.ts';
 import { explainUnexecutable, needsBashAsSh, SOCKET_REDIRECTION, splitCommand } from '../keepalived/script-format.ts';
-import { stripShell } from '../keepalived/statements.ts';
+import { stripLaunchers } from '../keepalived/statements.ts';
 import type { ProxyConfig } from '../proxy/proxy-config.ts';
 import type { DeriveContext } from './context.ts';
 
@@ -82,6 +82,16 @@ export function getStandInPath(program: string): string | undefined {
   return SAFE_PATH.test(program) ? program : undefined;
 }
 
+/** Lists the absolute paths in a command or script. They may have wildcards. */
+function listNamedPaths(text: string): readonly string[] {
+  return text.match(/(?<![\w./:}-])(?:\/[\w.@+*-]+)+/g) ?? [];
+}
+
+/** Lists the files that a script may have next to itself, as in `$(dirname "$0")/lib.sh` or `$DIR/lib.sh`. */
+function listSiblingPaths(script: string, text: string): readonly string[] {
+  return (text.match(/(?<=(?:[)}]|\$\w+)"?)(?:\/[\w.@+-]+)+/g) ?? []).map((name) => posix.join(dirname(script), name));
+}
+
 /** Finds the user's copies of these programs, and of the files that those name. */
 function collectFiles(
   paths: readonly string[],
@@ -92,7 +102,7 @@ function collectFiles(
     const file = Object.hasOwn(found, path) ? undefined : folder.find(path);
     if (!file || (isBalancerConfig(file.bytes.toString()) && !file.bytes.toString().startsWith('#!'))) continue;
     found[path] = toUserFile(file);
-    const named = file.bytes.toString().match(/(?<![\w./:}-])(?:\/[\w.@+*-]+)+/g) ?? [];
+    const named = [...listNamedPaths(file.bytes.toString()), ...listSiblingPaths(path, file.bytes.toString())];
     // A path may be a folder of further scripts.
     const paths = named
       .flatMap((name) => [name, ...(name.includes('*') ? [] : [`${name}/*`])])
@@ -153,7 +163,7 @@ function getFlagFile({ name }: TrackerConfig): string {
 function renderStandIn(calls: readonly Call[], proxy: ProxyConfig | undefined): string {
   if (calls.every(({ role }) => role === 'notify')) return LOGGING_SCRIPT;
   const lines = calls.flatMap(({ command, tracker, server }) => {
-    const args = splitCommand(stripShell(command)).slice(1).join(' ');
+    const args = splitCommand(stripLaunchers(command)).slice(1).join(' ');
     const { address, port, protocol } = server ?? {};
     const reach =
       address &&
@@ -170,7 +180,8 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   const { notes, accepted, cluster } = context;
   const folder = context.openFolder(config.file);
   const listed = listCalls(director, cluster);
-  const paths = listed.map(({ path }) => path);
+  // An interpreter or a wrapper such as sudo has the script as an argument.
+  const paths = listed.flatMap(({ path, command }) => [path, ...listNamedPaths(command)]);
   const own = collectFiles(paths, folder);
   const calls = listed.map((call) => {
     const { path, tracker, command, argv } = call;
@@ -178,7 +189,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
     const name = file || !tracker ? path : tracker.name;
     const isAccepted = accepted.includes(`script ${name}`);
     const isMissing = file ? isAccepted : !isProgramAvailable(path) && !SOCKET_REDIRECTION.test(command);
-    // A shell that is named before a script can run it in any case.
+    // keepalived executes only the first word. A shell before a script can run it in any case.
     const executed = argv[0] === path ? file : undefined;
     const defect = executed && explainUnexecutable(readFileText(executed));
     const lacksPermission = executed && (executed.mode & 0o111) === 0;

@@ -115,14 +115,14 @@ export function getCommandProgram(command: string): string {
   return quoted ?? plain ?? '';
 }
 
-/** Removes the shell from a command such as `bash /opt/check.sh`, so that it starts with the script. */
-export function stripShell(command: string): string {
-  return command.replace(/^\s*(?:\/[\w/]+\/)?(?:ba|da)?sh\s+(?=\/)/, '');
+/** Removes the launchers from a command such as `timeout 2 bash /opt/check.sh`, so that it starts with the script. */
+export function stripLaunchers(command: string): string {
+  return command.replace(/^\s*(?:(?:\/[\w/]+\/)?(?:(?:ba|da)?sh|timeout(?:\s+-\S+)*\s+[\d.]+[smh]?)\s+)+(?=\/)/, '');
 }
 
-/** Returns the program that a command runs, or the script that it passes to a shell. */
+/** Returns the program that a command runs, or the script that it passes to a shell or to timeout(1). */
 export function getScriptPath(command: string): string {
-  return getCommandProgram(stripShell(command));
+  return getCommandProgram(stripLaunchers(command));
 }
 
 /** Lists the statements at every depth. */

@@ -22,6 +22,8 @@ export type Supply =
   /** Text in the default page of every web server. */
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'file'; readonly path: string; readonly text: string; readonly linkTo?: string }
+  /** The lab's certificate and its key, in one file. */
+  | { readonly kind: 'certificate'; readonly path: string }
   | { readonly kind: 'folder'; readonly path: string }
   /** A program, by its name or by a path that Debian does not use. */
   | { readonly kind: 'program'; readonly path: string };

@@ -25,6 +25,8 @@ export interface ScriptRun {
   /** The paths that it used, and those that did not exist. */
   readonly foundPaths: readonly string[];
   readonly missingPaths: readonly string[];
+  /** Those of the missing paths that it tried to execute. */
+  readonly missingExecutables: readonly string[];
   /** The missing folders in which it tried to create a file. */
   readonly missingFolders: readonly string[];
   /** The addresses that it contacted, with the port for TCP. */
@@ -69,6 +71,7 @@ export function parseTrace(lines: readonly string[]): Omit<ScriptRun, 'succeeded
   const commandsByPid = new Map<string, TracedCommand>();
   const isTcpByDescriptor = new Map<string, boolean>();
   const [found, missing, missingFolders] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  const executed = new Set<string>();
   const contacts: ScriptRun['contacts'][number][] = [];
   for (const line of lines) {
     const [, pid = '', call = '', args = '', result = ''] = /^(\d+) +(\w+)\((.*)\) += (.*)$/.exec(line) ?? [];
@@ -79,6 +82,7 @@ export function parseTrace(lines: readonly string[]): Omit<ScriptRun, 'succeeded
     if (command && exitCode) command.exitCode = Number(exitCode);
     if (command && /^\/proc(\/?|\/\d+\/(stat|cmdline))$/.test(path) && !path.includes(`/${pid}/`))
       command.listsProcesses = true;
+    if (call === 'execve') executed.add(path);
     if (call === 'execve' && result === '0') {
       const started = { argv, exitCode: undefined, listsProcesses: false };
       commands.push(started);
@@ -95,11 +99,13 @@ export function parseTrace(lines: readonly string[]): Omit<ScriptRun, 'succeeded
     else if (args.includes('O_CREAT')) missingFolders.add(posix.dirname(path));
     else if (call !== 'connect') missing.add(path);
   }
+  const missingPaths = [...missing].filter((path) => !found.has(path));
   return {
     // The first is the shell that runs the script.
     commands: commands.slice(1),
     foundPaths: [...found],
-    missingPaths: [...missing].filter((path) => !found.has(path)),
+    missingPaths,
+    missingExecutables: missingPaths.filter((path) => executed.has(path)),
     missingFolders: [...missingFolders],
     contacts,
     listsSockets: lines.some((line) => /NETLINK_SOCK_DIAG|\/net\/tcp6?"/.test(line)),
@@ -169,10 +175,13 @@ export function listNetworkLookups(run: ScriptRun, node: LabNode, lab: Lab): rea
 }
 
 /** Lists the programs that a run found nowhere, and the init scripts that it called. */
-export function listMissingPrograms({ missingPaths, foundPaths }: ScriptRun, source: string): readonly string[] {
+export function listMissingPrograms(run: ScriptRun, source: string): readonly string[] {
+  const { missingPaths, missingExecutables, foundPaths } = run;
   const isFound = (name: string) =>
     foundPaths.some((path) => PROGRAM_FOLDER.test(path) && posix.basename(path) === name);
-  const paths = missingPaths.filter((path) => PROGRAM_FOLDER.test(path) || /\/s?bin\//.test(path));
+  const paths = missingPaths.filter(
+    (path) => PROGRAM_FOLDER.test(path) || /\/s?bin\//.test(path) || missingExecutables.includes(path),
+  );
   const names = paths.flatMap((path) => {
     if (source.includes(path)) return path;
     const name = posix.basename(path);
@@ -231,11 +240,12 @@ export function listWantedSupplies(
   const patterns = listFilters(run).flatMap(
     (filter) => (filter.exitCode === 1 && findMatchingText(listOperands(filter)[0] ?? '')) || [],
   );
-  const path = selectOwnPaths(run.missingPaths, source).at(-1);
+  const path = selectOwnPaths(run.missingPaths, source).findLast((one) => !run.missingExecutables.includes(one));
   const process = path && /([\w-]+)\.pid$/.exec(path)?.[1];
   const guesses: Supply[] = run.contacts[0] ? patterns.map((text) => ({ kind: 'text', text })) : [];
   if (process && !listNodePrograms(lab, node).includes(process)) guesses.push({ kind: 'process', name: process });
   if (path && process) guesses.push({ kind: 'file', path, text: '', linkTo: `/run/${process}.pid` });
+  else if (path && /\.(crt|cer|key|pem)$/.test(path)) guesses.push({ kind: 'certificate', path });
   else if (path) guesses.push({ kind: 'file', path, text: patterns.map((text) => `${text}\n`).join('') });
   return guesses.filter(isNew);
 }

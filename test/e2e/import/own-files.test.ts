@@ -51,6 +51,14 @@ describe.concurrent('a supplied script', TIMEOUT, () => {
     expect(code, stdout).toBe(0);
   });
 
+  it('runs under a wrapper, and gets the client certificate that it presents', async () => {
+    const request = 'curl -ksm 2 --cert /etc/app/client.crt --key /etc/app/client.key https://localhost:6443/';
+    const files = { ...trackScript(request), ...renderTrackingPair('/usr/bin/timeout 5 /etc/keepalived/check.sh') };
+    const { code, stdout } = await testFiles('wrapper', files, 'cannot restart');
+    expect(stdout).toMatch(/fails without port 6443[\s\S]*client\.key, by a test certificate/);
+    expect(code, stdout).toBe(0);
+  });
+
   it('may accept either of two hosts', async () => {
     const script = 'ping -c 1 -W 1 10.40.0.1 || ping -c 1 -W 1 10.40.0.2';
     const { code, stdout } = await testFiles('fallback', trackScript(script), 'no other step');
@@ -114,7 +122,7 @@ describe.concurrent('a proxy', TIMEOUT, () => {
   it('fails if its tracker does not notice that it hangs', async () => {
     const files = { ...renderTrackingPair('/usr/bin/killall -0 haproxy'), 'haproxy.cfg': HAPROXY_CFG };
     const { code, stdout } = await testFiles('hung', files, 'hangs');
-    expect(stdout).toMatch(/haproxy on lb1 hangs[\s\S]*FAIL fault\./);
+    expect(stdout).toMatch(/haproxy on lb1 hangs[\s\S]*FAIL fault\.[\s\S]*On lb1, no track_script.*Track a request/s);
     expect(code).toBe(1);
   });
 

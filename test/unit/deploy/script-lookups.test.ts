@@ -45,6 +45,7 @@ it('reads the commands, paths and contacts of a trace', () =>
     ],
     foundPaths: ['/usr/bin/sh', '/usr/bin/pidof', '/proc', '/usr/bin/curl'],
     missingPaths: ['/usr/sbin/pidof'],
+    missingExecutables: [],
     missingFolders: ['/var/log/ha'],
     contacts: ['::1', '127.0.0.1'].map((address) => ({ address, port: 81 })),
     listsSockets: false,
@@ -103,6 +104,7 @@ describe('what a script wants', () => {
   it.each([
     ['/usr/bin/jq', 'jq .status', [{ kind: 'program', path: 'jq' }]],
     ['/etc/ready', '[ -f /etc/ready ]', [{ kind: 'file', path: '/etc/ready', text: '' }]],
+    ['/etc/pki/client.crt', 'curl --cert /etc/pki/client.crt', [{ kind: 'certificate', path: '/etc/pki/client.crt' }]],
     ['/root/.curlrc', 'curl localhost', []],
     ['/etc/a b', '[ -f "/etc/a b" ]', []],
     [
@@ -116,6 +118,11 @@ describe('what a script wants', () => {
   ])('follows from the missing %s in `%s`', (path, source, supplies) =>
     expect(listWanted([lookFor(path)], source)).toEqual(supplies),
   );
+
+  it('is not an empty file in place of a script that it runs', () => {
+    const lines = [`9 execve("/opt/helper.sh", ["/opt/helper.sh"], 0x562694594980 /* 4 vars */) = ${ENOENT}`];
+    expect(listWanted(lines, '/opt/helper.sh')).toEqual([{ kind: 'program', path: '/opt/helper.sh' }]);
+  });
 
   it('is not a file without which it succeeds', () =>
     expect(listWanted([lookFor('/etc/drain')], '[ ! -f /etc/drain ]', true)).toEqual([]));

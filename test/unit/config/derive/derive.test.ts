@@ -101,6 +101,20 @@ describe('untested', () => {
   });
 });
 
+it.each([
+  ['/usr/bin/timeout 1.5 /opt/check.sh', '/opt/check.sh'],
+  ['/usr/bin/timeout --foreground 2s bash /opt/check.sh', '/opt/check.sh'],
+  ['/usr/bin/sudo -n /opt/check.sh', 'alive'],
+  ["/usr/bin/sh -c '/opt/check.sh || exit 1'", 'alive'],
+])('supplies the script of `%s`, and the file that it finds next to itself', (command, name) => {
+  const scripts = { 'check.sh': '#!/bin/sh\n. "$(dirname "$0")/lib.sh"\n', 'lib.sh': 'pidof app\n' };
+  const imported = importFixture({ ...renderTrackingPair(command), ...scripts }, { confs: ['a.conf', 'b.conf'] });
+  expect(Object.keys(scripts).map((file) => readNodeFile(imported, 'lb2', `/opt/${file}`))).toEqual(
+    Object.values(scripts),
+  );
+  expect(imported.lab.scripts?.map((script) => script.name)).toEqual([name, name]);
+});
+
 it('keeps the secrets of the files out of a finding', () => {
   const conf = `$PW=Zq7xKw9m\n${renderInstance(100, 'authentication {\nauth_pass $PW\n}')}${renderVirtualServer('lb_kind $PW')}`;
   expect(importFixture({ 'k.conf': conf }).lab.findings).toMatchObject([
