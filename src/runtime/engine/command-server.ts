@@ -1,16 +1,6 @@
-import { PassThrough, type Readable } from 'node:stream';
+import { PassThrough, Writable } from 'node:stream';
 import { Notifier, realClock } from '../../core/util/clock.ts';
 import type { ExecStream } from './engine.ts';
-
-/** A running command and its output streams. Its stdin stays open until `release` is called. */
-export interface CommandHandle {
-  readonly stdout: Readable;
-  readonly stderr: Readable;
-  /** The exit code, after the streams have ended. */
-  readonly exit: Promise<number>;
-  /** Closes stdin, which terminates a command started with `nodectl tether`. */
-  release(): void;
-}
 
 interface RunningCommand {
   readonly argv: readonly string[];
@@ -34,7 +24,7 @@ const PING_TIMEOUT_MS = 100;
 /** The exit code of a command whose server was killed before it could report. */
 const EXIT_KILLED = 137;
 
-function encodeFrame(type: number, commandId: number, payload: Buffer): Buffer {
+function encodeFrame(type: number, commandId: number, payload: Buffer = Buffer.alloc(0)): Buffer {
   const header = Buffer.alloc(HEADER_BYTES + COMMAND_ID_BYTES);
   header.writeUInt8(type, 0);
   header.writeUInt32BE(COMMAND_ID_BYTES + payload.length, 1);
@@ -94,14 +84,8 @@ export class CommandServer {
           if (buffer[0] === FRAME.hello) {
             clearTimeout(helloTimer);
             resolve(true);
-            this.#pings.answered = buffer.readUInt32BE(HEADER_BYTES);
-            this.#pings.notifier.notify();
           }
-          this.#handleFrame(
-            buffer[0],
-            buffer.readUInt32BE(HEADER_BYTES),
-            buffer.subarray(HEADER_BYTES + COMMAND_ID_BYTES, HEADER_BYTES + length),
-          );
+          this.#handleFrame(buffer.subarray(0, HEADER_BYTES + length));
           buffer = buffer.subarray(HEADER_BYTES + length);
         }
       };
@@ -132,11 +116,12 @@ export class CommandServer {
     const pings = this.#pings;
     if (this.#closed || pings.answered === 0) return false;
     const id = ++pings.sent;
-    this.#stream.stdin.write(encodeFrame(FRAME.hello, id, Buffer.alloc(0)));
+    this.#stream.stdin.write(encodeFrame(FRAME.hello, id));
     return (await pings.notifier.waitUntil(() => pings.answered >= id, { timeoutMs: PING_TIMEOUT_MS })) && this.isOpen;
   }
 
-  run(argv: readonly string[]): CommandHandle {
+  /** Starts a command. Its stdin cannot be written to. Closing it terminates a command that is tethered. */
+  run(argv: readonly string[]): ExecStream {
     const commandId = ++this.#lastCommandId;
     const stdout = new PassThrough();
     const stderr = new PassThrough();
@@ -146,13 +131,25 @@ export class CommandServer {
     exit.catch(() => undefined); // reported to the code that awaits it
     clearTimeout(this.#idleTimer);
     this.#stream.stdin.write(encodeFrame(FRAME.run, commandId, encodeRequest(argv)));
-    const release = () => {
-      if (this.#running.has(commandId)) this.#stream.stdin.write(encodeFrame(FRAME.stdin, commandId, Buffer.alloc(0)));
-    };
-    return { stdout, stderr, exit, release };
+    const stdin = new Writable({
+      write: (_chunk, _encoding, done) =>
+        done(new Error('cannot write to the stdin of a command that runs on a command server')),
+      final: (done) => {
+        if (this.#running.has(commandId)) this.#stream.stdin.write(encodeFrame(FRAME.stdin, commandId));
+        done();
+      },
+    });
+    return { stdin, stdout, stderr, exit, resize: () => Promise.resolve() };
   }
 
-  #handleFrame(type: number | undefined, commandId: number, payload: Buffer): void {
+  #handleFrame(frame: Buffer): void {
+    const type = frame[0];
+    const commandId = frame.readUInt32BE(HEADER_BYTES);
+    const payload = frame.subarray(HEADER_BYTES + COMMAND_ID_BYTES);
+    if (type === FRAME.hello) {
+      this.#pings.answered = commandId;
+      this.#pings.notifier.notify();
+    }
     const running = this.#running.get(commandId);
     if (!running) return;
     if (type === FRAME.stdout) running.stdout.write(payload);

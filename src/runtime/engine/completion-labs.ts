@@ -3,7 +3,7 @@ import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { resolveEngineEndpoint } from './endpoint.ts';
-import { getContainerName, unpackLab } from './labels.ts';
+import { getContainerName, tryUnpackLab } from './labels.ts';
 
 /** Kept short because shell completion blocks on it. Override with LAB_COMPLETION_MS. */
 const DEFAULT_TIMEOUT_MS = 150;
@@ -17,9 +17,8 @@ export async function listLabsForCompletion(): Promise<readonly Lab[]> {
   try {
     const containers = JSON.parse(await fetchContainerList()) as readonly ContainerSummary[];
     const labs = containers.flatMap(({ Names: [name = ''], Labels: labels }) => {
-      const definition = labels[LABEL.definition];
       const isFabric = name === `/${getContainerName(labels[LABEL.lab] ?? '')}`;
-      return (isFabric || LABEL.revision in labels) && definition !== undefined ? parseDefinition(definition) : [];
+      return isFabric || LABEL.revision in labels ? (tryUnpackLab(labels[LABEL.definition]) ?? []) : [];
     });
     // The newest container comes first.
     return labs.filter((lab) => lab === labs.find(({ name }) => name === lab.name));
@@ -34,38 +33,13 @@ interface ContainerSummary {
   readonly Labels: Readonly<Record<string, string>>;
 }
 
-function parseDefinition(definition: string): readonly Lab[] {
-  try {
-    return [unpackLab(definition)];
-  } catch {
-    return []; // created by another version
-  }
-}
-
-function fetchContainerList(): Promise<string> {
+async function fetchContainerList(): Promise<string> {
   const filters = encodeURIComponent(JSON.stringify({ label: [LABEL.definition] }));
   const signal = realClock.createTimeoutSignal(Number(process.env['LAB_COMPLETION_MS']) || DEFAULT_TIMEOUT_MS);
-  return new Promise((resolve, reject) => {
-    const httpRequest = request(
-      { ...getConnectionOptions(), path: `/containers/json?filters=${filters}`, signal },
-      (response) => {
-        readBody(response).then(resolve, reject);
-      },
-    );
-    httpRequest.on('error', reject);
-    httpRequest.end();
+  const options = { ...getConnectionOptions(), path: `/containers/json?filters=${filters}`, signal };
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(options, resolve).on('error', reject).end();
   });
-}
-
-function getConnectionOptions(): { readonly socketPath: string } | { readonly host: string; readonly port: string } {
-  const { address: host = 'unix:///var/run/docker.sock' } = resolveEngineEndpoint(process.env);
-  if (host.startsWith('unix://')) return { socketPath: host.slice('unix://'.length) };
-  const { hostname, port, protocol } = new URL(host);
-  if (protocol !== 'tcp:') throw new Error('unsupported engine protocol for shell completion');
-  return { host: hostname, port };
-}
-
-async function readBody(response: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
@@ -74,4 +48,12 @@ async function readBody(response: IncomingMessage): Promise<string> {
     chunks.push(chunk);
   }
   return Buffer.concat(chunks).toString('utf8');
+}
+
+function getConnectionOptions(): { readonly socketPath: string } | { readonly host: string; readonly port: string } {
+  const { address: host = 'unix:///var/run/docker.sock' } = resolveEngineEndpoint(process.env);
+  if (host.startsWith('unix://')) return { socketPath: host.slice('unix://'.length) };
+  const { hostname, port, protocol } = new URL(host);
+  if (protocol !== 'tcp:') throw new Error('unsupported engine protocol for shell completion');
+  return { host: hostname, port };
 }

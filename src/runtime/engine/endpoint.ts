@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { constants, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { environmentError, type Failure } from '../../core/errors/failure.ts';
@@ -19,6 +20,12 @@ interface ContextMetadata {
   readonly Endpoints?: { readonly docker?: { readonly Host?: string } };
 }
 
+/** The fields used from the `docker` CLI's config.json. */
+interface DockerConfig {
+  readonly currentContext?: string;
+  readonly auths?: Readonly<Record<string, { readonly auth?: string }>>;
+}
+
 /**
  * Locates the engine in the same order as the `docker` CLI: DOCKER_HOST, DOCKER_CONTEXT, then the context selected with
  * `docker context use`.
@@ -27,8 +34,7 @@ export function resolveEngineEndpoint(env: NodeJS.ProcessEnv): EngineEndpoint {
   if (env['DOCKER_HOST']) return { address: env['DOCKER_HOST'] };
   const folder = env['DOCKER_CONFIG'] || join(homedir(), '.docker');
   const envContext = env['DOCKER_CONTEXT'];
-  const name =
-    envContext || tryReadJson<{ readonly currentContext?: string }>(join(folder, 'config.json'))?.currentContext;
+  const name = envContext || tryReadJson<DockerConfig>(join(folder, 'config.json'))?.currentContext;
   if (!name || name === 'default') return { address: undefined };
   const id = createHash('sha256').update(name).digest('hex');
   const address = tryReadJson<ContextMetadata>(join(folder, 'contexts', 'meta', id, 'meta.json'))?.Endpoints?.docker
@@ -41,6 +47,18 @@ export function resolveEngineEndpoint(env: NodeJS.ProcessEnv): EngineEndpoint {
     );
   const tlsFolder = join(folder, 'contexts', 'tls', id, 'docker');
   return { address, ...(existsSync(tlsFolder) ? { tlsFolder } : {}) };
+}
+
+/**
+ * Returns the credentials that `docker login` saved for an image's registry in config.json ($DOCKER_CONFIG or
+ * ~/.docker), if any, as options for dockerode. Credential helpers are not supported.
+ */
+export function getRegistryCredentials(reference: string) {
+  const registry = reference.split('/')[0] ?? '';
+  const file = join(process.env['DOCKER_CONFIG'] ?? join(homedir(), '.docker'), 'config.json');
+  const auth = tryReadJson<DockerConfig>(file)?.auths?.[registry]?.auth ?? '';
+  const [, username, password = ''] = /^([^:]+):(.*)$/s.exec(Buffer.from(auth, 'base64').toString()) ?? [];
+  return username === undefined ? {} : { authconfig: { username, password, serveraddress: registry } };
 }
 
 function tryReadJson<T>(file: string): T | undefined {
@@ -133,17 +151,9 @@ export class SshTunnel {
       rmSync(this.socket, { force: true });
     });
     child.stdin.on('error', () => undefined); // handled by the `close` listener
-    const isConnected = await realClock.pollUntil(
-      () => (hasExited || existsSync(this.socket) ? !hasExited : undefined),
-      {
-        timeoutMs: CONNECT_TIMEOUT_MS,
-        intervalMs: 20,
-      },
-    );
-    if (isConnected) {
-      child.unref();
-      (child.stdin as unknown as { unref(): void }).unref();
-      (child.stderr as unknown as { unref(): void }).unref();
+    const getOutcome = () => (hasExited || existsSync(this.socket) ? !hasExited : undefined);
+    if (await realClock.pollUntil(getOutcome, { timeoutMs: CONNECT_TIMEOUT_MS, intervalMs: 20 })) {
+      for (const handle of [child, child.stdin as Socket, child.stderr as Socket]) handle.unref();
       return;
     }
     child.kill();

@@ -34,10 +34,8 @@ export const DISK_FULL_PATTERN = /no space left on device/i;
 export function toEngineError(status: number, text: string, owner?: ContainerOwner): EngineError {
   const [, kind = '', detail = text] = CLIENT_ERROR_PATTERN.exec(text) ?? [];
   const message = detail.trim() || kind.trim() || 'no reason given';
-  return new EngineError(
-    status,
-    (owner && explainContainerState(status, message, owner)) ?? explainResponse(status, message, owner),
-  );
+  const stateFailure = owner && explainContainerState(status, message, owner);
+  return new EngineError(status, stateFailure ?? explainResponse(status, message, owner));
 }
 
 function explainResponse(status: number, message: string, owner: ContainerOwner | undefined): Failure {
@@ -104,6 +102,13 @@ export function hasHttpStatus(error: unknown, ...statuses: readonly number[]): e
   return error instanceof EngineError && statuses.includes(error.status);
 }
 
+/** Returns a rejection handler that turns engine errors with one of the given HTTP statuses into undefined. */
+export function ignoreHttpStatus(...statuses: readonly number[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!hasHttpStatus(error, ...statuses)) throw error;
+  };
+}
+
 const ENGINE_RESTART_TIMEOUT_MS = 60_000;
 
 /**
@@ -115,18 +120,11 @@ export async function retryWhileEngineDown(
   timeoutMs = ENGINE_RESTART_TIMEOUT_MS,
 ): Promise<void> {
   let lastError: unknown;
-  const done = await realClock.pollUntil(
-    () =>
-      work().then(
-        () => true,
-        (error: unknown) => {
-          if (!(error instanceof Failure) || error.reason !== 'no-engine') throw error;
-          lastError = error;
-          return undefined;
-        },
-      ),
-    { timeoutMs, intervalMs: 500 },
-  );
+  const recordFailure = (error: unknown) => {
+    if (!(error instanceof Failure) || error.reason !== 'no-engine') throw error;
+    lastError = error;
+  };
+  const done = await realClock.pollUntil(() => work().then(() => true, recordFailure), { timeoutMs, intervalMs: 500 });
   if (!done) throw lastError;
 }
 

@@ -25,6 +25,9 @@ export interface ContainerSpec {
   readonly isTemporary?: boolean;
 }
 
+/** The requirements of a container that needs nothing but memory. */
+export const UNPRIVILEGED = { capabilities: [], devices: [], tmpfs: {}, writableNetSysctls: false } as const;
+
 /** A container in the engine's list. */
 export interface Container {
   readonly id: string;

@@ -1,18 +1,15 @@
 import { randomUUID } from 'node:crypto';
-import { setMaxListeners } from 'node:events';
 import { constants } from 'node:os';
-import { addAbortSignal, PassThrough, Writable } from 'node:stream';
+import { addAbortSignal, PassThrough } from 'node:stream';
 import { debuglog } from 'node:util';
 import type Docker from 'dockerode';
 import { environmentError } from '../../core/errors/failure.ts';
 import { realClock } from '../../core/util/clock.ts';
-import { type CommandHandle, CommandServer, fitsInFrame } from './command-server.ts';
+import { CommandServer, fitsInFrame } from './command-server.ts';
+import type { DockerApi } from './docker-api.ts';
 import type { ContainerExecResult, Engine, ExecOptions, ExecStream, StreamOptions } from './engine.ts';
-import { hasHttpStatus } from './engine-error.ts';
+import { ignoreHttpStatus } from './engine-error.ts';
 import { runToCompletion } from './streams.ts';
-
-/** Runs an API call and translates engine errors into Failures, naming the container if one is given. */
-type ApiCaller = <T>(work: () => Promise<T>, container?: string) => Promise<T>;
 
 /** With NODE_DEBUG=lvslab, each command is logged to stderr with its container ID as it starts. */
 const debug = debuglog('lvslab');
@@ -30,46 +27,31 @@ interface ServerEntry {
 
 /** Implements the exec methods of `Engine`. */
 export class ExecRunner {
-  readonly #docker: Docker;
-  readonly #call: ApiCaller;
-  /** Aborts running commands on close. The engine does not always terminate the execs of a removed container. */
-  readonly #closing: AbortSignal;
+  readonly #api: DockerApi;
   /** Keyed by container ID and lane. */
   readonly #servers = new Map<string, Promise<ServerEntry>>();
 
-  constructor(docker: Docker, call: ApiCaller, closing: AbortSignal) {
-    this.#docker = docker;
-    this.#call = call;
-    this.#closing = closing;
-    setMaxListeners(0, closing); // each command listens to it
+  constructor(api: DockerApi) {
+    this.#api = api;
   }
 
   async listCommands(id: string): Promise<readonly (readonly string[])[]> {
-    const details = await this.#callIfExists(() => this.#docker.getContainer(id).inspect());
-    const ids = (details as { ExecIDs?: readonly string[] | null } | undefined)?.ExecIDs ?? [];
+    const details = await this.#api.call((docker) => docker.getContainer(id).inspect()).catch(ignoreHttpStatus(404));
     const pendingServers = [...this.#servers].flatMap(([key, entry]) => (key.startsWith(`${id} `) ? [entry] : []));
-    const ownServers = (await Promise.allSettled(pendingServers)).flatMap((s) =>
-      s.status === 'fulfilled' ? [s.value] : [],
-    );
-    const otherExecIds = ids.filter((e) => !ownServers.some((o) => o.execId === e));
-    const otherExecs = await Promise.all(
-      otherExecIds.map((e) => this.#callIfExists(() => this.#docker.getExec(e).inspect())),
-    );
-    return [
-      ...ownServers.flatMap((o) => o.server.commands),
-      ...otherExecs.flatMap((e) =>
-        e?.Running ? [[e.ProcessConfig.entrypoint, ...(e.ProcessConfig.arguments ?? [])]] : [],
-      ),
-    ];
+    const ownServers = (await Promise.all(pendingServers.map((entry) => entry.catch(() => [])))).flat();
+    const readCommand = async (execId: string) => {
+      const exec = await this.#api.call((docker) => docker.getExec(execId).inspect()).catch(ignoreHttpStatus(404));
+      return exec?.Running ? [[exec.ProcessConfig.entrypoint, ...(exec.ProcessConfig.arguments ?? [])]] : [];
+    };
+    const otherExecIds = (details?.ExecIDs ?? []).filter((e) => !ownServers.some((o) => o.execId === e));
+    const otherCommands = await Promise.all(otherExecIds.map(readCommand));
+    return [...ownServers.flatMap((o) => o.server.commands), ...otherCommands.flat()];
   }
 
   exec(id: string, command: readonly string[], options: ExecOptions): Promise<ContainerExecResult> {
     const { lane, input } = options;
-    return runToCompletion(
-      () => this.stream(id, command, input === undefined && lane !== undefined ? { lane } : {}),
-      realClock,
-      options,
-    );
+    const streamOptions = input === undefined && lane !== undefined ? { lane } : {};
+    return runToCompletion(() => this.stream(id, command, streamOptions), realClock, options);
   }
 
   /** Returns a ready command server, or undefined if the container is not running or its image has none. */
@@ -79,7 +61,7 @@ export class ExecRunner {
     const key = `${id} ${lane}`;
     const known = await this.#servers.get(key)?.catch(() => undefined);
     if (await known?.server.ping()) return known?.server;
-    const { State } = await this.#call(() => this.#docker.getContainer(id).inspect(), id);
+    const { State } = await this.#api.callContainer(id, (container) => container.inspect());
     if (!State.Running || State.Paused) return undefined;
     for (let cached = this.#servers.get(key); cached; cached = this.#servers.get(key)) {
       const { server, pid } = await cached;
@@ -100,86 +82,45 @@ export class ExecRunner {
     return { server: new CommandServer(await this.#attach(id, exec, false)), pid, execId: exec.id };
   }
 
-  async stream(id: string, command: readonly string[], options: StreamOptions = {}): Promise<ExecStream> {
+  async stream(id: string, command: readonly string[], options: StreamOptions): Promise<ExecStream> {
     const { lane } = options;
     const server = lane !== undefined && fitsInFrame(command) ? await this.#getServer(id, lane) : undefined;
     if (server) {
       trace(id, command);
-      return toExecStream(server.run(command));
+      return server.run(command);
     }
     const exec = await this.#create(id, command, options);
     trace(id, command);
     return this.#attach(id, exec, options.tty ?? false);
   }
 
-  #create(id: string, command: readonly string[], { tty, env }: StreamOptions): Promise<Docker.Exec> {
-    return this.#call(
-      () =>
-        this.#docker.getContainer(id).exec({
-          Cmd: [...command],
-          AttachStdin: true,
-          AttachStdout: true,
-          AttachStderr: true,
-          Tty: tty ?? false,
-          ...(env ? { Env: [...env] } : {}),
-        }),
-      id,
-    );
+  #create(id: string, command: readonly string[], { tty = false, env }: StreamOptions): Promise<Docker.Exec> {
+    const streams = { AttachStdin: true, AttachStdout: true, AttachStderr: true, Tty: tty };
+    const options = { Cmd: [...command], ...streams, ...(env && { Env: [...env] }) };
+    return this.#api.callContainer(id, (container) => container.exec(options));
   }
 
   /** Starts an exec and attaches to its streams. */
   async #attach(id: string, exec: Docker.Exec, tty: boolean): Promise<ExecStream> {
-    const stream = await this.#call(
-      () => exec.start({ hijack: true, stdin: true, Tty: tty, abortSignal: this.#closing }),
-      id,
-    );
-    addAbortSignal(this.#closing, stream);
+    const api = this.#api;
+    const options = { hijack: true, stdin: true, Tty: tty, abortSignal: api.closing };
+    const stream = addAbortSignal(api.closing, await api.call(() => exec.start(options), id));
     const stdout = new PassThrough();
     const stderr = new PassThrough();
     const exit = new Promise<number>((resolve, reject) => {
       const onEnd = () => {
         stdout.end();
         stderr.end();
-        this.#call(() => waitForExitCode(exec), id).then(resolve, reject);
+        api.call(() => waitForExitCode(exec), id).then(resolve, reject);
       };
-      stream.once('end', onEnd);
-      stream.once('close', onEnd);
-      stream.once('error', onEnd);
+      for (const event of ['end', 'close', 'error']) stream.once(event, onEnd);
     });
     exit.catch(() => undefined); // reported to the code that awaits it
     if (tty) stream.pipe(stdout);
-    else this.#docker.modem.demuxStream(stream, stdout, stderr);
-    return {
-      stdin: stream,
-      stdout,
-      stderr,
-      exit,
-      resize: async (rows, columns) => {
-        await this.#call(() => exec.resize({ h: rows, w: columns }), id);
-      },
-    };
+    else api.modem.demuxStream(stream, stdout, stderr);
+    const resize = (rows: number, columns: number) => api.call(() => exec.resize({ h: rows, w: columns }), id);
+    return { stdin: stream, stdout, stderr, exit, resize };
   }
-
-  /** Like `#call`, but returns undefined on HTTP 404. */
-  async #callIfExists<T>(work: () => Promise<T>): Promise<T | undefined> {
-    return this.#call(work).catch((error: unknown) => {
-      if (hasHttpStatus(error, 404)) return undefined;
-      throw error;
-    });
-  }
-}
-
-/** Adapts a command-server command to ExecStream. Its stdin can be closed but not written to. */
-function toExecStream({ stdout, stderr, exit, release }: CommandHandle): ExecStream {
-  const stdin = new Writable({
-    write: (_chunk, _encoding, done) =>
-      done(new Error('cannot write to the stdin of a command that runs on a command server')),
-    final: (done) => {
-      release();
-      done();
-    },
-  });
-  return { stdin, stdout, stderr, exit, resize: () => Promise.resolve() };
 }
 
 async function waitForExitCode(exec: Docker.Exec): Promise<number> {

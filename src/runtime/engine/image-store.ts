@@ -1,7 +1,11 @@
 import type { Readable } from 'node:stream';
+import { stripVTControlCharacters } from 'node:util';
+import type { DockerApi } from './docker-api.ts';
+import { getRegistryCredentials } from './endpoint.ts';
+import { createDiskFullFailure, DISK_FULL_PATTERN, hasHttpStatus } from './engine-error.ts';
 
 /** Options for building an image. */
-export interface ImageSpec {
+interface ImageSpec {
   /** Omitted for a build that only fills the layer cache. */
   readonly tag?: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -22,31 +26,164 @@ export interface StoredImage {
 /** Reports transfer progress in bytes. The total grows as the engine discovers more layers. */
 export type TransferProgressCallback = (done: number, total: number) => void;
 
+/** One event in the progress stream of a pull, push or build. */
+interface Progress {
+  readonly stream?: string;
+  readonly error?: string;
+  readonly id?: string;
+  readonly status?: string;
+  readonly progressDetail?: { readonly current?: number; readonly total?: number };
+  readonly aux?: { readonly Digest?: string };
+}
+
 /** Manages the engine's images. */
-export interface ImageStore {
+export class ImageStore {
+  readonly #api: DockerApi;
+
+  constructor(api: DockerApi) {
+    this.#api = api;
+  }
+
   /** Lists images that match a reference (`lvslab/*`), or dangling images that have a label. */
-  list(query: { readonly reference: string } | { readonly danglingWithLabel: string }): Promise<readonly StoredImage[]>;
+  async list(query: { reference: string } | { danglingWithLabel: string }): Promise<readonly StoredImage[]> {
+    const filters =
+      'reference' in query
+        ? { reference: [query.reference] }
+        : { dangling: ['true'], label: [query.danglingWithLabel] };
+    const images = await this.#api.call((docker) => docker.listImages({ filters }));
+    return images.map((i) => ({
+      id: i.Id,
+      tags: (i.RepoTags ?? []).filter((tag) => tag !== '<none>:<none>'),
+      bytes: i.Size,
+      createdAtSeconds: i.Created,
+      labels: i.Labels ?? {},
+    }));
+  }
+
   /** Returns IDs of the images from which containers were created, running or not. */
-  listUsedIds(): Promise<ReadonlySet<string>>;
+  async listUsedIds(): Promise<ReadonlySet<string>> {
+    const containers = await this.#api.call((docker) => docker.listContainers({ all: true }));
+    return new Set(containers.map((c) => c.ImageID));
+  }
+
   /** Adds a tag to an image. */
-  tag(reference: string, tag: string): Promise<void>;
+  async tag(reference: string, tag: string): Promise<void> {
+    await this.#api.call((docker) => docker.getImage(reference).tag(parseImageTag(tag)));
+  }
+
   /**
    * Removes a tag, or an image by ID along with its untagged parents. Removing the last tag deletes the image. Returns
    * false if a container or another image depends on it. A missing image is not an error.
    */
-  remove(reference: string): Promise<boolean>;
+  async remove(reference: string): Promise<boolean> {
+    try {
+      await this.#api.call((docker) => docker.getImage(reference).remove());
+      return true;
+    } catch (error) {
+      if (hasHttpStatus(error, 404, 409)) return error.status === 404;
+      throw error;
+    }
+  }
+
   /** Looks up the digest of an image in its registry. Returns undefined if it is not found. */
-  getRemoteDigest(reference: string): Promise<string | undefined>;
+  async getRemoteDigest(reference: string): Promise<string | undefined> {
+    const credentials = getRegistryCredentials(reference);
+    try {
+      return (await this.#api.call((docker) => docker.getImage(reference).distribution(credentials))).Descriptor.digest;
+    } catch (error) {
+      if (hasHttpStatus(error, 404) || /manifest unknown|not found/i.test((error as Error).message)) return undefined;
+      throw error;
+    }
+  }
+
   /** Pulls an image by its name, or by its digest (`name@sha256:...`), which the engine then verifies. */
-  pull(reference: string, onBytes?: TransferProgressCallback): Promise<void>;
+  async pull(reference: string, onBytes?: TransferProgressCallback): Promise<void> {
+    const stream = await this.#api.call((docker) => docker.pull(reference, getRegistryCredentials(reference)));
+    await this.#followProgress(stream, createProgressTracker('Downloading', onBytes));
+  }
+
   /** Pushes an image and returns its registry digest. */
-  push(reference: string, onBytes?: TransferProgressCallback): Promise<string>;
+  async push(reference: string, onBytes?: TransferProgressCallback): Promise<string> {
+    const options = { tag: parseImageTag(reference).tag, ...getRegistryCredentials(reference) };
+    const stream = await this.#api.call((docker) => docker.getImage(reference).push(options));
+    const trackProgress = createProgressTracker('Pushing', onBytes);
+    let digest: string | undefined;
+    await this.#followProgress(stream, (event) => {
+      trackProgress(event);
+      digest = event.aux?.Digest ?? digest;
+    });
+    if (digest === undefined) throw new Error(`the container engine did not report the digest of ${reference}`);
+    return digest;
+  }
+
   /** Returns images as a tar (`docker save`). */
-  save(tags: readonly string[]): Promise<Readable>;
+  save(tags: readonly string[]): Promise<Readable> {
+    // getImages is missing from @types/dockerode.
+    type Client = { getImages(options: { names: readonly string[] }): Promise<Readable> };
+    return this.#api.call((docker) => (docker as unknown as Client).getImages({ names: tags }));
+  }
+
   /** Loads images and their tags from a tar stream (`docker load`). */
-  load(tar: Readable): Promise<void>;
+  async load(tar: Readable): Promise<void> {
+    await this.#followProgress(await this.#api.call((docker) => docker.loadImage(tar)));
+  }
+
   /** Creates an image from a root file system's tar. */
-  importImage(tar: Readable, tag: string): Promise<void>;
+  async importImage(tar: Readable, tag: string): Promise<void> {
+    const options = { fromSrc: '-', ...parseImageTag(tag) };
+    await this.#followProgress(await this.#api.call((docker) => docker.importImage(tar, options)));
+  }
+
   /** Builds an image from a tar of its folder; throws with the step that failed. */
-  build(context: Readable, image: ImageSpec, onLine: (line: string) => void): Promise<void>;
+  async build(context: Readable, image: ImageSpec, onLine: (line: string) => void): Promise<void> {
+    const proxies = ['http_proxy', 'https_proxy', 'no_proxy'].filter((name) => process.env[name]);
+    const options = {
+      ...(image.tag !== undefined && { t: image.tag }),
+      labels: { ...image.labels },
+      // The package mirror may only be reachable from the host.
+      networkmode: 'host',
+      rm: true,
+      forcerm: true,
+      buildargs: { ...Object.fromEntries(proxies.map((name) => [name, process.env[name] ?? ''])), ...image.arguments },
+    };
+    const stream = await this.#api.call((docker) => docker.buildImage(context, options));
+    await this.#followProgress(stream, ({ stream: text }) => {
+      // The engine colours the stderr of build steps.
+      const lines = stripVTControlCharacters(text ?? '').split('\n');
+      for (const line of lines) if (line.trim() !== '') onLine(line);
+    });
+  }
+
+  /** Consumes a progress stream and throws any error it reports. */
+  #followProgress(stream: NodeJS.ReadableStream, onEvent?: (event: Progress) => void): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const fail = (error: Error) =>
+        reject(DISK_FULL_PATTERN.test(error.message) ? createDiskFullFailure(error.message.trim()) : error);
+      const onFinished = (error: Error | null) => (error ? fail(error) : resolve());
+      this.#api.modem.followProgress(stream, onFinished, (event: Progress) => {
+        onEvent?.(event);
+        if (event.error) fail(new Error(event.error));
+      });
+    });
+  }
+}
+
+/** Splits an image reference into repository and tag. A registry port is part of the repository. */
+function parseImageTag(tag: string): { readonly repo: string; readonly tag: string } {
+  const colon = tag.lastIndexOf(':');
+  return colon > tag.lastIndexOf('/')
+    ? { repo: tag.slice(0, colon), tag: tag.slice(colon + 1) }
+    : { repo: tag, tag: 'latest' };
+}
+
+/** Returns a progress handler that sums the transferred bytes over all layers. */
+function createProgressTracker(transferStatus: string, onBytes: TransferProgressCallback | undefined) {
+  const layers = new Map<string, { done: number; total: number }>();
+  const sum = (key: 'done' | 'total') => [...layers.values()].reduce((bytes, layer) => bytes + layer[key], 0);
+  return ({ id, status, progressDetail }: Progress): void => {
+    if (status !== transferStatus || id === undefined || !progressDetail?.total) return;
+    const { current = 0, total } = progressDetail;
+    layers.set(id, { done: Math.min(current, total), total });
+    onBytes?.(sum('done'), sum('total'));
+  };
 }

@@ -42,15 +42,7 @@ export function packLab(lab: Lab): string {
 
 /** Maximum size of a lab after unpacking; a lab of 300 nodes takes a megabyte. */
 const MAX_LAB_BYTES = 64 * 1024 * 1024;
-const REQUIRED_ARRAYS = [
-  'segments',
-  'nodes',
-  'services',
-  'snat',
-  'vrrp',
-  'ospf',
-  'scenario',
-] as const satisfies (keyof Lab)[];
+const REQUIRED_ARRAYS: (keyof Lab)[] = ['segments', 'nodes', 'services', 'snat', 'vrrp', 'ospf', 'scenario'];
 
 /** Deserializes a lab from a label value. Throws if another version or another program wrote the label. */
 export function unpackLab(text: string): Lab {
@@ -64,4 +56,13 @@ export function unpackLab(text: string): Lab {
   )
     throw new Error('this lab was created by another version');
   return lab;
+}
+
+/** Like `unpackLab`, but returns undefined if the label is missing or unreadable. */
+export function tryUnpackLab(text: string | undefined): Lab | undefined {
+  try {
+    return text === undefined ? undefined : unpackLab(text);
+  } catch {
+    return undefined;
+  }
 }

@@ -1,7 +1,12 @@
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../core/util/clock.ts';
-import type { ContainerExecResult, ExecOptions, ExecStream } from './engine.ts';
-import { CommandLimitError, type Engine } from './engine.ts';
+import {
+  CommandLimitError,
+  type ContainerExecResult,
+  type Engine,
+  type ExecOptions,
+  type ExecStream,
+} from './engine.ts';
 import { forEachLine } from './line-reader.ts';
 
 /**
@@ -43,14 +48,10 @@ export async function readStreamText(stream: Readable, onLine?: (line: string) =
   return Buffer.concat(chunks).toString('utf8');
 }
 
-/** Returns a container's log so far, optionally with the engine's timestamp on each line. */
-export async function readContainerLog(
-  engine: Engine,
-  container: string,
-  { timestamps }: { readonly timestamps: boolean },
-): Promise<string> {
+/** Returns a container's log so far. See `LogOptions` for the options. */
+export async function readContainerLog(engine: Engine, id: string, options?: { timestamps?: boolean; tail?: number }) {
   let text = '';
-  for await (const chunk of await engine.logs(container, { follow: false, timestamps })) text += String(chunk);
+  for await (const chunk of await engine.logs(id, { follow: false, timestamps: false, ...options })) text += chunk;
   return text;
 }
 

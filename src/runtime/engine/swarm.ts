@@ -2,7 +2,8 @@ import { PassThrough, type Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import type Docker from 'dockerode';
 import { environmentError } from '../../core/errors/failure.ts';
-import { hasHttpStatus } from './engine-error.ts';
+import { type DockerApi, parseEnvironment } from './docker-api.ts';
+import { ignoreHttpStatus } from './engine-error.ts';
 import { forEachLine } from './line-reader.ts';
 
 /** A machine of a swarm. */
@@ -99,24 +100,17 @@ interface ApiService {
   };
 }
 
-type ApiCaller = <T>(work: () => Promise<T>) => Promise<T>;
-
 /** Client for the Swarm API. The engine must be a swarm manager. */
 export class Swarm {
-  readonly #docker: Docker;
-  /** Runs an API call and translates engine errors into Failures. */
-  readonly #call: ApiCaller;
+  readonly #api: DockerApi;
 
-  constructor(docker: Docker, call: ApiCaller) {
-    this.#docker = docker;
-    this.#call = call;
+  constructor(api: DockerApi) {
+    this.#api = api;
   }
 
   /** @throws Failure if the engine is not a manager of an active swarm. */
   async assertManager(): Promise<void> {
-    const { Swarm: swarm } = (await this.#call(() => this.#docker.info())) as {
-      Swarm?: { LocalNodeState?: string; ControlAvailable?: boolean };
-    };
+    const { Swarm: swarm } = await this.#api.call((docker) => docker.info());
     if (swarm?.LocalNodeState !== 'active')
       throw environmentError(
         'no-swarm',
@@ -132,7 +126,7 @@ export class Swarm {
   }
 
   async listNodes(): Promise<readonly SwarmNode[]> {
-    const items = (await this.#call(() => this.#docker.listNodes())) as readonly ApiNode[];
+    const items = (await this.#api.call((docker) => docker.listNodes())) as readonly ApiNode[];
     return items.map(({ ID, Description, Spec, Status }) => ({
       id: ID,
       name: Description.Hostname,
@@ -149,7 +143,11 @@ export class Swarm {
       { Type: 'bind', Source: SOCKET, Target: SOCKET },
       ...(spec.volume === undefined ? [] : [{ Type: 'volume', Source: spec.volume, Target: CAPTURES_MOUNT_PATH }]),
     ];
-    const { reservations, tasks } = spec;
+    const { reservations, tasks, secret } = spec;
+    const file = { Name: SECRET_MOUNT_PATH, UID: '0', GID: '0', Mode: 0o444 };
+    const resources = reservations && {
+      Reservations: { NanoCPUs: Math.round(reservations.cpus * 1e9), MemoryBytes: reservations.memoryMb * 2 ** 20 },
+    };
     const service = {
       Name: spec.name,
       Labels: { ...spec.labels },
@@ -160,19 +158,10 @@ export class Swarm {
           Env: Object.entries(spec.env).map(([name, value]) => `${name}=${value}`),
           Labels: { ...spec.labels },
           Mounts: mounts,
-          ...(spec.secret === undefined ? {} : { Secrets: [toSecretReference(spec.secret)] }),
+          ...(secret && { Secrets: [{ SecretID: secret.id, SecretName: secret.name, File: file }] }),
           StopGracePeriod: STOP_GRACE_PERIOD_NS,
         },
-        ...(reservations
-          ? {
-              Resources: {
-                Reservations: {
-                  NanoCPUs: Math.round(reservations.cpus * 1e9),
-                  MemoryBytes: reservations.memoryMb * 2 ** 20,
-                },
-              },
-            }
-          : {}),
+        ...(resources && { Resources: resources }),
         RestartPolicy: { Condition: 'none' },
         Placement: { Constraints: spec.excludedNodeIds.map((id) => `node.id!=${id}`) },
         LogDriver: { Name: 'json-file' },
@@ -183,10 +172,7 @@ export class Swarm {
     };
     // The dockerode typings predate Swarm jobs.
     const create = service as unknown as Docker.CreateServiceOptions;
-    const response = (await this.#call(() => this.#docker.createService(create))) as unknown as {
-      readonly id?: string;
-      readonly ID?: string;
-    };
+    const response: { id?: string; ID?: string } = await this.#api.call((docker) => docker.createService(create));
     return response.id ?? response.ID ?? '';
   }
 
@@ -195,39 +181,29 @@ export class Swarm {
    */
   async createSecret(name: string, text: string, labels: Readonly<Record<string, string>>): Promise<SwarmSecret> {
     const secret = { Name: name, Labels: labels, Data: Buffer.from(text).toString('base64') };
-    const { id } = (await this.#call(() => this.#docker.createSecret(secret))) as { readonly id: string };
+    const { id } = (await this.#api.call((docker) => docker.createSecret(secret))) as { readonly id: string };
     return { id, name };
   }
 
   /** Removes an unused secret. Does nothing if it no longer exists. */
   async removeSecret({ id }: SwarmSecret): Promise<void> {
-    await this.#ignoreNotFound(() => this.#docker.getSecret(id).remove());
+    await this.#api.call((docker) => docker.getSecret(id).remove()).catch(ignoreHttpStatus(404));
   }
 
   /** Returns the services with a label, the oldest first. */
   async listJobs(label: string): Promise<readonly SwarmJob[]> {
-    const items = (await this.#call(() =>
-      this.#docker.listServices({ filters: { label: [label] } }),
-    )) as unknown as readonly ApiService[];
-    const getFirstSecret = ([first]: NonNullable<ApiService['Spec']['TaskTemplate']['ContainerSpec']['Secrets']>) =>
-      first && { id: first.SecretID, name: first.SecretName };
-    const sorted = items.toSorted((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
-    return sorted.map(({ ID, Spec }) => ({
-      id: ID,
-      labels: Spec.Labels,
-      secret: getFirstSecret(Spec.TaskTemplate.ContainerSpec.Secrets ?? []),
-      env: Object.fromEntries(
-        (Spec.TaskTemplate.ContainerSpec.Env ?? []).map((pair) => [
-          pair.slice(0, pair.indexOf('=')),
-          pair.slice(pair.indexOf('=') + 1),
-        ]),
-      ),
-    }));
+    const items: readonly unknown[] = await this.#api.call((d) => d.listServices({ filters: { label: [label] } }));
+    const sorted = (items as ApiService[]).toSorted((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+    return sorted.map(({ ID, Spec }) => {
+      const { Env, Secrets } = Spec.TaskTemplate.ContainerSpec;
+      const secret = Secrets?.[0] && { id: Secrets[0].SecretID, name: Secrets[0].SecretName };
+      return { id: ID, labels: Spec.Labels, secret, env: parseEnvironment(Env) };
+    });
   }
 
   /** Returns the tasks of services, those of services that were removed included. */
   async listTasks(services: readonly string[]): Promise<readonly SwarmTask[]> {
-    const items = (await this.#call(() => this.#docker.listTasks())) as unknown as readonly ApiTask[];
+    const items = (await this.#api.call((docker) => docker.listTasks())) as unknown as readonly ApiTask[];
     return items
       .filter((t) => services.includes(t.ServiceID))
       .map(({ ID, ServiceID, Slot, NodeID, Status }) => ({
@@ -243,14 +219,13 @@ export class Swarm {
 
   /** Streams the stdout of a service's tasks from the beginning, until the stream ends or is aborted. */
   async followLogs(service: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
-    const stream = (await this.#call(() =>
-      this.#docker.getService(service).logs({ stdout: true, stderr: false, follow: true, timestamps: false }),
-    )) as unknown as Readable;
+    const options = { stdout: true, stderr: false, follow: true, timestamps: false };
+    const stream = (await this.#api.call((docker) => docker.getService(service).logs(options))) as Readable;
     const stop = () => stream.destroy();
     signal.addEventListener('abort', stop, { once: true });
     const out = new PassThrough();
     forEachLine(out, (line) => line !== '' && onLine(line));
-    this.#docker.modem.demuxStream(stream, out, out);
+    this.#api.modem.demuxStream(stream, out, out);
     try {
       await finished(stream);
     } catch (error) {
@@ -263,17 +238,6 @@ export class Swarm {
 
   /** Removes a service, which stops its tasks. Does nothing if it no longer exists. */
   async remove(service: string): Promise<void> {
-    await this.#ignoreNotFound(() => this.#docker.getService(service).remove());
+    await this.#api.call((docker) => docker.getService(service).remove()).catch(ignoreHttpStatus(404));
   }
-
-  async #ignoreNotFound(remove: () => Promise<unknown>): Promise<void> {
-    await this.#call(remove).catch((error: unknown) => {
-      if (!hasHttpStatus(error, 404)) throw error;
-    });
-  }
-}
-
-function toSecretReference({ id, name }: SwarmSecret): object {
-  const file = { Name: SECRET_MOUNT_PATH, UID: '0', GID: '0', Mode: 0o444 };
-  return { SecretID: id, SecretName: name, File: file };
 }

@@ -4,9 +4,7 @@ import { BASE_TAG, getImageTag, type Image, isCustomImage, sortInBuildOrder } fr
 import type { Engine } from '../engine/engine.ts';
 import type { StoredImage } from '../engine/image-store.ts';
 import { buildBaseImage, buildImage, removeStages } from './image-build.ts';
-import { pullImage, resolveRegistry } from './registry.ts';
-
-type LineLogger = (line: string) => void;
+import { type LineLogger, pullImage, resolveRegistry } from './registry.ts';
 
 export interface EnsureImagesOptions {
   /** The registry to pull from. Defaults to LAB_REGISTRY. */
@@ -23,15 +21,12 @@ export async function ensureImages(
   { registry, logDetail = () => undefined }: EnsureImagesOptions = {},
 ): Promise<void> {
   const sourceRegistry = resolveRegistry(registry);
+  const pull = async (tag: string) => sourceRegistry !== undefined && tryPull(engine, tag, sourceRegistry, log);
   const ensureImage = async (image: Image): Promise<void> => {
     const tag = getImageTag(image);
-    if (await engine.hasImage(tag)) return;
-    if (sourceRegistry !== undefined && !isCustomImage(image) && (await tryPull(engine, tag, sourceRegistry, log)))
-      return;
-    if (!image.parent && !(await engine.hasImage(BASE_TAG))) {
-      const pulled = sourceRegistry !== undefined && (await tryPull(engine, BASE_TAG, sourceRegistry, log));
-      if (!pulled) await buildBaseImage(engine, log, logDetail);
-    }
+    if ((await engine.hasImage(tag)) || (!isCustomImage(image) && (await pull(tag)))) return;
+    const lacksBase = !image.parent && !(await engine.hasImage(BASE_TAG));
+    if (lacksBase && !(await pull(BASE_TAG))) await buildBaseImage(engine, log, logDetail);
     await buildImage(engine, image, log, logDetail);
   };
   for (const image of sortInBuildOrder(images)) {
@@ -59,10 +54,25 @@ async function tryPull(engine: Engine, tag: string, registry: string, log: LineL
   }
 }
 
-export interface PruneResult {
-  readonly removed: readonly { readonly tag: string; readonly bytes: number }[];
-  /** Outdated images that could not be removed. */
-  readonly retained: readonly { readonly tag: string; readonly reason: string }[];
+export interface ImageState {
+  readonly name: string;
+  readonly tag: string;
+  readonly present: boolean;
+  readonly bytes: number;
+}
+
+/** Reports whether the engine has the current version of the base image and of each given image. */
+export async function getImageStates(engine: Engine, images: readonly Image[]): Promise<readonly ImageState[]> {
+  const required = [
+    { name: 'base', tag: BASE_TAG },
+    ...sortInBuildOrder(images).map((image) => ({ name: image.name, tag: getImageTag(image) })),
+  ];
+  return Promise.all(
+    required.map(async ({ name, tag }) => {
+      const [image] = await engine.store.list({ reference: tag });
+      return { name, tag, present: image !== undefined, bytes: image?.bytes ?? 0 };
+    }),
+  );
 }
 
 /** Returns whether an image belongs to this version of lvslab, or is a custom image based on one that does. */
@@ -80,9 +90,9 @@ export function isCurrentImage(
 
 /**
  * Removes images built by other versions of lvslab, identified by a digest label that matches their tag. Keeps images
- * that are in use and custom images based on a current image.
+ * that are in use and custom images based on a current image. `retained` has the outdated ones that cannot be removed.
  */
-export async function pruneImages(engine: Engine, tags: readonly string[]): Promise<PruneResult> {
+export async function pruneImages(engine: Engine, tags: readonly string[]) {
   const currentTags = new Set(tags);
   const images = await engine.store.list({ reference: 'lvslab/*' });
   const used = await engine.store.listUsedIds();

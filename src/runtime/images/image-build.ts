@@ -8,12 +8,11 @@ import { pipeline } from 'node:stream/promises';
 import { pack } from 'tar-stream';
 import { environmentError, Failure } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
-import type { ContainerRequirements } from '../../core/model/node.ts';
 import { BASE_TAG, getImageTag, type Image, isCustomImage, listBuildFiles } from '../../nodes/images/images.ts';
-import type { Engine } from '../engine/engine.ts';
+import { type Engine, UNPRIVILEGED } from '../engine/engine.ts';
 import { createDiskFullFailure, DISK_FULL_PATTERN, EngineError } from '../engine/engine-error.ts';
-
-type LineLogger = (line: string) => void;
+import { forEachLine } from '../engine/line-reader.ts';
+import type { LineLogger } from './registry.ts';
 
 const BASE_REFERENCE = 'debian:trixie-slim';
 /** Removes documentation and locales from the root file system in $1 and from later packages, like Debian's slim images. */
@@ -21,13 +20,7 @@ const REMOVE_DOCUMENTATION_SCRIPT = `cd "$1/usr/share" && rm -rf man/* info/* lo
   { printf 'path-exclude=/usr/share/%s/*\\n' doc man info locale; echo 'path-include=/usr/share/doc/*/copyright'; } \
   > "$1/etc/dpkg/dpkg.cfg.d/slim"`;
 /** Enough for a container that only prints a file. */
-const MINIMAL_REQUIREMENTS: ContainerRequirements = {
-  capabilities: [],
-  devices: [],
-  tmpfs: {},
-  writableNetSysctls: false,
-  memoryMb: 64,
-};
+const MINIMAL_REQUIREMENTS = { ...UNPRIVILEGED, memoryMb: 64 };
 
 /** Matches build output that comes from the engine rather than from a build step. */
 const ENGINE_OUTPUT_LINE = /^(Removing intermediate container| ---> |Step \d)/;
@@ -52,13 +45,10 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
     logDetail(line);
   };
   try {
-    const prebuilds = splitIndependentStages(image).map((dockerfile) =>
-      engine.store.build(
-        createBuildContext(image, dockerfile),
-        { labels: { [LABEL.build]: buildId }, arguments: buildArgs },
-        onLine,
-      ),
-    );
+    const prebuilds = splitIndependentStages(image).map((dockerfile) => {
+      const spec = { labels: { [LABEL.build]: buildId }, arguments: buildArgs };
+      return engine.store.build(createBuildContext(image, dockerfile), spec, onLine);
+    });
     // If one fails, the build below repeats the step and reports the error.
     await Promise.allSettled(prebuilds);
     await engine.store.build(createBuildContext(image), { tag, labels, arguments: buildArgs }, onLine);
@@ -158,19 +148,15 @@ export async function buildBaseImage(engine: Engine, log: LineLogger, logDetail:
  * Writes a minimal Debian root file system to a tar file. Go and Debian use the same names for the common
  * architectures. A foreign architecture runs under qemu-user-static.
  */
-async function runMmdebstrap(tar: string, arch: string, logDetail: (line: string) => void): Promise<void> {
+async function runMmdebstrap(tar: string, arch: string, logDetail: LineLogger): Promise<void> {
   // With `--dpkgopt=path-exclude`, mmdebstrap would pipe each package through a filter, which takes a third of its time.
   const args = ['--variant=minbase', `--architectures=${arch}`, `--customize-hook=${REMOVE_DOCUMENTATION_SCRIPT}`];
   const child = spawn('mmdebstrap', [...args, 'trixie', tar], { stdio: ['ignore', 'ignore', 'pipe'] });
   let lastLine = '';
-  child.stderr.on('data', (chunk: Buffer) => {
-    for (const line of chunk
-      .toString()
-      .split('\n')
-      .filter((l) => l.trim() !== '')) {
-      lastLine = line;
-      logDetail(line);
-    }
+  forEachLine(child.stderr, (line) => {
+    if (line.trim() === '') return;
+    lastLine = line;
+    logDetail(line);
   });
   const code = await new Promise<number | undefined>((resolve) => {
     child.once('error', () => resolve(undefined));

@@ -1,6 +1,5 @@
 import { createReadStream, createWriteStream } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
-import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract } from 'tar-stream';
 import { type Failure, usageError } from '../../core/errors/failure.ts';
@@ -33,15 +32,11 @@ export async function loadImages(engine: Engine, tags: readonly string[], file: 
   const digestLabels = await readDigestLabels(file).catch((error: unknown) => {
     throw createArchiveFailure(file, (error as Error).message);
   });
-  const mismatch = [...digestLabels].find(
-    ([tag, digestLabel]) => !tags.includes(tag) || (tag !== BASE_TAG && digestLabel !== tag),
-  );
-  if (mismatch) {
-    const [tag, digestLabel] = mismatch;
+  for (const [tag, digestLabel] of digestLabels) {
     const reason = tags.includes(tag)
       ? `image ${tag} does not match its tag: label ${LABEL.digest} is ${digestLabel ?? 'missing'}`
       : `it contains ${tag}, which does not belong to this version of lvslab; expected ${tags.join(', ')}`;
-    throw createArchiveFailure(file, reason);
+    if (!tags.includes(tag) || (tag !== BASE_TAG && digestLabel !== tag)) throw createArchiveFailure(file, reason);
   }
   if (digestLabels.size === 0) throw createArchiveFailure(file, 'it contains no images');
   await engine.store.load(createReadStream(file));
@@ -60,20 +55,15 @@ async function readDigestLabels(file: string): Promise<ReadonlyMap<string, strin
   tar.on('entry', ({ name, size = 0, type }, content, next) => {
     const chunks: Buffer[] = [];
     const mayBeMetadata = type === 'file' && size <= MAX_METADATA_BYTES;
-    content.pipe(
-      new Writable({
-        write: (chunk: Buffer, _, done) => {
-          // Skip binary layers. JSON metadata starts with a brace or a bracket.
-          if (mayBeMetadata && (chunks.length > 0 || chunk[0] === 0x7b || chunk[0] === 0x5b)) chunks.push(chunk);
-          done();
-        },
-        final: (done) => {
-          if (chunks.length > 0) jsonFiles.set(name, Buffer.concat(chunks).toString());
-          done();
-          next();
-        },
-      }),
-    );
+    content.on('data', (data) => {
+      const chunk = data as Buffer;
+      // Skip binary layers. JSON metadata starts with a brace or a bracket.
+      if (mayBeMetadata && (chunks.length > 0 || chunk[0] === 0x7b || chunk[0] === 0x5b)) chunks.push(chunk);
+    });
+    content.on('end', () => {
+      if (chunks.length > 0) jsonFiles.set(name, Buffer.concat(chunks).toString());
+      next();
+    });
   });
   await pipeline(createReadStream(file), tar);
   const manifest = JSON.parse(jsonFiles.get('manifest.json') ?? 'null') as readonly ManifestEntry[] | null;

@@ -1,14 +1,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { environmentError, type Failure, usageError } from '../../core/errors/failure.ts';
+import { environmentError, usageError } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { PACKAGE_ROOT } from '../../core/util/folders.ts';
 import { BASE_TAG } from '../../nodes/images/images.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { TransferProgressCallback } from '../engine/image-store.ts';
 
-type LineLogger = (line: string) => void;
+/** Receives progress messages, one line at a time. */
+export type LineLogger = (line: string) => void;
 
 /** A registry in Docker's syntax: localhost or a host with a dot or a port, followed by an optional path. */
 const REGISTRY_PATTERN =
@@ -34,26 +34,29 @@ export function getDigestFilePath(): string {
   return process.env['LAB_PUSHED'] || join(PACKAGE_ROOT, 'images', 'pushed.json');
 }
 
+/** The digests of pushed images, keyed by remote tag. */
+type PushedDigests = Readonly<Record<string, string>>;
+
 /**
- * Reads the digests of pushed images, keyed by remote tag.
+ * Reads the digests of pushed images.
  * @throws Failure if the file is unreadable or malformed.
  */
-export function readPushedDigests(): Readonly<Record<string, string>> {
+export function readPushedDigests(): PushedDigests {
   const file = getDigestFilePath();
-  let text: string;
+  let reason = 'expected a map of tags to digests (sha256:...)';
   try {
-    text = readFileSync(file, 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
-    throw createDigestFileFailure(file, (error as Error).message);
-  }
-  try {
-    const digests = JSON.parse(text) as Readonly<Record<string, string>>;
+    const digests = JSON.parse(readFileSync(file, 'utf8')) as PushedDigests;
     if (Object.values(digests).every((digest) => /^sha256:[0-9a-f]{64}$/.test(digest))) return digests;
-  } catch {
-    // Reported below.
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT') return {};
+    if (code !== undefined) reason = message; // the file is unreadable, not malformed
   }
-  throw createDigestFileFailure(file, 'expected a map of tags to digests (sha256:...)');
+  throw environmentError(
+    'no-image-record',
+    `cannot read the image digest file ${file}: ${reason}`,
+    'it is written by `lab images push`; set LAB_PUSHED to use another file',
+  );
 }
 
 /** Records the digest of a pushed image, replacing any earlier entry for the same repository and architecture. */
@@ -79,11 +82,7 @@ export interface PushedImage {
 }
 
 /** Returns the registry reference of an image for each architecture recorded in `pushed`. */
-export function findPushedImages(
-  tag: string,
-  registry: string,
-  pushed: Readonly<Record<string, string>>,
-): readonly PushedImage[] {
+export function findPushedImages(tag: string, registry: string, pushed: PushedDigests): readonly PushedImage[] {
   return Object.entries(pushed).flatMap(([name, digest]) =>
     name.startsWith(`${tag}-`)
       ? [{ arch: name.slice(tag.length + 1), image: `${registry}/${getRepository(tag)}@${digest}` }]
@@ -116,12 +115,7 @@ export async function pushImage(engine: Engine, tag: string, registry: string, l
  * unavailable.
  * @throws Failure `image-verification-failed` if the digest or label does not match. The image is discarded.
  */
-export async function pullImage(
-  engine: Engine,
-  tag: string,
-  registry: string,
-  log: LineLogger,
-): Promise<string | undefined> {
+export async function pullImage(engine: Engine, tag: string, registry: string, log: LineLogger) {
   const name = await getRemoteTag(engine, tag);
   const expectedDigest = readPushedDigests()[name];
   if (expectedDigest === undefined)
@@ -177,37 +171,4 @@ function createProgressLogger(prefix: string, log: LineLogger): TransferProgress
 /** Returns bytes as megabytes: `45 MB`. */
 export function formatMegabytes(bytes: number): string {
   return `${Math.round(bytes / 1e6)} MB`;
-}
-
-interface DockerConfig {
-  readonly auths?: Readonly<Record<string, { readonly auth?: string }>>;
-}
-
-/**
- * Returns the credentials that `docker login` saved for an image's registry in config.json ($DOCKER_CONFIG or
- * ~/.docker), if any. Credential helpers are not supported.
- */
-export function getRegistryCredentials(reference: string): {
-  readonly authconfig?: { readonly username: string; readonly password: string; readonly serveraddress: string };
-} {
-  const registry = reference.split('/')[0] ?? '';
-  const file = join(process.env['DOCKER_CONFIG'] ?? join(homedir(), '.docker'), 'config.json');
-  let auth: string | undefined;
-  try {
-    auth = (JSON.parse(readFileSync(file, 'utf8')) as DockerConfig).auths?.[registry]?.auth;
-  } catch {
-    return {};
-  }
-  const [, username, password] = /^([^:]+):(.*)$/s.exec(Buffer.from(auth ?? '', 'base64').toString()) ?? [];
-  return username === undefined || password === undefined
-    ? {}
-    : { authconfig: { username, password, serveraddress: registry } };
-}
-
-function createDigestFileFailure(file: string, reason: string): Failure {
-  return environmentError(
-    'no-image-record',
-    `cannot read the image digest file ${file}: ${reason}`,
-    'it is written by `lab images push`; set LAB_PUSHED to use another file',
-  );
 }

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { checkDpvsBuild, DPVS_PROGRAMS, getConfiguredDpvsBuild } from '../../../src/nodes/drivers/dpvs/build.ts';
 import { NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
-import { getImageStates } from '../../../src/runtime/images/image-state.ts';
+import { getImageStates } from '../../../src/runtime/images/ensure-images.ts';
 import { runLab, runLabOk } from '../../support/cli.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
 

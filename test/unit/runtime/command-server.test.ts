@@ -1,5 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { finished } from 'node:stream/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { CommandServer, fitsInFrame } from '../../../src/runtime/engine/command-server.ts';
 
@@ -71,15 +72,16 @@ describe('CommandServer', () => {
     expect(await server.ready).toBe(true);
   });
 
-  it('closes stdin on release only while the command is running', async () => {
+  it('passes on the end of stdin only while the command is running', async () => {
     const { server, received, sendFrames } = createFakeServer();
-    const run = server.run(['a']);
+    const running = server.run(['a']);
+    const exited = server.run(['b']);
     const previousLength = received().length;
-    run.release();
+    await finished(running.stdin.end());
     expect(received().subarray(previousLength)).toEqual(encodeFrame('I', 1));
-    sendFrames(encodeFrame('X', 1, '\0'));
-    await collectOutput(run);
-    run.release();
+    sendFrames(encodeFrame('X', 2, '\0'));
+    await collectOutput(exited);
+    await finished(exited.stdin.end());
     expect(received()).toHaveLength(previousLength + encodeFrame('I', 1).length);
   });
 

@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
 import { BASE_TAG, getImageTag, type Image, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
+import { getRegistryCredentials } from '../../../src/runtime/engine/endpoint.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { ensureImages, isCurrentImage } from '../../../src/runtime/images/ensure-images.ts';
-import { getRegistryCredentials, pullImage, resolveRegistry } from '../../../src/runtime/images/registry.ts';
+import { pullImage, resolveRegistry } from '../../../src/runtime/images/registry.ts';
 
 const TAG = getImageTag(NODE_IMAGE);
 const [DIGEST, OTHER_DIGEST] = ['a', 'b'].map((c) => `sha256:${c.repeat(64)}`) as [string, string];

@@ -4,9 +4,14 @@ import { listAvailableImages, listCurrentImages, listProjectImages } from '../..
 import { BASE_TAG, getImageTag, type Image, isCustomImage } from '../../../nodes/images/images.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
-import { ensureImages, pruneImages, pruneStages } from '../../../runtime/images/ensure-images.ts';
+import {
+  ensureImages,
+  getImageStates,
+  type ImageState,
+  pruneImages,
+  pruneStages,
+} from '../../../runtime/images/ensure-images.ts';
 import { loadImages, saveImages } from '../../../runtime/images/image-file.ts';
-import { getImageStates, type ImageState } from '../../../runtime/images/image-state.ts';
 import {
   formatMegabytes,
   getDigestFilePath,
