@@ -26,25 +26,29 @@ export interface WiringTarget {
   readonly files: Readonly<Record<string, NodeFile>>;
 }
 
+/** Returns the names of a node's ports in the fabric: all of them, or those on the given segments. */
+export function getFabricPorts({ name, interfaces }: LabNode, segments?: readonly string[]): readonly string[] {
+  return interfaces.flatMap(({ segment }, i) =>
+    !segments || segments.includes(segment) ? getFabricPortName(name, i) : [],
+  );
+}
+
 /**
  * Returns the `ip -batch` input that creates bridges and veth pairs. `bridges` is false when nodes join a running
  * fabric. Each pair is created with its far end already in the node: no incomplete pair is ever in another namespace.
  */
-export function buildLinkBatch(
-  lab: Lab,
-  targets: readonly WiringTarget[],
-  { bridges }: { readonly bridges: boolean },
-): string {
+export function buildLinkBatch(lab: Lab, targets: readonly WiringTarget[], { bridges }: { bridges: boolean }): string {
   const lines = bridges ? ['link set lo up', ...lab.segments.flatMap(({ name }) => buildBridgeCommands(name))] : [];
   for (const [targetIndex, { node }] of targets.entries()) {
     for (const [i, iface] of node.interfaces.entries()) {
       const port = getFabricPortName(node.name, i);
-      const mtu = formatMtuOption(lab, iface.segment);
+      const segment = lab.segments.find((s) => s.name === iface.segment);
+      const mtu = segment?.mtu === undefined ? '' : ` mtu ${segment.mtu}`;
       lines.push(
         `link add ${port}${mtu} type veth peer name ${iface.name} address ${iface.mac}${mtu} netns /proc/self/fd/${FIRST_NETNS_FD + targetIndex}`,
         `link set ${port} master ${iface.segment} up`,
       );
-      if (lab.segments.some((s) => s.name === iface.segment && s.subnets.length === 0))
+      if (segment?.subnets.length === 0)
         lines.push(`link set ${port} type bridge_slave group_fwd_mask ${LACP_FORWARD_MASK}`);
     }
   }
@@ -58,12 +62,6 @@ export function buildBridgeCommands(segment: string): readonly string[] {
     `link add name ${segment} type bridge stp_state 0 forward_delay 0 mcast_snooping 0`,
     `link set dev ${segment} up promisc on`,
   ];
-}
-
-/** Returns the `ip link` MTU option for a segment, or an empty string for the default MTU. */
-function formatMtuOption(lab: Lab, segment: string): string {
-  const mtu = lab.segments.find((s) => s.name === segment)?.mtu;
-  return mtu === undefined ? '' : ` mtu ${mtu}`;
 }
 
 /** Creates all links of a lab (images/node/src/nodectl/connect.c). Reads the output of `buildWiringInput` on stdin. */
@@ -82,7 +80,7 @@ export async function buildWiringInput(
 ): Promise<Buffer> {
   const batch = Buffer.from(buildLinkBatch(lab, targets, options));
   const tars = await Promise.all(targets.map((t) => packFiles(t.files)));
-  const ports = targets.flatMap(({ node }) => node.interfaces.map((_, i) => getFabricPortName(node.name, i)));
+  const ports = targets.flatMap(({ node }) => getFabricPorts(node));
   const lines = [
     [options.timeoutMs, targets.length, ports.length, batch.length].join(' '),
     ...targets.map(({ node, token }, i) => [node.name, token, tars[i]?.length].join(' ')),
@@ -101,10 +99,9 @@ const OWNER_READ = 0o400;
 export async function packFiles(files: Readonly<Record<string, NodeFile>>): Promise<Buffer> {
   const tar = pack();
   for (const [path, file] of Object.entries(files)) {
-    const custom = typeof file === 'string' ? undefined : file;
-    const defaultMode = path.endsWith('.sh') ? 0o755 : 0o644;
-    const mode = custom ? custom.mode | OWNER_READ : defaultMode;
-    tar.entry({ name: path.slice(1), mode }, custom ? readUserFile(custom) : String(file));
+    const name = path.slice(1);
+    if (typeof file === 'string') tar.entry({ name, mode: path.endsWith('.sh') ? 0o755 : 0o644 }, file);
+    else tar.entry({ name, mode: file.mode | OWNER_READ }, readUserFile(file));
   }
   tar.finalize();
   const chunks: Buffer[] = [];

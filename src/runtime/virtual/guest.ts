@@ -192,17 +192,7 @@ export class Guest {
     const turns = readTurns(this.#link.stdout);
     let originUs: number | undefined;
     while (!this.ended.aborted) {
-      const cancelLimit = realClock.setTimer(
-        () =>
-          this.#end(
-            environmentError(
-              'guest-stalled',
-              `the guest with virtual time did not advance by a second in ${timeoutMs / 1000} s of real time${formatConsole(this.console)}`,
-              'a program that never sleeps stops the virtual clock; see the logs in the report, or use `--clock real`',
-            ),
-          ),
-        timeoutMs,
-      );
+      const cancelLimit = realClock.setTimer(() => this.#end(createStallFailure(this.console, timeoutMs)), timeoutMs);
       const { done, value: frames } = await raceWithAbort(turns.next(), this.ended).finally(cancelLimit);
       if (done) throw createExitFailure(this.console);
       for (const frame of frames) {
@@ -236,6 +226,14 @@ export class Guest {
     for (const handle of this.#jobs.values()) handle({ type: 'Q', argument: EXIT_KILLED, data: Buffer.alloc(0) });
     this.clock.skipAhead();
   }
+}
+
+function createStallFailure(consoleText: string, timeoutMs: number): Failure {
+  return environmentError(
+    'guest-stalled',
+    `the guest with virtual time did not advance by a second in ${timeoutMs / 1000} s of real time${formatConsole(consoleText)}`,
+    'a program that never sleeps stops the virtual clock; see the logs in the report, or use `--clock real`',
+  );
 }
 
 function createExitFailure(consoleText: string): Failure {

@@ -3,28 +3,17 @@ import { EventEmitter, once } from 'node:events';
 import { constants } from 'node:os';
 import { PassThrough, type Readable } from 'node:stream';
 import { LABEL } from '../../core/model/docker-labels.ts';
-import type { ContainerRequirements, ImageDetails } from '../../core/model/node.ts';
+import type { ImageDetails } from '../../core/model/node.ts';
 import type { Clock } from '../../core/util/clock.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import type {
-  Container,
-  ContainerExecResult,
-  ContainerSpec,
-  Engine,
-  EngineInfo,
-  ExecOptions,
-  ExecStream,
-  LogOptions,
-  StreamOptions,
-} from '../engine/engine.ts';
+import type { Container, ContainerSpec, Engine, ExecOptions, LogOptions, StreamOptions } from '../engine/engine.ts';
 import { toEngineError } from '../engine/engine-error.ts';
 import type { ImageStore } from '../engine/image-store.ts';
 import { getContainerName } from '../engine/labels.ts';
 import { forEachLine } from '../engine/line-reader.ts';
 import { raceWithAbort, readContainerLog, runToCompletion } from '../engine/streams.ts';
 import type { Swarm } from '../engine/swarm.ts';
-import type { Job } from './guest.ts';
-import { Guest } from './guest.ts';
+import { Guest, type Job } from './guest.ts';
 
 export interface GuestOptions {
   /** The name of the lab, for the container's name and label. */
@@ -114,7 +103,7 @@ export class VirtualEngine implements Engine {
   readonly #containers = new Map<string, GuestContainer>();
   readonly #imageDetails = new Map<string, Promise<ImageDetails | undefined>>();
   #createdCount = 0;
-  #info: Promise<EngineInfo> | undefined;
+  #info: ReturnType<Engine['info']> | undefined;
 
   constructor(host: Engine, guest: Guest, images: readonly string[], removeGuest: () => Promise<void>) {
     ({ address: this.address, store: this.store, swarm: this.swarm } = host);
@@ -135,7 +124,7 @@ export class VirtualEngine implements Engine {
     this.guest.close();
   }
 
-  info(): Promise<EngineInfo> {
+  info() {
     this.#info ??= this.guest
       .hold(Promise.all([this.#host.info(), this.#host.inspectImage(this.#images[0] ?? '')]))
       .then(([info, image]) => ({ ...info, id: `${info.id} virtual`, kernel: image?.labels[LABEL.uml] ?? '' }));
@@ -188,13 +177,8 @@ export class VirtualEngine implements Engine {
     const container = this.#get(id);
     if (container.state === 'running') return;
     const { hostname, image, volumesFrom = id, command = [] } = container.spec;
-    const job = this.guest.startJob([
-      hostname,
-      `/run/image-${this.#images.indexOf(image)}`,
-      id,
-      volumesFrom,
-      ...command,
-    ]);
+    const root = `/run/image-${this.#images.indexOf(image)}`;
+    const job = this.guest.startJob([hostname, root, id, volumesFrom, ...command]);
     Object.assign(container, { job, state: 'running' });
     let lineCount = 0;
     forEachLine(job.stdout, (text) => {
@@ -259,11 +243,11 @@ export class VirtualEngine implements Engine {
     return [...(this.#containers.get(id)?.commands ?? [])];
   }
 
-  exec(id: string, command: readonly string[], options: ExecOptions = {}): Promise<ContainerExecResult> {
+  exec(id: string, command: readonly string[], options: ExecOptions = {}) {
     return runToCompletion(() => this.execStream(id, command), this.clock, options);
   }
 
-  async execStream(id: string, command: readonly string[], { env }: StreamOptions = {}): Promise<ExecStream> {
+  async execStream(id: string, command: readonly string[], { env }: StreamOptions = {}) {
     // In a guest, each process is expensive. This does the work of `nodectl exec` (images/node/src/nodectl/exec.c).
     const start = command[0] === 'nodectl' && command[1] === 'exec' ? command.indexOf('--') + 1 : 0;
     const flags = command.slice(0, start);
@@ -283,28 +267,19 @@ export class VirtualEngine implements Engine {
     const format = (line: string) => (timestamps ? line : line.slice(line.indexOf(' ') + 1));
     const write = (line: string) => output.write(format(line));
     const end = () => events.off('line', write) && output.end();
-    output.write(
-      log
-        .slice(Math.max(0, log.length - tail))
-        .map(format)
-        .join(''),
-    );
+    const existing = log.slice(Math.max(0, log.length - tail));
+    output.write(existing.map(format).join(''));
     if (!follow || state !== 'running') return output.end();
     events.on('line', write).once('exit', end);
     signal?.addEventListener('abort', end);
     return output;
   }
 
-  async runOnce(
-    image: string,
-    command: readonly string[],
-    needs: ContainerRequirements,
-    labels: ContainerSpec['labels'],
-  ) {
+  async runOnce(...[image, command, needs, labels]: Parameters<Engine['runOnce']>) {
     const id = await this.create({ name: '', image, hostname: 'probe', labels, needs, command });
     await this.start(id);
     const code = await this.#getJob(id).exit;
-    const stdout = await readContainerLog(this, id, { timestamps: false });
+    const stdout = await readContainerLog(this, id);
     await this.remove(id);
     return { code, stdout, stderr: '' };
   }
