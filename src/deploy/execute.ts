@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { environmentError, Failure } from '../core/errors/failure.ts';
 import { unreachable } from '../core/errors/result.ts';
-import type { EventSink } from '../core/events.ts';
+import type { Event, EventSink } from '../core/events.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
 import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { collectLabSecrets } from '../core/model/lab-secrets.ts';
-import { getNode } from '../core/model/lookup.ts';
+import { getNode, requireDefined } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { mapStrings } from '../core/text/escape.ts';
 import { scriptCommand } from '../core/util/shell.ts';
@@ -16,21 +16,23 @@ import { restoreSourcePaths } from '../nodes/keepalived/source-paths.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { buildNodeFiles } from '../nodes/provision/files.ts';
 import { getMissingFeatureHint } from '../nodes/provision/kernel-requirements.ts';
-import type { Engine } from '../runtime/engine/engine.ts';
-import { DOCTOR_HINT, EngineError } from '../runtime/engine/engine-error.ts';
+import type { ContainerSpec, Engine } from '../runtime/engine/engine.ts';
+import { DOCTOR_HINT, hasHttpStatus } from '../runtime/engine/engine-error.ts';
 import { APPLICATION_KIND, getApplicationName, getContainerName, packLab } from '../runtime/engine/labels.ts';
+import { readContainerLog } from '../runtime/engine/streams.ts';
+import { buildWiringInput, LINKS_SEPARATOR, verifyWiring, WIRING_COMMAND } from '../runtime/fabric/wiring.ts';
 import {
-  buildWiringInput,
-  LINKS_SEPARATOR,
-  verifyWiring,
-  WIRING_COMMAND,
-  type WiringTarget,
-} from '../runtime/fabric/wiring.ts';
+  APPLICATION_REQUIREMENTS,
+  createLabContainer,
+  findHopKernel,
+  getFabricRequirements,
+  getNodeRequirements,
+} from './containers.ts';
 import { getNodeImage } from './kernels/choose-kernels.ts';
 import { describeCurrentProcess, LabLock } from './lab-lock.ts';
-import type { LabDeployment } from './lab-state.ts';
+import type { KernelsByNode, LabDeployment } from './lab-state.ts';
 import type { DeploymentPlan, PlanOperation } from './reconcile.ts';
-import { APPLICATION_REQUIREMENTS, findHopKernel, getFabricRequirements, getNodeRequirements } from './requirements.ts';
+import { waitFor, waitForAll } from './wait.ts';
 
 export interface ExecuteOptions {
   readonly emit: EventSink;
@@ -61,9 +63,10 @@ export class ConcurrentCreationError extends Error {
 export class PlanRunner {
   readonly #engine: Engine;
   readonly #lab: Lab;
-  readonly #kernels: ReadonlyMap<string, KernelName>;
+  readonly #kernels: KernelsByNode;
   readonly #options: ExecuteOptions;
   readonly #bootTimeoutMs: number;
+  /** Container IDs by the `target` of an operation. */
   readonly #ids = new Map<string, string>();
   /** The tokens by which the fabric identifies nodes. */
   readonly #tokens = new Map<string, string>();
@@ -72,21 +75,13 @@ export class PlanRunner {
   /** Acquired as soon as a newly created fabric is running. */
   lock: LabLock | undefined;
 
-  constructor(
-    engine: Engine,
-    lab: Lab,
-    nodeKernels: ReadonlyMap<string, KernelName>,
-    running: LabDeployment,
-    options: ExecuteOptions,
-  ) {
+  constructor(engine: Engine, lab: Lab, nodeKernels: KernelsByNode, running: LabDeployment, options: ExecuteOptions) {
     this.#engine = engine;
     this.#lab = lab;
     this.#kernels = nodeKernels;
     this.#options = options;
-    this.#bootTimeoutMs = Math.max(
-      options.bootTimeoutMs,
-      ...[...nodeKernels.values()].map((k) => kernels[k].minBootTimeoutMs ?? 0),
-    );
+    const minimumsMs = [...nodeKernels.values()].map((name) => kernels[name].minBootTimeoutMs ?? 0);
+    this.#bootTimeoutMs = Math.max(options.bootTimeoutMs, ...minimumsMs);
     for (const [node, c] of running.nodes) {
       this.#ids.set(node, c.id);
       this.#tokens.set(node, c.labels[LABEL.token] ?? '');
@@ -101,94 +96,37 @@ export class PlanRunner {
   async run(plan: DeploymentPlan): Promise<void> {
     for (const stage of plan) {
       this.#options.signal?.throwIfAborted();
-      const results = await Promise.allSettled(stage.map((op) => this.#apply(op)));
-      const failed = results.find((r) => r.status === 'rejected');
-      if (failed) throw failed.reason;
+      await waitForAll(stage.map((op) => this.#apply(op)));
     }
     this.#options.signal?.throwIfAborted();
   }
 
-  #reportProgress(
-    node: string,
-    state: 'creating' | 'created' | 'starting' | 'booting' | 'ready' | 'failed',
-    detail?: string,
-  ): void {
+  #reportProgress(node: string, state: Extract<Event, { type: 'node' }>['state'], detail?: string): void {
     this.#options.emit({ type: 'node', lab: this.#lab.name, node, state, ...(detail === undefined ? {} : { detail }) });
   }
 
-  #getContainerId(target: string): string {
-    const id = this.#ids.get(target);
-    if (id === undefined) throw new Error(`no container for ${target}`);
-    return id;
+  /** Returns the ID of a node's container, or by default that of the fabric. */
+  #getContainerId(target = getContainerName(this.#lab.name)): string {
+    return requireDefined(this.#ids.get(target), `container for ${target}`);
   }
 
   async #apply(op: PlanOperation): Promise<void> {
     switch (op.op) {
       case 'remove':
-        await this.#engine.remove(op.id);
-        return;
+        return this.#engine.remove(op.id);
       case 'create-fabric':
-        this.#ids.set(
-          op.target,
-          await this.#create(op.target, getImageTag(NODE_IMAGE), {
-            hostname: 'fabric',
-            labels: {
-              [LABEL.node]: '',
-              [LABEL.kind]: 'fabric',
-              [LABEL.kernel]: findHopKernel(this.#kernels) ?? HOST_KERNEL,
-              [LABEL.createdBy]: describeCurrentProcess(),
-              [LABEL.definition]: packLab(this.#lab),
-            },
-            needs: getFabricRequirements(this.#kernels),
-            command: ['nodectl', 'fabric'],
-            sharedVolume: FABRIC_SOCKET_FOLDER,
-          }).catch((error: unknown) => {
-            throw error instanceof EngineError && error.status === 409 ? new ConcurrentCreationError() : error;
-          }),
-        );
-        return;
-      case 'create': {
-        const node = getNode(this.#lab, op.target);
-        const image = this.#options.imageTags?.get(node.name) ?? getImageTag(getNodeImage(this.#lab, node, op.kernel));
-        const token = randomBytes(16).toString('hex');
-        this.#tokens.set(node.name, token);
-        this.#reportProgress(node.name, 'creating');
-        this.#ids.set(
-          node.name,
-          await this.#create(getContainerName(this.#lab.name, node.name), image, {
-            hostname: node.name,
-            labels: {
-              [LABEL.node]: node.name,
-              [LABEL.kind]: node.kind,
-              [LABEL.kernel]: op.kernel,
-              [LABEL.image]: image,
-              [LABEL.token]: token,
-              [LABEL.fabric]: this.#getContainerId(getContainerName(this.#lab.name)),
-            },
-            needs: getNodeRequirements(this.#lab, node, op.kernel),
-            command: [
-              ...(node.container === undefined ? scriptCommand('private-network') : scriptCommand('shared-network')),
-              'nodectl',
-              'init',
-              token,
-            ],
-            network: await this.#provideUserContainer(node),
-            volumesFrom: this.#getContainerId(getContainerName(this.#lab.name)),
-          }),
-        );
-        this.#reportProgress(node.name, 'created');
-        return;
-      }
+        return this.#createFabric(op.target);
+      case 'create':
+        return this.#createNode(getNode(this.#lab, op.target), op.kernel);
       case 'start':
         this.#reportProgress(op.target, 'starting');
-        await this.#engine.start(this.#getContainerId(op.target)).catch(async (error: unknown) => {
+        return this.#engine.start(this.#getContainerId(op.target)).catch(async (error: unknown) => {
           await this.#assertApplicationRuns(op.target);
           throw error;
         });
-        return;
       case 'lock':
-        await this.#engine.start(this.#getContainerId(op.target));
-        this.lock = await LabLock.acquireAsCreator(this.#engine, this.#getContainerId(op.target));
+        await this.#engine.start(this.#getContainerId());
+        this.lock = await LabLock.acquireAsCreator(this.#engine, this.#getContainerId());
         return;
       case 'connect':
         await this.#connectNodes(op.nodes, op);
@@ -199,18 +137,63 @@ export class PlanRunner {
     }
   }
 
+  async #createFabric(name: string): Promise<void> {
+    const id = await this.#create({
+      name,
+      image: getImageTag(NODE_IMAGE),
+      hostname: 'fabric',
+      labels: {
+        [LABEL.node]: '',
+        [LABEL.kind]: 'fabric',
+        [LABEL.kernel]: findHopKernel(this.#kernels) ?? HOST_KERNEL,
+        [LABEL.createdBy]: describeCurrentProcess(),
+        [LABEL.definition]: packLab(this.#lab),
+      },
+      needs: getFabricRequirements(this.#kernels),
+      command: ['nodectl', 'fabric'],
+      sharedVolume: FABRIC_SOCKET_FOLDER,
+    }).catch((error: unknown) => {
+      throw hasHttpStatus(error, 409) ? new ConcurrentCreationError() : error;
+    });
+    this.#ids.set(name, id);
+  }
+
+  async #createNode(node: LabNode, kernel: KernelName): Promise<void> {
+    const image = this.#options.imageTags?.get(node.name) ?? getImageTag(getNodeImage(this.#lab, node, kernel));
+    const token = randomBytes(16).toString('hex');
+    this.#tokens.set(node.name, token);
+    this.#reportProgress(node.name, 'creating');
+    const id = await this.#create({
+      name: getContainerName(this.#lab.name, node.name),
+      image,
+      hostname: node.name,
+      labels: {
+        [LABEL.node]: node.name,
+        [LABEL.kind]: node.kind,
+        [LABEL.kernel]: kernel,
+        [LABEL.image]: image,
+        [LABEL.token]: token,
+        [LABEL.fabric]: this.#getContainerId(),
+      },
+      needs: getNodeRequirements(this.#lab, node, kernel),
+      command: scriptCommand(node.container ? 'shared-network' : 'private-network', 'nodectl', 'init', token),
+      network: await this.#provideUserContainer(node),
+      volumesFrom: this.#getContainerId(),
+    });
+    this.#ids.set(node.name, id);
+    this.#reportProgress(node.name, 'created');
+  }
+
   /** Returns the ID of the user's container whose network a node shares, if any. Starts it if the node has an image. */
   async #provideUserContainer({ name, container }: LabNode): Promise<string | undefined> {
     if (!container || 'id' in container) return container?.id;
     const containerName = getApplicationName(this.#lab.name, name);
     await this.#engine.remove(containerName); // left over if the node is being recreated
-    const id = await this.#create(containerName, container.image, {
+    const id = await this.#create({
+      name: containerName,
+      image: container.image,
       hostname: name,
-      labels: {
-        [LABEL.node]: name,
-        [LABEL.kind]: APPLICATION_KIND,
-        [LABEL.fabric]: this.#getContainerId(getContainerName(this.#lab.name)),
-      },
+      labels: { [LABEL.node]: name, [LABEL.kind]: APPLICATION_KIND, [LABEL.fabric]: this.#getContainerId() },
       needs: APPLICATION_REQUIREMENTS,
       command: undefined,
     });
@@ -223,28 +206,25 @@ export class PlanRunner {
     const { container } = getNode(this.#lab, name);
     const id = getApplicationName(this.#lab.name, name);
     if (!container || 'id' in container || (await this.#engine.isRunning(id))) return;
-    const output = formatLogTail(name, await this.#readLogTail(id));
-    const nodes = [`${name}: the program of image ${container.image} exited`];
-    throw createNodesFailure({ nodes, output });
+    throw createNodesFailure({
+      nodes: [`${name}: the program of image ${container.image} exited`],
+      output: formatLogTail(name, await this.#readLogTail(id)),
+    });
   }
 
-  async #create(
-    name: string,
-    image: string,
-    spec: Omit<Parameters<Engine['create']>[0], 'name' | 'image'>,
-  ): Promise<string> {
-    const id = await this.#engine.create({
-      ...spec,
-      name,
-      image,
-      labels: { ...this.#lab.labels, ...spec.labels, [LABEL.lab]: this.#lab.name },
-    });
+  async #create(spec: ContainerSpec): Promise<string> {
+    const id = await createLabContainer(this.#engine, this.#lab, spec);
     this.createdIds.push(id);
     return id;
   }
 
   async #connectNodes(names: readonly string[], { bridges }: { readonly bridges: boolean }): Promise<void> {
-    const targets = names.map((name) => this.#getWiringTarget(name));
+    const nodes = names.map((name) => getNode(this.#lab, name));
+    const targets = nodes.map((node) => ({
+      node,
+      token: this.#tokens.get(node.name) ?? '',
+      files: buildNodeFiles(this.#lab, node, this.#getKernel(node)),
+    }));
     for (const name of names) this.#reportProgress(name, 'booting');
     const failed: string[] = [];
     const links: string[] = [];
@@ -264,11 +244,7 @@ export class PlanRunner {
     };
     const input = await buildWiringInput(this.#lab, targets, { bridges, timeoutMs: this.#bootTimeoutMs });
     const result = await this.#failIfNodeExits(names, (signal) =>
-      this.#engine.exec(this.#getContainerId(getContainerName(this.#lab.name)), WIRING_COMMAND, {
-        signal,
-        input,
-        onLine,
-      }),
+      this.#engine.exec(this.#getContainerId(), WIRING_COMMAND, { signal, input, onLine }),
     );
     if (result.code !== 0)
       throw environmentError(
@@ -277,10 +253,7 @@ export class PlanRunner {
         DOCTOR_HINT,
       );
     if (failed.length > 0) throw await this.#createStartupFailure(failed);
-    const problems = verifyWiring(
-      targets.map((t) => t.node),
-      links.join('\n'),
-    );
+    const problems = verifyWiring(nodes, links.join('\n'));
     if (problems.length > 0)
       throw environmentError('link-mismatch', `the links do not match the lab definition: ${problems.join('; ')}`);
   }
@@ -295,11 +268,8 @@ export class PlanRunner {
     };
     const watch = async (): Promise<never> => {
       await this.#engine.clock.sleep(LIVENESS_INTERVAL_MS, signal);
-      const exitedNode = await this.#engine.clock.pollUntil(findExitedNode, {
-        timeoutMs: this.#bootTimeoutMs,
-        intervalMs: LIVENESS_INTERVAL_MS,
-        signal,
-      });
+      const polling = { timeoutMs: this.#bootTimeoutMs, intervalMs: LIVENESS_INTERVAL_MS, signal };
+      const exitedNode = await this.#engine.clock.pollUntil(findExitedNode, polling);
       if (exitedNode === undefined) return new Promise(() => undefined); // the work has its own deadline
       this.#reportProgress(exitedNode, 'failed', 'its container exited');
       throw await this.#createStartupFailure([`${exitedNode}: its container exited`]);
@@ -316,7 +286,7 @@ export class PlanRunner {
   async #createStartupFailure(failed: readonly string[]): Promise<Failure> {
     const failedNode = getNode(this.#lab, failed[0]?.split(':')[0] ?? '');
     const log = restoreSourcePaths(failedNode, await this.#readLogTail(this.#getContainerId(failedNode.name)));
-    const kernel = kernels[this.#kernels.get(failedNode.name) ?? HOST_KERNEL];
+    const kernel = this.#getKernel(failedNode);
     const driver = failedNode.driver && getDriver(failedNode);
     const canChangeKernel = driver?.supportsGuestKernels ?? true;
     const [, program, code] = /: (\S+) exited with code (\d+)/.exec(failed[0] ?? '') ?? [];
@@ -331,52 +301,31 @@ export class PlanRunner {
     return createNodesFailure(mapStrings({ nodes: failed, output, reason }, redact));
   }
 
-  #getWiringTarget(name: string): WiringTarget {
-    const node = getNode(this.#lab, name);
-    const kernel = kernels[this.#kernels.get(name) ?? HOST_KERNEL];
-    return { node, token: this.#tokens.get(name) ?? '', files: buildNodeFiles(this.#lab, node, kernel) };
+  #getKernel({ name }: LabNode) {
+    return kernels[this.#kernels.get(name) ?? HOST_KERNEL];
   }
 
   /** Reads a container's last log lines, which may reach the engine after the failure is reported. */
   async #readLogTail(id: string): Promise<string> {
-    const read = async () => {
-      const options = { follow: false, tail: LOG_LINES_READ, timestamps: false };
-      let text = '';
-      for await (const chunk of await this.#engine.logs(id, options)) text += String(chunk);
-      return text;
-    };
     let text: string | undefined;
     const isStable = async () => {
       const previous = text;
-      text = await read();
-      return text === previous ? true : undefined;
+      text = await readContainerLog(this.#engine, id, { tail: LOG_LINES_READ });
+      return text === previous;
     };
-    await this.#engine.clock.pollUntil(isStable, {
-      timeoutMs: LOG_SETTLE_TIMEOUT_MS,
-      intervalMs: LOG_POLL_INTERVAL_MS,
-    });
+    await waitFor(this.#engine, isStable, { timeoutMs: LOG_SETTLE_TIMEOUT_MS, intervalMs: LOG_POLL_INTERVAL_MS });
     return (text ?? '').replaceAll('\r\n', '\n').trimEnd(); // a guest console uses CRLF
   }
 }
 
 function formatLogTail(node: string, log: string): string {
-  return log
-    .split('\n')
-    .slice(-LOG_LINES_SHOWN)
-    .map((line) => `    ${node}| ${line}`)
-    .join('\n');
+  const lines = log.split('\n').slice(-LOG_LINES_SHOWN);
+  return lines.map((line) => `    ${node}| ${line}`).join('\n');
 }
 
 /** Creates the error for nodes that did not start. `reason` explains their output, if that is possible. */
-function createNodesFailure({
-  nodes,
-  output,
-  reason,
-}: {
-  nodes: readonly string[];
-  output: string;
-  reason?: string | undefined;
-}): Failure {
+function createNodesFailure(details: { nodes: readonly string[]; output: string; reason?: string | undefined }) {
+  const { nodes, output, reason } = details;
   const hint = reason ?? "see the output above, fix the node's setup script or configuration, and try again";
   return new Failure('failed', 'nodes-not-up', `nodes failed to start: ${nodes.join('; ')}\n${output}`, hint);
 }

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { ObservationError } from '../core/errors/observation-error.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { Clock } from '../core/util/clock.ts';
@@ -10,9 +11,18 @@ import {
 } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
 import { raceWithAbort } from '../runtime/engine/streams.ts';
-import type { AbortableRunner } from './changes.ts';
-import { ChangeTracker, UNDO_TIMEOUT_MS } from './changes.ts';
+import {
+  ABORT_GRACE_MS,
+  appendToJournal,
+  describeJournalEntry,
+  type JournalEntry,
+  readJournal,
+  removeFromJournal,
+  serializeJournalEntry,
+  UNDO_TIMEOUT_MS,
+} from './changes.ts';
 import type { RunningLab } from './lab-state.ts';
+import { waitFor } from './wait.ts';
 
 export { ObservationError };
 
@@ -33,7 +43,7 @@ export interface SpawnOptions {
 }
 
 export interface LabExecutorOptions {
-  /** Aborted when the lab is removed. */
+  /** Aborted when the lab is removed, after which there is nothing to undo. */
   readonly labRemoved?: AbortSignal | undefined;
   /** Timeout for undoing all of this process's changes after an abort. */
   readonly undoTimeoutMs?: number | undefined;
@@ -48,7 +58,7 @@ const CHANGE_MARKER = '--lab-change';
 type ExecFlag = '--tether' | '--time' | '--outside';
 
 /** Runs commands in the nodes and the fabric of a running lab. */
-export class LabExecutor implements AbortableRunner<LabExecutor> {
+export class LabExecutor {
   readonly engine: Engine;
   readonly running: RunningLab;
   readonly signal: AbortSignal;
@@ -56,7 +66,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   /** Whether its commands are marked as changes. See `waitForChangeCommands`. */
   readonly #makesChanges: boolean;
   readonly #spawned = new Set<ExecStream>();
-  #changes: ChangeTracker<LabExecutor> | undefined;
+  #changes: ChangeTracker | undefined;
 
   constructor(
     engine: Engine,
@@ -73,13 +83,8 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   }
 
   /** The temporary changes that this process makes in the lab and must undo. */
-  get changes(): ChangeTracker<LabExecutor> {
-    this.#changes ??= new ChangeTracker<LabExecutor>(
-      this,
-      this.#options.undoTimeoutMs ?? UNDO_TIMEOUT_MS,
-      this.#options.labRemoved,
-      this.#options.isTest,
-    );
+  get changes(): ChangeTracker {
+    this.#changes ??= new ChangeTracker(this, this.#options);
     return this.#changes;
   }
 
@@ -109,8 +114,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    */
   async tryRun(node: string, command: readonly string[], input?: Buffer): Promise<ContainerExecResult> {
     // A tethered command would be terminated by the end of its input.
-    const wrapped = this.wrapCommand(command, input ? [] : ['--tether']);
-    return this.#exec(this.getContainerId(node), wrapped, node, input);
+    return this.#exec(this.getContainerId(node), node, command, input ? [] : ['--tether'], input);
   }
 
   /**
@@ -125,37 +129,29 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    * Like `tryRun`, but also returns the actual start time. The engine can take more than a second to start a command.
    */
   async tryRunTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
-    return parseTimedResult(
-      await this.#exec(this.getContainerId(node), this.wrapCommand(command, ['--tether', '--time']), node),
-    );
+    return parseTimedResult(await this.#exec(this.getContainerId(node), node, command, ['--tether', '--time']));
   }
 
-  /** Like `tryRunTimed`, but throws ObservationError if the command fails. */
-  async runTimed(node: string, command: readonly string[]): Promise<TimedExecResult> {
-    return assertSuccess(node, command, await this.tryRunTimed(node, command));
+  /**
+   * Runs a command in a node and returns its actual start time in microseconds.
+   * @throws ObservationError if the command fails.
+   */
+  async runTimed(node: string, command: readonly string[]): Promise<number> {
+    return (await this.readTimed(node, command)).startedAtUs;
   }
 
-  /** Like `runTimed`, but runs in the node's container, outside its guest kernel. */
-  async runTimedInContainer(node: string, command: readonly string[]): Promise<TimedExecResult> {
-    const location = `${node} (outside the guest kernel)`;
-    return assertSuccess(
-      location,
-      command,
-      parseTimedResult(
-        await this.#exec(this.getContainerId(node), this.wrapCommand(command, ['--outside', '--time']), location),
-      ),
-    );
+  /** Like `runTimed`, but returns the output too. `outsideGuest` runs it in the container, outside the guest kernel. */
+  async readTimed(node: string, command: readonly string[], { outsideGuest = false } = {}): Promise<TimedExecResult> {
+    const location = outsideGuest ? `${node} (outside the guest kernel)` : node;
+    const flags = [outsideGuest ? '--outside' : '--tether', '--time'] as const;
+    const result = await this.#exec(this.getContainerId(node), location, command, flags);
+    return assertSuccess(location, command, parseTimedResult(result));
   }
 
   /** Like `runTimed`, but runs in the fabric. */
-  async runTimedInFabric(command: readonly string[]): Promise<TimedExecResult> {
-    return assertSuccess(
-      'fabric',
-      command,
-      parseTimedResult(
-        await this.#exec(this.running.fabric.id, this.wrapCommand(command, ['--tether', '--time']), 'fabric'),
-      ),
-    );
+  async runTimedInFabric(command: readonly string[]): Promise<number> {
+    const result = await this.#exec(this.running.fabric.id, 'fabric', command, ['--tether', '--time']);
+    return assertSuccess('fabric', command, parseTimedResult(result)).startedAtUs;
   }
 
   /**
@@ -163,7 +159,7 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    * @throws ObservationError if the command fails.
    */
   async runInFabric(command: readonly string[]): Promise<string> {
-    const result = await this.#exec(this.running.fabric.id, this.wrapCommand(command, ['--tether']), 'fabric');
+    const result = await this.#exec(this.running.fabric.id, 'fabric', command, ['--tether']);
     return assertSuccess('fabric', command, result).stdout;
   }
 
@@ -176,28 +172,22 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
     return ['nodectl', 'exec', ...flags, ...(this.#makesChanges ? [CHANGE_MARKER] : []), '--', ...command];
   }
 
-  async #exec(
-    container: string,
-    command: readonly string[],
-    location: string,
-    input?: Buffer,
-  ): Promise<ContainerExecResult> {
-    const options = {
-      signal: this.signal,
-      timeoutMs: COMMAND_TIMEOUT_MS,
-      ...(input ? { input } : { lane: this.#lane }),
-    };
-    return this.engine.exec(container, command, options).catch((error: unknown) => {
+  /** @param location Names the container in error messages. */
+  #exec(container: string, location: string, command: readonly string[], flags: readonly ExecFlag[], input?: Buffer) {
+    const wrapped = this.wrapCommand(command, flags);
+    const limits = { signal: this.signal, timeoutMs: COMMAND_TIMEOUT_MS };
+    const options = input ? { ...limits, input } : { ...limits, lane: this.#lane };
+    return this.engine.exec(container, wrapped, options).catch((error: unknown) => {
       if (error instanceof EngineError) throw new ObservationError(error.message, error.hint);
       if (error instanceof CommandLimitError)
-        throw new ObservationError(`${location}: ${error.message}: ${command.join(' ').slice(0, 80)}`);
+        throw new ObservationError(`${location}: ${error.message}: ${wrapped.join(' ').slice(0, 80)}`);
       throw error;
     });
   }
 
   /** Returns the engine's wall clock, in microseconds. */
-  async nowUs(): Promise<number> {
-    return (await this.runTimedInFabric(['true'])).startedAtUs;
+  nowUs(): Promise<number> {
+    return this.runTimedInFabric(['true']);
   }
 
   /** Starts a background program in a node. It is terminated by `release` or when this process exits. */
@@ -217,11 +207,9 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
   /** Terminates all spawned programs and waits for them to exit, unless the lab has been removed. */
   async release(): Promise<void> {
     for (const stream of this.#spawned) stream.stdin.end();
-    const { labRemoved } = this.#options;
     const exits = Promise.allSettled([...this.#spawned].map(({ exit }) => exit));
-    await raceWithAbort(raceWithAbort(exits, this.clock.createTimeoutSignal(RELEASE_TIMEOUT_MS)), labRemoved).catch(
-      () => undefined,
-    );
+    const timelyExits = raceWithAbort(exits, this.clock.createTimeoutSignal(RELEASE_TIMEOUT_MS));
+    await raceWithAbort(timelyExits, this.#options.labRemoved).catch(() => undefined);
   }
 
   /**
@@ -230,11 +218,11 @@ export class LabExecutor implements AbortableRunner<LabExecutor> {
    */
   async waitForChangeCommands(timeoutMs: number): Promise<boolean> {
     const containers = [this.running.fabric, ...this.running.nodes.values()].map((c) => c.id);
-    const poll = async () => {
+    const areFinished = async () => {
       const commands = await Promise.all(containers.map((id) => this.engine.listCommands(id)));
-      return commands.flat().some((command) => command.includes(CHANGE_MARKER)) ? undefined : true;
+      return !commands.flat().some((command) => command.includes(CHANGE_MARKER));
     };
-    return (await this.clock.pollUntil(poll, { timeoutMs, intervalMs: 50, signal: this.signal })) ?? false;
+    return waitFor(this, areFinished, { timeoutMs, intervalMs: 50 });
   }
 }
 
@@ -248,4 +236,144 @@ function assertSuccess<R extends ContainerExecResult>(location: string, command:
   throw new ObservationError(
     `${location}: \`${command.join(' ').slice(0, 80)}\` exited with code ${result.code}: ${result.stderr.trim() || result.stdout.trim()}`,
   );
+}
+
+/** A change and the function that undoes it. The executor passed to `undo` keeps working after the run is aborted. */
+interface UndoableChange<Result = unknown> {
+  readonly change: JournalEntry;
+  readonly undo: (executor: LabExecutor) => Promise<Result>;
+  /** Set if the following steps of the scenario build on the change. */
+  readonly outlastsStep?: true;
+}
+
+/**
+ * Tracks temporary changes to a running lab. Each change is written to the journal before it is applied and stays there
+ * until it is undone. After an abort, changes in progress get 15 s to finish, followed by `undoTimeoutMs` to undo
+ * everything.
+ */
+class ChangeTracker {
+  readonly #executor: LabExecutor;
+  readonly #undoTimeoutMs: number;
+  readonly #labRemoved: AbortSignal | undefined;
+  readonly #isTest: boolean;
+  /** Changes made by this process and not yet undone, the oldest first. */
+  readonly #pending = new Map<string, UndoableChange>();
+  readonly #applyAbort = new AbortController();
+  readonly #undoAbort = new AbortController();
+
+  constructor(executor: LabExecutor, { undoTimeoutMs = UNDO_TIMEOUT_MS, labRemoved, isTest }: LabExecutorOptions) {
+    this.#isTest = isTest ?? false;
+    this.#executor = executor;
+    this.#undoTimeoutMs = undoTimeoutMs;
+    this.#labRemoved = labRemoved;
+    setMaxListeners(0, this.#applyAbort.signal, this.#undoAbort.signal);
+    const abortAfter = (controller: AbortController, delayMs: number) => {
+      const error = new ObservationError(`timed out ${delayMs / 1000} s after the interruption`);
+      executor.clock.setTimer(() => controller.abort(error), delayMs, true);
+    };
+    const abort = () => {
+      abortAfter(this.#applyAbort, ABORT_GRACE_MS);
+      abortAfter(this.#undoAbort, ABORT_GRACE_MS + undoTimeoutMs);
+    };
+    if (executor.signal.aborted) abort();
+    else executor.signal.addEventListener('abort', abort, { once: true });
+  }
+
+  /** Descriptions of the changes that this process has not yet undone. */
+  get activeDescriptions(): readonly string[] {
+    return [...this.#pending.values()].map(({ change }) => describeJournalEntry(change));
+  }
+
+  /**
+   * Records changes in the journal, then applies them by calling `work` with the other active changes. If `work` fails,
+   * the new changes are undone immediately, or stay in the journal if that fails too. Changes that were already active
+   * are left in place.
+   */
+  async apply<R>(
+    changes: readonly UndoableChange[],
+    work: (executor: LabExecutor, otherChanges: readonly JournalEntry[]) => Promise<R>,
+  ): Promise<R> {
+    this.#executor.signal.throwIfAborted();
+    const executor = this.#executor.withSignal(this.#combineSignals(this.#applyAbort.signal));
+    const lines = changes.map((c) => serializeJournalEntry(c.change));
+    const existingLines = (await readJournal(executor)).map(serializeJournalEntry);
+    const newChanges = changes.filter((c) => !existingLines.includes(serializeJournalEntry(c.change)));
+    const newEntries = newChanges.map((c) => c.change);
+    const activeChanges = await appendToJournal(executor, newEntries, this.#isTest);
+    for (const entry of newChanges) this.#pending.set(serializeJournalEntry(entry.change), entry);
+    const otherChanges = activeChanges.filter((c) => !lines.includes(serializeJournalEntry(c)));
+    try {
+      return await work(executor, otherChanges);
+    } catch (error) {
+      // The failure of `work` is the one to report.
+      await this.undo(newChanges).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  /**
+   * Undoes changes in reverse order and removes them from the journal, whichever process made them. Returns the result
+   * of each `undo` in the order of `changes`.
+   * @throws ObservationError for the first change that cannot be undone.
+   */
+  async undo<R>(changes: readonly UndoableChange<R>[], extraTimeoutMs = 0): Promise<R[]> {
+    const timeout = this.#executor.clock.createTimeoutSignal(this.#undoTimeoutMs + extraTimeoutMs);
+    const executor = this.#executor.withSignal(this.#combineSignals(this.#undoAbort.signal, timeout));
+    const undone: JournalEntry[] = [];
+    const results: R[] = [];
+    const errors: unknown[] = [];
+    for (const { change, undo } of changes.toReversed()) {
+      try {
+        results.unshift(await undo(executor));
+        undone.unshift(change);
+      } catch (error) {
+        const timedOut = executor.signal.aborted && !this.#labRemoved?.aborted;
+        errors.push(
+          timedOut ? new ObservationError(`${describeJournalEntry(change)} could not be undone in time`) : error,
+        );
+      }
+    }
+    if (undone.length > 0) await removeFromJournal(executor, undone);
+    for (const change of undone) this.#pending.delete(serializeJournalEntry(change));
+    if (errors.length > 0) throw errors[0];
+    return results;
+  }
+
+  /** Makes changes for the duration of `work`, and always undoes them. */
+  async withChanges<T>(
+    changes: readonly UndoableChange[],
+    apply: (executor: LabExecutor) => Promise<unknown>,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    if (changes.length === 0) return work();
+    await this.apply(changes, apply);
+    try {
+      return await work();
+    } finally {
+      await this.undo(changes);
+    }
+  }
+
+  /**
+   * Undoes every change that this process made and that is still active. Returns what could not be undone, with the
+   * reason.
+   */
+  async undoAll(scope: 'step' | 'test' = 'test'): Promise<readonly string[]> {
+    const remaining: string[] = [];
+    for (const entry of [...this.#pending.values()].reverse()) {
+      if (this.#labRemoved?.aborted) return [];
+      if (scope === 'step' && entry.outlastsStep) continue;
+      await this.undo([entry]).catch((error: unknown) => {
+        const reason = error instanceof Error ? error.message : String(error);
+        remaining.unshift(`${describeJournalEntry(entry.change)} (${reason})`);
+      });
+    }
+    return this.#labRemoved?.aborted ? [] : remaining;
+  }
+
+  #combineSignals(...signals: readonly AbortSignal[]): AbortSignal {
+    const combined = AbortSignal.any(this.#labRemoved ? [...signals, this.#labRemoved] : [...signals]);
+    setMaxListeners(0, combined);
+    return combined;
+  }
 }

@@ -117,10 +117,11 @@ export interface LabLockOptions {
  */
 export async function acquireLabLock(engine: Engine, name: string, options: LabLockOptions): Promise<LockedLabState> {
   const { signal } = options;
-  const deadlineMs = engine.clock.nowMs() + options.timeoutMs;
+  const { clock } = engine;
+  const deadlineMs = clock.nowMs() + options.timeoutMs;
   const reported = new Set<string>();
   const onWait = (holder: string) => {
-    if (engine.clock.nowMs() >= deadlineMs)
+    if (clock.nowMs() >= deadlineMs)
       throw environmentError(
         'lab-starting',
         `lab "${name}" is being started by ${holder}`,
@@ -131,15 +132,13 @@ export async function acquireLabLock(engine: Engine, name: string, options: LabL
     reported.add(identity);
   };
   let previousState = '';
-  let changedAtMs = engine.clock.nowMs();
+  let changedAtMs = clock.nowMs();
   for (;;) {
     signal?.throwIfAborted();
     const running = await inspectDeployment(engine, name);
     const { fabric } = running;
     if (!fabric || !running.lab || fabric.state === 'exited') return { running, unfinished: [] };
-    const acquired = fabric.running
-      ? await waitForLock(engine, running, fabric.id, { deadlineMs, onWait, signal })
-      : undefined;
+    const acquired = fabric.running && (await waitForLock(engine, running, fabric.id, { deadlineMs, onWait, signal }));
     if (acquired) {
       const current = await inspectDeployment(engine, name);
       if (current.fabric?.id === fabric.id) return { ...acquired, running: current };
@@ -147,12 +146,12 @@ export async function acquireLabLock(engine: Engine, name: string, options: LabL
       continue;
     }
     const state = running.containers.map((c) => `${c.id} ${c.state}`).join();
-    if (state !== previousState) changedAtMs = engine.clock.nowMs();
+    if (state !== previousState) changedAtMs = clock.nowMs();
     previousState = state;
-    if (engine.clock.nowMs() - changedAtMs > ABANDONED_AFTER_MS[getProcessLiveness(running.createdBy ?? '')])
+    if (clock.nowMs() - changedAtMs > ABANDONED_AFTER_MS[getProcessLiveness(running.createdBy ?? '')])
       return { running, unfinished: 'all' };
     onWait(running.createdBy ?? 'another process');
-    await engine.clock.sleep(POLL_INTERVAL_MS, signal);
+    await clock.sleep(POLL_INTERVAL_MS, signal);
   }
 }
 
@@ -187,12 +186,8 @@ interface WaitOptions {
  * Waits for the lock in a running fabric. Returns undefined if the creator has not taken the lock yet or the fabric has
  * exited.
  */
-async function waitForLock(
-  engine: Engine,
-  { createdBy }: LabDeployment,
-  fabric: string,
-  { deadlineMs, onWait, signal }: WaitOptions,
-): Promise<{ readonly lock: LabLock; readonly unfinished: UnfinishedNodes } | undefined> {
+async function waitForLock(engine: Engine, { createdBy }: LabDeployment, fabric: string, options: WaitOptions) {
+  const { deadlineMs, onWait, signal } = options;
   const request = await LabLock.request(engine, fabric, 'next').catch((error: unknown) => {
     if (error instanceof EngineError) return undefined; // the fabric has just exited
     throw error;
@@ -227,12 +222,7 @@ const HOLDER_FILE = '/lab/tester';
 const RELEASE_WAIT_SECONDS = '2';
 
 /** Returns the process that holds the lock once it is acquired, or undefined on timeout or if the container exits. */
-async function tryLock(
-  engine: Engine,
-  fabric: string,
-  timeoutArgs: readonly string[],
-  signal: AbortSignal,
-): Promise<ExecStream | undefined> {
+async function tryLock(engine: Engine, fabric: string, timeoutArgs: readonly string[], signal: AbortSignal) {
   const lockProcess = await engine.execStream(fabric, ['flock', ...timeoutArgs, LOCK_FILE, 'tee', HOLDER_FILE]);
   lockProcess.stdin.on('error', () => undefined); // the container has exited, which also ends stdout
   lockProcess.stdin.write(`${describeCurrentProcess()}\n`);

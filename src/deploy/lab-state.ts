@@ -1,20 +1,24 @@
+import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { Container } from '../runtime/engine/engine.ts';
 
 /** Nodes whose creation or start-up was interrupted, or `all` if the creation of the lab itself was. */
 export type UnfinishedNodes = 'all' | readonly string[];
 
+/** The kernel of each node, by name. */
+export type KernelsByNode = ReadonlyMap<string, KernelName>;
+
 /** The containers of a lab, as reported by the engine. */
 export interface LabDeployment {
   readonly name: string;
   /** Absent if its fabric container is gone, or was created by a version whose definition this one cannot read. */
-  readonly lab?: Lab;
+  readonly lab?: Lab | undefined;
   /** The container that holds the lab's network segments and its definition. */
-  readonly fabric?: Container;
+  readonly fabric?: Container | undefined;
   /** The container that holds the definition, if the lab has been edited since it started. */
-  readonly revision?: Container;
+  readonly revision?: Container | undefined;
   /** A description of the process that created the fabric. */
-  readonly createdBy?: string;
+  readonly createdBy?: string | undefined;
   /** The nodes that belong to the fabric, by name. */
   readonly nodes: ReadonlyMap<string, Container>;
   /** All its containers, including the fabric. */

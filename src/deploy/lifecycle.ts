@@ -1,21 +1,20 @@
 import { environmentError, Failure, usageError } from '../core/errors/failure.ts';
 import type { EventSink } from '../core/events.ts';
-import { getFabricPortName } from '../core/model/dpvs.ts';
-import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
-import type { LabNode } from '../core/model/node.ts';
 import { pluralize } from '../core/text/format.ts';
 import { findUnknownPackage } from '../nodes/images/images.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { EngineError } from '../runtime/engine/engine-error.ts';
 import { getFabricId } from '../runtime/engine/labels.ts';
+import { getFabricPorts } from '../runtime/fabric/wiring.ts';
 import { ensureImages } from '../runtime/images/ensure-images.ts';
 import { ConcurrentCreationError, PlanRunner } from './execute.ts';
 import { chooseKernels, getLabImages } from './kernels/choose-kernels.ts';
 import { acquireLabLock, type LockedLabState } from './lab-lock.ts';
-import type { LabDeployment, RunningLab } from './lab-state.ts';
+import type { KernelsByNode, LabDeployment, RunningLab } from './lab-state.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from './observe.ts';
 import { type DeploymentPlan, diffLabs, getStartedNodes, planRemoval, reconcile } from './reconcile.ts';
+import { waitFor, waitForAll } from './wait.ts';
 
 export interface DeployOptions {
   readonly emit: EventSink;
@@ -30,8 +29,6 @@ export interface LabUpResult {
   readonly outcome: 'created' | 'completed' | 'unchanged';
   readonly running: RunningLab;
 }
-
-type KernelsByNode = ReadonlyMap<string, KernelName>;
 
 /** Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing. */
 export async function prepareLab(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
@@ -73,26 +70,19 @@ export async function planUp(engine: Engine, lab: Lab, options: DeployOptions): 
   const kernels = await prepareLab(engine, lab, options.emit);
   const state = await acquireLabLock(engine, lab.name, { ...options, timeoutMs: options.bootTimeoutMs });
   state.lock?.release();
-  return buildPlan(lab, kernels, state, options);
+  return buildPlan(lab, kernels, state, options.recreate);
 }
 
 /** @throws Failure if the lab is already running with a different definition. */
-function buildPlan(
-  lab: Lab,
-  kernels: KernelsByNode,
-  { running, unfinished }: LockedLabState,
-  { recreate }: Pick<DeployOptions, 'recreate'>,
-): DeploymentPlan {
-  if (running.lab && running.fabric?.running && running.nodes.size > 0 && unfinished !== 'all' && !recreate) {
-    const changed = diffLabs(running.lab, lab);
-    if (changed.length > 0) {
-      throw usageError(
-        'lab-changed',
-        `the lab file of "${lab.name}" has changed since the lab was started: ${changed.join(', ')}`,
-        `nothing was changed; run \`${formatUpCommand({ name: lab.name, lab })}\` to apply the changes`,
-      );
-    }
-  }
+function buildPlan(lab: Lab, kernels: KernelsByNode, { running, unfinished }: LockedLabState, recreate: boolean) {
+  const isReused = running.fabric?.running && running.nodes.size > 0 && unfinished !== 'all' && !recreate;
+  const changed = running.lab && isReused ? diffLabs(running.lab, lab) : [];
+  if (changed.length > 0)
+    throw usageError(
+      'lab-changed',
+      `the lab file of "${lab.name}" has changed since the lab was started: ${changed.join(', ')}`,
+      `nothing was changed; run \`${formatUpCommand({ name: lab.name, lab })}\` to apply the changes`,
+    );
   return reconcile(lab, kernels, running, { recreate, unfinished });
 }
 
@@ -102,7 +92,8 @@ function buildPlan(
  * containers of a newly created lab are removed.
  */
 export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions): Promise<LabUpResult> {
-  const startedAtMs = performance.now();
+  const report = createStateReporter(lab.name, options.emit);
+  const nodeCount = pluralize(lab.nodes.length, 'node');
   const [kernels, initial] = await Promise.all([
     prepareLab(engine, lab, options.emit),
     inspectDeployment(engine, lab.name),
@@ -111,30 +102,18 @@ export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions):
     const state = await acquireLabLock(engine, lab.name, { ...options, timeoutMs: options.bootTimeoutMs });
     try {
       const recreate = options.recreate && stillNeedsRecreate(initial, state.running, lab);
-      let plan = buildPlan(lab, kernels, state, { recreate });
+      let plan = buildPlan(lab, kernels, state, recreate);
       if (plan.length === 0) {
         const unfinished = await findDisconnectedNodes(engine, state.running, lab);
         if (unfinished.length > 0) plan = reconcile(lab, kernels, state.running, { unfinished });
       }
       if (plan.length === 0) {
         await state.lock?.commit();
-        options.emit({
-          type: 'lab',
-          lab: lab.name,
-          state: 'unchanged',
-          detail: `${pluralize(lab.nodes.length, 'node')} running`,
-          ms: performance.now() - startedAtMs,
-        });
+        report('unchanged', `${nodeCount} running`);
         return { outcome: 'unchanged', running: await requireRunningLab(engine, lab.name) };
       }
       const up = await executePlan(engine, { lab, kernels, plan }, state, options);
-      options.emit({
-        type: 'lab',
-        lab: lab.name,
-        state: 'up',
-        detail: pluralize(lab.nodes.length, 'node'),
-        ms: performance.now() - startedAtMs,
-      });
+      report('up', nodeCount);
       return up;
     } catch (error) {
       if (!(error instanceof ConcurrentCreationError)) throw error;
@@ -144,13 +123,19 @@ export async function bringUp(engine: Engine, lab: Lab, options: DeployOptions):
   }
 }
 
+/** Returns a function that reports the new state of a lab, with the time since this call. */
+function createStateReporter(lab: string, emit: EventSink) {
+  const startedAtMs = performance.now();
+  return (state: 'up' | 'unchanged' | 'down', detail: string) =>
+    emit({ type: 'lab', lab, state, detail, ms: performance.now() - startedAtMs });
+}
+
 /** Finds nodes that lost their links because their containers were restarted externally. */
 async function findDisconnectedNodes(engine: Engine, { fabric }: LabDeployment, lab: Lab): Promise<readonly string[]> {
   if (!fabric) return [];
   const { stdout } = await engine.exec(fabric.id, ['ls', '/sys/class/net']);
   const ports = new Set(stdout.split(/\s+/));
-  const isMissingPort = (node: LabNode) => node.interfaces.some((_, i) => !ports.has(getFabricPortName(node.name, i)));
-  return lab.nodes.filter(isMissingPort).map((node) => node.name);
+  return lab.nodes.filter((node) => getFabricPorts(node).some((port) => !ports.has(port))).map((node) => node.name);
 }
 
 /** Returns false if another process has already replaced the lab with one that matches the desired definition. */
@@ -228,13 +213,10 @@ export async function isBeingTakenDown(
     return ids.map((id) => containers.find((c) => c.id === id)?.state ?? 'removing');
   };
   const waitForRemoval = (ids: readonly string[], timeoutMs: number) =>
-    engine.clock.pollUntil(async () => ((await getStates(ids)).includes('removing') ? true : undefined), {
-      timeoutMs,
-      intervalMs: 50,
-    });
+    waitFor(engine, async () => (await getStates(ids)).includes('removing'), { timeoutMs, intervalMs: 50 });
   const mayBeStale = error instanceof EngineError || (await getStates(nodes)).includes('exited');
   if (!(await waitForRemoval([fabric, ...nodes], mayBeStale ? REMOVAL_STATE_LAG_MS : 0))) return false;
-  return (await waitForRemoval([fabric], FABRIC_REMOVAL_TIMEOUT_MS)) ?? false;
+  return waitForRemoval([fabric], FABRIC_REMOVAL_TIMEOUT_MS);
 }
 
 /** Removes the created containers, the fabric last. */
@@ -253,11 +235,12 @@ const LATE_CONTAINER_WINDOW_MS = 1000;
  * is left alone. Returns the number of containers removed.
  */
 export async function takeDown(engine: Engine, name: string, emit: EventSink, fabric?: string): Promise<number> {
-  const startedAtMs = performance.now();
+  const report = createStateReporter(name, emit);
   let removed = 0;
   let isIncomplete = false;
   const first = await inspectDeployment(engine, name);
   const fabricIds = new Set(fabric === undefined ? first.containers.map(getFabricId) : [fabric]);
+  /** Removes the containers that exist now. Returns true if there were none. */
   const sweep = async (): Promise<boolean> => {
     const running = await inspectDeployment(engine, name);
     const containers = running.containers.filter((c) => fabricIds.has(getFabricId(c)));
@@ -265,19 +248,12 @@ export async function takeDown(engine: Engine, name: string, emit: EventSink, fa
       containers.length > 0 &&
       (!running.lab || containers.length <= running.lab.nodes.length || containers.some((c) => !c.running));
     for (const stage of planRemoval(containers)) {
-      const results = await Promise.allSettled(
-        stage.map((op) => (op.op === 'remove' ? engine.remove(op.id) : undefined)),
-      );
-      const failed = results.find((r) => r.status === 'rejected');
-      if (failed) throw failed.reason;
+      await waitForAll(stage.map(({ id }) => engine.remove(id)));
       removed += stage.length;
     }
     return containers.length === 0;
   };
-  const empty = await engine.clock.pollUntil(async () => ((await sweep()) ? true : undefined), {
-    timeoutMs: 30_000,
-    intervalMs: 20,
-  });
+  const empty = await waitFor(engine, sweep, { timeoutMs: 30_000, intervalMs: 20 });
   // A busy engine can use up the timeout in one sweep, so check once more whether containers really reappear.
   if (!empty && !(await sweep()))
     throw environmentError(
@@ -285,21 +261,10 @@ export async function takeDown(engine: Engine, name: string, emit: EventSink, fa
       `cannot remove lab "${name}": its containers keep reappearing`,
       'another `lab up` may be running',
     );
-  if (isIncomplete) {
-    for (const deadlineMs = engine.clock.nowMs() + LATE_CONTAINER_WINDOW_MS; engine.clock.nowMs() < deadlineMs; ) {
-      await engine.clock.pollUntil(async () => ((await sweep()) ? undefined : true), {
-        timeoutMs: deadlineMs - engine.clock.nowMs(),
-        intervalMs: 100,
-      });
-    }
-  }
-  if (removed > 0)
-    emit({
-      type: 'lab',
-      lab: name,
-      state: 'down',
-      detail: `${pluralize(removed, 'container')} removed`,
-      ms: performance.now() - startedAtMs,
-    });
+  const deadlineMs = engine.clock.nowMs() + LATE_CONTAINER_WINDOW_MS;
+  const foundMore = async () => !(await sweep());
+  while (isIncomplete && engine.clock.nowMs() < deadlineMs)
+    await waitFor(engine, foundMore, { timeoutMs: deadlineMs - engine.clock.nowMs(), intervalMs: 100 });
+  if (removed > 0) report('down', `${pluralize(removed, 'container')} removed`);
   return removed;
 }

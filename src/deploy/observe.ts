@@ -1,11 +1,10 @@
 import { usageError } from '../core/errors/failure.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
-import type { Lab } from '../core/model/lab.ts';
 import { createNoNodeFailure } from '../core/model/lookup.ts';
 import { pluralize } from '../core/text/format.ts';
 import { didYouMean } from '../core/text/suggest.ts';
 import type { Container, Engine } from '../runtime/engine/engine.ts';
-import { APPLICATION_KIND, getFabricId, HELPER_KIND, isFabric, unpackLab } from '../runtime/engine/labels.ts';
+import { APPLICATION_KIND, getFabricId, HELPER_KIND, isFabric, tryUnpackLab } from '../runtime/engine/labels.ts';
 import type { LabDeployment, RunningLab, UnfinishedNodes } from './lab-state.ts';
 
 /** A broken part of a lab, and how to repair it. */
@@ -27,31 +26,22 @@ export function findDeploymentProblems(
 ): readonly DeploymentProblem[] {
   const { name, lab, fabric } = running;
   const up = `\`${formatUpCommand(running)}\``;
-  const recreateHint = `run ${up} to recreate the lab, or \`lab down ${name}\` to remove it`;
-  if (!fabric) return [{ problem: 'its fabric container was removed, so all links are down', fix: recreateHint }];
-  if (!lab) return [{ problem: 'it was created by another version of lvslab', fix: recreateHint }];
+  const withLabFix = (problem: string) => [
+    { problem, fix: `run ${up} to recreate the lab, or \`lab down ${name}\` to remove it` },
+  ];
+  const withNodeFix = (problem: string) => [{ problem, fix: `run ${up} to recreate it` }];
+  if (!fabric) return withLabFix('its fabric container was removed, so all links are down');
+  if (!lab) return withLabFix('it was created by another version of lvslab');
   if (fabric.state === 'exited' || fabric.state === 'removing')
-    return [{ problem: 'its fabric container has exited, so all links are down', fix: recreateHint }];
+    return withLabFix('its fabric container has exited, so all links are down');
   if (unfinished === 'all')
-    return [
-      {
-        problem: `its start-up did not finish: ${running.createdBy ?? 'a process'} started it and then exited`,
-        fix: recreateHint,
-      },
-    ];
-  return lab.nodes.flatMap((n): DeploymentProblem[] => {
+    return withLabFix(`its start-up did not finish: ${running.createdBy ?? 'a process'} started it and then exited`);
+  return lab.nodes.flatMap((n) => {
     const container = running.nodes.get(n.name);
-    if (!container)
-      return [{ problem: `the container of node ${n.name} was removed`, fix: `run ${up} to recreate it` }];
-    if (unfinished.includes(n.name))
-      return [{ problem: `node ${n.name} was interrupted during start-up`, fix: `run ${up} to recreate it` }];
-    if (container.running) return [];
-    return [
-      {
-        problem: `node ${n.name} is not running`,
-        fix: `run \`lab heal ${name}\` if a fault is active, otherwise ${up}; \`lab logs ${name} ${n.name}\` shows its last output`,
-      },
-    ];
+    if (!container) return withNodeFix(`the container of node ${n.name} was removed`);
+    if (unfinished.includes(n.name)) return withNodeFix(`node ${n.name} was interrupted during start-up`);
+    const fix = `run \`lab heal ${name}\` if a fault is active, otherwise ${up}; \`lab logs ${name} ${n.name}\` shows its last output`;
+    return container.running ? [] : [{ problem: `node ${n.name} is not running`, fix }];
   });
 }
 
@@ -61,33 +51,13 @@ function toDeployment(name: string, containers: readonly Container[]): LabDeploy
   const [revision] = containers
     .filter((c) => getRevision(c) > 0 && getFabricId(c) === fabric?.id)
     .sort((a, b) => getRevision(b) - getRevision(a));
-  const definition = (revision ?? fabric)?.labels[LABEL.definition];
   const createdBy = fabric?.labels[LABEL.createdBy];
-  const lab = definition === undefined || createdBy === undefined ? undefined : readDefinition(definition);
-  const nodeContainers = containers.filter(
-    (c) =>
-      c !== fabric &&
-      ![APPLICATION_KIND, HELPER_KIND].includes(c.labels[LABEL.kind] ?? '') &&
-      (!fabric || getFabricId(c) === fabric.id),
-  );
+  const lab = createdBy === undefined ? undefined : tryUnpackLab((revision ?? fabric)?.labels[LABEL.definition]);
+  const isNode = (c: Container) =>
+    c !== fabric && ![APPLICATION_KIND, HELPER_KIND].includes(c.labels[LABEL.kind] ?? '');
+  const nodeContainers = containers.filter((c) => isNode(c) && (!fabric || getFabricId(c) === fabric.id));
   const nodes = new Map(nodeContainers.map((c) => [c.labels[LABEL.node] ?? c.name, c]));
-  return {
-    name,
-    containers,
-    nodes,
-    ...(lab ? { lab } : {}),
-    ...(fabric ? { fabric } : {}),
-    ...(revision ? { revision } : {}),
-    ...(createdBy === undefined ? {} : { createdBy }),
-  };
-}
-
-function readDefinition(text: string): Lab | undefined {
-  try {
-    return unpackLab(text);
-  } catch {
-    return undefined;
-  }
+  return { name, containers, nodes, lab, fabric, revision, createdBy };
 }
 
 /** Summarizes a lab's state: `running`, `broken` or `3 of 5 nodes`. */
@@ -104,14 +74,11 @@ export async function inspectDeployment(engine: Engine, name: string): Promise<L
 
 /** Returns every lab in the engine, by name. */
 export async function listDeployments(engine: Engine): Promise<readonly LabDeployment[]> {
-  const byName = new Map<string, Container[]>();
-  for (const c of await engine.list(LABEL.lab)) {
-    const name = c.labels[LABEL.lab] ?? '';
-    byName.set(name, [...(byName.get(name) ?? []), c]);
-  }
-  return [...byName]
-    .map(([name, containers]) => toDeployment(name, containers))
-    .sort((a, b) => a.name.localeCompare(b.name));
+  const containers = await engine.list(LABEL.lab);
+  const getLabName = (c: Container) => c.labels[LABEL.lab] ?? '';
+  const listContainers = (name: string) => containers.filter((c) => getLabName(c) === name);
+  const names = [...new Set(containers.map(getLabName))].sort((a, b) => a.localeCompare(b));
+  return names.map((name) => toDeployment(name, listContainers(name)));
 }
 
 /**

@@ -24,10 +24,8 @@ export function estimateLabMemoryMb(lab: Lab): number {
   const maxKernelMb = Math.max(...Object.values(kernels).map((k) => k.estimatedMemoryMb));
   const nodeMemoryMb = (n: LabNode) => {
     const kernel = getRequestedKernel(lab, n);
-    return (
-      (kernel === 'auto' ? maxKernelMb : kernels[kernel].estimatedMemoryMb) +
-      (n.driver ? getDriver(n).needs.memoryMb : 0)
-    );
+    const kernelMb = kernel === 'auto' ? maxKernelMb : kernels[kernel].estimatedMemoryMb;
+    return kernelMb + (n.driver ? getDriver(n).needs.memoryMb : 0);
   };
   return lab.nodes.reduce((sum, n) => sum + nodeMemoryMb(n), kernels[HOST_KERNEL].estimatedMemoryMb);
 }
@@ -45,35 +43,24 @@ export interface ResourceDemand {
  */
 export function estimateResourceDemand(lab: Lab): ResourceDemand {
   const pollingNodes = lab.nodes.filter((n) => requiredHugePagesMb(n) !== undefined).length;
-  const flows = Math.max(
-    0,
-    ...lab.scenario.map((s) =>
-      s.kind === 'fault' && s.flows > 1 ? s.flows * lab.nodes.filter((n) => n.kind === 'client').length : 0,
-    ),
-  );
-  return {
-    labs: 1 + 2 * pollingNodes + Math.ceil(flows / FLOWS_PER_SLOT),
-    memoryMb: estimateLabMemoryMb(lab),
-  };
+  const clients = lab.nodes.filter((n) => n.kind === 'client').length;
+  const flows = Math.max(0, ...lab.scenario.map((s) => (s.kind === 'fault' && s.flows > 1 ? s.flows * clients : 0)));
+  return { labs: 1 + 2 * pollingNodes + Math.ceil(flows / FLOWS_PER_SLOT), memoryMb: estimateLabMemoryMb(lab) };
 }
 
 /** Measures the free capacity of the engine's host, which may be remote. `jobs` overrides the concurrency. */
 export async function measureCapacity(engine: Engine, jobs: number | undefined): Promise<Capacity> {
   const command = shellCommand('nproc; grep MemAvailable /proc/meminfo');
-  const { stdout } = await engine.runOnce(getImageTag(NODE_IMAGE), command, kernels[HOST_KERNEL].needs, {
-    'lvslab.probe': 'capacity',
-  });
+  const labels = { 'lvslab.probe': 'capacity' };
+  const { stdout } = await engine.runOnce(getImageTag(NODE_IMAGE), command, kernels[HOST_KERNEL].needs, labels);
   const cpus = Number(/^\d+/.exec(stdout)?.[0] ?? 1);
   const freeMb = Number(/MemAvailable: +(\d+)/.exec(stdout)?.[1] ?? 0) / 1024;
   // Labs spend most of their time waiting for adverts, dead intervals and health checks.
   const labs = Math.max(1, jobs ?? cpus + 1);
   const memoryMb = freeMb * USABLE_MEMORY_FRACTION;
   const reason = jobs === undefined ? `${cpus} CPUs` : 'set by --jobs';
-  return {
-    labs,
-    memoryMb,
-    description: `${labs} at a time (${reason}), using up to ${Math.round(memoryMb)} MB of ${Math.round(freeMb)} MB free`,
-  };
+  const description = `${labs} at a time (${reason}), using up to ${Math.round(memoryMb)} MB of ${Math.round(freeMb)} MB free`;
+  return { labs, memoryMb, description };
 }
 
 /**
@@ -89,62 +76,43 @@ export async function runWithinCapacity<T, R>(
   work: (item: T, acquireExclusive: () => Promise<void>) => Promise<R>,
   signal: AbortSignal,
 ): Promise<readonly R[]> {
-  const waiting = items.map((item, index) => ({ item, index, demand: getDemand(item) }));
+  const waiting = new Set(items.map((item, index) => ({ item, index, ...getDemand(item) })));
+  /** The jobs that use capacity. */
+  const active = new Set<ResourceDemand>();
+  /** The jobs that wait to run alone, with the functions that resume them. */
+  const suspended: { readonly job: ResourceDemand; readonly resume: () => void }[] = [];
   const results = new Map<number, R>();
-  const running = new Set<Promise<void>>();
-  const used = { labs: 0, memoryMb: 0 };
-  const adjustUsage = ({ labs, memoryMb }: ResourceDemand, sign: 1 | -1) => {
-    used.labs += sign * labs;
-    used.memoryMb += sign * memoryMb;
-  };
-  const fits = ({ labs, memoryMb }: ResourceDemand) =>
-    used.labs + labs <= capacity.labs && used.memoryMb + memoryMb <= capacity.memoryMb;
-  let failure: { readonly error: unknown } | undefined;
-  let active = 0;
+  const errors: unknown[] = [];
   let wake = () => {};
-  /** Jobs waiting to run alone. */
-  const exclusiveQueue: (() => void)[] = [];
-  const enter = (demand: ResourceDemand) => {
-    adjustUsage(demand, 1);
-    active++;
-  };
-  const leave = (demand: ResourceDemand) => {
-    adjustUsage(demand, -1);
-    active--;
+  const fits = (job: ResourceDemand, resource: keyof ResourceDemand) =>
+    [...active].reduce((sum, other) => sum + other[resource], job[resource]) <= capacity[resource];
+  const leave = (job: ResourceDemand) => {
+    active.delete(job);
     wake();
   };
-  const createExclusiveRequest = (demand: ResourceDemand) => () =>
-    new Promise<void>((done) => {
-      exclusiveQueue.push(() => {
-        enter(demand);
-        done();
-      });
-      leave(demand);
+  const suspend = (job: ResourceDemand) =>
+    new Promise<void>((resume) => {
+      suspended.push({ job, resume });
+      leave(job);
     });
-  while (waiting.length > 0 || running.size > 0) {
-    const nextIndex = waiting.findIndex(({ demand }) => active === 0 || fits(demand));
-    if (nextIndex >= 0 && !signal.aborted && !failure) {
-      const [next] = waiting.splice(nextIndex, 1);
-      if (!next) break;
-      enter(next.demand);
-      const job = work(next.item, createExclusiveRequest(next.demand))
-        .then(
-          (result) => void results.set(next.index, result),
-          (error: unknown) => {
-            failure ??= { error };
-          },
-        )
-        .finally(() => {
-          leave(next.demand);
-          running.delete(job);
-        });
-      running.add(job);
-    } else if (active === 0 && exclusiveQueue.length > 0) {
-      exclusiveQueue.shift()?.();
-    } else if (running.size > 0) {
-      await Promise.race([...running, new Promise<void>((done) => (wake = done))]);
-    } else break;
+  for (;;) {
+    const next = [...waiting].find((job) => active.size === 0 || (fits(job, 'labs') && fits(job, 'memoryMb')));
+    if (next && !signal.aborted && errors.length === 0) {
+      waiting.delete(next);
+      active.add(next);
+      void work(next.item, () => suspend(next))
+        .then((result) => results.set(next.index, result))
+        .catch((error: unknown) => errors.push(error))
+        .finally(() => leave(next));
+    } else if (active.size > 0) {
+      await new Promise<void>((resolve) => (wake = resolve));
+    } else {
+      const first = suspended.shift();
+      if (!first) break;
+      active.add(first.job);
+      first.resume();
+    }
   }
-  if (failure) throw failure.error;
+  if (errors.length > 0) throw errors[0];
   return [...results].sort(([a], [b]) => a - b).map(([, result]) => result);
 }

@@ -6,25 +6,18 @@ import { requireDefined } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import type { Container } from '../runtime/engine/engine.ts';
 import { getContainerName, getFabricId, isFabric } from '../runtime/engine/labels.ts';
-import type { LabDeployment, UnfinishedNodes } from './lab-state.ts';
+import type { KernelsByNode, LabDeployment, UnfinishedNodes } from './lab-state.ts';
 
 /**
  * An engine operation and the reason for it. `target` is a node name, or a container name for a removal. `lock` starts
  * the fabric and takes the lab lock.
  */
-export type PlanOperation =
-  | { readonly op: 'remove'; readonly target: string; readonly id: string; readonly cause: string }
-  | { readonly op: 'create'; readonly target: string; readonly kernel: KernelName; readonly cause: string }
-  | { readonly op: 'create-fabric'; readonly target: string; readonly cause: string }
-  | { readonly op: 'start'; readonly target: string; readonly cause: string }
-  | { readonly op: 'lock'; readonly target: string; readonly cause: string }
-  | {
-      readonly op: 'connect';
-      readonly target: string;
-      readonly nodes: readonly string[];
-      readonly bridges: boolean;
-      readonly cause: string;
-    };
+export type PlanOperation = { readonly target: string; readonly cause: string } & (
+  | { readonly op: 'create-fabric' | 'lock' | 'start' }
+  | { readonly op: 'remove'; readonly id: string }
+  | { readonly op: 'create'; readonly kernel: KernelName }
+  | { readonly op: 'connect'; readonly nodes: readonly string[]; readonly bridges: boolean }
+);
 
 /** A sequence of stages. The operations within a stage run in parallel. */
 export type DeploymentPlan = readonly (readonly PlanOperation[])[];
@@ -68,95 +61,64 @@ function describeChangedFiles(before: LabNode, after: LabNode): string {
   return changed.length > 0 ? ` (${changed.map((file) => file.path).join(', ')})` : '';
 }
 
+interface ReconcileOptions {
+  /** Replaces the lab even if it could be repaired. */
+  readonly recreate?: boolean;
+  readonly unfinished?: UnfinishedNodes;
+  /** The nodes that stay exited. */
+  readonly kept?: readonly string[];
+}
+
 /**
  * Plans the operations needed to get a lab running, if any. Exited nodes are restarted and reconnected. Nodes whose
  * start-up was interrupted are recreated, because their state is unknown. If the fabric is not running, all links are
  * lost and the entire lab is recreated.
  */
-export function reconcile(
-  lab: Lab,
-  kernels: ReadonlyMap<string, KernelName>,
-  running: LabDeployment,
-  {
-    recreate = false,
-    unfinished = [],
-    kept = [],
-  }: { readonly recreate?: boolean; readonly unfinished?: UnfinishedNodes; readonly kept?: readonly string[] } = {},
-): DeploymentPlan {
-  const reason = getRecreateReason(running, { recreate, unfinished });
-  if (reason === undefined) return planRepair(lab, kernels, running, unfinished, kept);
+export function reconcile(lab: Lab, kernels: KernelsByNode, running: LabDeployment, options: ReconcileOptions = {}) {
+  const reason = getRecreateReason(running, options);
+  if (reason === undefined) return planRepair(lab, kernels, running, options);
   const names = lab.nodes.map((n) => n.name);
-  const stages: (readonly PlanOperation[])[] = [
+  const fabric = { target: getContainerName(lab.name), cause: 'new' };
+  return omitEmptyStages([
     ...planRemoval(running.containers, reason),
     // Create the fabric first, so that everything else can be found and removed through it.
-    [{ op: 'create-fabric', target: getContainerName(lab.name), cause: 'new' }],
-    [
-      { op: 'lock', target: getContainerName(lab.name), cause: 'new' },
-      ...names.map((n): PlanOperation => ({ op: 'create', target: n, kernel: getKernel(kernels, n), cause: 'new' })),
-    ],
-    names.map((n): PlanOperation => ({ op: 'start', target: n, cause: 'new' })),
-    [{ op: 'connect', target: getContainerName(lab.name), nodes: names, bridges: true, cause: 'new' }],
-  ];
-  return stages.filter((stage) => stage.length > 0);
+    [{ op: 'create-fabric', ...fabric }],
+    [{ op: 'lock', ...fabric }, ...names.map((name) => planCreation(kernels, name, 'new'))],
+    names.map((target) => ({ op: 'start', target, cause: 'new' })),
+    [{ op: 'connect', ...fabric, nodes: names, bridges: true }],
+  ]);
 }
 
-/** Plans the start of the nodes that a running fabric lacks, except `kept`, which stay exited. */
-export function planRepair(
-  lab: Lab,
-  kernels: ReadonlyMap<string, KernelName>,
-  running: LabDeployment,
-  unfinished: UnfinishedNodes = [],
-  kept: readonly string[] = [],
-): DeploymentPlan {
-  const interrupted = lab.nodes
-    .filter((n) => unfinished.includes(n.name) && running.nodes.has(n.name))
-    .map((n) => n.name);
-  const exited = lab.nodes
-    .filter((n) => running.nodes.get(n.name)?.running === false && ![...interrupted, ...kept].includes(n.name))
-    .map((n) => n.name);
-  const absent = lab.nodes.filter((n) => !running.nodes.has(n.name)).map((n) => n.name);
-  const toCreate = [...absent, ...interrupted];
-  const toStart = [...exited, ...toCreate];
-  const orphans = findOrphans(lab, running).map(
-    (c): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause: 'left over from another run' }),
-  );
-  if (toStart.length === 0) return orphans.length > 0 ? [orphans] : [];
-  return [
+/** Plans the start of the nodes that a running fabric lacks. */
+export function planRepair(lab: Lab, kernels: KernelsByNode, running: LabDeployment, options: ReconcileOptions = {}) {
+  const { unfinished = [], kept = [] } = options;
+  const names = lab.nodes.map((n) => n.name);
+  const interrupted = names.filter((n) => unfinished.includes(n) && running.nodes.has(n));
+  const exited = names.filter((n) => running.nodes.get(n)?.running === false && ![...interrupted, ...kept].includes(n));
+  const absent = names.filter((n) => !running.nodes.has(n));
+  const nodes = [...exited, ...absent, ...interrupted];
+  const interruption = 'start-up was interrupted';
+  const cause = 'links were lost with the network namespaces';
+  return omitEmptyStages([
     [
-      ...orphans,
-      ...interrupted.map((n): PlanOperation => {
-        const { name, id } = requireDefined(running.nodes.get(n), `container of ${n}`);
-        return { op: 'remove', target: name, id, cause: 'start-up was interrupted' };
-      }),
+      ...findOrphans(lab, running).map((c) => planContainerRemoval(c, 'left over from another run')),
+      ...interrupted.flatMap((n) => running.nodes.get(n) ?? []).map((c) => planContainerRemoval(c, interruption)),
     ],
-    toCreate.map(
-      (n): PlanOperation => ({
-        op: 'create',
-        target: n,
-        kernel: getKernel(kernels, n),
-        cause: interrupted.includes(n) ? 'start-up was interrupted' : 'container is missing',
-      }),
-    ),
-    toStart.map(
-      (n): PlanOperation => ({ op: 'start', target: n, cause: exited.includes(n) ? 'container exited' : 'new' }),
-    ),
     [
-      {
-        op: 'connect',
-        target: getContainerName(lab.name),
-        nodes: toStart,
-        bridges: false,
-        cause: 'links were lost with the network namespaces',
-      },
+      ...absent.map((name) => planCreation(kernels, name, 'container is missing')),
+      ...interrupted.map((name) => planCreation(kernels, name, interruption)),
     ],
-  ].filter((stage): stage is PlanOperation[] => stage.length > 0);
+    nodes.map((target) => ({ op: 'start', target, cause: exited.includes(target) ? 'container exited' : 'new' })),
+    nodes.length > 0 ? [{ op: 'connect', target: getContainerName(lab.name), nodes, bridges: false, cause }] : [],
+  ]);
+}
+
+function omitEmptyStages(plan: DeploymentPlan): DeploymentPlan {
+  return plan.filter((stage) => stage.length > 0);
 }
 
 /** Returns why the lab must be recreated: '' if it does not exist yet, undefined if it can be reused. */
-function getRecreateReason(
-  running: LabDeployment,
-  { recreate, unfinished }: { readonly recreate: boolean; readonly unfinished: UnfinishedNodes },
-): string | undefined {
+function getRecreateReason(running: LabDeployment, { recreate, unfinished }: ReconcileOptions): string | undefined {
   if (running.containers.length === 0) return '';
   if (recreate) return '--recreate';
   if (!running.fabric) return 'fabric container is missing';
@@ -172,21 +134,21 @@ function findOrphans(lab: Lab, running: LabDeployment): readonly Container[] {
   return running.containers.filter((c) => getFabricId(c) !== running.fabric?.id || isUnknownNode(c.labels[LABEL.node]));
 }
 
-function getKernel(kernels: ReadonlyMap<string, KernelName>, node: string): KernelName {
-  const kernel = kernels.get(node);
-  if (!kernel) throw new Error(`no kernel was chosen for ${node}`);
-  return kernel;
+function planCreation(kernels: KernelsByNode, node: string, cause: string): PlanOperation {
+  return { op: 'create', target: node, kernel: requireDefined(kernels.get(node), `kernel of ${node}`), cause };
+}
+
+function planContainerRemoval({ name, id }: Container, cause: string) {
+  return { op: 'remove', target: name, id, cause } as const;
 }
 
 /**
  * Plans the removal of a lab's containers. The fabric goes last, because it identifies the nodes and they mount its
  * volume.
  */
-export function planRemoval(containers: readonly Container[], cause = 'lab teardown'): DeploymentPlan {
-  const remove = (c: Container): PlanOperation => ({ op: 'remove', target: c.name, id: c.id, cause });
-  const fabrics = containers.filter(isFabric);
-  const nodes = containers.filter((c) => !isFabric(c));
-  return [nodes.map(remove), fabrics.map(remove)].filter((stage) => stage.length > 0);
+export function planRemoval(containers: readonly Container[], cause = 'lab teardown') {
+  const stages = [containers.filter((c) => !isFabric(c)), containers.filter(isFabric)];
+  return stages.filter((stage) => stage.length > 0).map((stage) => stage.map((c) => planContainerRemoval(c, cause)));
 }
 
 /** Returns the targets that a plan starts. */
@@ -196,17 +158,12 @@ export function getStartedNodes(plan: DeploymentPlan): readonly string[] {
 
 /** Formats the plan as text, one operation per line, for `--dry-run`. */
 export function formatPlan(plan: DeploymentPlan): string {
-  return plan
-    .flatMap((stage, i) =>
-      stage.map(
-        (op) =>
-          `${i + 1} ${op.op} ${op.target}${'kernel' in op ? ` kernel=${op.kernel}` : ''}${'nodes' in op ? ` ${op.nodes.join(',')}` : ''}${op.cause ? `  (${op.cause})` : ''}`,
-      ),
-    )
-    .join('\n');
+  const format = (op: PlanOperation) =>
+    `${op.op} ${op.target}${'kernel' in op ? ` kernel=${op.kernel}` : ''}${'nodes' in op ? ` ${op.nodes.join(',')}` : ''}${op.cause ? `  (${op.cause})` : ''}`;
+  return plan.flatMap((stage, i) => stage.map((op) => `${i + 1} ${format(op)}`)).join('\n');
 }
 
 /** Returns the kernels for which a running lab's nodes were created. */
-export function getRunningKernels(running: LabDeployment): ReadonlyMap<string, KernelName> {
+export function getRunningKernels(running: LabDeployment): KernelsByNode {
   return new Map([...running.nodes].map(([name, c]) => [name, c.labels[LABEL.kernel] as KernelName]));
 }

@@ -4,8 +4,8 @@ import { scriptCommand } from '../core/util/shell.ts';
 import { formatBuild } from '../nodes/images/custom-build.ts';
 import { ensureImages } from '../runtime/images/ensure-images.ts';
 import { createCommandChange } from './changes.ts';
+import { startHelper } from './containers.ts';
 import { type LabExecutor, ObservationError } from './executor.ts';
-import { startHelper } from './helper.ts';
 import { getKeepalivedImage } from './kernels/choose-kernels.ts';
 
 /** How long a custom build may take to print its version. */
@@ -38,14 +38,8 @@ export async function copyKeepalived(executor: LabExecutor, node: string, build:
   await ensureImages(engine, [image], log);
   const id = await startHelper(executor, image);
   try {
-    const identity = parseIdentity(
-      (
-        await engine.exec(id, scriptCommand('upgrade', 'describe', 'installed'), {
-          signal,
-          timeoutMs: VERSION_TIMEOUT_MS,
-        })
-      ).stdout,
-    );
+    const describe = scriptCommand('upgrade', 'describe', 'installed');
+    const identity = parseIdentity((await engine.exec(id, describe, { signal, timeoutMs: VERSION_TIMEOUT_MS })).stdout);
     const { stdout, stderr, exit } = await engine.execStream(id, scriptCommand('upgrade', 'pack'));
     stderr.resume();
     const [archive, code] = await Promise.all([buffer(stdout), exit]);

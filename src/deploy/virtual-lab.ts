@@ -2,15 +2,13 @@ import type { EventSink } from '../core/events.ts';
 import type { OptionalKernelFeature } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
-import type { Step } from '../core/model/step.ts';
-import { getExpectations, KERNEL_PROGRAM, listStepFaults } from '../core/model/step.ts';
+import { getExpectations, KERNEL_PROGRAM, listStepFaults, type Step } from '../core/model/step.ts';
 import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
 import { getKernelRequirements } from '../nodes/provision/kernel-requirements.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
-import type { GuestOptions } from '../runtime/virtual/virtual-engine.ts';
-import { startVirtualEngine, type VirtualEngine } from '../runtime/virtual/virtual-engine.ts';
+import { type GuestOptions, startVirtualEngine, type VirtualEngine } from '../runtime/virtual/virtual-engine.ts';
 import { getLabImages, UnsupportedLabError } from './kernels/choose-kernels.ts';
 import { ensureLabImages } from './lifecycle.ts';
 
@@ -80,11 +78,7 @@ export async function startLabGuest(
     );
   await ensureLabImages(engine, lab, emit);
   const base = getImageTag(NODE_IMAGE);
-  const others = new Set(
-    getLabImages(lab)
-      .map(getImageTag)
-      .filter((tag) => tag !== base),
-  );
+  const others = [...new Set(getLabImages(lab).map(getImageTag))].filter((tag) => tag !== base);
   const memoryMb = GUEST_MEMORY_MB.base + GUEST_MEMORY_MB.perNode * lab.nodes.length;
   return startVirtualEngine(engine, { ...options, name: lab.name, images: [base, ...others], memoryMb });
 }

@@ -1,6 +1,5 @@
 import { type Failure, usageError } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
-import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getNode } from '../../core/model/lookup.ts';
@@ -11,13 +10,14 @@ import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { packLab } from '../../runtime/engine/labels.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { buildBridgeCommands, packFiles } from '../../runtime/fabric/wiring.ts';
+import { startHelper } from '../containers.ts';
 import { type ExecuteOptions, PlanRunner } from '../execute.ts';
 import type { LabExecutor } from '../executor.ts';
-import { startHelper } from '../helper.ts';
 import type { LabLock } from '../lab-lock.ts';
 import type { LabDeployment } from '../lab-state.ts';
 import { inspectDeployment } from '../observe.ts';
 import { getRunningKernels, planRepair } from '../reconcile.ts';
+import { waitForAll } from '../wait.ts';
 import { type EditPlan, listNodes, NETWORK_FILES, type NodeUpdate, sortBackupsFirst } from './plan-edit.ts';
 
 const LOG_LINE_COUNT = 15;
@@ -29,7 +29,12 @@ interface ApplyOptions extends ExecuteOptions {
   readonly confirm: () => Promise<readonly string[]>;
 }
 
-interface EditProgress {
+/** An edit that is being applied. */
+interface Edit {
+  readonly executor: LabExecutor;
+  /** The lab to arrive at. */
+  readonly plan: Pick<EditPlan, 'lab' | 'kernels'>;
+  readonly options: ApplyOptions;
   readonly updates: readonly NodeUpdate[];
   /** The nodes that can only be restored by recreating them. */
   readonly modified: string[];
@@ -54,21 +59,18 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
     throw rejection;
   }
 
-  const modified: string[] = [];
+  const edit: Edit = { executor, plan, options, updates, modified: [] };
   try {
     await changeBridges(executor, listExtraSegments(plan.lab, oldLab).flatMap(buildBridgeCommands));
     for (const nodes of groupReplacements(plan)) {
-      modified.push(...nodes);
-      await replaceNodes(executor, plan, nodes, options);
+      edit.modified.push(...nodes);
+      await replaceNodes(edit, nodes);
     }
-    await waitForAll([
-      commitUpdates(executor, plan, { updates, modified }, options),
-      storeDefinition(executor, plan.lab, executor.running),
-    ]);
+    await waitForAll([commitUpdates(edit), storeDefinition(executor, plan.lab, executor.running)]);
   } catch (error) {
     if (executor.signal.aborted) throw error;
     options.emit({ type: 'note', text: `restoring ${oldLab.name} as it was` });
-    await rollBack(executor, plan.lab, { updates, modified }, options).catch((cause: Error) => {
+    await rollBack(edit).catch((cause: Error) => {
       if (executor.signal.aborted) throw cause;
       throw usageError(
         'edit-not-restored',
@@ -76,18 +78,13 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
         'some nodes are down; fix the file and run `lab up` again',
       );
     });
-    await lock.begin(options.unfinished.filter((node) => !modified.includes(node)));
+    await lock.begin(options.unfinished.filter((node) => !edit.modified.includes(node)));
     throw error;
   }
 
   await removeNodes(executor, listNodes(plan, 'remove'));
   await deleteBridges(executor, listExtraSegments(oldLab, plan.lab));
   await lock.commit();
-}
-
-/** Like `Promise.all`, but nothing is still running when it rejects. */
-async function waitForAll(promises: readonly Promise<unknown>[]): Promise<void> {
-  for (const result of await Promise.allSettled(promises)) if (result.status === 'rejected') throw result.reason;
 }
 
 /** Installs a node's new files. Returns the failure if a program rejects them. */
@@ -115,7 +112,7 @@ function createRejection(lab: Lab, node: string, reason: string): Failure {
 
 /** Returns the error for a node that did not reload. It quotes the node's log, which the rollback deletes. */
 export async function createReloadFailure(executor: LabExecutor, lab: Lab, node: string, reason: string) {
-  const log = await readContainerLog(executor.engine, executor.getContainerId(node), { timestamps: false });
+  const log = await readContainerLog(executor.engine, executor.getContainerId(node));
   const lines = log.trimEnd().split(/\r?\n/).slice(-LOG_LINE_COUNT);
   return createRejection(lab, node, [reason, 'its log ends with:', ...lines].join('\n'));
 }
@@ -132,39 +129,28 @@ function groupReplacements(plan: EditPlan): readonly (readonly string[])[] {
 }
 
 /** Recreates the modified nodes from their old definitions and images. A custom build may have changed on disk. */
-async function rollBack(
-  executor: LabExecutor,
-  newLab: Lab,
-  { updates, modified }: EditProgress,
-  options: ExecuteOptions,
-): Promise<void> {
+async function rollBack(edit: Edit): Promise<void> {
+  const { executor, modified } = edit;
   const { lab, running } = executor;
   const imageTags = new Map([...running.nodes].map(([name, { labels }]) => [name, labels[LABEL.image]]));
-  await revertUpdates(
-    executor,
-    updates.filter(({ node }) => !modified.includes(node)),
-  );
+  const plan = { lab, kernels: getRunningKernels(running) };
+  const uncommitted = edit.updates.filter(({ node }) => !modified.includes(node));
+  await revertUpdates(executor, uncommitted);
   await storeDefinition(executor, lab, await inspectDeployment(executor.engine, lab.name));
   // A node whose large file has changed cannot be restored, and must not take the others with it.
   const withLargeFiles = lab.nodes
     .filter(({ name, files }) => modified.includes(name) && Object.values(files).some((file) => file.external))
     .map(({ name }) => name);
-  for (const nodes of [
-    modified.filter((name) => !withLargeFiles.includes(name)),
-    ...withLargeFiles.map((name) => [name]),
-  ])
-    await replaceNodes(executor, { lab, kernels: getRunningKernels(running) }, nodes, { ...options, imageTags });
-  await deleteBridges(executor, listExtraSegments(newLab, lab));
+  const others = modified.filter((name) => !withLargeFiles.includes(name));
+  for (const nodes of [others, ...withLargeFiles.map((name) => [name])])
+    await replaceNodes({ ...edit, plan, options: { ...edit.options, imageTags } }, nodes);
+  await deleteBridges(executor, listExtraSegments(edit.plan.lab, lab));
 }
 
 /** The order keeps directors from sending connections to a real server that is not ready for them. */
-async function commitUpdates(
-  executor: LabExecutor,
-  plan: EditPlan,
-  { updates, modified }: EditProgress,
-  options: ApplyOptions,
-) {
-  const { lab } = plan;
+async function commitUpdates(edit: Edit): Promise<void> {
+  const { executor, updates, modified, options } = edit;
+  const { lab } = edit.plan;
   const commit = async ({ node }: NodeUpdate) => {
     modified.push(node);
     const { code, stdout } = await executor.tryRun(node, scriptCommand('edit', 'commit'));
@@ -181,7 +167,7 @@ async function commitUpdates(
     const addresses = network['ip.batch']?.filter((line) => line.startsWith('addr replace ')) ?? [];
     if (addresses.length > 0) await executor.run(node, ['ip', '-batch', '-'], Buffer.from(`${addresses.join('\n')}\n`));
   }
-  for (const node of stale) await replaceNodes(executor, plan, [node], options);
+  for (const node of stale) await replaceNodes(edit, [node]);
 }
 
 /** Labels cannot be changed, so a new container takes over the definition. */
@@ -197,10 +183,8 @@ function listExtraSegments(lab: Lab, other: Lab): readonly string[] {
 }
 
 function deleteBridges(executor: LabExecutor, segments: readonly string[]): Promise<void> {
-  return changeBridges(
-    executor,
-    segments.map((name) => `link del dev ${name}`),
-  );
+  const commands = segments.map((name) => `link del dev ${name}`);
+  return changeBridges(executor, commands);
 }
 
 /** Ignores errors, since an interrupted edit may have made the change. A node reports a bridge that is missing. */
@@ -217,21 +201,13 @@ async function removeNodes({ engine, running }: LabExecutor, nodes: readonly str
 }
 
 /** Removes the containers of these nodes, and creates those that the lab has. */
-async function replaceNodes(
-  executor: LabExecutor,
-  { lab, kernels }: { readonly lab: Lab; readonly kernels: ReadonlyMap<string, KernelName> },
-  nodes: readonly string[],
-  options: ExecuteOptions,
-): Promise<void> {
+async function replaceNodes({ executor, plan: { lab, kernels }, options }: Edit, nodes: readonly string[]) {
   if (nodes.length === 0) return;
   await removeNodes(executor, nodes);
   const remaining = await inspectDeployment(executor.engine, lab.name);
   // Other nodes wait for their turn, and those that the edit removes stay for now.
-  const stages = planRepair(
-    { ...lab, nodes: lab.nodes.filter(({ name }) => nodes.includes(name) && kernels.has(name)) },
-    kernels,
-    remaining,
-  );
+  const newNodes = lab.nodes.filter(({ name }) => nodes.includes(name) && kernels.has(name));
+  const stages = planRepair({ ...lab, nodes: newNodes }, kernels, remaining);
   const runner = new PlanRunner(executor.engine, lab, kernels, remaining, options);
   await runner.run(stages.map((stage) => stage.filter(({ op }) => op !== 'remove')));
 }

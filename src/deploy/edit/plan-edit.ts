@@ -14,10 +14,10 @@ import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
 import { kernels } from '../../nodes/kernels/index.ts';
 import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
 import { buildInstalledFiles, FAULT_FILES_FOLDER } from '../../nodes/provision/files.ts';
+import { getNodeRequirements } from '../containers.ts';
 import { getNodeImage } from '../kernels/choose-kernels.ts';
-import type { RunningLab } from '../lab-state.ts';
+import type { KernelsByNode, RunningLab } from '../lab-state.ts';
 import { diffLabs } from '../reconcile.ts';
-import { getNodeRequirements } from '../requirements.ts';
 
 /** The files with which a node sets up its network at boot, each with the batch file of an edit that takes its changes. */
 export const NETWORK_FILES: Readonly<Record<string, string>> = {
@@ -79,7 +79,7 @@ export type NodeEdit =
 export interface EditPlan {
   /** The desired lab, and the kernel of each of its nodes. */
   readonly lab: Lab;
-  readonly kernels: ReadonlyMap<string, KernelName>;
+  readonly kernels: KernelsByNode;
   /** The differences between the two definitions, in words. */
   readonly changes: readonly string[];
   /** The nodes that are affected. */
@@ -97,7 +97,7 @@ const PASSIVE_PATHS = [FAULT_FILES_FOLDER, '/lab/checks', '/lab/services'];
 export function planEdit(
   running: RunningLab,
   lab: Lab,
-  nodeKernels: ReadonlyMap<string, KernelName>,
+  nodeKernels: KernelsByNode,
   unfinished: readonly string[] = [],
 ): EditPlan | undefined {
   const getKernel = (node: LabNode) => requireDefined(nodeKernels.get(node.name), `kernel of ${node.name}`);
@@ -117,20 +117,14 @@ export function planEdit(
     if (!container.running) return recreate('it is not running');
     if (container.labels[LABEL.kernel] !== getKernel(node)) return recreate('its kernel has changed');
     if (hasOtherImage(node)) return recreate('its software has changed');
-    const result = planNodeUpdate(
-      renderNode(running.lab, previous, getKernel(node)),
-      renderNode(lab, node, getKernel(node)),
-    );
+    const before = renderNode(running.lab, previous, getKernel(node));
+    const result = planNodeUpdate(before, renderNode(lab, node, getKernel(node)));
     if (typeof result === 'string') return recreate(restoreSourcePaths(node, result));
     return Object.keys(result.files).length > 0 ? result : [];
   });
   const removed = [...running.nodes.keys()].filter((name) => !nodeKernels.has(name));
-  return {
-    lab,
-    kernels: nodeKernels,
-    changes,
-    nodes: [...edits, ...removed.map((node): NodeEdit => ({ action: 'remove', node }))],
-  };
+  const removals = removed.map((node): NodeEdit => ({ action: 'remove', node }));
+  return { lab, kernels: nodeKernels, changes, nodes: [...edits, ...removals] };
 }
 
 type RenderedNode = ReturnType<typeof renderNode>;

@@ -1,7 +1,7 @@
 import type { Fault } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
+import type { TimestampUs } from '../../nodes/faults/fault.ts';
 import { parseFault } from '../../nodes/faults/parse.ts';
 import { createUndoFailure, type JournalEntry, readJournal, UNDO_TIMEOUT_MS } from '../changes.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
@@ -26,13 +26,9 @@ export async function injectFault(executor: LabExecutor, fault: Fault): Promise<
 export function describeRedundancy(fault: Fault, activeFaults: readonly Fault[]): string | undefined {
   if (faultDefinitions[fault.kind].isOneShot) return undefined;
   const getTarget = ({ node, other = '', program }: Fault) => [[node, other].sort(), program].join();
-  const covering = activeFaults.filter(
-    (active) =>
-      getTarget(active) === getTarget(fault) &&
-      (active.kind === fault.kind
-        ? active.amount === fault.amount
-        : active.kind === 'cut' && fault.segments.length > 0),
-  );
+  const covers = ({ kind, amount }: Fault) =>
+    kind === fault.kind ? amount === fault.amount : kind === 'cut' && fault.segments.length > 0;
+  const covering = activeFaults.filter((active) => getTarget(active) === getTarget(fault) && covers(active));
   const isCovered = (segment: string) => covering.some(({ segments }) => segments.includes(segment));
   return covering.length > 0 && fault.segments.every(isCovered)
     ? `${formatList(covering.map(({ text }) => text))} ${covering.length > 1 ? 'are' : 'is'} already active`
@@ -50,7 +46,7 @@ async function describeExitedTarget(executor: LabExecutor, { kind, node, other }
 
 function applyFault(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
   return executor.changes.apply([toUndoableChange(fault, UNDO_TIMEOUT_MS)], (changeExecutor, others) =>
-    faultInjectors[fault.kind].inject(changeExecutor, fault, withDefinitions(parseJournalFaults(executor, others))),
+    faultInjectors[fault.kind].inject(changeExecutor, fault, parseJournalFaults(executor, others)),
   );
 }
 
@@ -60,31 +56,10 @@ export async function healFault(executor: LabExecutor, fault: Fault, bootTimeout
   return timeUs;
 }
 
-/**
- * Undoes a journal entry of any kind.
- * @throws ObservationError if it names a fault that is not valid for this lab.
- */
-export async function undoJournalEntry(
-  executor: LabExecutor,
-  change: JournalEntry,
-  bootTimeoutMs: number,
-): Promise<TimestampUs> {
-  if ('fault' in change) {
-    const [fault] = parseJournalFaults(executor, [change]);
-    if (!fault) throw new ObservationError(`unknown fault "${change.fault}" in the journal`);
-    return healFault(executor, fault, bootTimeoutMs);
-  }
-  const undo = async (undoExecutor: LabExecutor) =>
-    (await undoExecutor.runTimed(change.node, change.command)).startedAtUs;
-  const [timeUs = 0] = await executor.changes.undo([{ change, undo }]);
-  return timeUs;
-}
-
 /** Re-injects the active faults of a restarted node and returns them. */
 export async function reinjectFaults(executor: LabExecutor, node: string): Promise<readonly Fault[]> {
-  const nodeFaults = (await listActiveFaults(executor)).filter(
-    (f) => f.node === node && !faultDefinitions[f.kind].isOneShot,
-  );
+  const activeFaults = await listActiveFaults(executor);
+  const nodeFaults = activeFaults.filter((f) => f.node === node && !faultDefinitions[f.kind].isOneShot);
   for (const fault of nodeFaults) await applyFault(executor, fault);
   return nodeFaults;
 }
@@ -100,7 +75,7 @@ function toUndoableChange(fault: Fault, bootTimeoutMs: number) {
     change: { fault: fault.text },
     undo: async (undoExecutor: LabExecutor): Promise<TimestampUs> => {
       const otherFaults = (await listActiveFaults(undoExecutor)).filter((other) => other.text !== fault.text);
-      return faultInjectors[fault.kind].heal(undoExecutor, fault, withDefinitions(otherFaults), bootTimeoutMs);
+      return faultInjectors[fault.kind].heal(undoExecutor, fault, otherFaults, bootTimeoutMs);
     },
   };
 }
@@ -110,10 +85,6 @@ export function parseJournalFaults(executor: LabExecutor, changes: readonly Jour
     const fault = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
     return fault?.ok ? [fault.value] : [];
   });
-}
-
-function withDefinitions(activeFaults: readonly Fault[]): readonly FaultWithDefinition[] {
-  return activeFaults.map((fault) => ({ fault, definition: faultDefinitions[fault.kind] }));
 }
 
 /**

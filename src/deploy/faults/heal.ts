@@ -1,10 +1,9 @@
 import type { EventSink } from '../../core/events.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { parseFault } from '../../nodes/faults/parse.ts';
 import { createUndoFailure, describeJournalEntry, type JournalEntry, readJournal } from '../changes.ts';
-import type { LabExecutor } from '../executor.ts';
-import { parseJournalFaults, reinjectFaults, undoJournalEntry } from './active.ts';
+import { type LabExecutor, ObservationError } from '../executor.ts';
+import { healFault, parseJournalFaults, reinjectFaults } from './active.ts';
 import { describeExitAfterRestart } from './program.ts';
 
 /** How long to wait for commands left running by a killed process. */
@@ -39,9 +38,7 @@ export async function healAll(
     report({ text: `${requested.text} is not active` });
     return;
   }
-  const changes: readonly JournalEntry[] = requested
-    ? [{ fault: requested.text }]
-    : [...(await readJournal(executor))].reverse();
+  const changes = requested ? [{ fault: requested.text }] : (await readJournal(executor)).toReversed();
   if (changes.length === 0) report({ text: 'no active faults' });
   await undoEntries(executor, changes, bootTimeoutMs, report);
 }
@@ -51,11 +48,7 @@ export async function healAll(
  * test that made a change is still running. Returns whether there were any.
  * @throws Failure listing the changes that could not be undone.
  */
-export async function undoLeftoverChanges(
-  executor: LabExecutor,
-  bootTimeoutMs: number,
-  emit: EventSink,
-): Promise<boolean> {
+export async function undoLeftoverChanges(executor: LabExecutor, bootTimeoutMs: number, emit: EventSink) {
   const { name } = executor.running;
   const journal = await readJournal(executor);
   const [leftovers, others] = [journal.filter((c) => c.byTest), journal.filter((c) => !c.byTest)];
@@ -91,28 +84,29 @@ async function undoEntries(
   bootTimeoutMs: number,
   report: (progress: HealProgress) => void,
 ): Promise<void> {
-  const tryUndo = async (change: JournalEntry): Promise<string | undefined> => {
-    const parsed = 'fault' in change ? parseFault(change.fault, executor.lab) : undefined;
-    const text = parsed?.ok
-      ? faultDefinitions[parsed.value.kind].describe(parsed.value)[1]
-      : `undone: ${describeJournalEntry(change)}`;
-    try {
-      report({ text, timeUs: await undoJournalEntry(executor, change, bootTimeoutMs) });
-      const exitMessage = parsed?.ok ? await describeExitAfterRestart(executor, parsed.value) : undefined;
-      if (exitMessage !== undefined) report({ text: exitMessage });
-      return undefined;
-    } catch (error) {
-      return `${describeJournalEntry(change)} (${(error as Error).message})`;
+  const undo = async (change: JournalEntry): Promise<void> => {
+    if (!('fault' in change)) {
+      const runUndo = (undoExecutor: LabExecutor) => undoExecutor.runTimed(change.node, change.command);
+      const [timeUs = 0] = await executor.changes.undo([{ change, undo: runUndo }]);
+      report({ text: `undone: ${change.what}`, timeUs });
+      return;
     }
+    const [fault] = parseJournalFaults(executor, [change]);
+    if (!fault) throw new ObservationError(`unknown fault "${change.fault}" in the journal`);
+    const timeUs = await healFault(executor, fault, bootTimeoutMs);
+    report({ text: faultDefinitions[fault.kind].describe(fault)[1], timeUs });
+    const exitMessage = await describeExitAfterRestart(executor, fault);
+    if (exitMessage !== undefined) report({ text: exitMessage });
   };
   const failed: JournalEntry[] = [];
   for (const change of changes) {
     executor.signal.throwIfAborted();
-    if ((await tryUndo(change)) !== undefined) failed.push(change);
+    await undo(change).catch(() => failed.push(change));
   }
   // Retry, because an undo may have needed a node that has since been restarted.
   const remaining: string[] = [];
-  for (const change of failed) remaining.push(...[(await tryUndo(change)) ?? []].flat());
+  for (const change of failed)
+    await undo(change).catch((error: Error) => remaining.push(`${describeJournalEntry(change)} (${error.message})`));
   if (remaining.length > 0) throw createUndoFailure(executor.running.name, remaining);
   // The other active faults of a node are injected again after its restart.
   for (const node of listStoppedNodes(executor, changes))

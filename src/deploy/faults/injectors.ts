@@ -9,30 +9,24 @@ import {
   getNodeVrrpInstances,
   getVirtualMacs,
 } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
-import { KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
 import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { findReelectingInstances } from '../../nodes/faults/effects.ts';
-import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
-import { getAnnouncingDomains, getDeletedVip } from '../../nodes/faults/fault.ts';
+import { getAnnouncingDomains, getDeletedVip, type TimestampUs, targetsEntireNode } from '../../nodes/faults/fault.ts';
 import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../nodes/keepalived/conf.ts';
-import { getFaultFilePath } from '../../nodes/provision/files.ts';
-import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
+import { waitFor } from '../wait.ts';
 import {
   addBridgeRules,
   addServerFilter,
   applyShaping,
   buildDropRules,
-  getFabricPorts,
+  getFaultPorts,
   getFaultTableName,
   keepsCarrier,
   removeBridgeRules,
@@ -44,16 +38,19 @@ import {
   buildPreferenceCommands,
   buildVipCommands,
   configureFrr,
+  createAdmin,
   findDrainObstacle,
   findRoutingObstacle,
+  freezeContainer,
   killNode,
+  limitCpu,
   listServerPrograms,
-  runEngineFault,
   stopNode,
   updateServerWeight,
 } from './node.ts';
 import {
   findProgramObstacle,
+  reloadKeepalived,
   reloadProgram,
   restartFaultTarget,
   resumeProgram,
@@ -69,31 +66,33 @@ interface FaultInjector {
    * Injects the fault alongside the other active faults.
    * @throws ObservationError if it has no effect.
    */
-  inject(executor: LabExecutor, fault: Fault, otherFaults: readonly FaultWithDefinition[]): Promise<TimestampUs>;
+  inject(executor: LabExecutor, fault: Fault, otherFaults: readonly Fault[]): Promise<TimestampUs>;
   /** Heals the fault, leaving the other active faults in place. Safe to call if it is not active. */
-  heal(
-    executor: LabExecutor,
-    fault: Fault,
-    otherFaults: readonly FaultWithDefinition[],
-    bootTimeoutMs: number,
-  ): Promise<TimestampUs>;
+  heal(executor: LabExecutor, fault: Fault, otherFaults: readonly Fault[], bootTimeoutMs: number): Promise<TimestampUs>;
 }
 
 /** Injects and heals the faults that are implemented with netem. */
 const netemInjector: FaultInjector = {
-  inject: (executor, fault, active) =>
-    applyShaping(executor, fault, [...active, { fault, definition: faultDefinitions[fault.kind] }]),
+  inject: (executor, fault, others) => applyShaping(executor, fault, [...others, fault]),
   heal: applyShaping,
 };
 
-/** Creates the injector of a fault that changes what a director's scripts depend on, from the commands that do and undo that. */
-function createDependencyInjector(...[inject, heal]: readonly [BuildCommand, BuildCommand]): FaultInjector {
+/** Creates the injector of a fault that drops frames in the fabric, from its nftables rules. */
+function createDropInjector(buildRules: (lab: Lab, fault: Fault) => readonly string[]): FaultInjector {
   return {
-    inject: async (executor, { node, amount = '' }) => (await executor.runTimed(node, inject(amount))).startedAtUs,
+    inject: (executor, fault) => addBridgeRules(executor, fault, buildRules(executor.lab, fault)),
+    heal: removeBridgeRules,
+  };
+}
+
+/** Creates the injector of a fault that changes what a director's scripts depend on, from the commands that do and undo that. */
+function createDependencyInjector(inject: BuildCommand, heal: BuildCommand): FaultInjector {
+  return {
+    inject: (executor, { node, amount = '' }) => executor.runTimed(node, inject(amount)),
     async heal(executor, fault, others) {
-      const { startedAtUs } = await executor.runTimed(fault.node, heal(fault.amount ?? ''));
+      const timeUs = await executor.runTimed(fault.node, heal(fault.amount ?? ''));
       await reviveKeepalived(executor, fault, others);
-      return startedAtUs;
+      return timeUs;
     },
   };
 }
@@ -104,10 +103,7 @@ type BuildCommand = (amount: string) => readonly string[];
 export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   kill: {
     findObstacle: findProgramObstacle,
-    inject: (executor, f) =>
-      f.program === undefined || f.program === KERNEL_PROGRAM
-        ? killNode(executor, f.node)
-        : signalProgram(executor, f, 'kill'),
+    inject: (executor, f) => (targetsEntireNode(f) ? killNode(executor, f.node) : signalProgram(executor, f, 'kill')),
     heal: restartFaultTarget,
   },
   stop: {
@@ -129,23 +125,13 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   disable: {
     findObstacle: findProgramObstacle,
     async inject(executor, fault) {
-      await executor.run(
-        fault.node,
-        shellCommand(
-          'touch "/run/disabled-$1"; [ ! -e "/usr/sbin/$1" ] || chmod a-x "/usr/sbin/$1"',
-          fault.program ?? '',
-        ),
-      );
+      const script = 'touch "/run/disabled-$1"; [ ! -e "/usr/sbin/$1" ] || chmod a-x "/usr/sbin/$1"';
+      await executor.run(fault.node, shellCommand(script, fault.program ?? ''));
       return signalProgram(executor, fault, 'kill');
     },
     async heal(executor, fault, others, bootTimeoutMs) {
-      await executor.run(
-        fault.node,
-        shellCommand(
-          'rm -f "/run/disabled-$1"; [ ! -e "/usr/sbin/$1" ] || chmod a+x "/usr/sbin/$1"',
-          fault.program ?? '',
-        ),
-      );
+      const script = 'rm -f "/run/disabled-$1"; [ ! -e "/usr/sbin/$1" ] || chmod a+x "/usr/sbin/$1"';
+      await executor.run(fault.node, shellCommand(script, fault.program ?? ''));
       const timeUs = await restartFaultTarget(executor, fault, others, bootTimeoutMs);
       await reviveKeepalived(executor, fault, others);
       return timeUs;
@@ -178,33 +164,13 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   pause: {
     async inject(executor, fault) {
       const { node } = fault;
-      let reason = '';
-      // The freezer of cgroup version 1 may fail on busy processes and must be retried (the kernel's
-      // freezer-subsystem.rst).
-      const pausedAtUs = await executor.clock.pollUntil(
-        async () => {
-          const timeUs = await executor.nowUs();
-          try {
-            await runEngineFault(node, () => executor.engine.pause(executor.getContainerId(node)));
-            return timeUs;
-          } catch (error) {
-            reason = (error as Error).message;
-            if (!/unable to freeze/.test(reason)) throw error;
-            return undefined;
-          }
-        },
-        { timeoutMs: FREEZE_TIMEOUT_MS, intervalMs: 20, signal: executor.signal },
-      );
-      if (pausedAtUs === undefined) throw new ObservationError(`cannot pause ${node}: ${reason}`);
+      const pausedAtUs = await freezeContainer(executor, node);
       // A guest kernel freezes with its node, and reads the adverts that it missed when it resumes. A shared one keeps
       // receiving them too, but must not forward or reply to ARP.
-      if (replacesGuestKernel(executor, node))
-        await addBridgeRules(
-          executor,
-          fault,
-          [],
-          buildDropRules(executor, { node, segments: executor.lab.segments.map(({ name }) => name) }, 'iifname'),
-        );
+      if (replacesGuestKernel(executor, node)) {
+        const segments = executor.lab.segments.map(({ name }) => name);
+        await addBridgeRules(executor, fault, [], buildDropRules(executor.lab, { node, segments }, 'iifname'));
+      }
       return pausedAtUs;
     },
     async heal(executor, fault) {
@@ -220,92 +186,58 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   starve: {
     async inject(executor, { node, amount = '' }) {
       const timeUs = await executor.nowUs();
-      await runEngineFault(node, () =>
-        executor.engine.limitCpu(executor.getContainerId(node), Number.parseFloat(amount) / 100),
-      );
+      await limitCpu(executor, node, Number.parseFloat(amount) / 100);
       return timeUs;
     },
     async heal(executor, { node }) {
       const timeUs = await executor.nowUs();
       // If the engine does not support CPU limits, there is nothing to undo.
-      await runEngineFault(node, () => executor.engine.limitCpu(executor.getContainerId(node), 0)).catch(
-        (error: unknown) => {
-          if (!(error instanceof ObservationError)) throw error;
-        },
-      );
+      await limitCpu(executor, node, 0).catch((error: unknown) => {
+        if (!(error instanceof ObservationError)) throw error;
+      });
       return timeUs;
     },
   },
   cut: {
-    inject: (executor, f) =>
-      keepsCarrier(executor, f.node)
-        ? addBridgeRules(executor, f, buildDropRules(executor, f, 'oifname'), buildDropRules(executor, f, 'iifname'))
-        : setLinkState(executor, f.node, f.segments, 'cut'),
+    inject(executor, f) {
+      if (!keepsCarrier(executor, f.node)) return setLinkState(executor, f, 'down');
+      const { lab } = executor;
+      return addBridgeRules(executor, f, buildDropRules(lab, f, 'oifname'), buildDropRules(lab, f, 'iifname'));
+    },
     heal: (executor, f) =>
-      keepsCarrier(executor, f.node)
-        ? removeBridgeRules(executor, f)
-        : setLinkState(executor, f.node, f.segments, 'restored'),
+      keepsCarrier(executor, f.node) ? removeBridgeRules(executor, f) : setLinkState(executor, f, 'up'),
   },
-  mute: {
-    inject: (executor, f) => addBridgeRules(executor, f, buildDropRules(executor, f, 'iifname')),
-    heal: removeBridgeRules,
-  },
-  deaf: {
-    inject: (executor, f) => addBridgeRules(executor, f, buildDropRules(executor, f, 'oifname')),
-    heal: removeBridgeRules,
-  },
+  mute: createDropInjector((lab, fault) => buildDropRules(lab, fault, 'iifname')),
+  deaf: createDropInjector((lab, fault) => buildDropRules(lab, fault, 'oifname')),
   flap: {
-    async inject(executor, fault) {
-      const intervalSeconds = String((parseDuration(fault.amount ?? '') ?? 0) / 1000);
-      const ports = getFabricPorts(executor, fault.node, fault.segments);
-      return (
-        await executor.runTimedInFabric(scriptCommand('flap', 'on', getMarkerPath(fault), intervalSeconds, ...ports))
-      ).startedAtUs;
+    inject(executor, fault) {
+      const ports = getFaultPorts(executor.lab, fault);
+      return executor.runTimedInFabric(scriptCommand('flap', 'on', getMarkerPath(fault), toSeconds(fault), ...ports));
     },
     async heal(executor, fault) {
-      await executor.runInFabric(
-        scriptCommand('flap', 'off', getMarkerPath(fault), ...getFabricPorts(executor, fault.node, fault.segments)),
-      );
+      const ports = getFaultPorts(executor.lab, fault);
+      await executor.runInFabric(scriptCommand('flap', 'off', getMarkerPath(fault), ...ports));
       return executor.nowUs();
     },
   },
-  partition: {
-    inject(executor, fault) {
-      const segments = executor.lab.segments.map((s) => s.name);
-      // Match on the source address, because frames that pass through a netem hop do not arrive on the sender's port.
-      const buildPairRules = (from: string, to: string) =>
-        getFabricPorts(executor, to, segments).flatMap((port) =>
-          buildSenderMatches(executor.lab, getNode(executor.lab, from)).map(
-            (match) => `${match} oifname "${port}" counter drop`,
-          ),
-        );
-      const one = fault.node;
-      const other = fault.other ?? '';
-      return addBridgeRules(executor, fault, [...buildPairRules(one, other), ...buildPairRules(other, one)]);
-    },
-    heal: removeBridgeRules,
-  },
-  loss: {
-    inject(executor, fault) {
-      const randomDrop = buildRandomDrop(fault.amount ?? '');
-      const ports = getFabricPorts(executor, fault.node, fault.segments);
-      return addBridgeRules(
-        executor,
-        fault,
-        ports.flatMap((p) => [`iifname "${p}" ${randomDrop}`, `oifname "${p}" ${randomDrop}`]),
+  partition: createDropInjector((lab, { node, other = '' }) => {
+    const segments = lab.segments.map((s) => s.name);
+    // Match on the source address, because frames that pass through a netem hop do not arrive on the sender's port.
+    const buildPairRules = (from: string, to: string) =>
+      buildDropRules(lab, { node: to, segments }, 'oifname').flatMap((rule) =>
+        buildSenderMatches(lab, from).map((match) => `${match} ${rule}`),
       );
-    },
-    heal: removeBridgeRules,
-  },
-  mtu: {
-    inject(executor, fault) {
-      const rules = [...buildDropRules(executor, fault, 'iifname'), ...buildDropRules(executor, fault, 'oifname')];
-      // In a bridge's hooks, the length excludes the Ethernet header, as an MTU does.
-      const limited = rules.map((rule) => `meta length > ${Number(fault.amount)} ${rule}`);
-      return addBridgeRules(executor, fault, limited);
-    },
-    heal: removeBridgeRules,
-  },
+    return [...buildPairRules(node, other), ...buildPairRules(other, node)];
+  }),
+  loss: createDropInjector((lab, fault) => {
+    const randomDrop = buildRandomDrop(fault.amount ?? '');
+    return getFaultPorts(lab, fault).flatMap((p) => [`iifname "${p}" ${randomDrop}`, `oifname "${p}" ${randomDrop}`]);
+  }),
+  mtu: createDropInjector((lab, fault) => {
+    const rules = [...buildDropRules(lab, fault, 'iifname'), ...buildDropRules(lab, fault, 'oifname')];
+    // In a bridge's hooks, the length excludes the Ethernet header, as an MTU does.
+    return rules.map((rule) => `meta length > ${Number(fault.amount)} ${rule}`);
+  }),
   duplicate: netemInjector,
   delay: netemInjector,
   rate: netemInjector,
@@ -315,17 +247,10 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       const addresses = await executor.run(node, ['ip', 'addr', 'show', 'dev', device, 'to', amount]);
       return addresses.trim() === '' ? undefined : `${node} already has ${amount}`;
     },
-    async inject(executor, { node, amount = '' }) {
+    inject(executor, { node, amount = '' }) {
       const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
-      const { startedAtUs } = await executor.runTimed(
-        node,
-        shellCommand(
-          `ip addr add $1/32 dev $2; arping -q -U -c 2 -w 1 -I $2 -s $1 $1 || true; ip addr show dev $2 | grep -qF "inet $1/"`,
-          amount,
-          device,
-        ),
-      );
-      return startedAtUs;
+      const script = `ip addr add $1/32 dev $2; arping -q -U -c 2 -w 1 -I $2 -s $1 $1 || true; ip addr show dev $2 | grep -qF "inet $1/"`;
+      return executor.runTimed(node, shellCommand(script, amount, device));
     },
     async heal(executor, { node, amount = '' }) {
       const device = getNode(executor.lab, node).interfaces[0]?.name ?? '';
@@ -357,48 +282,17 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     heal: (executor, { node }) => configureFrr(executor, node, buildVipCommands(executor.lab, node, '')),
   },
   reload: {
-    async inject(executor, fault) {
-      const { node, program, configFile } = fault;
-      if (program !== KEEPALIVED) return reloadProgram(executor, fault);
-      const initialCount = (await listReloadMessages(executor, node)).length;
-      const { startedAtUs } = await executor.runTimed(
-        node,
-        scriptCommand(
-          'reload',
-          'apply',
-          KEEPALIVED_CONF,
-          KEEPALIVED_PID_FILE,
-          ...(configFile ? [getFaultFilePath(configFile)] : []),
-        ),
-      );
-      const hasReloaded = async () =>
-        (await listReloadMessages(executor, node)).length > initialCount ? true : undefined;
-      if (
-        !(await executor.clock.pollUntil(hasReloaded, {
-          timeoutMs: RELOAD_TIMEOUT_MS,
-          intervalMs: 50,
-          signal: executor.signal,
-        }))
-      )
-        throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
-      return startedAtUs;
-    },
-    heal: async (executor, fault) =>
+    inject: (executor, f) => (f.program === KEEPALIVED ? reloadKeepalived(executor, f) : reloadProgram(executor, f)),
+    heal: (executor, fault) =>
       fault.program === KEEPALIVED
-        ? (
-            await executor.runTimed(
-              fault.node,
-              scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE),
-            )
-          ).startedAtUs
+        ? executor.runTimed(fault.node, scriptCommand('reload', 'restore', KEEPALIVED_CONF, KEEPALIVED_PID_FILE))
         : reloadProgram(executor, fault).catch(() => executor.nowUs()),
   },
   'restart-network': {
-    async inject(executor, { node }) {
+    inject(executor, { node }) {
       const links = getLinks(getNode(executor.lab, node)).map(({ name }) => name);
       // In its own session, the script brings the links up again even if this process is killed.
-      const command = ['setsid', '--fork', '--wait', ...scriptCommand('restart-network', ...links)];
-      return (await executor.runTimed(node, command)).startedAtUs;
+      return executor.runTimed(node, ['setsid', '--fork', '--wait', ...scriptCommand('restart-network', ...links)]);
     },
     heal: (executor) => executor.nowUs(),
   },
@@ -426,14 +320,9 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       const pids = await executor.run(node, scriptCommand('program-pids', ...listServerPrograms(executor.lab, node)));
       return pids.trim() === '' ? `no server that the lab starts is running on ${node}` : undefined;
     },
-    async inject(executor, { node, amount = '' }) {
-      const pauseSeconds = String((parseDuration(amount) ?? 0) / 1000);
-      return (
-        await executor.runTimed(
-          node,
-          scriptCommand('slow', 'on', pauseSeconds, ...listServerPrograms(executor.lab, node)),
-        )
-      ).startedAtUs;
+    inject(executor, fault) {
+      const programs = listServerPrograms(executor.lab, fault.node);
+      return executor.runTimed(fault.node, scriptCommand('slow', 'on', toSeconds(fault), ...programs));
     },
     async heal(executor, { node }) {
       await executor.run(node, scriptCommand('slow', 'off', ...listServerPrograms(executor.lab, node)));
@@ -450,7 +339,10 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
   },
 };
 
-const FREEZE_TIMEOUT_MS = 10_000;
+/** Returns a fault's duration as a number of seconds, for `sleep`. */
+function toSeconds({ amount = '' }: Fault): string {
+  return String((parseDuration(amount) ?? 0) / 1000);
+}
 
 /** Returns the path of the file that exists while the link is flapping. */
 function getMarkerPath(fault: Fault): string {
@@ -461,7 +353,8 @@ function getMarkerPath(fault: Fault): string {
  * Builds nftables matches for the frames that a node sends. Virtual MACs are shared between directors, so those frames
  * are also matched by source IP address.
  */
-function buildSenderMatches(lab: Lab, node: LabNode): readonly string[] {
+function buildSenderMatches(lab: Lab, name: string): readonly string[] {
+  const node = getNode(lab, name);
   const addresses = [...getNodeAddresses(node), ...getLinks(node).map((l) => macToLinkLocal(l.mac))];
   const virtualMacList = [...new Set(getNodeVrrpInstances(lab, node).flatMap(getVirtualMacs))].join(', ');
   const matchVirtualMac = (protocol: string, family: 4 | 6) =>
@@ -481,45 +374,25 @@ export function buildRandomDrop(percentage: string): string {
   return threshold < outcomes ? `numgen random mod ${outcomes} < ${threshold} counter drop` : 'counter drop';
 }
 
-/** How long to wait for keepalived to log the reload. */
-const RELOAD_TIMEOUT_MS = 10_000;
-
-/** Returns the lines about reloads in keepalived's log. */
-async function listReloadMessages(executor: LabExecutor, node: string): Promise<readonly string[]> {
-  const log = await readContainerLog(executor.engine, executor.getContainerId(node), { timestamps: false });
-  return log.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line));
-}
-
-function createAdmin(executor: LabExecutor, name: string): BalancerAdmin {
-  const node = getNode(executor.lab, name);
-  return getDriver(node).createAdmin((command) => executor.run(name, command), node);
-}
-
-async function runAdminCommand(
-  executor: LabExecutor,
-  node: string,
-  build: (admin: BalancerAdmin) => readonly string[],
-) {
-  return (await executor.runTimed(node, build(createAdmin(executor, node)))).startedAtUs;
+function runAdminCommand(executor: LabExecutor, node: string, build: (admin: BalancerAdmin) => readonly string[]) {
+  return executor.runTimed(node, build(createAdmin(executor, node)));
 }
 
 /** Returns whether a director has a VRRP address. A director that is also a real server always has it on lo. */
 async function hasVrrpAddress(executor: LabExecutor, node: string, vip: string): Promise<boolean> {
   if (!executor.running.nodes.get(node)?.running) return false;
   const addresses = await createAdmin(executor, node).listAddresses();
-  return includesAddress(
-    addresses.filter((a) => a.interface !== 'lo'),
-    vip,
-  );
+  const linkAddresses = addresses.filter((a) => a.interface !== 'lo');
+  return includesAddress(linkAddresses, vip);
 }
 
 /** Returns whether VRRP has put the VIP on some director, waiting for an election if the fault causes one. */
 async function isRestoredByVrrp(executor: LabExecutor, fault: Fault): Promise<boolean> {
-  const { lab, signal } = executor;
+  const { lab } = executor;
   const vip = getDeletedVip(fault);
   const members = findVrrpInstanceByAddress(lab, vip)?.members ?? [];
   const timeoutMs = Math.max(0, ...findReelectingInstances(lab, fault).map((vrrp) => masterDownIntervalMs(vrrp, 1)));
-  const findHolder = async () =>
-    (await Promise.all(members.map(({ node }) => hasVrrpAddress(executor, node, vip)))).find(Boolean);
-  return (await executor.clock.pollUntil(findHolder, { timeoutMs, intervalMs: 100, signal })) ?? false;
+  const hasHolder = async () =>
+    (await Promise.all(members.map(({ node }) => hasVrrpAddress(executor, node, vip)))).includes(true);
+  return waitFor(executor, hasHolder, { timeoutMs, intervalMs: 100 });
 }

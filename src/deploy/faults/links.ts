@@ -1,20 +1,25 @@
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { getFabricPortName } from '../../core/model/dpvs.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getRealServerPorts, getSegmentMtu } from '../../core/model/lookup.ts';
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { FAULT_KINDS } from '../../nodes/faults/definitions.ts';
-import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
+import { FAULT_KINDS, faultDefinitions } from '../../nodes/faults/definitions.ts';
+import type { TimestampUs } from '../../nodes/faults/fault.ts';
 import { needsVethInterfaces } from '../../nodes/kernels/guest.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { getNetworkStack } from '../../nodes/provision/files.ts';
+import { getFabricPorts } from '../../runtime/fabric/wiring.ts';
+import { findHopKernel } from '../containers.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { mayNeedGuestKernel } from '../kernels/choose-kernels.ts';
 import { getRunningKernels } from '../reconcile.ts';
-import { findHopKernel } from '../requirements.ts';
 import { findServerMemberships } from './node.ts';
+
+/** The links of a node on some segments. */
+type FaultLinks = Pick<Fault, 'node' | 'segments'>;
 
 const SET_PORTS_SCRIPT = 'state=$1; shift; for port; do ip link set $port $state; done';
 
@@ -22,67 +27,40 @@ const SET_PORTS_SCRIPT = 'state=$1; shift; for port; do ip link set $port $state
  * Cuts or restores a node's links on the given segments. Where a guest kernel supports it, also changes the carrier at
  * both ends, so that bonds and VRRP detect the change.
  */
-export async function setLinkState(
-  executor: LabExecutor,
-  node: string,
-  segments: readonly string[],
-  targetState: 'cut' | 'restored',
-): Promise<TimestampUs> {
-  const state = targetState === 'cut' ? 'down' : 'up';
+export async function setLinkState(executor: LabExecutor, { node, segments }: FaultLinks, state: 'up' | 'down') {
   const endpoints = executor.lab.nodes.flatMap((n) =>
     n.interfaces.flatMap((iface, i) =>
-      segments.includes(iface.segment) ? [{ node: n, iface, port: getFabricPortName(n.name, i) }] : [],
+      segments.includes(iface.segment) ? [{ name: n.name, iface, port: getFabricPortName(n.name, i) }] : [],
     ),
   );
-  const nodeEndpoints = endpoints.filter((e) => e.node.name === node);
   // On a point-to-point link the peer loses carrier too. On a shared segment, only this port goes down.
-  const affectedEndpoints = endpoints.filter(
-    (e) => e.node.name === node || endpoints.filter((o) => o.iface.segment === e.iface.segment).length === 2,
-  );
-  const ports = affectedEndpoints
-    .filter(
-      ({ node: { name } }) => name === node || (replacesGuestKernel(executor, name) && !keepsCarrier(executor, name)),
-    )
+  const isPointToPoint = (segment: string) => endpoints.filter((e) => e.iface.segment === segment).length === 2;
+  const affected = endpoints.filter(({ name, iface }) => name === node || isPointToPoint(iface.segment));
+  const ports = affected
+    .filter(({ name }) => name === node || (replacesGuestKernel(executor, name) && !keepsCarrier(executor, name)))
     .map((e) => e.port);
-  const { startedAtUs } = await executor.runTimedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
-  const carrierChanges = await Promise.all(
-    affectedEndpoints.map(async (e) => ({
-      endpoint: e,
-      timeUs: await setGuestCarrier(executor, e.node.name, e.iface, state),
-    })),
-  );
+  const startedAtUs = await executor.runTimedInFabric(shellCommand(SET_PORTS_SCRIPT, state, ...ports));
+  const carrierTimesUs = await Promise.all(affected.map((e) => setGuestCarrier(executor, e.name, e.iface, state)));
   const output = await executor.runInFabric(['cat', ...ports.map((port) => `/sys/class/net/${port}/flags`)]);
-  const portsUp = output
-    .trim()
-    .split('\n')
-    .map((flags) => (Number(flags) & 1) === 1);
-  if (portsUp.some((u) => u !== (targetState === 'restored')))
+  const hasState = (flags: string) => ((Number(flags) & 1) === 1 ? 'up' : 'down') === state;
+  if (!output.trim().split('\n').every(hasState))
     throw new ObservationError(`failed to set the links of ${node} ${state}`);
+  if (state === 'down') return startedAtUs;
   // A link is not restored until the guest has carrier, even if the fabric port is up.
-  const timesUs = nodeEndpoints.map((e) => carrierChanges.find((p) => p.endpoint === e)?.timeUs ?? startedAtUs);
-  return targetState === 'restored' ? Math.min(...timesUs) : startedAtUs;
+  return Math.min(...affected.flatMap(({ name }, i) => (name === node ? (carrierTimesUs[i] ?? startedAtUs) : [])));
 }
 
 /** Sets the carrier of an interface and returns the time, or undefined if the node's kernel does not control it. */
-async function setGuestCarrier(
-  executor: LabExecutor,
-  name: string,
-  iface: Interface,
-  state: 'up' | 'down',
-): Promise<TimestampUs | undefined> {
+async function setGuestCarrier(executor: LabExecutor, name: string, iface: Interface, state: 'up' | 'down') {
   const node = getNode(executor.lab, name);
   if (!getNetworkStack(executor.lab, node).interfaces) return undefined;
   const device = kernels[getRunningKernels(executor.running).get(name) ?? HOST_KERNEL].getCarrierDevice(node, iface);
-  return device === undefined
-    ? undefined
-    : (await executor.runTimed(name, ['ip', 'link', 'set', device, state])).startedAtUs;
+  return device === undefined ? undefined : executor.runTimed(name, ['ip', 'link', 'set', device, state]);
 }
 
-/** Returns the fabric's ports of a node on segments. */
-export function getFabricPorts(executor: LabExecutor, node: string, segments: readonly string[]): readonly string[] {
-  return getNode(executor.lab, node).interfaces.flatMap((iface, i) =>
-    segments.includes(iface.segment) ? [getFabricPortName(node, i)] : [],
-  );
+/** Returns the fabric's ports of a fault's links. */
+export function getFaultPorts(lab: Lab, { node, segments }: FaultLinks): readonly string[] {
+  return getFabricPorts(getNode(lab, node), segments);
 }
 
 /** Returns the name of the nftables table of a fault: the fault's text, in the characters that nftables accepts. */
@@ -109,7 +87,7 @@ export async function addBridgeRules(
     formatChain('forward', lines),
     formatChain('prerouting', arrivalLines),
   ].join('\n');
-  const { startedAtUs } = await executor.runTimedInFabric(shellCommand('printf %s "$1" | nft -f -', nft));
+  const startedAtUs = await executor.runTimedInFabric(shellCommand('printf %s "$1" | nft -f -', nft));
   const output = await executor.runInFabric(['nft', 'list', 'table', 'bridge', table]);
   if ((output.match(/counter/g) ?? []).length !== lines.length + arrivalLines.length)
     throw new ObservationError(`the nftables rules for ${fault.text} are missing from the fabric`);
@@ -117,21 +95,14 @@ export async function addBridgeRules(
 }
 
 /** Removes a fault's nftables rules, if any, and returns the time of removal. */
-export async function removeBridgeRules(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
-  return (
-    await executor.runTimedInFabric(
-      shellCommand('nft delete table bridge $1 2>/dev/null || true', getFaultTableName(fault)),
-    )
-  ).startedAtUs;
+export function removeBridgeRules(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
+  const table = getFaultTableName(fault);
+  return executor.runTimedInFabric(shellCommand('nft delete table bridge $1 2>/dev/null || true', table));
 }
 
 /** Returns the nftables rules that drop the frames from a node (`iifname`) or to it. */
-export function buildDropRules(
-  executor: LabExecutor,
-  { node, segments }: Pick<Fault, 'node' | 'segments'>,
-  match: 'iifname' | 'oifname',
-): readonly string[] {
-  return getFabricPorts(executor, node, segments).map((port) => `${match} "${port}" counter drop`);
+export function buildDropRules(lab: Lab, links: FaultLinks, match: 'iifname' | 'oifname'): readonly string[] {
+  return getFaultPorts(lab, links).map((port) => `${match} "${port}" counter drop`);
 }
 
 /** Returns whether a node shares the host's kernel only because that has what it needs. It must behave as in a guest. */
@@ -148,20 +119,12 @@ export function keepsCarrier(executor: LabExecutor, node: string): boolean {
 type FilterAction = 'reset' | 'silence';
 
 /** Installs and verifies a filter on a real server's ports, using nftables or falling back to tc. */
-export async function addServerFilter(
-  executor: LabExecutor,
-  { kind, node, text }: Fault,
-  action: FilterAction,
-): Promise<TimestampUs> {
-  const ports = [
-    ...new Set(
-      findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) =>
-        service.protocol === 'tcp' ? getRealServerPorts(service, realServer).map(String) : [],
-      ),
-    ),
-  ];
+export async function addServerFilter(executor: LabExecutor, { kind, node, text }: Fault, action: FilterAction) {
+  const ports = findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) =>
+    service.protocol === 'tcp' ? getRealServerPorts(service, realServer).map(String) : [],
+  );
   const applyWith = (tool: 'nft' | 'tc') =>
-    executor.tryRunTimed(node, scriptCommand('filter', tool, getFilterName(kind), action, ...ports));
+    executor.tryRunTimed(node, scriptCommand('filter', tool, getFilterName(kind), action, ...new Set(ports)));
   const nft = await applyWith('nft');
   if (nft.code === 0) return nft.startedAtUs;
   const tc = await applyWith('tc');
@@ -172,8 +135,8 @@ export async function addServerFilter(
   return tc.startedAtUs;
 }
 
-export async function removeServerFilter(executor: LabExecutor, { kind, node }: Fault): Promise<TimestampUs> {
-  return (await executor.runTimed(node, scriptCommand('filter', 'remove', getFilterName(kind)))).startedAtUs;
+export function removeServerFilter(executor: LabExecutor, { kind, node }: Fault): Promise<TimestampUs> {
+  return executor.runTimed(node, scriptCommand('filter', 'remove', getFilterName(kind)));
 }
 
 function getFilterName(kind: FaultKind): string {
@@ -187,22 +150,13 @@ function firstLine(text: string): string {
 /** How many times, 20 ms apart, to check whether netem has sent its queue. What it holds for longer is dropped. */
 const MAX_DRAIN_POLLS = 50;
 
-/** The names of a hop's devices in the fabric: its bridge with the node's port, and its two ends. */
-interface HopNames {
-  readonly port: string;
-  readonly bridge: string;
-  readonly nodeEnd: string;
-  readonly segmentEnd: string;
-  readonly folder: string;
-}
-
 /**
- * Generates device names for a hop. `~` cannot clash with node or segment names, and using the interface's index keeps
- * the names within the length limit.
+ * Generates the names of a hop's devices in the fabric: its bridge with the node's port, and its two ends. `~` cannot
+ * clash with node or segment names, and using the interface's index keeps the names within the length limit.
  */
-function getHopNames(executor: LabExecutor, node: LabNode, iface: Interface): HopNames {
+function getHopNames(executor: LabExecutor, node: LabNode, iface: Interface) {
   const port = getFabricPortName(node.name, node.interfaces.indexOf(iface));
-  const allPorts = executor.lab.nodes.flatMap((n) => n.interfaces.map((_, i) => getFabricPortName(n.name, i)));
+  const allPorts = executor.lab.nodes.flatMap((n) => getFabricPorts(n));
   const bridge = `hop~${allPorts.indexOf(port)}`;
   return { port, bridge, nodeEnd: `${bridge}n`, segmentEnd: `${bridge}s`, folder: `/lab/${bridge}` };
 }
@@ -251,25 +205,21 @@ async function removeNetemHop(executor: LabExecutor, node: LabNode, iface: Inter
  * Combines the active shaping faults on a link into netem arguments. The latest fault of each kind wins. Returns an
  * empty string if there are none.
  */
-export function buildNetemArgs(activeFaults: readonly FaultWithDefinition[], node: string, segment: string): string {
-  const linkFaults = activeFaults.filter(({ fault }) => fault.node === node && fault.segments.includes(segment));
+export function buildNetemArgs(activeFaults: readonly Fault[], node: string, segment: string): string {
+  const linkFaults = activeFaults.filter((fault) => fault.node === node && fault.segments.includes(segment));
   const args = FAULT_KINDS.flatMap((kind) => {
-    const newest = linkFaults.findLast(({ fault }) => fault.kind === kind);
-    return newest?.definition.netem?.(newest.fault.amount ?? '') ?? [];
+    const newest = linkFaults.findLast((fault) => fault.kind === kind);
+    return (newest && faultDefinitions[kind].netem?.(newest.amount ?? '')) ?? [];
   });
   return args.length > 0 ? `netem limit 10000 ${args.join(' ')}` : '';
 }
 
 /** Applies all active shaping faults to the links that the given fault targets. */
-export async function applyShaping(
-  executor: LabExecutor,
-  { node: name, segments }: Fault,
-  activeFaults: readonly FaultWithDefinition[],
-): Promise<TimestampUs> {
+export async function applyShaping(executor: LabExecutor, { node: name, segments }: Fault, faults: readonly Fault[]) {
   const timeUs = await executor.nowUs();
   const node = getNode(executor.lab, name);
   for (const iface of node.interfaces.filter((i) => segments.includes(i.segment))) {
-    const netem = buildNetemArgs(activeFaults, name, iface.segment);
+    const netem = buildNetemArgs(faults, name, iface.segment);
     const shapedInNode = await shapeInNode(executor, name, iface, netem);
     // Guest kernels have netem, but the host kernel may not.
     if (netem !== '' && !shapedInNode) await insertNetemHop(executor, node, iface, netem);

@@ -1,4 +1,3 @@
-import { getFabricPortName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getRealServerName } from '../../core/model/lookup.ts';
 import type { VipAnnouncement } from '../../core/model/routing-protocols.ts';
@@ -13,27 +12,52 @@ import { getAnnouncingDomains, type TimestampUs } from '../../nodes/faults/fault
 import { getRoutingDaemon } from '../../nodes/frr/domain.ts';
 import { getVipAnnouncements } from '../../nodes/frr/frr-conf.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
+import { getFabricPorts } from '../../runtime/fabric/wiring.ts';
 import { PlanRunner } from '../execute.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { acquireLabLock } from '../lab-lock.ts';
 import { getRunningKernels, getStartedNodes, reconcile } from '../reconcile.ts';
+import { waitFor } from '../wait.ts';
 
 /** How long to wait for the engine to report that a node's init process has exited. */
 const EXIT_TIMEOUT_MS = 5000;
+const FREEZE_TIMEOUT_MS = 10_000;
 
 /**
- * Runs an engine operation that implements a fault.
+ * Awaits an engine operation that implements a fault.
  * @throws ObservationError if the engine does not support it. A rootless engine on cgroup v1 can neither pause nor
  * throttle a container.
  */
-export async function runEngineFault<T>(node: string, work: () => Promise<T>): Promise<T> {
-  try {
-    return await work();
-  } catch (error) {
-    throw hasHttpStatus(error, 500)
-      ? new ObservationError(`cannot inject the fault on ${node}: ${error.message}`)
-      : error;
-  }
+function runEngineFault(node: string, operation: Promise<void>): Promise<void> {
+  return operation.catch((error: unknown) => {
+    if (!hasHttpStatus(error, 500)) throw error;
+    throw new ObservationError(`cannot inject the fault on ${node}: ${error.message}`);
+  });
+}
+
+/** Limits a node to a fraction of one CPU. 0 removes the limit. */
+export function limitCpu(executor: LabExecutor, node: string, share: number): Promise<void> {
+  return runEngineFault(node, executor.engine.limitCpu(executor.getContainerId(node), share));
+}
+
+/** Pauses a node's container, and returns the time just before. */
+export async function freezeContainer(executor: LabExecutor, node: string): Promise<TimestampUs> {
+  let timeUs = 0;
+  let reason = '';
+  // The freezer of cgroup version 1 may fail on busy processes and must be retried (the kernel's freezer-subsystem.rst).
+  const tryPause = async () => {
+    timeUs = await executor.nowUs();
+    try {
+      await runEngineFault(node, executor.engine.pause(executor.getContainerId(node)));
+      return true;
+    } catch (error) {
+      reason = (error as Error).message;
+      if (!/unable to freeze/.test(reason)) throw error;
+      return false;
+    }
+  };
+  if (await waitFor(executor, tryPause, { timeoutMs: FREEZE_TIMEOUT_MS, intervalMs: 20 })) return timeUs;
+  throw new ObservationError(`cannot pause ${node}: ${reason}`);
 }
 
 /**
@@ -54,15 +78,9 @@ async function terminateInit(executor: LabExecutor, node: string): Promise<Times
   // A user's container shares the node's network, and keeps running.
   if (getNode(executor.lab, node).container) await deleteLinks(executor, node);
   const command = executor.wrapCommand(shellCommand('kill -s TERM 1'), ['--outside', '--time']);
-  const { stdout } = await executor.engine.exec(container, command, {
-    signal: executor.signal,
-  });
-  const waitForExit = () =>
-    executor.clock.pollUntil(async () => ((await executor.engine.isRunning(container)) ? undefined : true), {
-      timeoutMs: EXIT_TIMEOUT_MS,
-      intervalMs: 20,
-      signal: executor.signal,
-    });
+  const { stdout } = await executor.engine.exec(container, command, { signal: executor.signal });
+  const hasExited = async () => !(await executor.engine.isRunning(container));
+  const waitForExit = () => waitFor(executor, hasExited, { timeoutMs: EXIT_TIMEOUT_MS, intervalMs: 20 });
   if (await waitForExit()) return Number(stdout.trim()) || beforeUs;
   const timeUs = await executor.nowUs();
   await executor.engine.kill(container);
@@ -72,7 +90,7 @@ async function terminateInit(executor: LabExecutor, node: string): Promise<Times
 
 /** Deletes the links of a node that still exist. */
 async function deleteLinks(executor: LabExecutor, name: string): Promise<void> {
-  const ports = getNode(executor.lab, name).interfaces.map((_, i) => getFabricPortName(name, i));
+  const ports = getFabricPorts(getNode(executor.lab, name));
   await executor.runInFabric(
     shellCommand('for port; do ip link del "$port" || ! ip link show "$port"; done', ...ports),
   );
@@ -89,21 +107,15 @@ export async function stopNode(executor: LabExecutor, node: string): Promise<Tim
 }
 
 /** Restarts and reconnects the nodes that have exited, except `kept`. Returns the time at which they are ready. */
-export async function restartExitedNodes(
-  executor: LabExecutor,
-  kept: readonly string[],
-  bootTimeoutMs: number,
-): Promise<TimestampUs> {
-  const options = { emit: () => undefined, signal: executor.signal };
-  const { running, unfinished, lock } = await acquireLabLock(executor.engine, executor.running.name, {
-    ...options,
-    timeoutMs: bootTimeoutMs,
-  });
+export async function restartExitedNodes(executor: LabExecutor, kept: readonly string[], bootTimeoutMs: number) {
+  const { engine, lab, signal } = executor;
+  const options = { emit: () => undefined, signal, timeoutMs: bootTimeoutMs, bootTimeoutMs };
+  const { running, unfinished, lock } = await acquireLabLock(engine, executor.running.name, options);
   try {
     const kernels = getRunningKernels(running);
-    const plan = reconcile(executor.lab, kernels, running, { unfinished, kept });
+    const plan = reconcile(lab, kernels, running, { unfinished, kept });
     await lock?.begin(getStartedNodes(plan));
-    await new PlanRunner(executor.engine, executor.lab, kernels, running, { ...options, bootTimeoutMs }).run(plan);
+    await new PlanRunner(engine, lab, kernels, running, options).run(plan);
     await lock?.commit();
   } finally {
     lock?.release();
@@ -112,13 +124,9 @@ export async function restartExitedNodes(
 }
 
 /** Applies configuration commands to a node's FRR with vtysh(1). */
-export async function configureFrr(
-  executor: LabExecutor,
-  node: string,
-  lines: readonly string[],
-): Promise<TimestampUs> {
+export function configureFrr(executor: LabExecutor, node: string, lines: readonly string[]): Promise<TimestampUs> {
   const args = ['configure terminal', ...lines].flatMap((line) => ['-c', line]);
-  return (await executor.runTimed(node, ['vtysh', ...args])).startedAtUs;
+  return executor.runTimed(node, ['vtysh', ...args]);
 }
 
 /** Returns why a director has no routes to withdraw or drain. */
@@ -147,27 +155,27 @@ export function buildPreferenceCommands(lab: Lab, node: string, level: 'last' | 
 }
 
 /** Returns each service in which a node is a real server, with its entry there. */
-export function findServerMemberships(
-  lab: Lab,
-  node: string,
-): readonly { service: VirtualService; realServer: RealServer }[] {
+export function findServerMemberships(lab: Lab, node: string) {
   return lab.services.flatMap((service) =>
     service.realServers.filter((r) => r.node === node).map((realServer) => ({ service, realServer })),
   );
 }
 
-function listRunningAdmins(executor: LabExecutor) {
-  return getDirectors(executor.lab)
-    .filter(({ name }) => executor.running.nodes.get(name)?.running)
-    .map((director) => ({
-      director,
-      admin: getDriver(director).createAdmin((command) => executor.run(director.name, command), director),
-    }));
+/** Returns the interface to a director's load balancer. */
+export function createAdmin(executor: LabExecutor, director: string): BalancerAdmin {
+  const node = getNode(executor.lab, director);
+  return getDriver(node).createAdmin((command) => executor.run(director, command), node);
+}
+
+function listRunningDirectors({ lab, running }: LabExecutor): readonly string[] {
+  return getDirectors(lab).flatMap(({ name }) => (running.nodes.get(name)?.running ? name : []));
 }
 
 /** Returns why draining a real server would change nothing. */
 export async function findDrainObstacle(executor: LabExecutor, node: string): Promise<string | undefined> {
-  const tables = await Promise.all(listRunningAdmins(executor).map(({ admin }) => admin.readTable()));
+  const tables = await Promise.all(
+    listRunningDirectors(executor).map((name) => createAdmin(executor, name).readTable()),
+  );
   const rows = tables.flatMap((table) =>
     findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) => {
       const entry = findTableEntry(table, service)?.entry;
@@ -184,21 +192,19 @@ export async function updateServerWeight(
   node: string,
   command: (admin: BalancerAdmin, service: VirtualService, realServer: RealServer) => readonly string[],
 ): Promise<TimestampUs> {
-  const timestampsUs = await Promise.all(
-    listRunningAdmins(executor).map(async ({ director, admin }) => {
-      const directorTimesUs: TimestampUs[] = [];
-      const table = await admin.readTable();
-      for (const membership of findServerMemberships(executor.lab, node)) {
-        const service = findTableEntry(table, membership.service)?.service ?? membership.service;
-        const realServer =
-          service.realServers.find((r) => getRealServerName(r) === getRealServerName(membership.realServer)) ??
-          membership.realServer;
-        directorTimesUs.push((await executor.runTimed(director.name, command(admin, service, realServer))).startedAtUs);
-      }
-      return directorTimesUs;
-    }),
-  );
-  return timestampsUs.flat().length > 0 ? Math.min(...timestampsUs.flat()) : executor.nowUs();
+  const timestampsUs: TimestampUs[] = [];
+  const update = async (director: string) => {
+    const admin = createAdmin(executor, director);
+    const table = await admin.readTable();
+    for (const membership of findServerMemberships(executor.lab, node)) {
+      const service = findTableEntry(table, membership.service)?.service ?? membership.service;
+      const name = getRealServerName(membership.realServer);
+      const realServer = service.realServers.find((r) => getRealServerName(r) === name) ?? membership.realServer;
+      timestampsUs.push(await executor.runTimed(director, command(admin, service, realServer)));
+    }
+  };
+  await Promise.all(listRunningDirectors(executor).map(update));
+  return timestampsUs.length > 0 ? Math.min(...timestampsUs) : executor.nowUs();
 }
 
 /** Returns the programs that serve on a real server. */

@@ -1,13 +1,15 @@
 import { getNode } from '../../core/model/lookup.ts';
-import type { Fault } from '../../core/model/step.ts';
-import { KERNEL_PROGRAM } from '../../core/model/step.ts';
+import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import type { FaultWithDefinition, TimestampUs } from '../../nodes/faults/fault.ts';
-import { describeFaultTarget, targetsEntireNode } from '../../nodes/faults/fault.ts';
-import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
+import { describeFaultTarget, type TimestampUs, targetsEntireNode } from '../../nodes/faults/fault.ts';
+import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../nodes/keepalived/conf.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
+import { getFaultFilePath } from '../../nodes/provision/files.ts';
+import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';
+import { waitFor } from '../wait.ts';
 import { restartExitedNodes } from './node.ts';
 
 const SIGNAL_TIMEOUT_MS = 5000;
@@ -23,7 +25,7 @@ const SIGNALS = {
 
 /** Runs a command where the fault's program runs. */
 function runBesideProgram(executor: LabExecutor, { node, program }: Fault, command: readonly string[]) {
-  return program === KERNEL_PROGRAM ? executor.runTimedInContainer(node, command) : executor.runTimed(node, command);
+  return executor.readTimed(node, command, { outsideGuest: program === KERNEL_PROGRAM });
 }
 
 /** Returns the IDs of the processes of a fault's program. */
@@ -67,14 +69,10 @@ export async function findProgramObstacle(executor: LabExecutor, fault: Fault): 
  * Kills, stops or suspends every process of a program, and waits until that has happened.
  * @throws ObservationError if it does not, or if the program's ports are still served.
  */
-export async function signalProgram(
-  executor: LabExecutor,
-  fault: Fault,
-  action: 'kill' | 'stop' | 'hang',
-): Promise<TimestampUs> {
+export async function signalProgram(executor: LabExecutor, fault: Fault, action: 'kill' | 'stop' | 'hang') {
   const pids = await listProcesses(executor, fault);
   // The supervisor signals only the main process, so that this can end its children in order.
-  const stopped =
+  const stoppedAtUs =
     action === 'stop' ? await executor.runTimed(fault.node, ['svc', 'stop', fault.program ?? '']) : undefined;
   const readStates = shellCommand('ps -o state= -p "$1" || true', pids.join());
   const haveReacted = async () =>
@@ -84,17 +82,11 @@ export async function signalProgram(
   const hasTakenEffect = async () => {
     if (!(await haveReacted())) problem = `${describeFaultTarget(fault)} did not react to its signal`;
     else problem = action === 'hang' ? undefined : await describeOtherListeners(executor, fault, []);
-    return problem === undefined || undefined;
+    return problem === undefined;
   };
-  if (
-    !(await executor.clock.pollUntil(hasTakenEffect, {
-      timeoutMs: SIGNAL_TIMEOUT_MS,
-      intervalMs: 20,
-      signal: executor.signal,
-    }))
-  )
+  if (!(await waitFor(executor, hasTakenEffect, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 20 })))
     throw new ObservationError(`${fault.text} had no effect: ${problem}`);
-  return stopped?.startedAtUs ?? signalledAtUs;
+  return stoppedAtUs ?? signalledAtUs;
 }
 
 /** Describes the `ready` ports of a user's program on which a process other than these listens. */
@@ -107,9 +99,8 @@ async function describeOtherListeners(executor: LabExecutor, fault: Fault, pids:
     const owners = [...sockets.matchAll(/\("(.*?)",pid=(\d+)/g)];
     const [, name, pid] = owners.find(([, , owner = '']) => !pids.includes(owner)) ?? [];
     // Without CAP_SYS_PTRACE, ss cannot name another user's process. That may be one of the program's own.
-    const isHiddenOwnerOther = async () =>
-      (await executor.tryRun(fault.node, shellCommand('for pid; do readlink /proc/$pid/exe; done', ...pids))).code ===
-      0;
+    const readExecutables = shellCommand('for pid; do readlink /proc/$pid/exe; done', ...pids);
+    const isHiddenOwnerOther = async () => (await executor.tryRun(fault.node, readExecutables)).code === 0;
     if (pid !== undefined || (owners.length === 0 && sockets.trim() !== '' && (await isHiddenOwnerOther())))
       return `${pid === undefined ? 'another process' : `${name} (process ${pid})`} still listens on ${condition}, and is not part of ${describeFaultTarget(fault)}; keep the program's command in the foreground`;
   }
@@ -127,12 +118,12 @@ const EARLY_EXIT_MESSAGE = 'the service exited before it was ready';
 export async function restartFaultTarget(
   executor: LabExecutor,
   fault: Fault,
-  others: readonly FaultWithDefinition[],
+  others: readonly Fault[],
   bootTimeoutMs: number,
 ): Promise<TimestampUs> {
   const killed = others
-    .filter((o) => o.definition.getNodeEffect(o.fault) === 'exited' && o.fault.node !== fault.node)
-    .map((o) => o.fault.node);
+    .filter((o) => o.node !== fault.node && faultDefinitions[o.kind].getNodeEffect(o) === 'exited')
+    .map((o) => o.node);
   if (targetsEntireNode(fault)) return restartExitedNodes(executor, killed, bootTimeoutMs);
   const start = scriptCommand('restart-program', fault.program ?? '');
   const { startedAtUs, code, stderr } = await executor.tryRunTimed(fault.node, start);
@@ -159,16 +150,35 @@ const OLD_WORKER_TIMEOUT_MS = 1000;
 export async function reloadProgram(executor: LabExecutor, fault: Fault): Promise<TimestampUs> {
   const before = await listProcesses(executor, fault);
   const signal = shellCommand(`status=$(svc status "$1") && kill -s HUP "\${status##* }"`, fault.program ?? '');
-  const { startedAtUs } = await executor.runTimed(fault.node, signal);
-  const findNewProcess = async () => (await listProcesses(executor, fault)).find((pid) => !before.includes(pid));
-  const poll = <T>(find: () => Promise<T | undefined>, timeoutMs: number) =>
-    executor.clock.pollUntil(find, { timeoutMs, intervalMs: 50, signal: executor.signal });
-  if (!(await poll(findNewProcess, SIGNAL_TIMEOUT_MS)))
+  const startedAtUs = await executor.runTimed(fault.node, signal);
+  const hasNewProcess = async () => (await listProcesses(executor, fault)).some((pid) => !before.includes(pid));
+  if (!(await waitFor(executor, hasNewProcess, { timeoutMs: SIGNAL_TIMEOUT_MS, intervalMs: 50 })))
     throw new ObservationError(`${describeFaultTarget(fault)} started no new process after SIGHUP`);
   // The old workers close their idle connections a moment later. One that still has a connection stays.
   const isOnlyMainLeft = async () =>
-    (await listProcesses(executor, fault)).filter((pid) => before.includes(pid)).length <= 1 || undefined;
-  await poll(isOnlyMainLeft, OLD_WORKER_TIMEOUT_MS);
+    (await listProcesses(executor, fault)).filter((pid) => before.includes(pid)).length <= 1;
+  await waitFor(executor, isOnlyMainLeft, { timeoutMs: OLD_WORKER_TIMEOUT_MS, intervalMs: 50 });
+  return startedAtUs;
+}
+
+/** How long to wait for keepalived to log the reload. */
+const RELOAD_TIMEOUT_MS = 10_000;
+
+/**
+ * Reloads keepalived, with the fault's configuration file if it has one.
+ * @throws ObservationError if keepalived does not log the reload.
+ */
+export async function reloadKeepalived(executor: LabExecutor, { node, configFile }: Fault): Promise<TimestampUs> {
+  const countReloadMessages = async () => {
+    const log = await readContainerLog(executor.engine, executor.getContainerId(node));
+    return log.split('\n').filter((line) => line.startsWith(`${KEEPALIVED}: `) && /\breload/i.test(line)).length;
+  };
+  const initialCount = await countReloadMessages();
+  const files = [KEEPALIVED_CONF, KEEPALIVED_PID_FILE, ...(configFile ? [getFaultFilePath(configFile)] : [])];
+  const startedAtUs = await executor.runTimed(node, scriptCommand('reload', 'apply', ...files));
+  const hasReloaded = async () => (await countReloadMessages()) > initialCount;
+  if (!(await waitFor(executor, hasReloaded, { timeoutMs: RELOAD_TIMEOUT_MS, intervalMs: 50 })))
+    throw new ObservationError(`keepalived on ${node} did not react to SIGHUP`);
   return startedAtUs;
 }
 
@@ -176,16 +186,10 @@ export async function reloadProgram(executor: LabExecutor, fault: Fault): Promis
  * Starts keepalived if it has exited, as an operator would after a repair: many scripts give up by stopping it. Its child
  * processes keep their pid files for up to a second.
  */
-export async function reviveKeepalived(
-  executor: LabExecutor,
-  { node }: Fault,
-  others: readonly FaultWithDefinition[],
-): Promise<void> {
-  if (others.some(({ fault }) => fault.node === node && fault.program === KEEPALIVED)) return;
-  await executor.tryRun(
-    node,
-    shellCommand(
-      'svc status | grep "^keepalived " | grep -qv " running " || exit 0; for _ in $(seq 50); do pidof -q keepalived || break; sleep 0.1; done; svc start keepalived',
-    ),
+export async function reviveKeepalived(executor: LabExecutor, { node }: Fault, others: readonly Fault[]) {
+  if (others.some((other) => other.node === node && other.program === KEEPALIVED)) return;
+  const command = shellCommand(
+    'svc status | grep "^keepalived " | grep -qv " running " || exit 0; for _ in $(seq 50); do pidof -q keepalived || break; sleep 0.1; done; svc start keepalived',
   );
+  await executor.tryRun(node, command);
 }

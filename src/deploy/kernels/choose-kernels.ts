@@ -33,6 +33,7 @@ import { needsModules } from '../../nodes/provision/files.ts';
 import { getKernelRequirements, hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
+import type { KernelsByNode } from '../lab-state.ts';
 
 type ProbeCache = Readonly<Record<string, KernelAvailability>>;
 
@@ -67,11 +68,7 @@ function simplifyDeviceError(message: string, devices: readonly string[]): strin
 }
 
 /** Returns the target's image with the kernel's layer added, if it has one. */
-export function getImageWithKernel(
-  name: KernelName,
-  target: Pick<KernelProbeTarget, 'image'>,
-  builds?: CustomBuilds,
-): Image {
+export function getImageWithKernel(name: KernelName, target: Pick<KernelProbeTarget, 'image'>, builds?: CustomBuilds) {
   const image = target.image(builds);
   const { image: addKernelLayer } = kernels[name];
   return addKernelLayer ? insertBelowCustomFiles(image, (parent) => addKernelLayer(parent, builds)) : image;
@@ -132,6 +129,13 @@ export interface KernelSelection {
   readonly reason: string;
 }
 
+/** What choosing the kernels of a lab works with. */
+interface ProbeContext {
+  readonly engine: Engine;
+  readonly lab: Lab;
+  readonly ensureImage: ImageProvider;
+}
+
 /**
  * Returns the kernel that a node requests. `auto` becomes the passthrough kernel if a program takes over the node's
  * NICs, and the host kernel if the node has no kernel requirements, which avoids the cost of a guest kernel.
@@ -147,20 +151,19 @@ export function getRequestedKernel(lab: Lab, node: LabNode): KernelChoice {
  */
 export function getLabImages(lab: Lab): readonly Image[] {
   const images = getLabDrivers(lab).map((driver) => getDriverImage(driver, lab.builds));
-  const usesRouting = lab.nodes.some((n) => runsFrr(lab, n));
-  const reason = usesRouting ? validateCustomFrr(lab.builds) : undefined;
-  if (reason !== undefined)
+  if (lab.nodes.some((n) => runsFrr(lab, n))) assertBuildAvailable('FRR', validateCustomFrr(lab.builds));
+  const nodeImages = lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL));
+  return [NODE_IMAGE, ...images, ...nodeImages, ...getUpgradeImages(lab)];
+}
+
+/** @throws UnsupportedLabError if there is a problem with the custom build of a program. */
+function assertBuildAvailable(program: string, problem: string | undefined): void {
+  if (problem !== undefined)
     throw new UnsupportedLabError(
       'custom-build-unavailable',
-      `the custom build of FRR is not available: ${reason}`,
-      'omit it to use the FRR bundled in the node image',
+      `the custom build of ${program} is not available: ${problem}`,
+      `omit it to use the ${program} bundled in the node image`,
     );
-  return [
-    NODE_IMAGE,
-    ...images,
-    ...lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL)),
-    ...getUpgradeImages(lab),
-  ];
 }
 
 /** Returns the images from which the scenario takes new versions of keepalived. */
@@ -176,13 +179,7 @@ function getUpgradeImages(lab: Lab): readonly Image[] {
  */
 export function getKeepalivedImage(node: LabNode, build: string): Image {
   const { findProblem, getImage } = requireDefined(getDriver(node).customKeepalived, `keepalived of ${node.name}`);
-  const reason = findProblem(build);
-  if (reason !== undefined)
-    throw new UnsupportedLabError(
-      'custom-build-unavailable',
-      `the custom build of keepalived is not available: ${reason}`,
-      'omit it to use the keepalived bundled in the node image',
-    );
+  assertBuildAvailable('keepalived', findProblem(build));
   return getImage(build);
 }
 
@@ -270,65 +267,48 @@ function getProbeTarget(lab: Lab, node: LabNode): KernelProbeTarget | undefined 
  * they are probed.
  * @throws UnsupportedLabError if no kernel can run a director or a requested kernel does not work.
  */
-export async function explainKernels(
-  engine: Engine,
-  lab: Lab,
-  ensureImage: ImageProvider,
-): Promise<ReadonlyMap<string, KernelSelection>> {
+export async function explainKernels(engine: Engine, lab: Lab, ensureImage: ImageProvider) {
+  const context = { engine, lab, ensureImage };
   const chosen = new Map<string, KernelSelection>();
   const bestByTarget = new Map<string, KernelSelection>();
-  for (const node of lab.nodes) {
+  const select = async (node: LabNode): Promise<KernelSelection> => {
     const requested = getRequestedKernel(lab, node);
     const target = getProbeTarget(lab, node);
-    if (requested === 'auto' && target) {
-      const selection =
-        bestByTarget.get(target.name) ??
-        (await findUsableKernel(engine, target, ensureImage, {
-          node: getKernelRequirements(lab, node).length > 0 ? node.name : undefined,
-          builds: lab.builds,
-        }));
-      bestByTarget.set(target.name, selection);
-      chosen.set(node.name, {
-        ...selection,
-        reason: [...describeRequirements(lab, node), selection.reason].join('; '),
-      });
-    } else {
-      const kernel = requested === 'auto' ? HOST_KERNEL : requested;
-      const usesPassthrough = requiredHugePagesMb(node) !== undefined;
-      // A director without services or VRRP does not use its driver's kernel features.
-      const isIdle = target === undefined && getRequiredDriver(node).supportsGuestKernels;
-      // A driver that takes over the NICs is probed with them in probeExtraFeature.
-      const needsProbe =
-        (node.kind === 'director' && !isIdle) || (node.container !== undefined && target !== undefined);
-      if (!usesPassthrough && (kernels[kernel].isGuest || needsProbe)) {
-        const { usable, reason } = await buildAndProbe(
-          engine,
-          kernel,
-          target ?? getRequiredDriver(node),
-          ensureImage,
-          lab.builds,
-        );
-        if (!usable)
-          throw new UnsupportedLabError(
-            'kernel-not-usable',
-            `node "${node.name}" needs kernel ${kernel}, which does not work on this engine: ${reason}`,
-            '`lab doctor` shows every kernel; `--kernel auto` chooses one that works',
-          );
-      }
-      chosen.set(node.name, {
-        kernel,
-        reason: describeFixedChoice(node, usesPassthrough),
-      });
-    }
-    await probeExtraFeature(
-      engine,
-      lab.builds,
-      node,
-      requireDefined(chosen.get(node.name), `kernel of ${node.name}`).kernel,
-      ensureImage,
-    );
+    if (requested !== 'auto' || !target)
+      return verifyFixedKernel(context, node, requested === 'auto' ? HOST_KERNEL : requested, target);
+    const best = bestByTarget.get(target.name) ?? (await findUsableKernel(context, node, target));
+    bestByTarget.set(target.name, best);
+    const needs = getKernelRequirements(lab, node).map(({ need, reason }) => `it needs ${need}, because ${reason}`);
+    return { kernel: best.kernel, reason: [...needs, best.reason].join('; ') };
+  };
+  for (const node of lab.nodes) {
+    const selection = await select(node);
+    chosen.set(node.name, selection);
+    await probeExtraFeature(context, node, selection.kernel);
   }
   return chosen;
+}
+
+/**
+ * Selects the only kernel that a node can have, and probes it if it might not work.
+ * @throws UnsupportedLabError if it does not.
+ */
+async function verifyFixedKernel(context: ProbeContext, node: LabNode, kernel: KernelName, target?: KernelProbeTarget) {
+  const usesPassthrough = requiredHugePagesMb(node) !== undefined;
+  // A director without services or VRRP does not use its driver's kernel features.
+  const isIdle = target === undefined && getRequiredDriver(node).supportsGuestKernels;
+  const needsProbe = (node.kind === 'director' && !isIdle) || (node.container !== undefined && target !== undefined);
+  // A driver that takes over the NICs is probed with them in probeExtraFeature.
+  if (!usesPassthrough && (kernels[kernel].isGuest || needsProbe)) {
+    const { usable, reason } = await buildAndProbe(context, kernel, target ?? getRequiredDriver(node));
+    if (!usable)
+      throw new UnsupportedLabError(
+        'kernel-not-usable',
+        `node "${node.name}" needs kernel ${kernel}, which does not work on this engine: ${reason}`,
+        '`lab doctor` shows every kernel; `--kernel auto` chooses one that works',
+      );
+  }
+  return { kernel, reason: describeFixedChoice(node, usesPassthrough) };
 }
 
 function describeFixedChoice(node: LabNode, usesPassthrough: boolean): string {
@@ -341,28 +321,16 @@ function describeFixedChoice(node: LabNode, usesPassthrough: boolean): string {
  * Probes an optional driver feature that this director uses.
  * @throws UnsupportedLabError if it does not work.
  */
-async function probeExtraFeature(
-  engine: Engine,
-  builds: CustomBuilds | undefined,
-  node: LabNode,
-  kernel: KernelName,
-  ensureImage: ImageProvider,
-): Promise<void> {
+async function probeExtraFeature(context: ProbeContext, node: LabNode, kernel: KernelName): Promise<void> {
   const driver = getRequiredDriver(node);
   const extra = node.driver ? driver.getExtraRequirement(node) : undefined;
   if (!extra) return;
-  const { usable, reason } = await buildAndProbe(
-    engine,
-    kernel,
-    {
-      name: `${driver.name}-${extra.name}`,
-      capabilityProbe: extra.capabilityProbe,
-      needs: { memoryMb: driver.needs.memoryMb, devices: extra.devices },
-      image: (builds) => driver.image(builds),
-    },
-    ensureImage,
-    builds,
-  );
+  const { usable, reason } = await buildAndProbe(context, kernel, {
+    name: `${driver.name}-${extra.name}`,
+    capabilityProbe: extra.capabilityProbe,
+    needs: { memoryMb: driver.needs.memoryMb, devices: extra.devices },
+    image: (builds) => driver.image(builds),
+  });
   if (!usable)
     throw new UnsupportedLabError(
       'kernel-feature-unavailable',
@@ -376,29 +344,17 @@ export async function chooseKernels(
   engine: Engine,
   lab: Lab,
   ensureImage: ImageProvider = async () => undefined,
-): Promise<ReadonlyMap<string, KernelName>> {
+): Promise<KernelsByNode> {
   const chosen = await explainKernels(engine, lab, ensureImage);
   // Kernels are probed on a driver image, which may differ from the node's final image.
-  const images = lab.nodes.map((n) =>
-    getNodeImage(lab, n, requireDefined(chosen.get(n.name), `kernel of ${n.name}`).kernel),
-  );
+  const images = [...chosen].map(([name, { kernel }]) => getNodeImage(lab, getNode(lab, name), kernel));
   for (const image of new Map(images.map((i) => [getImageTag(i), i])).values()) await ensureImage(image);
   return new Map([...chosen].map(([node, { kernel }]) => [node, kernel]));
 }
 
-/** Describes the kernel features that a node needs beyond its driver and modules. */
-function describeRequirements(lab: Lab, node: LabNode): readonly string[] {
-  return getKernelRequirements(lab, node).map(({ need, reason }) => `it needs ${need}, because ${reason}`);
-}
-
 /** Builds a kernel's image and probes it. A failed build makes the kernel unusable. */
-async function buildAndProbe(
-  engine: Engine,
-  name: KernelName,
-  target: KernelProbeTarget,
-  ensureImage: ImageProvider,
-  builds: CustomBuilds | undefined,
-): Promise<KernelAvailability> {
+async function buildAndProbe({ engine, lab, ensureImage }: ProbeContext, name: KernelName, target: KernelProbeTarget) {
+  const { builds } = lab;
   const missing = kernels[name].validateCustomBuild?.(builds);
   if (missing !== undefined) return { usable: false, version: '', reason: missing };
   try {
@@ -410,22 +366,18 @@ async function buildAndProbe(
   return probeKernel(engine, name, target, { builds });
 }
 
-/** Returns the first kernel that passes the probe. `node` is set if the requirements are specific to one node. */
-async function findUsableKernel(
-  engine: Engine,
-  target: KernelProbeTarget,
-  ensureImage: ImageProvider,
-  { node, builds }: { node: string | undefined; builds: CustomBuilds | undefined },
-): Promise<KernelSelection> {
+/** Returns the first kernel that passes the probe for a node. */
+async function findUsableKernel(context: ProbeContext, node: LabNode, target: KernelProbeTarget) {
   const rejections: string[] = [];
   for (const name of Object.keys(kernels) as KernelName[]) {
-    const { usable, reason } = await buildAndProbe(engine, name, target, ensureImage, builds);
+    const { usable, reason } = await buildAndProbe(context, name, target);
     if (usable) return { kernel: name, reason: [...rejections, `${name}: ${reason}`].join('; ') };
     rejections.push(`${name}: ${reason}`);
   }
+  const hasOwnRequirements = getKernelRequirements(context.lab, node).length > 0;
   throw new UnsupportedLabError(
     'no-usable-kernel',
-    `no available kernel can ${node === undefined ? 'run a director' : `meet the requirements of "${node}"`} (${rejections.join('; ')})`,
+    `no available kernel can ${hasOwnRequirements ? `meet the requirements of "${node.name}"` : 'run a director'} (${rejections.join('; ')})`,
     target.capabilityProbe.requirementHint,
   );
 }

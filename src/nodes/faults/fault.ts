@@ -107,12 +107,6 @@ export interface FaultDefinition {
   readonly getNodeEffect: (fault: Fault) => 'running' | 'stalled' | 'exited';
 }
 
-/** An active fault and the definition of its kind. */
-export interface FaultWithDefinition {
-  readonly fault: Fault;
-  readonly definition: FaultDefinition;
-}
-
 /** Creates a fault that stops a program gracefully. */
 export function createStopFault(node: string, program: string): Fault {
   return { text: `stop:${node}/${program}`, kind: 'stop', node, program, segments: [] };

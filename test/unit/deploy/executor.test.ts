@@ -18,12 +18,12 @@ function slowEngine(delayMs: number): Engine {
 }
 
 describe('a timed command', () => {
-  const running = { fabric: { id: 'fabric' } } as unknown as RunningLab;
+  const running = { fabric: { id: 'fabric' }, nodes: new Map([['lb', { id: 'node' }]]) } as unknown as RunningLab;
   const executor = new LabExecutor(slowEngine(300), running, new AbortController().signal);
 
   it('records when it started, not when it was requested', async () => {
     const requestedAtMs = Date.now();
-    const { startedAtUs, stdout } = await executor.runTimedInFabric(['printf', '%s\n%s', 'first', 'second']);
+    const { startedAtUs, stdout } = await executor.readTimed('lb', ['printf', '%s\n%s', 'first', 'second']);
     expect(stdout).toBe('first\nsecond');
     expect(startedAtUs / 1000).toBeGreaterThanOrEqual(requestedAtMs + 300);
     expect(startedAtUs / 1000).toBeLessThan(Date.now() + 1);

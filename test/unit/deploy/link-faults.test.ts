@@ -7,6 +7,7 @@ import { setLinkState } from '../../../src/deploy/faults/links.ts';
 const parsed = readLab('labs/dr-keepalived/lab.yaml');
 if (!parsed.ok) throw new Error('labs/dr-keepalived is invalid');
 const lab = parsed.value;
+const links = { node: 'c2', segments: ['lan'] };
 
 /** Fakes an executor whose fabric commands start at 1 s and whose guest-side plugs change state at the given times. */
 function fakeExecutor(
@@ -18,10 +19,8 @@ function fakeExecutor(
   return {
     lab,
     running: { nodes },
-    runTimedInFabric: async () => ({ startedAtUs: 1e6 }),
-    runTimed: async (_node: string, command: readonly string[]) => ({
-      startedAtUs: (plugTimesSeconds[command[3] ?? ''] ?? 0) * 1e6,
-    }),
+    runTimedInFabric: async () => 1e6,
+    runTimed: async (_node: string, command: readonly string[]) => (plugTimesSeconds[command[3] ?? ''] ?? 0) * 1e6,
     run: async () => '',
     runInFabric: async () => `${flags}\n${flags}\n`,
     nowUs: async () => 9e6,
@@ -31,12 +30,12 @@ function fakeExecutor(
 describe('link state timing', () => {
   it('a guest link is restored when its first plug connects, not when the fabric port comes up', async () => {
     const executor = fakeExecutor('uml', '0x1003', { plug1: 4, plug2: 3 });
-    expect(await setLinkState(executor, 'c2', ['lan'], 'restored')).toBe(3e6);
+    expect(await setLinkState(executor, links, 'up')).toBe(3e6);
   });
   it('a link without a plug is restored when the fabric port comes up', async () => {
-    expect(await setLinkState(fakeExecutor('host', '0x1003', {}), 'c2', ['lan'], 'restored')).toBe(1e6);
+    expect(await setLinkState(fakeExecutor('host', '0x1003', {}), links, 'up')).toBe(1e6);
   });
   it('a link is cut when the fabric port goes down', async () => {
-    expect(await setLinkState(fakeExecutor('uml', '0x1002', {}), 'c2', ['lan'], 'cut')).toBe(1e6);
+    expect(await setLinkState(fakeExecutor('uml', '0x1002', {}), links, 'down')).toBe(1e6);
   });
 });

@@ -8,7 +8,7 @@ import type { Fault } from '../../../src/core/model/step.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { describeRedundancy } from '../../../src/deploy/faults/active.ts';
 import { buildNetemArgs } from '../../../src/deploy/faults/links.ts';
-import { FAULT_KINDS, faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
+import { FAULT_KINDS } from '../../../src/nodes/faults/definitions.ts';
 import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
 import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
 import {
@@ -78,12 +78,8 @@ describe('fault syntax', () => {
   });
 
   it('combines netem faults on a link, using the latest of each kind', () => {
-    const activeFaults = ['delay:lb1=50ms', 'duplicate:lb1=5%', 'rate:rs1=1mbit', 'kill:rs2', 'delay:lb1=80ms'].map(
-      (text) => {
-        const parsedFault = fault(text);
-        return { fault: parsedFault, definition: faultDefinitions[parsedFault.kind] };
-      },
-    );
+    const texts = ['delay:lb1=50ms', 'duplicate:lb1=5%', 'rate:rs1=1mbit', 'kill:rs2', 'delay:lb1=80ms'];
+    const activeFaults = texts.map((text) => fault(text));
     expect(buildNetemArgs(activeFaults, 'lb1', 'lan')).toBe('netem limit 10000 duplicate 5% delay 80ms');
     expect(buildNetemArgs(activeFaults.slice(0, -1), 'lb1', 'lan')).toBe('netem limit 10000 duplicate 5% delay 50ms');
     expect(buildNetemArgs(activeFaults, 'rs1', 'lan')).toBe('netem limit 10000 rate 1mbit');

@@ -1,19 +1,23 @@
+import { randomBytes } from 'node:crypto';
+import { LABEL } from '../core/model/docker-labels.ts';
 import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { ContainerRequirements, LabNode } from '../core/model/node.ts';
 import { getDriver } from '../nodes/drivers/index.ts';
+import { getImageTag, type Image } from '../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { buildNodeConfig } from '../nodes/provision/build-node-config.ts';
+import { type ContainerSpec, type Engine, UNPRIVILEGED } from '../runtime/engine/engine.ts';
+import { getContainerName, HELPER_KIND } from '../runtime/engine/labels.ts';
+import type { LabExecutor } from './executor.ts';
 
 /** Enough for packet captures and the small guest kernels of netem hops. */
 const FABRIC_MEMORY_MB = 1024;
 
 /** Lets the program of an image listen on any port and switch to its own user. */
 export const APPLICATION_REQUIREMENTS: ContainerRequirements = {
+  ...UNPRIVILEGED,
   capabilities: ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'],
-  devices: [],
-  tmpfs: {},
-  writableNetSysctls: false,
   memoryMb: 1024,
 };
 
@@ -33,7 +37,7 @@ export function findHopKernel(nodeKernels: ReadonlyMap<string, KernelName>): Ker
 /** Returns what a node's container needs: for its kernel, for the driver of a director, and for its programs. */
 export function getNodeRequirements(lab: Lab, node: LabNode, kernel: KernelName): ContainerRequirements {
   const { needs, capabilities } = kernels[kernel];
-  const driverNeeds = node.driver ? getDriver(node).needs : { capabilities: [], devices: [], tmpfs: {}, memoryMb: 0 };
+  const driverNeeds = node.driver ? getDriver(node).needs : { ...UNPRIVILEGED, memoryMb: 0 };
   const devices = node.driver ? (getDriver(node).getExtraRequirement(node)?.devices ?? []) : [];
   const extraCapabilities = capabilities([...buildNodeConfig(lab, node).capabilities, ...driverNeeds.capabilities]);
   return {
@@ -43,4 +47,26 @@ export function getNodeRequirements(lab: Lab, node: LabNode, kernel: KernelName)
     tmpfs: { ...needs.tmpfs, ...driverNeeds.tmpfs },
     memoryMb: needs.memoryMb + driverNeeds.memoryMb,
   };
+}
+
+/** Creates a container with the labels of a lab, and returns its ID. */
+export function createLabContainer(engine: Engine, lab: Lab, spec: ContainerSpec): Promise<string> {
+  return engine.create({ ...spec, labels: { ...lab.labels, ...spec.labels, [LABEL.lab]: lab.name } });
+}
+
+/**
+ * Starts an idle container without privileges or links, and returns its ID. It is removed with the lab. A stopped one
+ * would not survive `docker container prune`.
+ */
+export async function startHelper({ engine, running }: LabExecutor, image: Image, labels?: ContainerSpec['labels']) {
+  const id = await createLabContainer(engine, running.lab, {
+    name: `${getContainerName(running.name, HELPER_KIND)}.${randomBytes(4).toString('hex')}`,
+    image: getImageTag(image),
+    hostname: HELPER_KIND,
+    labels: { ...labels, [LABEL.kind]: HELPER_KIND, [LABEL.fabric]: running.fabric.id },
+    needs: { ...UNPRIVILEGED, memoryMb: 128 },
+    command: ['sleep', 'infinity'],
+  });
+  await engine.start(id);
+  return id;
 }
