@@ -60,6 +60,7 @@ async function readDigestLabels(file: string): Promise<ReadonlyMap<string, strin
       // Skip binary layers. JSON metadata starts with a brace or a bracket.
       if (mayBeMetadata && (chunks.length > 0 || chunk[0] === 0x7b || chunk[0] === 0x5b)) chunks.push(chunk);
     });
+    content.on('error', () => undefined); // the pipeline reports it
     content.on('end', () => {
       if (chunks.length > 0) jsonFiles.set(name, Buffer.concat(chunks).toString());
       next();
