@@ -106,7 +106,7 @@ export async function probeKernel(
   const usable = result.code === 0;
   const reason = usable
     ? [capabilityProbe.successMessage, ...rest.slice(-1)].join(': ')
-    : (rest.filter((l) => l.trim() !== '').at(-1) ?? version ?? 'the probe printed nothing');
+    : (rest.filter((l) => l.trim() !== '').at(-1) ?? (version || 'the probe printed nothing'));
   const availability: KernelAvailability = { usable, version, reason };
   // Failures are not cached, because a missing device or module may be fixed at any time.
   if (usable) saveToCache(key, availability);
