@@ -16,8 +16,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { JITTER_MS } from '../../core/model/vrrp.ts';
+import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { getDomainVips } from '../../nodes/frr/domain.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
@@ -121,13 +120,8 @@ export function getVipRoutes(recording: Recording, domain: RoutingDomain, timeUs
         .findLast((r) => r.node === router && r.destination === vip && r.timeUs <= timeUs);
       const hops = route?.nextHops.map((hop) => findNodeByAddress(recording.lab, hop)?.name ?? hop);
       const changedUs = route?.timeUs ?? 0;
-      return {
-        router,
-        vip,
-        directors: [...new Set(hops)].sort(),
-        changedUs,
-        errorUs: changedUs - (route?.sinceUs ?? changedUs),
-      };
+      const errorUs = changedUs - (route?.sinceUs ?? changedUs);
+      return { router, vip, directors: [...new Set(hops)].sort(), changedUs, errorUs };
     }),
   );
 }

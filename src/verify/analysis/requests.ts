@@ -42,28 +42,37 @@ export interface RequestOptions {
   readonly timeoutMs?: number;
 }
 
+/** A line of output of the `request` program. */
+const REQUEST_SCHEMA = z.strictObject({
+  /** The HTTP status, 200 for a response in another protocol, or 0 if there was no complete response. */
+  status: z.int().nonnegative(),
+  /** The client's port and address. */
+  port: z.int().nonnegative(),
+  source: z.string(),
+  ms: z.number(),
+  /** Response size. */
+  bytes: z.int().nonnegative(),
+  /** Number of SCTP chunks of the request that were never acknowledged. */
+  unsent: z.int().nonnegative(),
+  /** The real server named in the response, or an empty string. */
+  server: z.string(),
+  digest: z.int(),
+  hasText: z.boolean(),
+  answer: z.string(),
+});
+
+type RequestLine = Readonly<z.infer<typeof REQUEST_SCHEMA>>;
+
 /** One request, as reported by the client and the real server. */
-export interface RequestResult {
+export interface RequestResult extends Omit<RequestLine, 'digest' | 'hasText' | 'answer'> {
   /** Whether a complete response arrived, with an acceptable status and any text that the lab file expects. */
   readonly ok: boolean;
   /** See `ResponseSummary`. */
   readonly digest?: number;
-  /** The HTTP status, 200 for a response in another protocol, or 0 if there was no complete response. */
-  readonly status: number;
   /** Why curl got no response. */
   readonly error?: string;
   /** For a failed request, the shell command that sends it again. */
   readonly command?: string;
-  /** The client's port and address. */
-  readonly port: number;
-  readonly source: string;
-  readonly ms: number;
-  /** Response size. */
-  readonly bytes: number;
-  /** Number of SCTP chunks of the request that were never acknowledged. */
-  readonly unsent: number;
-  /** The real server named in the response, or an empty string. */
-  readonly server: string;
   /** The remote and local endpoints of the connection, as the real server saw them. */
   readonly peerEndpoint: string;
   readonly serverEndpoint: string;
@@ -92,19 +101,6 @@ const MAX_TIMEOUT_MS = 30_000;
 const MAX_BATCH_MS = 4000;
 const CAPTURED_BYTES_PER_MS = 1000;
 
-const REQUEST_SCHEMA = z.strictObject({
-  status: z.int().nonnegative(),
-  port: z.int().nonnegative(),
-  source: z.string(),
-  ms: z.number(),
-  bytes: z.int().nonnegative(),
-  unsent: z.int().nonnegative(),
-  server: z.string(),
-  digest: z.int(),
-  hasText: z.boolean(),
-  answer: z.string(),
-});
-
 const RESPONSE_BODY_SCHEMA = z
   .object({
     server: z.string(),
@@ -118,7 +114,7 @@ const RESPONSE_BODY_SCHEMA = z
 
 /** Adds what the response says about the connection, and whether the service may give it. */
 export function toRequestResult(
-  { answer, hasText, digest, ...request }: z.infer<typeof REQUEST_SCHEMA>,
+  { answer, hasText, digest, ...request }: RequestLine,
   service?: Service,
 ): RequestResult {
   // The body is untrusted and may not be the built-in server's JSON.
@@ -183,10 +179,10 @@ export function isBatchSuccessful({ count, requests }: Pick<RequestBatch, 'count
 }
 
 /** For example, `1 of 2 requests succeeded (rs1 ×1)`. */
-export function describeResponses(requests: readonly RequestResult[], label: string): string {
+export function describeResponses(requests: readonly RequestResult[]): string {
   const responders = getRespondingServers(requests);
   const named = responders.filter((name) => name !== '');
-  return `${responders.length} of ${requests.length} ${label} succeeded${named.length === 0 ? '' : ` (${formatTally(named)})`}`;
+  return `${responders.length} of ${requests.length} requests succeeded${named.length === 0 ? '' : ` (${formatTally(named)})`}`;
 }
 
 /** Returns the command that reproduces the first failed request and, if its batch had only timeouts, their timing. */

@@ -1,5 +1,4 @@
-import type { Service } from '../../core/model/service.ts';
-import { getRealServers } from '../../core/model/service.ts';
+import { getRealServers, type Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';

@@ -29,37 +29,23 @@ export function findResolvedEntry(table: ServiceTable, service: VirtualService):
   return found && { ...found.entry, realServers: getRowsWithEffectivePorts(found) };
 }
 
-/** `none` if the server is not in the table. */
-export type ServerWeight = number | 'none';
-
-export function findServerWeight(
-  table: ServiceTable,
-  service: VirtualService,
-  { address, port }: RealServer,
-): ServerWeight {
-  return (
-    findResolvedEntry(table, service)?.realServers.find((r) => r.address === address && r.port === port)?.weight ??
-    'none'
-  );
+/** Returns `none` if the server is not in the table. */
+export function findServerWeight(table: ServiceTable, service: VirtualService, server: RealServer): number | 'none' {
+  const rows = findResolvedEntry(table, service)?.realServers;
+  return rows?.find((r) => r.address === server.address && r.port === server.port)?.weight ?? 'none';
 }
 
 /** Returns the real server with this name, or else the first one on this node. */
 export function findRealServer({ realServers }: VirtualService, name: string): RealServer {
-  return requireDefined(
-    realServers.find((r) => getRealServerName(r) === name) ?? realServers.find((r) => r.node === name),
-    `real server ${name}`,
-  );
+  const server = realServers.find((r) => getRealServerName(r) === name) ?? realServers.find((r) => r.node === name);
+  return requireDefined(server, `real server ${name}`);
 }
 
 /**
  * Returns a director's table at `sinceUs` and each later version; by default, all versions.
  * @throws ObservationError if the table has not been recorded since then.
  */
-export function getTableHistory(
-  recording: Recording,
-  director: string,
-  sinceUs?: number,
-): readonly RecordingEntry<'table'>[] {
+export function getTableHistory(recording: Recording, director: string, sinceUs?: number) {
   recording.table(director);
   recording.requireCollector('table', director, sinceUs);
   const tables = recording.entries('table').filter(({ node }) => node === director);
@@ -118,10 +104,7 @@ export function listServersInService(
   return service.realServers.filter((server) => tables.every((table) => getWeight(server, table) > 0));
 }
 
-export function findByKey<T extends TableEntryKey>(
-  { services }: { readonly services: readonly T[] },
-  key: string,
-): T | undefined {
+export function findByKey<T extends TableEntryKey>({ services }: { readonly services: readonly T[] }, key: string) {
   return services.find((service) => formatTableEntryKey(service) === key);
 }
 
@@ -188,18 +171,15 @@ export function findUnapplied(
     const isIn = (row: TableRealServer, configured?: ConfiguredService) =>
       configured?.realServers.some((server) => isRowOf(server, row));
     const leftovers = entry.realServers.filter((row) => isIn(row, findByKey(oldConfig, key)) && !isIn(row, service));
+    const own = selectEntryCheckers(checkers, service, service.realServers);
     return [
       ...compareSettings(key, service.settings, getServiceSettings(entry)),
-      ...service.realServers.flatMap((server) =>
-        compareServer(service, server, entry, selectEntryCheckers(checkers, service, service.realServers)),
-      ),
+      ...service.realServers.flatMap((server) => compareServer(service, server, entry, own)),
       ...leftovers.map((row) => `${row.address} in ${key} is still in the table`),
     ];
   });
-  return [
-    ...differences,
-    ...compareSettings('lvs_timeouts', config.settings, { ...table.timeouts, tcpfin: table.timeouts?.fin }),
-  ];
+  const timeouts = { ...table.timeouts, tcpfin: table.timeouts?.fin };
+  return [...differences, ...compareSettings('lvs_timeouts', config.settings, timeouts)];
 }
 
 /** Describes the real servers that were in service before a reload, and fail their health check after it. */

@@ -130,6 +130,11 @@ export function getDestinationEndpoint(p: Pick<TransportPacket, 'dst' | 'dstPort
   return formatEndpoint(p.dst, p.dstPort);
 }
 
+/** For example, `10.0.0.1:40000 to 10.0.0.100:80`. */
+export function describeEndpoints(p: TransportPacket): string {
+  return `${getSourceEndpoint(p)} to ${getDestinationEndpoint(p)}`;
+}
+
 /** Returns the client address and port from which a request was sent. */
 export function getRequestEndpoint(request: RequestResult): string {
   return formatEndpoint(request.source, request.port);
@@ -154,10 +159,8 @@ export function getConnectionKey(p: TransportPacket): string {
 }
 
 function getServicePorts(service: Service): readonly number[] {
-  const serverPorts = isVirtualService(service)
-    ? service.realServers.flatMap((r) => getRealServerPorts(service, r))
-    : [];
-  return [...getRequestPorts(service), ...serverPorts];
+  if (!isVirtualService(service)) return getRequestPorts(service);
+  return [...getRequestPorts(service), ...service.realServers.flatMap((r) => getRealServerPorts(service, r))];
 }
 
 export function getRealServerNodes(lab: Lab, service: VirtualService): readonly LabNode[] {
@@ -357,10 +360,8 @@ export function isOnSegment(node: LabNode, segment: string): boolean {
   return node.interfaces.some((i) => i.segment === segment);
 }
 
-/** ICMP "fragmentation needed" (RFC 1191) or ICMPv6 "packet too big" (RFC 8201). */
-type TooBigPacket = IcmpPacket & { readonly mtu: number };
-
-export function isTooBig(p: Packet): p is TooBigPacket {
+/** Matches ICMP "fragmentation needed" (RFC 1191) and ICMPv6 "packet too big" (RFC 8201). */
+export function isTooBig(p: Packet): p is IcmpPacket & { readonly mtu: number } {
   return p.kind === 'icmp' && p.mtu !== undefined;
 }
 
@@ -378,12 +379,8 @@ export function selectEvidenceFrames(
   const wrongFrames = new Set(wrong);
   const selected = [...wrongFrames, ...observed.filter((p) => !wrongFrames.has(p))].slice(0, MAX_FRAMES);
   return selected
-    .map((p) => ({
-      segment: p.segment,
-      timeUs: p.timeUs,
-      ...(wrongFrames.has(p) ? { unexpected: true as const } : {}),
-    }))
-    .sort((a, b) => a.timeUs - b.timeUs);
+    .sort((a, b) => a.timeUs - b.timeUs)
+    .map((p) => ({ segment: p.segment, timeUs: p.timeUs, ...(wrongFrames.has(p) && { unexpected: true as const }) }));
 }
 
 /** Returns `SEGMENT.pcap (FILTER)` for each segment, with a tshark display filter for exactly these packets. */

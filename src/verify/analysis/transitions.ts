@@ -4,13 +4,11 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getRealServerName, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../core/model/service.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { JITTER_MS } from '../../core/model/vrrp.ts';
+import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
 import type { Recording } from '../recording/recording.ts';
-import type { MasterPeriod } from './directors.ts';
-import { advertLifetimeMs, findMasterPeriods, getVipRoutes } from './directors.ts';
+import { advertLifetimeMs, findMasterPeriods, getVipRoutes, type MasterPeriod } from './directors.ts';
 import { findResolvedEntry, findTableAt, getServiceSettings } from './tables.ts';
 
 /** A change in one of the timelines. */
@@ -48,11 +46,7 @@ export function readTransitions(recording: Recording, startUs: number): readonly
 }
 
 /** A master's term ends when its last advert expires, or earlier if another director then advertises alone. */
-export function readMasterTransitions(
-  recording: Recording,
-  vrrp: VrrpInstance,
-  startUs: number,
-): readonly Transition[] {
+export function readMasterTransitions(recording: Recording, vrrp: VrrpInstance, startUs: number): Transition[] {
   const periods = findMasterPeriods(recording, vrrp, startUs - 1000 * advertLifetimeMs(vrrp));
   const rivalWindowUs = 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
   const transitions = vrrp.members.flatMap(({ node }) => {
@@ -101,20 +95,13 @@ function listWeightRows(lab: Lab, table: ServiceTable): ReadonlyMap<string, Weig
 }
 
 /** Returns how two tables of a director differ: in weights, and in the settings of the services that both have. */
-function diffTables(
-  lab: Lab,
-  director: string,
-  before: ServiceTable,
-  after: ServiceTable,
-  timeUs: number,
-): readonly Transition[] {
+function diffTables(lab: Lab, director: string, before: ServiceTable, after: ServiceTable, timeUs: number) {
   const [oldRows, newRows] = [listWeightRows(lab, before), listWeightRows(lab, after)];
   const weights = [...new Map([...oldRows, ...newRows])].flatMap(([name, { subject, server }]): Transition | [] => {
     const [from, to] = [oldRows.get(name)?.weight, newRows.get(name)?.weight];
     const text = `${director} changed the weight of ${name} from ${from ?? 'none'} to ${to ?? 'none'}`;
-    return from === to
-      ? []
-      : { signal: 'weight', subject, director, server, isUp: (to ?? -1) > (from ?? -1), timeUs, text };
+    const isUp = (to ?? -1) > (from ?? -1);
+    return from === to ? [] : { signal: 'weight', subject, director, server, isUp, timeUs, text };
   });
   const settings = lab.services.flatMap((service) => {
     const [from, to] = [before, after]
@@ -143,21 +130,15 @@ function readTableTransitions(recording: Recording, director: string, startUs: n
 }
 
 /** Returns how the next hops of a domain differ between two times. */
-function diffNextHops(
-  recording: Recording,
-  domain: RoutingDomain,
-  beforeUs: number,
-  timeUs: number,
-): readonly Transition[] {
+function diffNextHops(recording: Recording, domain: RoutingDomain, beforeUs: number, timeUs: number): Transition[] {
   const before = getVipRoutes(recording, domain, beforeUs);
   return getVipRoutes(recording, domain, timeUs).flatMap(({ router, vip, directors }, i) => {
     const previous = before[i]?.directors ?? [];
     return [...new Set([...previous, ...directors])].flatMap((director) => {
       const isUp = directors.includes(director);
       const text = `${router} ${isUp ? 'added' : 'removed'} ${director} as a next hop for ${vip}`;
-      return isUp === previous.includes(director)
-        ? []
-        : { signal: 'nexthop', subject: domain.name, director, isUp, timeUs, text };
+      if (isUp === previous.includes(director)) return [];
+      return { signal: 'nexthop', subject: domain.name, director, isUp, timeUs, text };
     });
   });
 }

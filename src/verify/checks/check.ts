@@ -1,8 +1,10 @@
 import type { CheckResult } from '../../core/events.ts';
 import type { CheckExpectation } from '../../core/model/check-summary.ts';
+import type { VirtualService } from '../../core/model/service.ts';
 import type { Action } from '../actions/action.ts';
 import type { TimingFailure } from '../analysis/stalls.ts';
-import type { Recording } from '../recording/recording.ts';
+import type { Traffic } from '../analysis/traffic.ts';
+import type { ActionResult, Recording } from '../recording/recording.ts';
 
 /** What the recording shows about one check. */
 export interface Evaluation
@@ -62,6 +64,32 @@ export interface Stage {
 
 export function passIf(condition: boolean): 'passed' | 'failed' {
   return condition ? 'passed' : 'failed';
+}
+
+/** Plans a stage that performs one action, and checks its latest result. */
+export function planCheck<T>(
+  action: Action<T>,
+  check: Omit<Check, 'evaluate'>,
+  evaluate: (result: ActionResult<T>, recording: Recording) => Evaluation,
+): Stage {
+  return { actions: [action], checks: [{ ...check, evaluate: (r) => evaluate(r.result(action), r) }] };
+}
+
+export type GetTraffic = (recording: Recording) => Traffic;
+
+/** Defines a check of completed batches of requests. */
+export function defineTrafficCheck(
+  id: string,
+  service: VirtualService,
+  expected: string,
+  traffic: GetTraffic,
+  evaluate: (traffic: Traffic) => Evaluation,
+): Check {
+  const evaluateServed = (sent: Traffic): Evaluation =>
+    sent.servers.some((server) => service.realServers.some((r) => r.node === server.node))
+      ? evaluate(sent)
+      : { verdict: 'measured', actual: 'none of the real servers is in service' };
+  return { id, subject: service.name, expected, evaluate: (recording) => evaluateServed(traffic(recording)) };
 }
 
 /** Adds prerequisites to stages or checks. */

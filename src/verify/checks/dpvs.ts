@@ -16,11 +16,12 @@ import {
   hasAddress,
   requireDefined,
 } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { getRoundLength, getSchedulableServers, MAX_HELD_CONNECTIONS } from '../../core/model/scheduling.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
 import { formatAddressSet, getHostRange, isInNetwork } from '../../core/net/cidr.ts';
-import type { TcpPacket } from '../../core/net/packet.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { AccessLists } from '../../nodes/drivers/driver.ts';
 import { getDriver, getLabDrivers } from '../../nodes/drivers/index.ts';
@@ -48,8 +49,15 @@ import {
   type Traffic,
 } from '../analysis/traffic.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
-import { type Check, type Evaluation, passIf, type Stage } from './check.ts';
-import { defineTrafficCheck, type GetTraffic } from './forwarding/request-path.ts';
+import {
+  type Check,
+  defineTrafficCheck,
+  type Evaluation,
+  type GetTraffic,
+  passIf,
+  planCheck,
+  type Stage,
+} from './check.ts';
 
 /** Below TCP's initial retransmission timeout. */
 const IGNORED_TIMEOUT_MS = 300;
@@ -95,16 +103,18 @@ function observeAttempt(recording: Recording, service: VirtualService, { source,
 
 /** Plans the checks of a service's allow and deny lists: in full on every director, and with a sample of requests. */
 export function planAccessChecks(lab: Lab, service: VirtualService): readonly Stage[] {
-  return [...planListCheck(lab, service), ...planRequestCheck(lab, service)];
+  const directors = getDirectors(lab).filter((node) => getDriver(node).supportsAccessLists);
+  return [
+    ...(directors.length > 0 ? [planListCheck(service, directors)] : []),
+    ...(service.allow || service.deny ? [planRequestCheck(lab, service)] : []),
+  ];
 }
 
 function describeLists({ allow = [], deny = [] }: Partial<AccessLists>): string {
   return `allows ${formatAddressSet(allow) || 'all'} and denies ${formatAddressSet(deny) || 'none'}`;
 }
 
-function planListCheck(lab: Lab, service: VirtualService): readonly Stage[] {
-  const directors = getDirectors(lab).filter((node) => getDriver(node).supportsAccessLists);
-  if (directors.length === 0) return [];
+function planListCheck(service: VirtualService, directors: readonly LabNode[]): Stage {
   const action: Action<readonly string[]> = {
     name: 'read the access lists',
     run: (testbed) =>
@@ -114,57 +124,46 @@ function planListCheck(lab: Lab, service: VirtualService): readonly Stage[] {
         ),
       ),
   };
-  const evaluate = (recording: Recording): Evaluation => {
-    const lists = recording.result(action).value;
+  const check = { id: 'table.access', subject: service.name, expected: `each director ${describeLists(service)}` };
+  return planCheck(action, check, ({ value: lists }, recording) => {
     const checked = service.suspends === 'table' ? getHealthCheckingDirectors(recording, service) : directors;
-    return {
-      verdict: passIf(
-        checked.length > 0 &&
-          directors.every((d, i) => lists[i] === describeLists(service) || !checked.some((c) => c.name === d.name)),
-      ),
-      actual: directors.map(({ name }, i) => `${name} ${lists[i]}`).join('; '),
-    };
-  };
-  const expected = `each director ${describeLists(service)}`;
-  return [{ actions: [action], checks: [{ id: 'table.access', subject: service.name, expected, evaluate }] }];
+    const isCorrect = directors.every(
+      (d, i) => lists[i] === describeLists(service) || !checked.some((c) => c.name === d.name),
+    );
+    const actual = directors.map(({ name }, i) => `${name} ${lists[i]}`).join('; ');
+    return { verdict: passIf(checked.length > 0 && isCorrect), actual };
+  });
 }
 
-function planRequestCheck(lab: Lab, service: VirtualService): readonly Stage[] {
-  if (!service.allow && !service.deny) return [];
+function planRequestCheck(lab: Lab, service: VirtualService): Stage {
   const sources = chooseSources(lab, service);
   const findOwner = (source: string) => lab.nodes.find((n) => hasAddress(n, source));
+  const unowned = sources.filter((source) => !findOwner(source));
   const action: Action<readonly Attempt[]> = {
     name: 'send requests from listed addresses',
     run: (testbed) =>
-      withClientAddresses(
-        testbed,
-        service,
-        sources.filter((source) => !findOwner(source)),
-        async () => {
-          const attempts: Attempt[] = [];
-          for (const source of sources) {
-            const client = (findOwner(source) ?? getPrimaryClient(lab, service)).name;
-            const options = { client, sources: [source], count: 1, timeoutMs: IGNORED_TIMEOUT_MS };
-            const request = await sendBatch(testbed, service, options);
-            attempts.push({ source, request, control: await sendBatch(testbed, service, { count: 1 }) });
-          }
-          return attempts;
-        },
-      ),
+      withClientAddresses(testbed, service, unowned, async () => {
+        const attempts: Attempt[] = [];
+        for (const source of sources) {
+          const client = (findOwner(source) ?? getPrimaryClient(lab, service)).name;
+          const options = { client, sources: [source], count: 1, timeoutMs: IGNORED_TIMEOUT_MS };
+          const request = await sendBatch(testbed, service, options);
+          attempts.push({ source, request, control: await sendBatch(testbed, service, { count: 1 }) });
+        }
+        return attempts;
+      }),
   };
   const describe = (admitted: readonly string[]) =>
     `admits ${admitted.join(', ') || 'no other address'} and ignores ${sources.filter((s) => !admitted.includes(s)).join(', ') || 'none'}`;
-  const evaluate = (recording: Recording): Evaluation => {
-    const attempts = recording.result(action).value;
-    const controls = attempts.map(({ control }) => control);
-    const observed = attempts.map((attempt) => observeAttempt(recording, service, attempt));
+  const expected = `the director ${describe(sources.filter((source) => isClientAdmitted(service, source)))}`;
+  return planCheck(action, { id: 'service.access', subject: service.name, expected }, ({ value }, recording) => {
+    const controls = value.map(({ control }) => control);
+    const observed = value.map((attempt) => observeAttempt(recording, service, attempt));
     const wrong = observed.filter(({ isWrong }) => isWrong);
-    if (!controls.every(isBatchSuccessful))
-      return {
-        verdict: 'failed',
-        actual: "a request from the client's own address failed",
-        ...explainFailedRequests(lab, controls),
-      };
+    if (!controls.every(isBatchSuccessful)) {
+      const actual = "a request from the client's own address failed";
+      return { verdict: 'failed', actual, ...explainFailedRequests(lab, controls) };
+    }
     return {
       verdict: passIf(observed.length > 0 && wrong.length === 0),
       actual: describe(observed.filter(({ isAdmitted }) => isAdmitted).map(({ source }) => source)),
@@ -173,9 +172,7 @@ function planRequestCheck(lab: Lab, service: VirtualService): readonly Stage[] {
         wrong.flatMap(({ sent }) => sent),
       ),
     };
-  };
-  const expected = `the director ${describe(sources.filter((source) => isClientAdmitted(service, source)))}`;
-  return [{ actions: [action], checks: [{ id: 'service.access', subject: service.name, expected, evaluate }] }];
+  });
 }
 
 // DPVS resets both ends of a connection that it expires, in the modes that translate addresses (tcp_conn_expire in
@@ -194,12 +191,9 @@ function traceConnection(recording: Recording, service: VirtualService, range: P
   const [arrival] = findServerArrivals(recording, service, packets);
   const directorMacs = getDirectors(recording.lab).flatMap((d) => getNodeMacs(d));
   const toClient = packets.filter((p) => p.src === service.vip && p.dst === syn?.src && p.dstPort === syn.srcPort);
-  const toServer = packets.filter(
-    (p) =>
-      arrival &&
-      p.dst === arrival.dst &&
-      getSourceEndpoint(p) === getSourceEndpoint(arrival) &&
-      directorMacs.includes(p.srcMac),
+  const fromDirector = packets.filter((p) => directorMacs.includes(p.srcMac));
+  const toServer = fromDirector.filter(
+    (p) => p.dst === arrival?.dst && getSourceEndpoint(p) === getSourceEndpoint(arrival),
   );
   const response = toClient.findLast((p) => p.payload.length > 0);
   return { response, clientEnd: toClient.find((p) => p.rst || p.fin), serverEnd: toServer.find((p) => p.rst || p.fin) };
@@ -234,44 +228,41 @@ function createHoldAction(
 }
 
 /** @throws ObservationError if the connection was not served. */
-function readResets(recording: Recording, service: VirtualService, action: Action<RequestBatch>) {
-  const batch = recording.result(action).value;
+function readResets(recording: Recording, service: VirtualService, batch: RequestBatch) {
   const { response, clientEnd, serverEnd } = traceConnection(recording, service, batch);
   if (!response || !isBatchSuccessful(batch)) throw new ObservationError('the connection got no response');
   const resets = [clientEnd, serverEnd].flatMap((p) => (p?.rst ? [p] : []));
   const actual = `${clientEnd?.rst ? 'a' : 'no'} reset to the client, ${serverEnd?.rst ? 'a' : 'no'} reset to the real server`;
-  return { response, resets, actual, ...citeFrames([response, ...resets]), directors: batch.directors };
+  return { response, resets, actual, evidence: citeFrames([response, ...resets]) };
 }
 
 function planEstablishedTimeoutCheck(lab: Lab, service: VirtualService, timeoutMs: number): Stage {
   const limitMs = timeoutMs + Math.max(...getLabDrivers(lab).map((d) => d.maxExpiryDelayMs(timeoutMs)));
   const action = createHoldAction('leave a connection idle', service, limitMs);
-  const evaluate = (recording: Recording): Evaluation => {
-    const { response, resets, actual, directors, ...evidence } = readResets(recording, service, action);
+  const expected = `the director resets both ends of a connection that is idle for ${timeoutMs / 1000} to ${limitMs / 1000} s`;
+  return planCheck(action, { id: 'service.timeout', subject: service.name, expected }, ({ value }, recording) => {
+    const { response, resets, actual, evidence } = readResets(recording, service, value);
     const idleMs = ((resets[0]?.timeUs ?? Number.POSITIVE_INFINITY) - response.timeUs) / 1000;
     const isEarly = idleMs < timeoutMs - TIMER_RESOLUTION_MS;
     const window = { startUs: response.timeUs, endUs: response.timeUs + 1000 * limitMs };
     return {
       verdict: passIf(resets.length === 2 && !isEarly && idleMs <= limitMs),
       actual: resets[0] ? `${actual} after ${(idleMs / 1000).toFixed(2)} s` : actual,
-      timing: isEarly ? undefined : { ...window, nodes: directors, delayMs: limitMs - timeoutMs },
+      timing: isEarly ? undefined : { ...window, nodes: value.directors, delayMs: limitMs - timeoutMs },
       ...evidence,
     };
-  };
-  const expected = `the director resets both ends of a connection that is idle for ${timeoutMs / 1000} to ${limitMs / 1000} s`;
-  return { actions: [action], checks: [{ id: 'service.timeout', subject: service.name, expected, evaluate }] };
+  });
 }
 
 /** The client's FIN is the packet at which DPVS notices the weight. Without the option, the real server would reply. */
 function planQuiescentCheck(service: VirtualService): Stage {
   const action = createHoldAction('close a connection to a drained server', service, CLOSE_TIMEOUT_MS, true);
-  const evaluate = (recording: Recording): Evaluation => {
-    const { resets, actual, evidence, frames } = readResets(recording, service, action);
-    return { verdict: passIf(resets.length === 2), actual, evidence, frames };
-  };
   const expected =
     'once its real server has weight 0, the next packet of a connection makes the director reset both ends';
-  return { actions: [action], checks: [{ id: 'service.quiescent', subject: service.name, expected, evaluate }] };
+  return planCheck(action, { id: 'service.quiescent', subject: service.name, expected }, ({ value }, recording) => {
+    const { resets, actual, evidence } = readResets(recording, service, value);
+    return { verdict: passIf(resets.length === 2), actual, ...evidence };
+  });
 }
 
 /** Plans the checks of the options that make DPVS end established connections. */
@@ -301,12 +292,8 @@ export function planPassiveHealthChecks(lab: Lab, service: VirtualService): read
   const fault = parseFault(`stop:${server.node}/${getServiceApp(service).program}`, lab);
   if (!fault.ok || others.every((r) => r.node === server.node)) return [];
   const name = getRealServerName(server);
-  const inject = createInjectAction(fault.value);
   const whileStopped = createBatchAction(`send requests without ${name}`, service, { count });
-  const afterStart = {
-    ...createBatchAction(`send requests until ${name} responds`, service, { count }),
-    repeatMs: 500,
-  };
+  const afterStart = createBatchAction(`send requests until ${name} responds`, service, { count });
   // Each worker reports its own failure, and servers that share the node fail too.
   const maxFailures =
     Math.max(...lab.nodes.map((n) => n.workers ?? 1)) *
@@ -319,42 +306,33 @@ export function planPassiveHealthChecks(lab: Lab, service: VirtualService): read
     );
     return {
       verdict: passIf(failures <= maxFailures && isInhibited),
-      actual: `${describeResponses(requests, 'requests')}; ${name} ${isInhibited ? 'got weight 0' : 'kept its weight'}`,
-    };
-  };
-  const evaluateReturn = (recording: Recording): Evaluation => {
-    const { requests } = recording.result(afterStart).value;
-    const servers = getRespondingServers(requests);
-    return {
-      verdict: passIf(servers.length === count && servers.includes(name)),
-      actual: describeResponses(requests, 'requests'),
+      actual: `${describeResponses(requests)}; ${name} ${isInhibited ? 'got weight 0' : 'kept its weight'}`,
     };
   };
   const subject = service.name;
-  const removal = `when ${name} stops listening, at most ${maxFailures} of ${count} requests fail and it gets weight 0`;
-  const restoration = `${name} gets requests again after it has started`;
+  const expected = `when ${name} stops listening, at most ${maxFailures} of ${count} requests fail and it gets weight 0`;
+  const removal = { id: 'passive.down', subject, expected, waitMs: INHIBIT_MS / 2, evaluate: evaluateRemoval };
+  // A server that is still down when it is tried again stays out for twice as long.
+  const waitMs = 4 * INHIBIT_MS;
+  const restoration = {
+    id: 'passive.up',
+    subject,
+    expected: `${name} gets requests again after it has started`,
+    waitMs,
+  };
   return [
-    {
-      actions: [inject, whileStopped],
-      checks: [{ id: 'passive.down', subject, expected: removal, waitMs: INHIBIT_MS / 2, evaluate: evaluateRemoval }],
-    },
+    { actions: [createInjectAction(fault.value), whileStopped], checks: [removal] },
     { actions: [createHealAction(fault.value)] },
-    {
-      actions: [afterStart],
-      // A server that is still down when it is tried again stays out for twice as long.
-      checks: [{ id: 'passive.up', subject, expected: restoration, waitMs: 4 * INHIBIT_MS, evaluate: evaluateReturn }],
-    },
+    planCheck({ ...afterStart, repeatMs: 500 }, restoration, ({ value: { requests } }) => {
+      const servers = getRespondingServers(requests);
+      const actual = describeResponses(requests);
+      return { verdict: passIf(servers.length === count && servers.includes(name)), actual };
+    }),
   ];
 }
 
-interface Handshake {
-  readonly syn: TcpPacket;
-  readonly synAck: TcpPacket;
-  readonly ack: TcpPacket;
-}
-
 /** Returns the completed handshakes with the VIP on the client's segment, in order. */
-function findHandshakes({ vip }: VirtualService, { packets, client }: Traffic): readonly Handshake[] {
+function findHandshakes({ vip }: VirtualService, { packets, client }: Traffic) {
   const macs = getNodeMacs(client);
   const segments = packets.filter((p) => p.kind === 'tcp').filter((p) => isOnSegment(client, p.segment));
   const sent = segments.filter((p) => macs.includes(p.srcMac) && p.dst === vip);
@@ -378,9 +356,7 @@ export function buildSynproxyChecks(lab: Lab, service: VirtualService, traffic: 
   const check = defineTrafficCheck('service.synproxy', service, expected, traffic, (sent) => {
     const handshakes = findHandshakes(service, sent);
     const arrivals = sent.arrivals.map(({ frame }) => frame);
-    const connections = arrivals.filter(
-      (p, i) => arrivals.findIndex((o) => getSourceEndpoint(o) === getSourceEndpoint(p)) === i,
-    );
+    const connections = uniqueBy(arrivals, getSourceEndpoint);
     const early = connections.filter((p, i) => p.timeUs < (handshakes[i]?.ack.timeUs ?? Number.POSITIVE_INFINITY));
     const wrongWindows = handshakes.filter(({ syn, synAck }) => synAck.window !== (closesWindow ? 0 : syn.window));
     const synAcks = handshakes.map(({ synAck }) => synAck);

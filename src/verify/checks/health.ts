@@ -14,6 +14,7 @@ import {
   getRealServerName,
   requireDefined,
 } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type {
   HealthCheck,
   HealthCheckPage,
@@ -33,6 +34,7 @@ import { createRestartWaitAction } from '../actions/prepare-fault.ts';
 import { type DirectorCheckers, maxFirstResultMs, waitForHealthResults } from '../actions/readiness.ts';
 import { readChange } from '../actions/settle.ts';
 import { getHealthCheckingDirectors } from '../analysis/directors.ts';
+import { opensFlow } from '../analysis/hops.ts';
 import { formatTally } from '../analysis/requests.ts';
 import { findServerWeight, findTableAt, getWeightHistory } from '../analysis/tables.ts';
 import {
@@ -53,7 +55,7 @@ import { NEIGHBOUR_RETRY } from '../prediction/damage.ts';
 import { listFaultNodes, type Phase } from '../prediction/phases.ts';
 import type { ServerRemoval } from '../prediction/transitions.ts';
 import type { ActionResult, Recording } from '../recording/recording.ts';
-import { type Check, type Evaluation, type Prerequisite, passIf, type Stage } from './check.ts';
+import { type Check, type Evaluation, type Prerequisite, passIf, planCheck, type Stage } from './check.ts';
 import { evaluateDuration } from './verdict.ts';
 
 /** How to recognize a type of health check in a capture. */
@@ -66,11 +68,6 @@ interface HealthCheckSignature {
   readonly responseOptional?: true;
   /** Describes the request in a packet. Omitted if the content is irrelevant. */
   readonly describePacket?: (p: Packet) => string;
-}
-
-/** Returns whether a packet is one of the health check's requests to a real server. */
-function matchesHealthCheck({ matchers }: HealthCheckSignature, p: Packet, realServer: RealServer): boolean {
-  return matchers.some((matches) => matches(p, realServer));
 }
 
 /** Returns undefined for scripts and custom checks, whose traffic is unknown. */
@@ -104,11 +101,7 @@ export function getHealthCheckSignature(health: HealthCheck): HealthCheckSignatu
         describePacket: (p) => parseDnsQuestion(p) ?? 'no query',
       };
     case 'udp':
-      return {
-        describe: describeAction('send a datagram to'),
-        matchers: [isDatagram],
-        responseOptional: true,
-      };
+      return { describe: describeAction('send a datagram to'), matchers: [isDatagram], responseOptional: true };
     case 'ping':
       return {
         describe: (realServers) => `ping ${formatList(realServers.map((r) => r.address))}`,
@@ -217,10 +210,7 @@ export function buildHealthTrafficChecks(lab: Lab, service: VirtualService): rea
       return { requests, problem: isSilent && `${realServer.node} did not respond to ${director.name}` };
     });
     const problems = checkers.length > 0 ? results.flatMap((r) => r.problem || []) : ['no director is master'];
-    let observed = describeDirectorRequests(lab, service, packets, signature, getOtherCheckTargets(lab, service));
-    // If nothing was found, the checks may be going to another service's port. Pings have no port.
-    if (observed.length === 0 && health.probe.kind !== 'ping')
-      observed = describeDirectorRequests(lab, service, packets, signature, new Set());
+    const observed = describeDirectorRequests(lab, service, health, signature, packets);
     return {
       // It takes a whole interval to show that the backups are silent.
       verdict: passIf(problems.length === 0 && (!vrrp || recording.captureStartUs <= lastIntervalStartUs)),
@@ -241,45 +231,41 @@ function isResponseTo(reply: Packet, request: Packet): boolean {
   return reply.srcPort === request.dstPort && reply.dstPort === request.srcPort && !(reply.kind === 'tcp' && reply.rst);
 }
 
-/** Returns the endpoints that the health checks of other services target. */
-function getOtherCheckTargets({ services }: Lab, service: VirtualService): ReadonlySet<string> {
-  return new Set(
-    services
-      .filter((s) => s !== service)
-      .flatMap((s) =>
-        s.realServers.map((r) => formatEndpoint(r.address, s.health ? getHealthCheckPort(s.health, r) : r.port)),
-      ),
-  );
-}
-
 /**
  * Describes the requests that directors sent to real servers from their own addresses or a VIP. Includes unexpected
- * requests, except those to `ignoredTargets`.
+ * requests, except those to the endpoints that the health checks of other services target.
  */
 function describeDirectorRequests(
   lab: Lab,
   service: VirtualService,
+  health: HealthCheck,
+  { matchers, describePacket }: HealthCheckSignature,
   packets: readonly Packet[],
-  signature: HealthCheckSignature,
-  ignoredTargets: ReadonlySet<string>,
 ): readonly string[] {
-  const { health, realServers } = service;
   const directorAddresses = new Set([...getDirectorAddresses(lab), ...lab.services.map((s) => s.vip)]);
   const macs = new Set(getDirectors(lab).flatMap((d) => getNodeMacs(d, lab)));
-  return packets.flatMap((p) => {
+  const describe = (p: Packet, ignoredTargets: readonly string[]) => {
     if (!('dst' in p) || !directorAddresses.has(p.src) || !macs.has(p.srcMac)) return [];
-    const realServer = realServers.find((r) => r.address === p.dst);
+    const realServer = service.realServers.find((r) => r.address === p.dst);
     if (!realServer) return [];
     const from = `${describeMacOwner(lab, p.srcMac)} (${p.src}) to`;
-    if (p.kind === 'icmp') return matchesHealthCheck(signature, p, realServer) ? [`${from} ${p.dst}`] : [];
+    const isExpected = matchers.some((matches) => matches(p, realServer));
+    if (p.kind === 'icmp') return isExpected ? `${from} ${p.dst}` : [];
     if (p.kind !== 'tcp' && p.kind !== 'udp') return [];
     const target = getDestinationEndpoint(p);
-    if (health && p.dstPort !== getHealthCheckPort(health, realServer))
-      return ignoredTargets.has(target) || (p.kind === 'tcp' && (!p.syn || p.ack)) ? [] : [`${from} ${target}`];
-    const detail = signature.describePacket?.(p);
-    if (detail === '' || (detail === undefined && !matchesHealthCheck(signature, p, realServer))) return [];
-    return [`${from} ${target}${detail === undefined ? '' : `, ${detail}`}`];
-  });
+    if (p.dstPort !== getHealthCheckPort(health, realServer))
+      return ignoredTargets.includes(target) || !opensFlow(p) ? [] : `${from} ${target}`;
+    if (!describePacket) return isExpected ? `${from} ${target}` : [];
+    return describePacket(p) ? `${from} ${target}, ${describePacket(p)}` : [];
+  };
+  const otherTargets = lab.services
+    .filter((s) => s !== service)
+    .flatMap((s) =>
+      s.realServers.map((r) => formatEndpoint(r.address, s.health ? getHealthCheckPort(s.health, r) : r.port)),
+    );
+  const found = packets.flatMap((p) => describe(p, otherTargets));
+  // If nothing was found, the checks may be going to another service's port. Pings have no port.
+  return found.length > 0 || health.probe.kind === 'ping' ? found : packets.flatMap((p) => describe(p, []));
 }
 
 const STATE_DESCRIPTIONS = {
@@ -291,27 +277,22 @@ const STATE_DESCRIPTIONS = {
 };
 
 export function getHealthPrerequisites(lab: Lab, service: VirtualService): readonly Prerequisite[] {
-  return canHaveHealthChecks(lab, service) ? [{ id: 'health.result', subject: service.name }] : [];
-}
-
-function canHaveHealthChecks(lab: Lab, service: VirtualService): boolean {
-  return getDirectors(lab).some((d) => service.health || d.keepalived);
+  const canHaveHealthChecks = getDirectors(lab).some((d) => service.health || d.keepalived);
+  return canHaveHealthChecks ? [{ id: 'health.result', subject: service.name }] : [];
 }
 
 /** Checks that the health checks pass. Until each has run, a working service may be about to lose its real servers. */
 export function planHealthResults(lab: Lab, service: VirtualService): readonly Stage[] {
-  if (!canHaveHealthChecks(lab, service)) return [];
+  if (getHealthPrerequisites(lab, service).length === 0) return [];
   const action: Action<readonly DirectorCheckers[]> = {
     name: `health checkers ${service.name}`,
     run: (testbed) => waitForHealthResults(testbed, [service], { bail: true }),
   };
-  const check = {
-    id: 'health.result',
-    subject: service.name,
-    expected: 'every health check has run, and its latest result is a success',
-    evaluate: (recording: Recording) => evaluateResults(recording, service, recording.result(action)),
-  };
-  return [{ waitingFor: 'the first result of each health check', actions: [action], checks: [check] }];
+  const expected = 'every health check has run, and its latest result is a success';
+  const stage = planCheck(action, { id: 'health.result', subject: service.name, expected }, (result, recording) =>
+    evaluateResults(recording, service, result),
+  );
+  return [{ waitingFor: 'the first result of each health check', ...stage }];
 }
 
 function evaluateResults(
@@ -327,7 +308,6 @@ function evaluateResults(
   const failing = [inState('down'), inState('retrying', 'pending'), passing.length > 0 ? [] : all].find(
     (list) => list.length > 0,
   );
-  const directors = states.map((s) => s.director);
   if (failing) {
     const findNode = (address: string) => service.realServers.find((r) => r.address === address)?.node ?? address;
     const nodes = failing.flatMap((c) => [c.director, findNode(c.realServer)]);
@@ -347,7 +327,7 @@ function evaluateResults(
   const value = pluralize(passing.length, 'health check');
   if (passing.length === 0)
     return { verdict: 'measured', value, actual: 'keepalived runs no health checks for this service' };
-  return { verdict: 'passed', value, actual: `${value} passed on ${directors.join(', ')}` };
+  return { verdict: 'passed', value, actual: `${value} passed on ${states.map((s) => s.director).join(', ')}` };
 }
 
 /** Describes the real servers for which a director reports no checker, unless that is expected. */
@@ -394,14 +374,35 @@ export function buildHealthTimingCheck(
     : addBudgets(NEIGHBOUR_RETRY, createBudget('health check', maxRecoveryAfterPartitionMs(health)));
   const limits = heals ? { minMs: 0, maxMs: recovery.ms } : { minMs: minRemovalMs(health), maxMs: removal.ms };
   const affected = [phase, ...active].flatMap((p) => listFaultNodes(p.fault));
+  // Without quorum, keepalived removes even the servers that it would keep with weight 0.
+  const downWeights = health.inhibit ? [0, ...(service.quorum ? ['none'] : [])] : ['none'];
+  const evaluateDirector = (recording: Recording, director: string): Evaluation => {
+    const { value: cause, startUs } = readChange(recording, phase);
+    const table = findTableAt(recording, director, recording.result(createInjectAction(fault)).startUs);
+    const original = table ? findServerWeight(table, service, server) : 'none';
+    if (!Number(original)) {
+      const actual = `${director}: weight ${original} before the fault`;
+      return { verdict: isAsDeclared ? 'failed' : 'measured', final: true, actual };
+    }
+    const causeEndUs = heals ? recording.result(createRestartWaitAction(phase)).endUs : cause.endUs;
+    const latest = requireDefined(getWeightHistory(recording, service, server, director, startUs).at(-1), 'weight');
+    const hasChanged = heals ? latest.weight === original : downWeights.includes(latest.weight);
+    const duration = evaluateDuration(recording, {
+      ...limits,
+      startUs: cause.startUs,
+      endUs: hasChanged ? latest.timeUs : recording.nowUs,
+      nodes: [director, server.node],
+      errorMs: (causeEndUs - cause.startUs + (hasChanged ? latest.timeUs - latest.earliestUs : 0)) / 1000,
+    });
+    const actual = `${director}: weight ${latest.weight} after ${duration.value}`;
+    return { ...duration, verdict: hasChanged ? duration.verdict : 'failed', final: hasChanged, actual };
+  };
   const evaluate = (recording: Recording): Evaluation => {
-    const results = getHealthCheckingDirectors(recording, service)
-      .filter(
-        ({ name }) =>
-          !affected.includes(name) ||
-          (name === fault.node && fault.program === findServerProgram(recording.lab, service, name)),
-      )
-      .map(({ name }) => evaluateChange(recording, phase, { service, server, director: name }, limits, isAsDeclared));
+    const keepsChecking = ({ name }: LabNode) =>
+      !affected.includes(name) ||
+      (name === fault.node && fault.program === findServerProgram(recording.lab, service, name));
+    const directors = getHealthCheckingDirectors(recording, service).filter(keepsChecking);
+    const results = directors.map(({ name }) => evaluateDirector(recording, name));
     const [slowest] = results.toSorted((a, b) => (b.metrics?.['durationMs'] ?? 0) - (a.metrics?.['durationMs'] ?? 0));
     const worst = results.find((r) => r.verdict === 'failed') ?? results.find((r) => r.verdict !== 'passed') ?? slowest;
     return worst
@@ -427,36 +428,4 @@ function minRemovalMs({ probe, retry, retryDelayMs, timeoutMs }: HealthCheck): n
   if (probe.kind === 'custom') return 0;
   // MISC_CHECK counts delay_before_retry from the start of the script, which may have been running before the stop.
   return Math.max(0, retry * retryDelayMs - (probe.kind === 'misc' ? timeoutMs : 0));
-}
-
-function evaluateChange(
-  recording: Recording,
-  phase: Phase,
-  { service, server, director }: Pick<ServerRemoval, 'service' | 'server'> & { readonly director: string },
-  limits: { readonly minMs: number; readonly maxMs: number },
-  isAsDeclared: boolean,
-): Evaluation {
-  const { value: cause, startUs } = readChange(recording, phase);
-  const table = findTableAt(recording, director, recording.result(createInjectAction(phase.fault)).startUs);
-  const original = table ? findServerWeight(table, service, server) : 'none';
-  if (!Number(original))
-    return {
-      verdict: isAsDeclared ? 'failed' : 'measured',
-      final: true,
-      actual: `${director}: weight ${original} before the fault`,
-    };
-  const causeEndUs = phase.heals ? recording.result(createRestartWaitAction(phase)).endUs : cause.endUs;
-  const latest = requireDefined(getWeightHistory(recording, service, server, director, startUs).at(-1), 'weight');
-  // Without quorum, keepalived removes even the servers that it would keep with weight 0.
-  const downWeights = service.health?.inhibit ? [0, ...(service.quorum ? ['none'] : [])] : ['none'];
-  const hasChanged = phase.heals ? latest.weight === original : downWeights.includes(latest.weight);
-  const duration = evaluateDuration(recording, {
-    ...limits,
-    startUs: cause.startUs,
-    endUs: hasChanged ? latest.timeUs : recording.nowUs,
-    nodes: [director, server.node],
-    errorMs: (causeEndUs - cause.startUs + (hasChanged ? latest.timeUs - latest.earliestUs : 0)) / 1000,
-  });
-  const actual = `${director}: weight ${latest.weight} after ${duration.value}`;
-  return { ...duration, verdict: hasChanged ? duration.verdict : 'failed', final: hasChanged, actual };
 }

@@ -13,7 +13,7 @@ import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.t
 import { type Stage, withPrerequisites } from '../checks/check.ts';
 import { buildConfigurationChecks } from '../checks/configuration/configuration.ts';
 import { planNodeStateCheck } from '../checks/configuration/node-state.ts';
-import { buildTableChecks } from '../checks/configuration/table.ts';
+import { buildTableChecks, planTableEntryChecks } from '../checks/configuration/table.ts';
 import { buildSynproxyChecks, planAccessChecks, planExpiryChecks, planPassiveHealthChecks } from '../checks/dpvs.ts';
 import { planIsolatedModeChecks } from '../checks/forwarding/mode.ts';
 import {
@@ -25,8 +25,8 @@ import { buildHealthTrafficChecks, getHealthPrerequisites, planHealthResults } f
 import { buildStandbyCheck, buildVrrpChecks } from '../checks/redundancy/adverts.ts';
 import { planLipOwnerCheck, planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planRoutingChecks } from '../checks/redundancy/routes.ts';
+import { planPortAffinityChecks } from '../checks/scheduling/persistence.ts';
 import { buildRoundRobinChecks, planSchedulerChecks } from '../checks/scheduling/scheduler.ts';
-import { planTableEntryChecks } from '../checks/scheduling/table-entry.ts';
 import { tableTimeoutMs } from '../prediction/budget.ts';
 import { createHealthyState } from '../prediction/state.ts';
 import { planSteadyState, type ServiceTraffic } from './steady-state.ts';
@@ -80,6 +80,7 @@ function planDetails(lab: Lab, service: VirtualService, { send, batches, traffic
   // Each of these sends its own requests, and some need the table in its original order.
   const early = [
     ...planTableEntryChecks(lab, service),
+    ...planPortAffinityChecks(lab, service),
     ...planIsolatedModeChecks(lab, service),
     ...planSchedulerChecks(lab, service),
   ];

@@ -20,11 +20,10 @@ import {
   planClientsCheck,
   planProxiedServersCheck,
 } from '../checks/availability/reachability.ts';
-import type { Check, Prerequisite, Stage } from '../checks/check.ts';
+import type { Check, GetTraffic, Prerequisite, Stage } from '../checks/check.ts';
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { buildModeChecks } from '../checks/forwarding/mode.ts';
 import { planLargeTransferCheck } from '../checks/forwarding/mtu.ts';
-import type { GetTraffic } from '../checks/forwarding/request-path.ts';
 import { buildStandbyCheck, buildSyncGroupChecks } from '../checks/redundancy/adverts.ts';
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/routes.ts';

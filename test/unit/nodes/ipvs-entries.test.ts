@@ -23,7 +23,7 @@ import {
 } from '../../../src/nodes/drivers/table-entry.ts';
 import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
-import { findMatchedEntry } from '../../../src/verify/checks/scheduling/table-entry.ts';
+import { findMatchedEntry } from '../../../src/verify/checks/configuration/table.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 
 const REAL_SERVERS = 'reals: { rs1: 1, rs2: 1 }';

@@ -6,11 +6,13 @@ import { toHops } from '../../../src/verify/analysis/hops.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readTraffic } from '../../../src/verify/analysis/traffic.ts';
 import { buildClientOptionCheck } from '../../../src/verify/checks/forwarding/client-option.ts';
-import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
-import { planPathMtuCheck } from '../../../src/verify/checks/forwarding/mtu.ts';
-import { isFromAny, isToAny } from '../../../src/verify/checks/forwarding/request-path.ts';
-import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/return-path.ts';
-import { planTunnelMtuCheck } from '../../../src/verify/checks/forwarding/tunnel.ts';
+import {
+  buildModeChecks,
+  buildReturnPathChecks,
+  isFromAny,
+  isToAny,
+} from '../../../src/verify/checks/forwarding/mode.ts';
+import { planPathMtuCheck, planTunnelMtuCheck } from '../../../src/verify/checks/forwarding/mtu.ts';
 import {
   describePlannedCheck,
   evaluateFirstCheck,

@@ -5,9 +5,12 @@ import type { Packet } from '../../../src/core/net/packet.ts';
 import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 import { type ServiceHop, type Traffic, traceService, wasServerReached } from '../../../src/verify/analysis/traffic.ts';
-import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
-import { buildLocalNodeChecks, isFromAny } from '../../../src/verify/checks/forwarding/request-path.ts';
-import { buildReturnPathChecks } from '../../../src/verify/checks/forwarding/return-path.ts';
+import {
+  buildLocalNodeChecks,
+  buildModeChecks,
+  buildReturnPathChecks,
+  isFromAny,
+} from '../../../src/verify/checks/forwarding/mode.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';
 import { getOutageBudget } from '../../../src/verify/prediction/damage.ts';
 import { collectLabErrors } from '../../support/lab-fixtures.ts';

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { HASH_ENTRIES, minSourceHashShares } from '../../../src/core/model/scheduling.ts';
-import { hashSampleSize, MH_CLIENTS, MH_REMAP_PROBABILITY } from '../../../src/verify/checks/scheduling/scheduler.ts';
 import {
   binomialTail,
   binomialUpperBound,
   FALSE_FAILURE_PROBABILITY,
   minSamplesToReachAll,
-} from '../../../src/verify/checks/scheduling/scheduler-test.ts';
+} from '../../../src/verify/checks/scheduling/probability.ts';
+import { hashSampleSize, MH_CLIENTS, MH_REMAP_PROBABILITY } from '../../../src/verify/checks/scheduling/scheduler.ts';
 
 describe('probability', () => {
   it('finds the minimum number of connections needed to reach every server', () => {

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { TableService } from '../../../src/nodes/drivers/table-entry.ts';
-import { planTableEntryChecks } from '../../../src/verify/checks/scheduling/table-entry.ts';
+import { planTableEntryChecks } from '../../../src/verify/checks/configuration/table.ts';
+import { planPortAffinityChecks } from '../../../src/verify/checks/scheduling/persistence.ts';
 import { evaluateFirstCheck, expectVerdicts, USER_FILE, withNode } from '../../support/check-cases.ts';
 import { buildPool, buildServedBatch } from '../../support/scheduling.ts';
 import { serverRow, webTable } from '../../support/state-fixtures.ts';
@@ -26,9 +27,10 @@ it.each([
   ['one-packet scheduling', manual, { ...service, ops: true }, []],
   ['two ports', lab, notPersistent, ['table.match']],
   ['two persistent ports', lab, allPorts, ['table.match', 'service.affinity']],
-])('plans the checks for %s', (_name, variant, web, ids) =>
-  expect(planTableEntryChecks(variant, web).map((stage) => stage.checks?.[0]?.id)).toEqual(ids),
-);
+])('plans the checks for %s', (_name, variant, web, ids) => {
+  const stages = [...planTableEntryChecks(variant, web), ...planPortAffinityChecks(variant, web)];
+  expect(stages.map((stage) => stage.checks?.[0]?.id)).toEqual(ids);
+});
 
 it('table.match needs a majority of the new connections', () => {
   const FWMARK = { protocol: 'fwm', address: '7', port: 0 };
@@ -73,7 +75,7 @@ it('table.match needs a majority of the new connections', () => {
 
 it('service.affinity', () => {
   const run = (servers: string, endUs = 60_000_000) =>
-    evaluateFirstCheck(lab, planTableEntryChecks(lab, allPorts)[1], [
+    evaluateFirstCheck(lab, planPortAffinityChecks(lab, allPorts)[0], [
       buildServedBatch('aa'),
       { ...buildServedBatch(servers), startUs: 1, endUs },
     ]);

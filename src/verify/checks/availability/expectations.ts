@@ -16,20 +16,21 @@ import type { Expectation } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
 import type { Action } from '../../actions/action.ts';
-import type { CommandSample, ServiceSample } from '../../actions/expectations.ts';
 import {
+  type CommandSample,
   createPollAction,
+  type ServiceSample,
   sampleCommand,
   sampleService,
   sampleUnreachableService,
 } from '../../actions/expectations.ts';
 import { advertLifetimeMs, findMasterPeriods } from '../../analysis/directors.ts';
-import type { RequestBatch } from '../../analysis/requests.ts';
 import {
   explainFailedRequests,
   formatTally,
   getRespondingServers,
   isBatchSuccessful,
+  type RequestBatch,
 } from '../../analysis/requests.ts';
 import { describeRequestFailure } from '../../analysis/responses.ts';
 import { findRealServer, getServerWeights, getWeightHistory } from '../../analysis/tables.ts';
@@ -165,19 +166,15 @@ function observeMasters(recording: Recording, expectation: ExpectationOf<'master
   return { observations, endUs: recording.nowUs, nodes };
 }
 
-function observeWeight(
-  recording: Recording,
-  { service: name, node, weight }: ExpectationOf<'weight'>,
-): ConditionHistory {
+function observeWeight(recording: Recording, expectation: ExpectationOf<'weight'>): ConditionHistory {
+  const { service: name, node, weight } = expectation;
   const service = getService(recording.lab, name);
   const nodes = getServerWeights(recording, service, node).map((w) => w.director);
   const histories = nodes.map((d) =>
     getWeightHistory(recording, service, findRealServer(service, node), d, recording.stageStartUs),
   );
-  const observations = sortStageTimes(
-    recording,
-    histories.flat().map((w) => w.timeUs),
-  ).map((timeUs) => {
+  const changesUs = histories.flat().map((w) => w.timeUs);
+  const observations = sortStageTimes(recording, changesUs).map((timeUs) => {
     // A change that the previous stage made may be sampled just after this one began.
     const weights = histories.map(
       (history) =>
@@ -215,14 +212,9 @@ function observeService(
     const { startUs } = batches[0];
     const responders = getRespondingServers(requests);
     // With `by`, the user says who must respond.
-    const unexpected = requests.flatMap(
-      (r) =>
-        (r.ok &&
-          expectation.kind === 'responds' &&
-          !expectation.by[0] &&
-          describeRequestFailure(recording, service, r, endUs)) ||
-        [],
-    );
+    const isCompared = expectation.kind === 'responds' && !expectation.by[0];
+    const responses = requests.filter((r) => isCompared && r.ok);
+    const unexpected = responses.flatMap((r) => describeRequestFailure(recording, service, r, endUs) || []);
     const failures = [...batches.flatMap(describeFailures), ...unexpected];
     const actual = `${responders.length} of ${requests.length} requests succeeded${responders.length > 0 ? ` (${formatTally(responders)})` : ''}${failures.length > 0 ? `, ${formatTally(failures)}` : ''}`;
     const timeUs =
@@ -236,20 +228,15 @@ function observeService(
       batches.every(isBatchSuccessful) && !unexpected[0] && (by.length === 0 || responders.every(isListed)) && !isSplit;
     if (isMet && untested.length > 0)
       throw new ObservationError(`${actual}, but none was sent to ${untested.join(', ')}`);
-    const hints = getRealServers(service)
-      .filter((r) => !isMet && r.weight === 0 && isListed(getRealServerName(r)))
-      .map(
-        (r) =>
-          `${getRealServerName(r)} has weight 0 in the lab file, so it gets no new connections even if it is the only server left`,
-      );
+    const drained = getRealServers(service).flatMap((r) => (r.weight === 0 ? getRealServerName(r) : []));
+    const hints = (isMet ? [] : drained.filter(isListed)).map(
+      (name) =>
+        `${name} has weight 0 in the lab file, so it gets no new connections even if it is the only server left`,
+    );
     return { timeUs, isMet, actual: [actual, ...hints].join('; '), ...explainFailedRequests(lab, batches) };
   });
-  return {
-    observations,
-    endUs,
-    isPolled: true,
-    nodes: [client.name, ...getDirectors(lab).map((d) => d.name), ...getRealServers(service).map((r) => r.node)],
-  };
+  const nodes = [client.name, ...getDirectors(lab).map((d) => d.name), ...getRealServers(service).map((r) => r.node)];
+  return { observations, endUs, nodes, isPolled: true };
 }
 
 function describeFailures({ requests, timeoutMs }: RequestBatch): readonly string[] {
@@ -316,15 +303,10 @@ function evaluateTimeWindow(
     value: `after ${formatMs(elapsedMs)}`,
     metrics: { durationMs: elapsedMs, budgetMs: timeoutMs, toleranceMs: 0 },
   };
-  if (timing && timing.delayMs > 0)
-    return {
-      ...details,
-      ...measured,
-      verdict: 'failed',
-      final: true,
-      timing,
-      actual: `${details.actual}, but only after ${formatMs(elapsedMs)}`,
-    };
+  if (timing && timing.delayMs > 0) {
+    const actual = `${details.actual}, but only after ${formatMs(elapsedMs)}`;
+    return { ...details, ...measured, verdict: 'failed', final: true, timing, actual };
+  }
   const holdUntilUs = timeUs + 1000 * durationMs;
   // A poll that straddles the end of the period must also succeed, or its last part would be unobserved.
   const lapse = observations.find(
@@ -332,12 +314,8 @@ function evaluateTimeWindow(
   );
   if (lapse) {
     const { timeUs: lapseUs, isMet: _, actual, ...rest } = lapse;
-    return {
-      ...rest,
-      verdict: 'failed',
-      final: true,
-      actual: `${actual} (the expectation was met at first, for ${formatMs((lapseUs - timeUs) / 1000)})`,
-    };
+    const note = `the expectation was met at first, for ${formatMs((lapseUs - timeUs) / 1000)}`;
+    return { ...rest, verdict: 'failed', final: true, actual: `${actual} (${note})` };
   }
   if (endUs < holdUntilUs)
     return {

@@ -6,8 +6,7 @@ import { createLoadStartAction, createLoadStopAction } from '../../actions/traff
 import { formatTally } from '../../analysis/requests.ts';
 import { findBaseline } from '../../analysis/responses.ts';
 import { getProbedNodes } from '../../analysis/stalls.ts';
-import type { RecordingEntry } from '../../recording/entries.ts';
-import { RECORDING_FILE } from '../../recording/entries.ts';
+import { RECORDING_FILE, type RecordingEntry } from '../../recording/entries.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
 import { getPercentile } from '../../results/statistics.ts';
 import type { Evaluation, Stage } from '../check.ts';

@@ -3,32 +3,35 @@ import type { Budget } from '../../../core/model/budget.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Service } from '../../../core/model/service.ts';
-import { isVirtualService } from '../../../core/model/service.ts';
+import { isVirtualService, type Service } from '../../../core/model/service.ts';
 import type { StepOf } from '../../../core/model/step.ts';
-import type { VrrpInstance } from '../../../core/model/vrrp.ts';
-import { JITTER_MS } from '../../../core/model/vrrp.ts';
+import { JITTER_MS, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
-import type { OutageEnd, OutageObservation } from '../../actions/outage.ts';
-import { explainIncompleteRecovery, mustRecover, OVERTIME_MS, observeOutage } from '../../actions/outage.ts';
+import {
+  explainIncompleteRecovery,
+  mustRecover,
+  type OutageEnd,
+  type OutageObservation,
+  OVERTIME_MS,
+  observeOutage,
+} from '../../actions/outage.ts';
 import { readChange } from '../../actions/settle.ts';
 import { schedulesBySource } from '../../analysis/client-addresses.ts';
 import { findAddressClaims, getActiveDirectors } from '../../analysis/directors.ts';
 import { formatTally } from '../../analysis/requests.ts';
-import type { ProbeSeries } from '../../analysis/samples.ts';
 import {
   describeSeries,
   hasRecovered,
   measureHeldConnections,
   measureLatency,
+  type ProbeSeries,
   readSeries,
 } from '../../analysis/samples.ts';
-import type { TimingFailure } from '../../analysis/stalls.ts';
-import { getProbedNodes } from '../../analysis/stalls.ts';
+import { getProbedNodes, type TimingFailure } from '../../analysis/stalls.ts';
 import { getServerWeights, listServersInService } from '../../analysis/tables.ts';
 import { describeFrames, isServiceRequest } from '../../analysis/traffic.ts';
 import { readTransitions } from '../../analysis/transitions.ts';
@@ -40,14 +43,11 @@ import {
 } from '../../analysis/vrrp-sender.ts';
 import { extendForAnnouncementRace, minFailureDetectionMs } from '../../prediction/budget.ts';
 import type { Damage } from '../../prediction/damage.ts';
-import type { Phase } from '../../prediction/phases.ts';
-import { describePhase } from '../../prediction/phases.ts';
+import { describePhase, type Phase } from '../../prediction/phases.ts';
 import { WATCH_MS } from '../../prediction/transitions.ts';
-import type { ProbeSample } from '../../recording/entries.ts';
-import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, RECORDING_FILE } from '../../recording/entries.ts';
+import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample, RECORDING_FILE } from '../../recording/entries.ts';
 import type { ActionRef, Recording, TimeRange } from '../../recording/recording.ts';
-import type { Check, Evaluation, Prerequisite } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Check, type Evaluation, type Prerequisite, passIf } from '../check.ts';
 import { evaluateDuration, getLossTiming } from '../verdict.ts';
 
 /** Requests that fail for this long in a row show that a service is down. */
@@ -79,25 +79,31 @@ export function getOutageCheckKey({ lab, heals, failovers }: Phase, damage: Dama
   };
 }
 
+/** What a series saw in a phase, with the damage that was permitted. */
+interface ObservedDamage extends OutageObservation {
+  readonly recording: Recording;
+  readonly phase: Phase;
+  readonly damage: Damage;
+}
+
 /** Checks that a series suffers no more than the permitted damage between a phase's change and `end`. */
 export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<OutageEnd>): Check {
   const { service, client, budget } = damage;
   const evaluate = (recording: Recording): Evaluation => {
     const { timeUs: endUs, waitEndUs, silent } = recording.result(end).value;
     if (silent.includes(client)) throw new ObservationError(`the probe on ${client} ended or hung`);
-    const seen = observeOutage(recording, phase, damage, endUs, waitEndUs);
+    const seen = { ...observeOutage(recording, phase, damage, endUs, waitEndUs), recording, phase, damage };
     const { outage, held, stream } = seen;
     if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
-    const outcome = evaluateOutage(recording, phase, damage, seen);
-    const extras = measureSideEffects(recording, phase, seen);
+    const outcome = evaluateOutage(seen);
+    const extras = measureSideEffects(seen);
     const lostPorts = new Set(outage.lost.slice(0, MAX_CITED_REQUESTS).map((s) => s.port));
     const packets = outage.lost[0] ? recording.packets({ startUs: outage.lost[0].at }) : [];
+    const parts = [outage, held, stream, ...extras];
     const result = {
       ...outcome,
-      actual: [outcome.actual, ...[outage, held, stream, ...extras].flatMap((part) => part?.description ?? [])].join(
-        ', ',
-      ),
-      metrics: Object.assign({}, ...[outcome, outage, held, stream, ...extras].map((part) => part?.metrics)),
+      actual: [outcome.actual, ...parts.flatMap((part) => part?.description ?? [])].join(', '),
+      metrics: Object.assign({}, outcome.metrics, ...parts.map((part) => part?.metrics)),
       evidence: [
         RECORDING_FILE,
         ...describeFrames(packets.filter((p) => isServiceRequest(service, p) && lostPorts.delete(p.srcPort))),
@@ -108,7 +114,7 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     // A pause can hide losses, but does not disprove those that were seen.
     if (result.verdict === 'failed') return result;
     const maxPauseMs = Math.min(PROBE_TIMEOUT_MS, budget?.exact ? budget.ms + PROBE_INTERVAL_MS : Infinity);
-    return findProbePause(client, outage.attempts, maxPauseMs) ?? evaluateFlows(recording, damage, seen, result);
+    return findProbePause(client, outage.attempts, maxPauseMs) ?? evaluateFlows(seen, result);
   };
   return { ...getOutageCheckKey(phase, damage), expected: describeDamage(phase, damage), evaluate };
 }
@@ -127,7 +133,7 @@ export function findProbePause(
 }
 
 /** Measures the latency that a fault adds, and for how long a failover left two masters. */
-function measureSideEffects(recording: Recording, phase: Phase, { requests, startUs }: OutageObservation) {
+function measureSideEffects({ recording, phase, requests, startUs }: ObservedDamage) {
   const { netem, getAddedLatencyMs } = faultDefinitions[phase.fault.kind];
   if (phase.heals) return [];
   const latency = (netem ?? getAddedLatencyMs) && measureLatency(requests, readChange(recording, phase).value);
@@ -138,10 +144,9 @@ function measureSideEffects(recording: Recording, phase: Phase, { requests, star
   const splitBrainMs = Math.max(...overlapsMs);
   const effects: { description: string | undefined; metrics: object }[] = [];
   if (latency) {
-    const [after, before, p95] = [latency.latencyMs, latency.latencyBeforeMs, latency.latencyP95Ms].map(
-      formatLatencyMs,
-    );
-    effects.push({ description: `median latency ${after} (${before} before), p95 ${p95}`, metrics: latency });
+    const { latencyMs, latencyBeforeMs, latencyP95Ms } = latency;
+    const description = `median latency ${formatLatencyMs(latencyMs)} (${formatLatencyMs(latencyBeforeMs)} before), p95 ${formatLatencyMs(latencyP95Ms)}`;
+    effects.push({ description, metrics: latency });
   }
   if (overlapsMs.length > 0) {
     const description = splitBrainMs > 0 ? `two masters for ${formatMs(splitBrainMs)}` : undefined;
@@ -150,12 +155,8 @@ function measureSideEffects(recording: Recording, phase: Phase, { requests, star
   return effects;
 }
 
-function evaluateFlows(
-  recording: Recording,
-  damage: Damage,
-  { held, startUs }: OutageObservation,
-  result: Evaluation,
-): Evaluation {
+function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
+  const { recording, damage, held } = seen;
   const { flow, service, budget } = damage;
   const isStated = flow !== undefined && (flow === 'breaks' || budget?.ms !== 0);
   if (!held)
@@ -167,18 +168,15 @@ function evaluateFlows(
     return result.verdict === 'inconclusive' ? result : { ...result, verdict: 'passed' };
   // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
   const delayMs = minFailureDetectionMs(recording.lab, service);
-  const timing = { ...getProbedPeriod(recording, damage, startUs), delayMs, needsSingleStall: true };
+  const timing = { ...getProbedPeriod(seen), delayMs, needsSingleStall: true };
   return { ...result, verdict: 'failed', timing: flow === 'survives' ? timing : undefined };
 }
 
-function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen: OutageObservation): Evaluation {
+function evaluateOutage(seen: ObservedDamage): Evaluation {
+  const { recording, damage, outage, settledUs } = seen;
   const { service, client, lasting } = damage;
-  const { outage, startUs, settledUs } = seen;
   if (lasting === 'down') return evaluateDown(seen);
-  const obstacle =
-    lasting === 'most'
-      ? describeSilencedServer(recording, phase, service, seen)
-      : explainIncompleteRecovery(damage, seen);
+  const obstacle = lasting === 'most' ? describeSilencedServer(seen) : explainIncompleteRecovery(damage, seen);
   const value = `${Math.round((100 * outage.lost.length) / outage.attempts.length)}% lost`;
   const recent = outage.attempts.filter((s) => s.at > (outage.attempts.at(-1)?.at ?? 0) - 1000 * WATCH_MS);
   const successCount = recent.filter((s) => s.ok).length;
@@ -193,8 +191,7 @@ function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen
       };
     return { verdict: 'passed', value, actual: 'requests were lost only as the VIP moved' };
   }
-  if (!obstacle && hasRecovered(outage.attempts, settledUs))
-    return evaluateRecoveredOutage(recording, phase, damage, seen);
+  if (!obstacle && hasRecovered(outage.attempts, settledUs)) return evaluateRecoveredOutage(seen);
   const isEnough =
     (lasting === 'most' && !obstacle && 2 * successCount > recent.length) ||
     (lasting === 'some' && successCount > 0) ||
@@ -204,12 +201,12 @@ function evaluateOutage(recording: Recording, phase: Phase, damage: Damage, seen
     return { verdict: 'inconclusive', actual: 'the service was not observed for long enough' };
   const reason = obstacle ?? tallyFailures(recent.filter((s) => !s.ok));
   const actual = `the service did not ${successCount > 0 ? 'fully ' : ''}recover (${reason})`;
-  const timing = { ...getProbedPeriod(recording, damage, startUs), delayMs: OVERTIME_MS };
+  const timing = { ...getProbedPeriod(seen), delayMs: OVERTIME_MS };
   return { verdict: 'failed', actual, value, timing };
 }
 
 /** Returns the time since `startUs`, and the nodes whose stalls in it could have harmed a series. */
-function getProbedPeriod(recording: Recording, { service, client }: ProbeSeries, startUs: number) {
+function getProbedPeriod({ recording, damage: { service, client }, startUs }: ObservedDamage) {
   return { startUs, endUs: recording.nowUs, nodes: getProbedNodes(recording, service, client) };
 }
 
@@ -223,12 +220,8 @@ function tallyFailures(lost: readonly ProbeSample[]): string {
 }
 
 /** Checks that a service went down, and stayed down until the timers that could bring it back had expired. */
-function evaluateDown({
-  outage: { attempts, lost, endUs },
-  startUs,
-  changeMs,
-  settledUs,
-}: OutageObservation): Evaluation {
+function evaluateDown({ outage, startUs, changeMs, settledUs }: ObservedDamage): Evaluation {
+  const { attempts, lost, endUs } = outage;
   // Links are cut one at a time, so a bond can fail over and recover before the change is complete.
   const earlyUs = attempts.findLast((s) => s.ok && s.at < startUs + 1000 * changeMs)?.at ?? 0;
   const down = lost.find(
@@ -242,12 +235,9 @@ function evaluateDown({
 }
 
 /** Describes a real server that packet loss has silenced while it still gets requests. The others can outweigh that. */
-function describeSilencedServer(
-  recording: Recording,
-  { fault }: Phase,
-  service: Service,
-  { requests, startUs, changeMs }: OutageObservation,
-) {
+function describeSilencedServer({ recording, phase, damage, requests, startUs, changeMs }: ObservedDamage) {
+  const { fault } = phase;
+  const { service } = damage;
   if (!isVirtualService(service) || !service.realServers.some((r) => r.node === fault.node)) return undefined;
   const changedUs = startUs + 1000 * changeMs;
   const lastResponse = requests.findLast((s) => s.ok && s.server === fault.node);
@@ -291,21 +281,16 @@ export function isLostWhileMoving(recording: Recording, service: Service, { at, 
 }
 
 /** Compares the outage of a service that has recovered with its budget. */
-function evaluateRecoveredOutage(
-  recording: Recording,
-  phase: Phase,
-  damage: Damage,
-  seen: OutageObservation,
-): Evaluation {
+function evaluateRecoveredOutage(seen: ObservedDamage): Evaluation {
+  const { recording, damage, outage, stream, startUs, changeMs, deadServers, settledUs } = seen;
   const { service, client, streamBudget } = damage;
-  const { outage, stream, startUs, changeMs, deadServers, settledUs } = seen;
   const outageMs = (outage.endUs - outage.startUs) / 1000;
   const errorMs = outage.intervalMs + outage.lagMs;
   const recoveryMs = (outage.endUs - startUs) / 1000;
   const value = `outage ${formatMs(outageMs)}`;
   const actual = `${value} ± ${formatMs(errorMs)}${outage.lost[0] ? `, recovered after ${formatMs(recoveryMs)}` : ''}`;
   const metrics = { outageMs, errorMs, ...(outage.lost[0] && { recoveryMs }) };
-  const budget = mustRecover(damage) && damage.budget && extendAfterRace(recording, phase, service, damage.budget);
+  const budget = mustRecover(damage) && damage.budget && extendAfterRace(seen, damage.budget);
   if (!budget) return { verdict: 'measured', actual, value, metrics };
   // Requests can be lost before the change is complete and the timers start.
   const earlyLossMs = Math.max(0, changeMs - (outage.metrics.firstLossMs ?? changeMs));
@@ -321,14 +306,11 @@ function evaluateRecoveredOutage(
       actual: `${actual} is too close to the limit; select fewer services to probe them faster`,
     };
   if (duration.verdict === 'failed' || (budget.ms === 0 && outage.lost[0])) {
-    const timing = findLateLossTiming(recording, damage, outage, budget) ?? duration.timing;
+    const timing = findLateLossTiming(seen, budget) ?? duration.timing;
     return { ...result, verdict: 'failed', actual: `${actual} (${tallyFailures(outage.lost)})`, timing };
   }
-  const dead = evaluateDuration(recording, {
-    ...limit,
-    startUs: startUs + 1000 * changeMs,
-    endUs: deadServers.untilUs,
-  });
+  const changedUs = startUs + 1000 * changeMs;
+  const dead = evaluateDuration(recording, { ...limit, startUs: changedUs, endUs: deadServers.untilUs });
   if (dead.verdict === 'failed')
     return {
       ...result,
@@ -338,16 +320,13 @@ function evaluateRecoveredOutage(
   if (!stream) return { ...result, verdict: 'passed' };
   if (stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs)
     return { ...result, verdict: 'measured', actual: `${actual}, but the UDP flow has not resumed yet` };
-  const { verdict, timing } = evaluateDuration(recording, {
-    ...stream.gap,
-    ...limit,
-    maxMs: (streamBudget ?? budget).ms,
-  });
+  const maxMs = (streamBudget ?? budget).ms;
+  const { verdict, timing } = evaluateDuration(recording, { ...stream.gap, ...limit, maxMs });
   return { ...result, verdict, timing };
 }
 
 /** Extends a derived budget if the capture shows that the yielding director announced the addresses last. */
-function extendAfterRace(recording: Recording, phase: Phase, service: Service, budget: Budget): Budget {
+function extendAfterRace({ recording, phase, damage: { service } }: ObservedDamage, budget: Budget): Budget {
   if (!phase.heals || budget.exact) return budget;
   const packets = recording.packets({ startUs: readChange(recording, phase).startUs }, 'control');
   const race = phase.failovers
@@ -357,12 +336,8 @@ function extendAfterRace(recording: Recording, phase: Phase, service: Service, b
 }
 
 /** Returns what it takes to cause the losses that began after the budget, if they do not continue an earlier outage. */
-function findLateLossTiming(
-  recording: Recording,
-  { service, client }: Damage,
-  outage: OutageObservation['outage'],
-  budget: Budget,
-): TimingFailure | undefined {
+function findLateLossTiming({ recording, damage, outage }: ObservedDamage, budget: Budget): TimingFailure | undefined {
+  const { service, client } = damage;
   const late = outage.lost.filter((s) => s.at >= outage.startUs + 1000 * budget.ms);
   const previousUs = outage.lost.at(-late.length - 1)?.end ?? -Infinity;
   if (!late[0] || late[0].at - previousUs <= 1000 * PROBE_TIMEOUT_MS) return undefined;
@@ -427,18 +402,11 @@ export function buildIdleCheck(
   const evaluate = (recording: Recording): Evaluation => {
     const { startUs, value } = recording.result(idle);
     if (value.silent.includes(client)) throw new ObservationError(`the probe on ${client} ended or hung`);
-    const held = measureHeldConnections(
-      readSeries(recording, series, { startUs, endUs: value.timeUs }).samples,
-      startUs,
-    );
+    const { samples } = readSeries(recording, series, { startUs, endUs: value.timeUs });
+    const held = measureHeldConnections(samples, startUs);
     if (!held) return { verdict: 'inconclusive', actual: `no connection to ${service.name} could be held open` };
-    const { description: actual, metrics } = held;
-    return {
-      verdict: passIf((metrics.flowsBroken === 0) === (flow === 'survives')),
-      actual,
-      metrics,
-      evidence: [RECORDING_FILE],
-    };
+    const verdict = passIf((held.metrics.flowsBroken === 0) === (flow === 'survives'));
+    return { verdict, actual: held.description, metrics: held.metrics, evidence: [RECORDING_FILE] };
   };
   const expected = `${flow === 'survives' ? 'all connections work' : 'some connections have broken'} after ${formatMs(durationMs)} without traffic`;
   return { id: 'service.idle', subject: describeSeries(lab, series), expected, evaluate };

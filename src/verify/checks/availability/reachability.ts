@@ -1,8 +1,13 @@
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
 import { getDirectors, getNode, getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
-import type { BlackBoxService, RealServer, Service, VirtualService } from '../../../core/model/service.ts';
-import { isVirtualService } from '../../../core/model/service.ts';
+import {
+  type BlackBoxService,
+  isVirtualService,
+  type RealServer,
+  type Service,
+  type VirtualService,
+} from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
 import { losesQuorum } from '../../../nodes/faults/server-effects.ts';
@@ -11,7 +16,6 @@ import { findCertificateProblems } from '../../actions/baseline.ts';
 import { sendFromNewClients } from '../../actions/reach-servers.ts';
 import { createBatchAction, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
 import { countAvailableClients } from '../../analysis/client-addresses.ts';
-import type { RequestBatch } from '../../analysis/requests.ts';
 import {
   describeResponses,
   explainFailedRequests,
@@ -19,6 +23,7 @@ import {
   getRespondingServers,
   isBatchSuccessful,
   limitRequestCount,
+  type RequestBatch,
 } from '../../analysis/requests.ts';
 import { describeRequestFailure, findBaseline, listExpectedServers } from '../../analysis/responses.ts';
 import { listServersInService } from '../../analysis/tables.ts';
@@ -33,9 +38,7 @@ import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
 import { PROBE_TIMEOUT_MS } from '../../recording/entries.ts';
 import type { ActionRef, Recording } from '../../recording/recording.ts';
-import type { Check, Evaluation, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
-import type { GetTraffic } from '../forwarding/request-path.ts';
+import { type Check, type Evaluation, type GetTraffic, passIf, planCheck, type Stage } from '../check.ts';
 
 type Batches = readonly RequestBatch[];
 
@@ -46,18 +49,17 @@ const PROXY_RECOVERY_MS = 15_000;
 
 /** Passes if every request got the expected response. */
 function evaluateResponses(recording: Recording, service: Service, batches: Batches): Evaluation {
-  const results = batches.flatMap((batch) =>
-    batch.requests.map((request) => ({
-      request,
-      failure: describeRequestFailure(recording, service, request, batch.endUs),
-    })),
+  const results = batches.flatMap(({ requests, endUs }) =>
+    requests.map((request) => {
+      const failure = describeRequestFailure(recording, service, request, endUs);
+      return { ...request, ok: !failure, failure };
+    }),
   );
   const failures = results.flatMap(({ failure }) => failure ?? []);
-  const evaluated = results.map(({ request, failure }) => ({ ...request, ok: !failure }));
-  const error = evaluated.find((r) => r.error)?.error;
+  const error = results.find((r) => r.error)?.error;
   return {
     verdict: passIf(results.length > 0 && failures.length === 0 && batches.every(isBatchSuccessful)),
-    actual: `${describeResponses(evaluated, 'requests')}${failures[0] ? `, ${formatTally(failures)}` : ''}${error ? `; ${error}` : ''}`,
+    actual: `${describeResponses(results)}${failures[0] ? `, ${formatTally(failures)}` : ''}${error ? `; ${error}` : ''}`,
     value: `${results.length - failures.length} of ${results.length} requests`,
     ...explainFailedRequests(recording.lab, batches),
   };
@@ -200,11 +202,8 @@ export function planProxiedServersCheck(service: BlackBoxService, { lab, faults,
       return { verdict: 'inconclusive', actual, final: true };
     }
     const actual = 'the responses do not name a server';
-    return {
-      verdict: 'measured',
-      actual,
-      untested: [`which servers respond for ${service.name}: ${actual} (X-Server)`],
-    };
+    const untested = [`which servers respond for ${service.name}: ${actual} (X-Server)`];
+    return { verdict: 'measured', actual, untested };
   };
   const expected = `connections reach ${service.servers ? formatList(service.servers) : 'every server that responded at the start'}`;
   const waitMs = PROXY_RECOVERY_MS + (lab.proxyTimers?.recoveryMs ?? 0);
@@ -238,22 +237,19 @@ export function planOtherClientsCheck(service: Service, { description }: State):
       const count = countAvailableClients(testbed.lab, service, PINNED_CLIENT_COUNT);
       return withExtraClientAddresses(testbed, service, count, async (sources) => {
         const batches: RequestBatch[] = [];
-        for (const source of sources)
-          if (!batches.some(isBatchSuccessful))
-            batches.push(
-              await sendBatch(testbed, service, { count: 1, sources: [source], timeoutMs: PROBE_TIMEOUT_MS }),
-            );
+        for (const source of sources) {
+          batches.push(await sendBatch(testbed, service, { count: 1, sources: [source], timeoutMs: PROBE_TIMEOUT_MS }));
+          if (batches.some(isBatchSuccessful)) break;
+        }
         return batches;
       });
     },
   };
-  const evaluate = (recording: Recording): Evaluation => {
-    const batches = recording.result(send).value;
-    const { actual } = evaluateResponses(recording, service, batches);
-    return { verdict: passIf(batches.some(isBatchSuccessful)), actual };
-  };
   const expected = `the service responds to some client addresses${description}`;
-  return { actions: [send], checks: [{ id: 'service.clients', subject: service.name, expected, evaluate }] };
+  return planCheck(send, { id: 'service.clients', subject: service.name, expected }, ({ value }, recording) => ({
+    verdict: passIf(value.some(isBatchSuccessful)),
+    actual: evaluateResponses(recording, service, value).actual,
+  }));
 }
 
 /** Checks that the certificate of a TLS service is as acceptable as it was at the start. Its issuer is not verified. */

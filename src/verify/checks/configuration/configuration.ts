@@ -71,7 +71,10 @@ export function buildKeepalivedChecks(
       const latest = loads.at(-1);
       // A reload repeats every warning except those about a startup script.
       const startup = hasStartupScript(node) ? loads.findLast(({ kind }) => kind === 'startup') : undefined;
-      const warnings = [...new Set([startup, latest].flatMap((load) => load?.warnings ?? []))];
+      const warnings = [...new Set([startup, latest].flatMap((load) => load?.warnings ?? []))].map((warning) => ({
+        text: `${node.name}: ${restoreSourcePaths(node, warning)}`,
+        isHarmless: concernsIneffectiveStatement(node, warning),
+      }));
       // The absence of warnings proves something only while keepalived runs.
       const last = lines.at(-1);
       const endUs = last?.text.startsWith('keepalived: ended ') ? last.timeUs : recording.nowUs;
@@ -79,28 +82,16 @@ export function buildKeepalivedChecks(
       return { node, warnings, isOver: latest?.complete || ageUs >= 1000 * CONFIG_LOAD_TIMEOUT_MS };
     });
     const starting = startups.find((s) => !s.isOver);
-    const all = startups.flatMap(({ node, warnings }) =>
-      warnings.map((w) => ({
-        text: `${node.name}: ${restoreSourcePaths(node, w)}`,
-        isHarmless: concernsIneffectiveStatement(node, w),
-      })),
-    );
-    const actual = all
-      .sort((a, b) => Number(a.isHarmless) - Number(b.isHarmless))
-      .map(({ text }) => text)
-      .join('; ');
+    const all = startups.flatMap((s) => s.warnings).sort((a, b) => Number(a.isHarmless) - Number(b.isHarmless));
+    const actual = all.map(({ text }) => text).join('; ');
     const hint = explainUnknownKeyword(actual);
     if (all.some(({ isHarmless }) => isStrict || !isHarmless))
       return { verdict: 'failed', actual: hint ? `${actual} (${hint})` : actual, final: !starting };
     if (starting)
       return { verdict: 'inconclusive', actual: `keepalived on ${starting.node.name} did not log its startup` };
-    if (actual)
-      return {
-        verdict: 'measured',
-        value: `warning: ignored without effect, which fails with --strict: ${actual}`,
-        actual,
-      };
-    return { verdict: 'passed', actual: 'no warnings' };
+    if (!actual) return { verdict: 'passed', actual: 'no warnings' };
+    const value = `warning: ignored without effect, which fails with --strict: ${actual}`;
+    return { verdict: 'measured', value, actual };
   };
   const expected = `keepalived loads ${nodes.map((n) => `${n.keepalived?.path} on ${n.name}`).join(' and ')} without warnings`;
   return [{ id: 'configuration.clean', subject, expected, waitMs: 2 * CONFIG_LOAD_TIMEOUT_MS, evaluate }];
@@ -184,27 +175,20 @@ export function planUpgrade(lab: Lab, stop: Fault, build: string): Record<'copy'
     const target = recording.result(copy).value;
     recording.result(install); // throws if it failed
     const [before, after] = [identifyOld, identifyNew].map((action) => recording.result(action).value);
-    if (!after) return { verdict: 'failed', actual: `keepalived ${target.version} is not running on ${node}` };
+    const fail = (actual: string): Evaluation => ({ verdict: 'failed', actual });
+    if (!after) return fail(`keepalived ${target.version} is not running on ${node}`);
     if (after.digest !== target.digest)
-      return { verdict: 'failed', actual: `${node} runs keepalived ${after.version}, which is not the installed one` };
+      return fail(`${node} runs keepalived ${after.version}, which is not the installed one`);
     if (before?.digest === target.digest)
-      return {
-        verdict: 'failed',
-        actual: `${node} already ran this keepalived (${target.version}), so nothing was upgraded`,
-      };
+      return fail(`${node} already ran this keepalived (${target.version}), so nothing was upgraded`);
     const actual = `from ${before?.version ?? 'none'} to ${after.version}`;
     return { verdict: 'passed', actual, value: actual };
   };
   const expected = `${node} changes to keepalived ${formatBuild(build)}, which keeps running`;
+  const check = { id: UPGRADE_CHECK_ID, subject: node, expected, evaluate };
   return {
     copy: { waitingFor: 'the new keepalived', actions: [identifyOld, copy] },
     install: { actions: [install] },
-    confirm: {
-      actions: [identifyNew],
-      checks: [
-        { id: UPGRADE_CHECK_ID, subject: node, expected, evaluate },
-        ...buildKeepalivedChecks([getNode(lab, node)], node),
-      ],
-    },
+    confirm: { actions: [identifyNew], checks: [check, ...buildKeepalivedChecks([getNode(lab, node)], node)] },
   };
 }

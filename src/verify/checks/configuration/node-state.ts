@@ -5,15 +5,20 @@ import {
   getNodeAddresses,
   getNodeVrrpInstances,
   getVrrpMember,
+  type Link,
   requireDefined,
 } from '../../../core/model/lookup.ts';
 import type { Device, Interface, LabNode, Route } from '../../../core/model/node.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { getNetworkStack } from '../../../nodes/provision/files.ts';
-import type { InspectedNode, LinkState } from '../../actions/node-state.ts';
-import { createInspectAction, getExpectedConfig } from '../../actions/node-state.ts';
-import type { Check, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
+import {
+  createInspectAction,
+  getExpectedConfig,
+  type InspectedNode,
+  type LinkState,
+} from '../../actions/node-state.ts';
+import type { Recording } from '../../recording/recording.ts';
+import { type Evaluation, passIf, type Stage } from '../check.ts';
 
 /** Time allowed for an address or process to move between directors. */
 const SETTLE_TIMEOUT_MS = 2000;
@@ -39,46 +44,37 @@ export function planNodeStateCheck(lab: Lab, subject: string): Stage {
   const nodes = lab.nodes.filter((n) => isUnmodifiedNode(n, earlierSteps));
   const customized = lab.nodes.filter((n) => !nodes.includes(n)).map((n) => n.name);
   const inspect = createInspectAction(nodes);
-  const check: Check = {
-    id: 'nodes.config',
-    subject,
-    expected: `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`,
-    waitMs: SETTLE_TIMEOUT_MS,
-    evaluate: (recording) => {
-      if (nodes.length === 0) return { verdict: 'measured', value: '0 nodes', actual: 'no nodes were compared' };
-      const { states } = recording.result(inspect).value;
-      const known = new Set(lab.nodes.flatMap((n) => [...getAllowedAddresses(lab, n)]));
-      const problems = nodes.flatMap((n, i) => findDifferences(lab, n, requireDefined(states[i], n.name), known));
-      return {
-        verdict: passIf(problems.length === 0),
-        actual: problems.join('; ') || `all ${nodes.length} nodes match`,
-      };
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    if (nodes.length === 0) return { verdict: 'measured', value: '0 nodes', actual: 'no nodes were compared' };
+    const { states } = recording.result(inspect).value;
+    const known = new Set(lab.nodes.flatMap((n) => [...getAllowedAddresses(lab, n)]));
+    const problems = nodes.flatMap((n, i) => findDifferences(lab, n, requireDefined(states[i], n.name), known));
+    return { verdict: passIf(problems.length === 0), actual: problems.join('; ') || `all ${nodes.length} nodes match` };
   };
-  return { actions: [inspect], checks: [check] };
+  const expected = `links, addresses, routes, sysctls, programs and configuration files match the lab file on ${nodes.map((n) => n.name).join(', ') || '0 nodes'}${customized.length > 0 ? `; skipped ${customized.join(', ')} (configured by a custom script)` : ''}`;
+  return {
+    actions: [inspect],
+    checks: [{ id: 'nodes.config', subject, expected, waitMs: SETTLE_TIMEOUT_MS, evaluate }],
+  };
 }
 
 /** Describes how a node's state differs from the lab file. */
 function findDifferences(lab: Lab, node: LabNode, state: InspectedNode, labAddresses: ReadonlySet<string>): string[] {
   const kernelStack = getNetworkStack(lab, node);
-  const states = state.links;
+  const findState = ({ name }: Link) => state.links.find((s) => s.ifname === name);
+  const interfaces = node.interfaces.filter((i) => kernelStack.links.includes(i));
   const allowed = getAllowedAddresses(lab, node);
   const normalize = (value: string | number = '') => String(value).trim().replaceAll(/\s+/g, ' ');
   const problems = [
-    ...node.interfaces.flatMap((i) =>
-      kernelStack.links.includes(i) ? describeInterfaceProblems(node, i, states) : [],
-    ),
-    ...(kernelStack.devices ? node.devices.flatMap((d) => describeDeviceProblems(d, states)) : []),
+    ...interfaces.flatMap((i) => describeInterfaceProblems(node, i, findState(i))),
+    ...(kernelStack.devices ? node.devices.flatMap((d) => describeDeviceProblems(d, findState(d))) : []),
     ...(kernelStack.addresses ? kernelStack.links : []).flatMap((l) =>
       l.addresses
-        .filter(
-          (a) =>
-            !findLinkState(states, l.name)?.addr_info.some((s) => s.local === a.address && s.prefixlen === a.prefix),
-        )
+        .filter((a) => !findState(l)?.addr_info.some((s) => s.local === a.address && s.prefixlen === a.prefix))
         .map((a) => `${l.name} is missing ${a.address}/${a.prefix}`),
     ),
     // For example, a real server that wrongly has a VIP does not respond to the director.
-    ...states.flatMap((s) =>
+    ...state.links.flatMap((s) =>
       s.addr_info
         .filter(({ local = '' }) => labAddresses.has(local) && !allowed.has(local))
         .map(({ local }) => `${s.ifname} has ${local}, which belongs to another node`),
@@ -116,10 +112,6 @@ function getAllowedAddresses(lab: Lab, node: LabNode): ReadonlySet<string> {
   ]);
 }
 
-function findLinkState(states: readonly LinkState[], name: string): LinkState | undefined {
-  return states.find((s) => s.ifname === name);
-}
-
 /** Returns what is wrong with a program, from its line `NAME STATE [PROCESS or EXIT CODE]`. */
 function describeProgramProblems(line: string): readonly string[] {
   const [name, state, code] = line.split(' ');
@@ -127,8 +119,7 @@ function describeProgramProblems(line: string): readonly string[] {
   return state === 'stopped' || state === 'paused' ? [`${name} is ${state}`] : [];
 }
 
-function describeInterfaceProblems(node: LabNode, iface: Interface, states: readonly LinkState[]): readonly string[] {
-  const state = findLinkState(states, iface.name);
+function describeInterfaceProblems(node: LabNode, iface: Interface, state: LinkState | undefined): readonly string[] {
   if (!state) return [`${iface.name} is missing`];
   // A bond overwrites the MAC addresses of its member interfaces.
   const isLowerDevice = node.devices.some((d) => 'over' in d && d.over.includes(iface.name));
@@ -139,8 +130,7 @@ function describeInterfaceProblems(node: LabNode, iface: Interface, states: read
   ];
 }
 
-function describeDeviceProblems({ name, mtu }: Device, states: readonly LinkState[]): readonly string[] {
-  const state = findLinkState(states, name);
+function describeDeviceProblems({ name, mtu }: Device, state: LinkState | undefined): readonly string[] {
   if (!state) return [`${name} is missing`];
   return mtu === undefined || state.mtu === mtu ? [] : [`${name} has MTU ${state.mtu}`];
 }

@@ -7,7 +7,7 @@ import {
   getNode,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { RealServer, VirtualService } from '../../../core/model/service.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import { getDirectorSnatRules, type SnatRule } from '../../../core/model/snat.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatList } from '../../../core/text/format.ts';
@@ -15,6 +15,7 @@ import type { ExpectedSnatEntry } from '../../../nodes/drivers/driver.ts';
 import { getDriver, getEffectiveTimeouts } from '../../../nodes/drivers/index.ts';
 import {
   deduplicateByTableEntry,
+  findCandidateEntries,
   findTableEntry,
   formatTableEntryKey,
   getTableEntryKey,
@@ -23,91 +24,73 @@ import {
   type TableService,
   type TableTimeouts,
 } from '../../../nodes/drivers/table-entry.ts';
+import { createEntryCountersAction } from '../../actions/scheduling.ts';
 import { getHealthCheckingDirectors, getMaster } from '../../analysis/directors.ts';
-import { formatFirstItems } from '../../analysis/requests.ts';
+import { explainFailedRequests, formatFirstItems } from '../../analysis/requests.ts';
 import { findResolvedEntry } from '../../analysis/tables.ts';
+import { describeServiceEndpoints } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
-import { type Check, passIf } from '../check.ts';
+import { type Check, type Evaluation, passIf, type Stage } from '../check.ts';
 
 /** How many existing entries to list when the expected one is missing. */
 const MAX_ENTRIES_SHOWN = 5;
 
-/** A property of a service in a director's table. Expected and actual values are compared as strings. */
+/** A property of a director's table. Expected and actual values are compared as strings. */
 interface TableProperty {
   readonly id: string;
   readonly label: string;
   /** The value is a list, so extra and missing items are reported individually. */
   readonly isList?: boolean;
   readonly getExpected: (director: LabNode) => string;
-  readonly getActual: (entry: TableService, table: ServiceTable) => string;
+  readonly getActual: (table: ServiceTable) => string;
   /** Selects the directors to check. Defaults to all. */
   readonly selectDirectors?: (recording: Recording) => readonly LabNode[];
   /** Returns extra details to include in the result. */
   readonly notes?: (table: ServiceTable, director: string) => readonly string[];
 }
 
-/** Returns all properties that a director's table shows of a service. */
-function getTableProperties(lab: Lab, service: VirtualService): readonly TableProperty[] {
-  const forEachServer = (
-    id: string,
-    label: string,
-    expected: (r: RealServer, director: LabNode) => string | number,
-    actual: (r: TableRealServer) => string | number,
-  ): TableProperty => ({
-    id,
-    label,
-    getExpected: (d) =>
-      formatSorted(service.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${expected(r, d)}`.trim())),
-    getActual: (entry) =>
-      formatSorted(entry.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${actual(r)}`.trim())),
+type ShownServer = Pick<TableRealServer, 'address' | 'port' | 'forward' | 'weight' | 'upper' | 'lower'>;
+
+/** What a table shows of a service, or should show according to the lab file. */
+interface ShownEntry extends Pick<TableService, 'scheduler' | 'flags' | 'persistence'> {
+  readonly mask?: number | undefined;
+  readonly realServers: readonly ShownServer[];
+  readonly timeouts: TableTimeouts | undefined;
+}
+
+interface EntryProperty extends Pick<TableProperty, 'id' | 'label' | 'isList'> {
+  readonly describe: (entry: ShownEntry, service: VirtualService) => string;
+}
+
+const SERVER_PROPERTIES: readonly EntryProperty[] = [
+  { id: 'table.servers', label: 'real servers', isList: true, describe: (entry) => describeServers(entry, () => '') },
+  { id: 'table.weight', label: 'weights', describe: (entry) => describeServers(entry, (r) => r.weight) },
+  { id: 'table.forward', label: 'forwarding method', describe: (entry) => describeServers(entry, (r) => r.forward) },
+  { id: 'table.limits', label: 'connection limits', describe: (entry) => describeServers(entry, describeLimits) },
+];
+
+const SERVICE_PROPERTIES: readonly EntryProperty[] = [
+  { id: 'table.scheduler', label: 'scheduler', describe: (entry) => entry.scheduler },
+  { id: 'table.flags', label: 'flags', describe: (entry) => entry.flags.join(' ') },
+  { id: 'table.persistence', label: 'persistence', describe: describePersistence },
+  { id: 'table.timeouts', label: 'connection timeouts', describe: describeTimeouts },
+];
+
+function getExpectedEntry(lab: Lab, service: VirtualService, director: LabNode): ShownEntry {
+  const driver = getDriver(director);
+  const { scheduler, persistence } = service;
+  const realServers = service.realServers.map((r) => {
+    const { forward } = driver.getExpectedEntry({ ...service, mode: getForwardingMode(service, r) });
+    return { ...r, forward, upper: 0, lower: 0, ...r.limit };
   });
-  const getForward = (r: RealServer, d: LabNode) =>
-    getDriver(d).getExpectedEntry({ ...service, mode: getForwardingMode(service, r) }).forward;
-  const noDetail = () => '';
-  const getWeight = ({ weight }: { weight: number }) => weight;
-  const serverProperties = [
-    { ...forEachServer('table.servers', 'real servers', noDetail, noDetail), isList: true },
-    forEachServer('table.weight', 'weights', getWeight, getWeight),
-    forEachServer('table.forward', 'forwarding method', getForward, (r) => r.forward),
-    forEachServer(
-      'table.limits',
-      'connection limits',
-      (r) => describeLimits({ upper: 0, lower: 0, ...r.limit }),
-      describeLimits,
-    ),
-  ];
-  const serviceProperties: TableProperty[] = [
-    { id: 'table.scheduler', label: 'scheduler', getExpected: () => service.scheduler, getActual: (e) => e.scheduler },
-    {
-      id: 'table.flags',
-      label: 'flags',
-      getExpected: (d) => getDriver(d).getExpectedEntry(service).flags.join(' '),
-      getActual: (entry) => entry.flags.join(' '),
-    },
-    {
-      id: 'table.persistence',
-      label: 'persistence',
-      getExpected: () =>
-        describePersistence(service, (service.persistence?.timeoutMs ?? 0) / 1000, service.persistence?.mask),
-      getActual: ({ persistence = 0, mask }) => describePersistence(service, persistence, mask),
-    },
-  ];
-  if (getDirectors(lab).every((d) => getDriver(d).reportsTimeouts))
-    serviceProperties.push({
-      id: 'table.timeouts',
-      label: 'connection timeouts',
-      getExpected: (d) => describeTimeouts(getEffectiveTimeouts(lab, getDriver(d))),
-      getActual: (_, { timeouts }) => (timeouts ? describeTimeouts(timeouts) : 'unknown'),
-    });
-  // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
-  const onMaster = (p: TableProperty) => ({
-    ...p,
-    selectDirectors: (r: Recording) => getHealthCheckingDirectors(r, service),
-  });
-  return [
-    ...(service.suspends ? serverProperties.map(onMaster) : serverProperties),
-    ...(service.suspends === 'table' ? serviceProperties.map(onMaster) : serviceProperties),
-  ];
+  return {
+    scheduler,
+    flags: driver.getExpectedEntry(service).flags,
+    persistence: (persistence?.timeoutMs ?? 0) / 1000,
+    mask: persistence?.mask,
+    realServers,
+    timeouts: getEffectiveTimeouts(lab, driver),
+  };
 }
 
 const ABSENT = 'no such service';
@@ -130,19 +113,23 @@ function formatSorted(values: readonly string[]): string {
   return [...values].sort().join(', ');
 }
 
-function describeLimits({ upper, lower }: Pick<TableRealServer, 'upper' | 'lower'>): string {
+function describeServers(entry: Pick<ShownEntry, 'realServers'>, detail: (r: ShownServer) => string | number): string {
+  return formatSorted(entry.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${detail(r)}`.trim()));
+}
+
+function describeLimits({ upper, lower }: ShownServer): string {
   if (upper === undefined || lower === undefined) return 'unknown';
   if (upper === 0 && lower === 0) return 'unlimited';
   return `upper ${upper}, lower ${lower === 0 ? '3/4 of upper' : lower}`;
 }
 
-function describePersistence({ vip }: VirtualService, seconds: number, mask: number | undefined): string {
+function describePersistence({ persistence: seconds = 0, mask }: ShownEntry, { vip }: VirtualService): string {
   const isPerAddress = mask === undefined || mask === (getAddressFamily(vip) === 4 ? 32 : 128);
   return seconds === 0 ? 'none' : `${Math.ceil(seconds)} s${isPerAddress ? '' : ` per /${mask} client network`}`;
 }
 
-function describeTimeouts({ tcp, fin, udp }: TableTimeouts): string {
-  return `tcp ${tcp} s, tcpfin ${fin} s, udp ${udp} s`;
+function describeTimeouts({ timeouts }: ShownEntry): string {
+  return timeouts ? `tcp ${timeouts.tcp} s, tcpfin ${timeouts.fin} s, udp ${timeouts.udp} s` : 'unknown';
 }
 
 /** Reports a missing entry and lists what the table has instead. */
@@ -151,61 +138,55 @@ function describeMissingEntry({ services }: ServiceTable): string {
   return `${ABSENT}${listed === '' ? ' (the table is empty)' : ` (the table has ${listed})`}`;
 }
 
-function allEqual(values: readonly string[]): boolean {
-  return values.every((s) => s === values[0]);
-}
-
-function formatPerDirector(names: readonly string[], values: readonly string[]): string {
-  return names.map((n, i) => `${n}: ${values[i]}`).join('; ');
-}
-
 /** Returns a check that each of these directors' tables has the expected value. */
 function buildPropertyCheck(
   subject: string,
   nodes: readonly LabNode[],
   waitMs: number,
-  { id, label, getExpected, isList, selectDirectors, notes = () => [] }: Omit<TableProperty, 'getActual'>,
-  getActual: (table: ServiceTable) => string,
+  property: TableProperty,
 ): Check {
-  const names = nodes.map((n) => n.name);
-  const expected = nodes.map((n) => getExpected(n) || 'none');
-  const allNames = formatList(names);
+  const { id, label, isList, getExpected, getActual, selectDirectors, notes } = property;
+  const describe = (values: readonly string[], describeCommon: (value: string, names: string) => string) =>
+    new Set(values.map((value) => value || 'none')).size > 1
+      ? nodes.map(({ name }, i) => `${name}: ${values[i] || 'none'}`).join('; ')
+      : describeCommon(values[0] || 'none', formatList(nodes.map(({ name }) => name)));
   const evaluate = (recording: Recording) => {
-    const tables = names.map((name) => recording.table(name));
-    const actual = tables.map(getActual);
-    const details = [
-      ...(isList ? nodes.flatMap((n, i) => describeListDifference(n, getExpected(n), actual[i] ?? '')) : []),
-      ...tables.flatMap((table, i) => notes(table, names[i] ?? '')),
-    ];
-    const checked = selectDirectors?.(recording) ?? nodes;
-    const shown = actual.map((value) => value || 'none');
+    const actual = nodes.map(({ name }) => getActual(recording.table(name)));
+    const checked = (selectDirectors?.(recording) ?? nodes).map(({ name }) => name);
+    const isCorrect = nodes.every((node, i) => actual[i] === getExpected(node) || !checked.includes(node.name));
     return {
-      verdict: passIf(
-        checked.length > 0 &&
-          nodes.every((n, i) => actual[i] === getExpected(n) || !checked.some((d) => d.name === n.name)),
-      ),
-      actual: [allEqual(shown) ? `${shown[0]} on ${allNames}` : formatPerDirector(names, shown), ...details].join('; '),
+      verdict: passIf(checked.length > 0 && isCorrect),
+      actual: [
+        describe(actual, (value, names) => `${value} on ${names}`),
+        ...(isList ? nodes.flatMap((n, i) => describeListDifference(n, getExpected(n), actual[i] ?? '')) : []),
+        ...nodes.flatMap(({ name }) => notes?.(recording.table(name), name) ?? []),
+      ].join('; '),
     };
   };
-  return {
-    id,
-    subject,
-    expected: `${label} on ${allEqual(expected) ? `${allNames}: ${expected[0]}` : formatPerDirector(names, expected)}${selectDirectors ? '; directors without the VIP may differ' : ''}`,
-    waitMs,
-    evaluate,
-  };
+  const expected = `${label} on ${describe(nodes.map(getExpected), (value, names) => `${names}: ${value}`)}${selectDirectors ? '; directors without the VIP may differ' : ''}`;
+  return { id, subject, expected, waitMs, evaluate };
 }
 
 /** Builds one check per table property of a service, plus one for unexpected services. */
 export function buildTableChecks(lab: Lab, service: VirtualService, waitMs: number): readonly Check[] {
-  return [
-    ...getTableProperties(lab, service).map((property) =>
-      buildPropertyCheck(service.name, getDirectors(lab), waitMs, property, (table) => {
+  const directors = getDirectors(lab);
+  const build = ({ describe, ...property }: EntryProperty, isMasterOnly: boolean) =>
+    buildPropertyCheck(service.name, directors, waitMs, {
+      ...property,
+      getExpected: (director) => describe(getExpectedEntry(lab, service, director), service),
+      getActual: (table) => {
         const entry = findResolvedEntry(table, service);
-        return entry ? property.getActual(entry, table) : describeMissingEntry(table);
-      }),
-    ),
-    buildServiceListCheck(lab, service.name, getDirectors(lab), waitMs),
+        return entry ? describe({ ...entry, timeouts: table.timeouts }, service) : describeMissingEntry(table);
+      },
+      ...(isMasterOnly && { selectDirectors: (recording) => getHealthCheckingDirectors(recording, service) }),
+    });
+  const isReported = ({ id }: EntryProperty) =>
+    id !== 'table.timeouts' || directors.every((d) => getDriver(d).reportsTimeouts);
+  return [
+    // A director without the VIP has a stale list of real servers, or an empty one with `alpha`.
+    ...SERVER_PROPERTIES.map((property) => build(property, Boolean(service.suspends))),
+    ...SERVICE_PROPERTIES.filter(isReported).map((property) => build(property, service.suspends === 'table')),
+    buildServiceListCheck(lab, service.name, directors, waitMs),
   ];
 }
 
@@ -237,34 +218,30 @@ function buildServiceListCheck(lab: Lab, subject: string, nodes: readonly LabNod
       ...new Set(getDirectorSnatRules(lab.snat, d.name).flatMap((rule) => getSnatMatchExpressions(d, rule))),
     ]);
   // A custom configuration may match a service with a wildcard-port or firewall mark entry.
-  const createEntryMatcher = (table: ServiceTable) => {
-    const matches = new Map<TableService | undefined, readonly VirtualService[]>();
-    for (const service of lab.services) {
-      const entry = findTableEntry(table, service)?.entry;
-      matches.set(entry, [...(matches.get(entry) ?? []), service]);
-    }
-    return (entry: TableService) => describeEntries(matches.get(entry) ?? []);
+  const matchEntries = (table: ServiceTable) => {
+    const matches = lab.services.map((service) => findTableEntry(table, service)?.entry);
+    return table.services.map((entry) => {
+      const covered = describeEntries(lab.services.filter((_, i) => matches[i] === entry));
+      return { ...entry, key: formatTableEntryKey(entry), covered };
+    });
   };
   const getActual = (table: ServiceTable) => {
-    const getMatchedServices = createEntryMatcher(table);
-    const describe = (s: TableService) => (s.protocol === 'match' ? [s.address] : getMatchedServices(s));
     // The lab file does not say how a custom configuration spells its SNAT rules.
     const ignoresSnat = lab.snat.length > 0 && nodes.some(hasCustomTable);
-    const present = table.services
-      .filter((s) => !ignoresSnat || s.protocol !== 'match')
-      .flatMap((s) => (describe(s).length > 0 ? describe(s) : [formatTableEntryKey(s)]));
+    const present = matchEntries(table).flatMap(({ protocol, address, key, covered }) => {
+      if (protocol === 'match') return ignoresSnat ? [] : address;
+      return covered.length > 0 ? covered : key;
+    });
     const skipped = new Set([...describeEntries(optional), ...untestedServices]);
     return formatSorted(present.filter((s) => !skipped.has(s)));
   };
-  const notes = (table: ServiceTable, director: string) => {
-    const getMatchedServices = createEntryMatcher(table);
-    return table.services.flatMap((s) => {
-      const others = getMatchedServices(s).filter((name) => name !== formatTableEntryKey(s));
-      return others.length > 0 ? [`${formatTableEntryKey(s)} on ${director} covers ${others.join(', ')}`] : [];
+  const notes = (table: ServiceTable, director: string) =>
+    matchEntries(table).flatMap(({ key, covered }) => {
+      const others = covered.filter((name) => name !== key);
+      return others.length > 0 ? `${key} on ${director} covers ${others.join(', ')}` : [];
     });
-  };
-  const property = { id: 'table.services', label, isList: true, getExpected, notes };
-  return buildPropertyCheck(subject, nodes, waitMs, property, getActual);
+  const property = { id: 'table.services', label, isList: true, getExpected, getActual, notes };
+  return buildPropertyCheck(subject, nodes, waitMs, property);
 }
 
 function hasCustomTable({ manual, keepalived }: LabNode): boolean {
@@ -299,18 +276,17 @@ function buildDirectorSnatChecks(lab: Lab, rule: SnatRule, waitMs: number): read
   const shown = getDriver(director).getExpectedSnatEntries(director, rule);
   if (shown.length === 0) return [];
   if (hasCustomTable(director)) return [buildCustomSnatCheck(lab, rule, shown, waitMs)];
-  const describe = (
-    s: Pick<TableService, 'address' | 'scheduler'> & { readonly realServers: ExpectedSnatEntry['realServers'] },
-  ) =>
-    `${s.address} ${s.scheduler} → ${formatSorted(s.realServers.map((r) => `${formatEndpoint(r.address, r.port)} ${r.forward} ${r.weight}`)) || 'no address'}`;
-  const property = { id: 'table.snat', label: 'SNAT services', getExpected: () => formatSorted(shown.map(describe)) };
+  const describe = (entry: ExpectedSnatEntry) =>
+    `${entry.address} ${entry.scheduler} → ${describeServers(entry, (r) => `${r.forward} ${r.weight}`) || 'no address'}`;
   const addresses = shown.map((s) => s.address);
-  const getActual = ({ services }: ServiceTable) =>
-    formatSorted(services.filter((s) => addresses.includes(s.address)).map(describe)) || ABSENT;
-  return [
-    buildPropertyCheck(rule.name, [director], waitMs, property, getActual),
-    buildServiceListCheck(lab, rule.name, [director], waitMs),
-  ];
+  const check = buildPropertyCheck(rule.name, [director], waitMs, {
+    id: 'table.snat',
+    label: 'SNAT services',
+    getExpected: () => formatSorted(shown.map(describe)),
+    getActual: ({ services }) =>
+      formatSorted(services.filter((s) => addresses.includes(s.address)).map(describe)) || ABSENT,
+  });
+  return [check, buildServiceListCheck(lab, rule.name, [director], waitMs)];
 }
 
 /** A custom configuration may spell a match otherwise, but backups too must translate each protocol to the address. */
@@ -318,10 +294,80 @@ function buildCustomSnatCheck(lab: Lab, rule: SnatRule, entries: readonly Expect
   const getProtocol = ({ address }: { readonly address: string }) => address.replace(/,.*/, '');
   const protocols = entries.map(getProtocol);
   const directors = getDirectors(lab).filter(({ name }) => getDirectorSnatRules([rule], name).length > 0);
-  const label = `protocols translated to ${rule.to}`;
-  const property = { id: 'table.snat', label, getExpected: () => formatSorted(protocols) };
-  return buildPropertyCheck(rule.name, directors, waitMs, property, ({ services }) => {
+  const getActual = ({ services }: ServiceTable) => {
     const active = services.filter((s) => s.realServers.some((r) => r.address === rule.to && r.weight > 0));
     return formatSorted(protocols.filter((protocol) => active.some((s) => getProtocol(s) === protocol)));
-  });
+  };
+  const label = `protocols translated to ${rule.to}`;
+  const property = { id: 'table.snat', label, getExpected: () => formatSorted(protocols), getActual };
+  return buildPropertyCheck(rule.name, directors, waitMs, property);
+}
+
+const CONNECTION_COUNT = 4;
+
+function countEntryConnections(tables: readonly ServiceTable[], key: string): number {
+  return tables
+    .flatMap((table) => table.services.filter((entry) => formatTableEntryKey(entry) === key))
+    .flatMap((entry) => entry.realServers)
+    .reduce((sum, r) => sum + r.activeConnections + r.inactiveConnections, 0);
+}
+
+/**
+ * Uses connection counters to check which table entry matches a service's traffic. Without this, an unset firewall mark
+ * or a shadowed entry would only show up as an unresponsive service. The check is planned only if the entry is not
+ * obvious, because it is custom or covers several ports.
+ */
+export function planTableEntryChecks(lab: Lab, service: VirtualService): readonly Stage[] {
+  const directors = getDirectors(lab);
+  const isCustom = directors.some((d) => hasCustomTable(d) || d.setup !== undefined);
+  const isCountable = !service.ops && directors.every((d) => getDriver(d).supportsMultiPortEntries);
+  if (!isCountable || (!isCustom && service.entry === undefined)) return [];
+  const action = createEntryCountersAction(service, CONNECTION_COUNT);
+  const evaluate = (recording: Recording): Evaluation => {
+    const { batch, before, after } = recording.result(action).value;
+    const candidates = new Set(
+      after.flatMap((t) => findCandidateEntries(t, service).map((f) => formatTableEntryKey(f.entry))),
+    );
+    const added = [...new Set(after.flatMap((table) => table.services.map(formatTableEntryKey)))]
+      .map((key) => [key, countEntryConnections(after, key) - countEntryConnections(before, key)] as const)
+      .filter(([, n]) => n > 0);
+    const matched = findMatchedEntry(candidates, new Map(added));
+    const summary = `of ${CONNECTION_COUNT} connections, ${added.map(([key, n]) => `${n} matched ${key}`).join(', ') || 'none matched an entry'} on ${batch.directors.join(', ')}`;
+    if (matched) return { verdict: 'passed', actual: summary + describeEntryScope(service, matched), value: matched };
+    const actual = summary + diagnoseUnmatched(lab, service, candidates);
+    return { verdict: 'failed', actual, ...explainFailedRequests(lab, [batch]) };
+  };
+  const expected = `connections to ${describeServiceEndpoints(service)} match table entry ${formatTableEntryKey(getTableEntryKey(service))}${service.entry ? '' : ', a wildcard-port entry for the VIP, or a firewall mark entry'}`;
+  const check = { id: 'table.match', subject: service.name, expected, waitMs: 2000, evaluate };
+  return [{ actions: [action], checks: [check] }];
+}
+
+/**
+ * Returns the candidate entry that matched most of the connections. A majority is enough, because a client that gets no
+ * response gives up early.
+ */
+export function findMatchedEntry(
+  candidates: ReadonlySet<string>,
+  connectionCounts: ReadonlyMap<string, number>,
+): string | undefined {
+  return [...connectionCounts].find(([entry, n]) => candidates.has(entry) && n > CONNECTION_COUNT / 2)?.[0];
+}
+
+/** Notes when an entry matches more traffic than the lab file declares. */
+function describeEntryScope({ vip, port, entry }: VirtualService, matchedEntry: string): string {
+  if (entry !== undefined) return '';
+  if (matchedEntry.startsWith('fwm')) return `; the entry matches all packets with this mark`;
+  return matchedEntry.endsWith(':0')
+    ? `; the entry matches every port of ${vip}, but the lab only tests port ${port} (set port: 0 to cover all ports)`
+    : '';
+}
+
+/** Explains why none of a service's entries matched its connections. */
+function diagnoseUnmatched(lab: Lab, { entry }: VirtualService, candidates: ReadonlySet<string>): string {
+  if (candidates.size === 0) return '; the tables have no entry for the service';
+  const usesMark = [...candidates].some((c) => c.startsWith('fwm'));
+  if (!usesMark) return '';
+  const scriptedDirectors = getDirectors(lab).filter((d) => d.setup !== undefined);
+  const hint = scriptedDirectors.map((d) => `the setup script of ${d.name} must set it`).join(', ');
+  return `; its packets do not have ${entry?.kind === 'mark' ? `mark ${entry.mark}` : 'the mark'}${hint === '' ? '' : `: ${hint}`}`;
 }

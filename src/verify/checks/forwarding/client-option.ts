@@ -4,20 +4,20 @@ import type { VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { ClientAddress, TcpPacket } from '../../../core/net/packet.ts';
 import { parseProxyHeader } from '../../../core/net/parse-packet.ts';
+import { uniqueBy } from '../../../core/util/lists.ts';
 import type { ClientOption } from '../../../nodes/drivers/driver.ts';
 import { getDriver } from '../../../nodes/drivers/index.ts';
-import type { TransportPacket } from '../../analysis/hops.ts';
+import type { Hop, TransportPacket } from '../../analysis/hops.ts';
 import { formatFirstItems } from '../../analysis/requests.ts';
 import {
-  citeFrames,
-  getDestinationEndpoint,
+  citeHops,
+  describeEndpoints,
   getRequestEndpoint,
   getSourceEndpoint,
   REQUESTS_PER_BATCH,
   type Traffic,
 } from '../../analysis/traffic.ts';
-import { type Check, passIf } from '../check.ts';
-import { defineTrafficCheck, type GetTraffic } from './request-path.ts';
+import { type Check, defineTrafficCheck, type GetTraffic, passIf } from '../check.ts';
 
 interface OptionDefinition {
   /** Completes "carries the client's address and port". */
@@ -54,43 +54,27 @@ export function getClientOption(lab: Lab, service: VirtualService): ClientOption
   return others.length === 0 ? first : undefined;
 }
 
-/** A TCP connection or UDP flow that reached a real server. */
-interface ArrivedConnection {
-  readonly from: string;
-  readonly to: string;
-  readonly node: string;
+/** A TCP connection or UDP flow that reached a real server, as the hop that carries the option, or should have. */
+interface ArrivedConnection extends Hop {
   /** The client endpoints found in its options. */
   readonly reportedClients: readonly string[];
-  /** The packet that carries the option, or should have. */
-  readonly packet: TransportPacket;
-}
-
-/** Identifies a connection by its endpoints and, for TCP, its initial sequence number. */
-function getHandshakeKey(p: TransportPacket): string {
-  return `${getSourceEndpoint(p)} ${getDestinationEndpoint(p)} ${p.kind === 'tcp' ? p.seq : ''}`;
 }
 
 /** Returns the connections that reached the real servers, with the client option each one carried. */
 function findArrivedConnections(service: VirtualService, batch: Traffic, option: ClientOption): ArrivedConnection[] {
-  const readClientOption = (packet: TransportPacket) => OPTIONS[option].read(packet, service);
-  const keys = batch.arrivals.map(({ frame }) => getHandshakeKey(frame));
-  const firstArrivals = batch.arrivals.filter(({ frame }, i) => keys.indexOf(getHandshakeKey(frame)) === i);
-  const connections = firstArrivals.map(({ frame: first, to: node }) => {
+  const readClientOption = ({ frame }: Hop) => OPTIONS[option].read(frame, service);
+  // A connection is identified by its endpoints and, for TCP, its initial sequence number.
+  const getHandshakeKey = ({ frame: p }: Hop) => `${describeEndpoints(p)} ${p.kind === 'tcp' ? p.seq : ''}`;
+  const connections = uniqueBy(batch.arrivals, getHandshakeKey).map((first) => {
+    const { frame, to } = first;
     const candidates =
-      first.kind === 'tcp'
-        ? batch.hops.flatMap(({ frame, to }) => (to === node && followsSyn(first, frame) ? frame : []))
-        : [first];
-    const optionValues = candidates.flatMap((p) => readClientOption(p) ?? []);
-    return {
-      from: getSourceEndpoint(first),
-      to: getDestinationEndpoint(first),
-      node,
-      reportedClients: [...new Set(optionValues.map((c) => formatEndpoint(c.address, c.port)))],
-      packet: candidates.find(readClientOption) ?? candidates[0] ?? first,
-    };
+      frame.kind === 'tcp' ? batch.hops.filter((hop) => hop.to === to && followsSyn(frame, hop.frame)) : [first];
+    const clients = candidates.flatMap((hop) => readClientOption(hop) ?? []);
+    const reportedClients = [...new Set(clients.map((c) => formatEndpoint(c.address, c.port)))];
+    return { ...(candidates.find(readClientOption) ?? candidates[0] ?? first), reportedClients };
   });
   // A SYN proxy keeps retransmitting the SYNs of earlier clients, whose handshakes nobody completes.
-  const completed = connections.filter(({ packet }) => packet.kind !== 'tcp' || !packet.syn);
+  const completed = connections.filter(({ frame }) => frame.kind !== 'tcp' || !frame.syn);
   return completed.length >= batch.requests.length ? completed : connections;
 }
 
@@ -99,14 +83,8 @@ function findArrivedConnections(service: VirtualService, batch: Traffic, option:
  * segment.
  */
 function followsSyn(syn: TcpPacket, p: TransportPacket): boolean {
-  return (
-    p.kind === 'tcp' &&
-    !p.syn &&
-    p.timeUs >= syn.timeUs &&
-    p.seq === (syn.seq + 1) % 2 ** 32 &&
-    getSourceEndpoint(p) === getSourceEndpoint(syn) &&
-    getDestinationEndpoint(p) === getDestinationEndpoint(syn)
-  );
+  if (p.kind !== 'tcp' || p.syn || p.timeUs < syn.timeUs) return false;
+  return p.seq === (syn.seq + 1) % 2 ** 32 && describeEndpoints(p) === describeEndpoints(syn);
 }
 
 /**
@@ -119,10 +97,13 @@ export function buildClientOptionCheck(service: VirtualService, getTraffic: GetT
   const expected = `every ${flowNoun} to a real server carries the client's address and port ${OPTIONS[option].description}`;
   return defineTrafficCheck(`${service.mode}.${option}`, service, expected, getTraffic, (batch) => {
     const connections = findArrivedConnections(service, batch, option);
-    const getPossibleClients = (a: ArrivedConnection) => {
-      const matching = batch.requests.filter((r) => r.peerEndpoint === a.from && r.serverEndpoint === a.to);
+    const getPossibleClients = ({ frame }: Hop) => {
+      const matching = batch.requests.filter(
+        (r) => `${r.peerEndpoint} to ${r.serverEndpoint}` === describeEndpoints(frame),
+      );
       return (matching.length > 0 ? matching : batch.requests).map(getRequestEndpoint);
     };
+    const describe = ({ frame, to }: Hop) => `${getSourceEndpoint(frame)} at ${to}`;
     const countOccurrences = (client: string) => connections.filter((a) => a.reportedClients.includes(client)).length;
     const missing = connections.filter((a) => a.reportedClients.length === 0);
     const wrong = connections.filter((a) =>
@@ -136,15 +117,12 @@ export function buildClientOptionCheck(service: VirtualService, getTraffic: GetT
       verdict: passIf(connections.length > 0 && correctCount === connections.length && misread.length === 0),
       actual: [
         `${correctCount} of ${connections.length} identify the correct client`,
-        ...describeProblems('option missing', missing, (a) => `${a.from} at ${a.node}`),
-        ...describeProblems('wrong client', wrong, (a) => `${a.from} at ${a.node} (${a.reportedClients.join(', ')})`),
+        ...describeProblems('option missing', missing, describe),
+        ...describeProblems('wrong client', wrong, (a) => `${describe(a)} (${a.reportedClients.join(', ')})`),
         ...(decoded.length > 0 ? [decoding] : []),
         ...describeProblems('misread', misread, (r) => `${getRequestEndpoint(r)} by ${r.server} (${r.optionClient})`),
       ].join('; '),
-      ...citeFrames(
-        connections.map((a) => a.packet),
-        [...missing, ...wrong].map((a) => a.packet),
-      ),
+      ...citeHops(connections, [...missing, ...wrong]),
     };
   });
 }

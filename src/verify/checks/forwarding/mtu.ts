@@ -1,7 +1,14 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { CheckExpectation } from '../../../core/model/check-summary.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getAnyService, getInterfaceMtu, getPrimaryClient, getSegmentMtu } from '../../../core/model/lookup.ts';
+import {
+  getAnyService,
+  getInterfaceMtu,
+  getNode,
+  getPrimaryClient,
+  getSegmentMtu,
+  hasCustomMtu,
+} from '../../../core/model/lookup.ts';
 import type { Service, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { IpPacket, Packet } from '../../../core/net/packet.ts';
@@ -15,19 +22,20 @@ import {
   type LargeTransfer,
 } from '../../actions/large-transfer.ts';
 import { type Hop, toHops } from '../../analysis/hops.ts';
-import { explainFailedRequests, formatTally } from '../../analysis/requests.ts';
+import { explainFailedRequests, formatTally, type RequestBatch } from '../../analysis/requests.ts';
 import { formatStatus } from '../../analysis/responses.ts';
 import {
   describeFrames,
   findClientReplies,
   getDestinationEndpoint,
+  getDirectorAddresses,
   isDirector,
   isTooBig,
 } from '../../analysis/traffic.ts';
 import { findLossyTransfers, findTransfers, isUploadAcknowledged } from '../../analysis/transfers.ts';
 import type { State } from '../../prediction/state.ts';
 import type { ActionResult, Recording } from '../../recording/recording.ts';
-import { type Evaluation, passIf, type Stage } from '../check.ts';
+import { type Evaluation, passIf, planCheck, type Stage } from '../check.ts';
 
 /** One round in this many may lose a packet, as can happen on an overloaded machine. */
 const ROUNDS = 4;
@@ -48,25 +56,19 @@ function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransf
   // Only the built-in HTTP servers have a page of a known size, and respond before an upload is complete.
   const hasPage = getServiceApp(service).largeResponseBytes !== undefined;
   const posts = hasPage ? uploads.flatMap((batch) => findTransfers(lab, batch, packets)) : [];
-  const downloaded = downloads
-    .flatMap((b) => b.requests)
-    .filter((r) => r.ok && (!hasPage || r.bytes === payloadBytes)).length;
+  const listRequests = (batches: readonly RequestBatch[]) => batches.flatMap((batch) => batch.requests);
+  const countPlanned = (batches: readonly RequestBatch[]) => batches.reduce((sum, batch) => sum + batch.count, 0);
+  const downloaded = listRequests(downloads).filter((r) => r.ok && (!hasPage || r.bytes === payloadBytes)).length;
   const uploaded = hasPage
     ? posts.filter((t) => t.request.ok && isUploadAcknowledged(t, payloadBytes)).length
-    : uploads.flatMap((b) => b.requests).filter((r) => r.ok).length;
-  const [downloadCount = 0, uploadCount] = [downloads, uploads].map((list) =>
-    list.reduce((sum, b) => sum + b.count, 0),
-  );
-  const statuses = [...downloads, ...uploads].flatMap((b) =>
-    b.requests.flatMap((r) => (!r.ok && r.status > 0 ? formatStatus(service, r.status) : [])),
-  );
+    : listRequests(uploads).filter((r) => r.ok).length;
+  const [downloadCount, uploadCount] = [countPlanned(downloads), countPlanned(uploads)];
+  const rejected = listRequests([...downloads, ...uploads]).filter((r) => !r.ok && r.status > 0);
   const parts = [
-    ...(downloadCount > 0
-      ? [`${downloaded} of ${downloadCount} ${hasPage ? 'responses' : 'downloads of /big'} intact`]
-      : []),
+    downloadCount > 0 && `${downloaded} of ${downloadCount} ${hasPage ? 'responses' : 'downloads of /big'} intact`,
     `${uploaded} of ${uploadCount} ${hasPage ? 'POSTs intact' : 'large requests succeeded'}`,
-    ...(statuses[0] ? [formatTally(statuses)] : []),
-  ];
+    rejected[0] && formatTally(rejected.map((r) => formatStatus(service, r.status))),
+  ].filter(Boolean);
   return {
     ok: downloaded === downloadCount && uploaded === uploadCount,
     description: parts.join('; '),
@@ -119,19 +121,30 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
     const evidence = describeFrames(rounds.flatMap((round) => round.lossy).flatMap((t) => [...t.sent, ...t.received]));
     const hasLargeResponse =
       oneWay || [...downloads, ...uploads].some((b) => b.requests.some((r) => r.bytes >= MIN_LARGE_RESPONSE_BYTES));
-    const untested = ok &&
-      !hasLargeResponse && {
-        untested: [`full-size packets from ${service.name} to its clients: it has no large response`],
-      };
-    return { verdict: passIf(ok && lossyRounds < 2), final: true, actual, evidence, ...failure, ...untested };
+    const untested = [`full-size packets from ${service.name} to its clients: it has no large response`];
+    const verdict = passIf(ok && lossyRounds < 2);
+    return { verdict, final: true, actual, evidence, ...failure, ...(ok && !hasLargeResponse && { untested }) };
   };
   const expected = `${payloadBytes ? `${payloadBytes}-byte` : 'full-size'} requests and their responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
   const check = { id: 'service.integrity', subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate };
   return { actions: payloadBytes === undefined ? [] : [action], checks: [check] };
 }
 
+/** Plans the checks of path MTU discovery that a tunnel or custom MTUs call for. */
+export function planMtuChecks(lab: Lab, service: VirtualService): readonly Stage[] {
+  const payloadBytes = getServiceApp(service).largeResponseBytes;
+  if (payloadBytes === undefined) return [];
+  // Locally served connections bypass the tunnel, so its MTU does not apply.
+  const hasLocalServer = service.realServers.some((r) => getNode(lab, r.node).kind === 'director');
+  const usesTunnel = !hasLocalServer && modes[service.mode].forwardingPath.outer !== 'none';
+  return [
+    ...(usesTunnel ? [planTunnelMtuCheck(lab, service, payloadBytes)] : []),
+    ...(hasCustomMtu(lab) ? [planPathMtuCheck(lab, service, payloadBytes)] : []),
+  ];
+}
+
 /** How far below the MTU a full-size packet may be, since TCP options vary in length. */
-export const MTU_TOLERANCE_BYTES = 100;
+const MTU_TOLERANCE_BYTES = 100;
 
 /**
  * Checks path MTU discovery in a lab with custom MTUs. When a router sends "too big" to the VIP, the director must
@@ -154,13 +167,13 @@ interface Finding {
 }
 
 /** Checks that a transfer arrives intact, that its packets fit their segments, and whatever `inspect` adds. */
-export function planMtuCheck(
+function planMtuCheck(
   expectation: CheckExpectation,
   action: Action<LargeTransfer>,
   inspect: (hops: readonly IpHop[]) => readonly Finding[],
 ): Stage {
-  const evaluate = (recording: Recording): Evaluation => {
-    const { packets, failure, ...transfer } = evaluateTransfer(recording, recording.result(action));
+  return planCheck(action, expectation, (result, recording) => {
+    const { packets, failure, ...transfer } = evaluateTransfer(recording, result);
     const ipPackets = packets.filter((p) => 'length' in p);
     const oversized = ipPackets
       .filter((p) => (p.outer ?? p).length > getSegmentMtu(recording.lab, p.segment))
@@ -169,8 +182,7 @@ export function planMtuCheck(
     if (oversized.length > 0) findings.push({ ok: false, description: `too large: ${formatTally(oversized)}` });
     const actual = findings.map((f) => f.description).join('; ');
     return { verdict: passIf(findings.every((f) => f.ok)), actual, evidence: describeFrames(ipPackets), ...failure };
-  };
-  return { actions: [action], checks: [{ ...expectation, evaluate }] };
+  });
 }
 
 /**
@@ -228,4 +240,48 @@ function evaluateTooBigForwarding(lab: Lab, service: VirtualService, hops: reado
   const descriptions = results.map((result) => result.description);
   const description = formatTally(descriptions, `no ICMP "too big" was sent to ${service.vip}`);
   return { ok: results.every((result) => result.ok), description };
+}
+
+/**
+ * Allows for two retransmissions of an oversized packet, with backoff. The initial timeout is 3 s for SCTP (RFC 9260
+ * §16) and 1 s for TCP.
+ */
+const LARGE_REQUEST_TIMEOUT_MS = 9000;
+
+/**
+ * Checks path MTU discovery through a tunnel. The extra header can push full-size packets over the MTU, which the
+ * director must report to the client.
+ */
+export function planTunnelMtuCheck(lab: Lab, service: VirtualService, payloadBytes: number): Stage {
+  const id = `${service.mode}.mtu`;
+  const expected = `a ${payloadBytes}-byte POST and response arrive intact; the director reports the path MTU to the client, and no packet exceeds its link's MTU`;
+  const action = createTransferAction(id, service, { count: 1, timeoutMs: LARGE_REQUEST_TIMEOUT_MS });
+  const directorAddresses = getDirectorAddresses(lab);
+  const client = getPrimaryClient(lab, service);
+  return planMtuCheck({ id, subject: service.name, expected }, action, (hops) => {
+    const packets = hops.map(({ frame }) => frame);
+    const requests = packets.filter((p) => 'srcPort' in p).filter((p) => p.dst === service.vip);
+    const tunnelled = requests.flatMap((p) => (p.outer ? [{ ...p, outerBytes: p.outer.length }] : []));
+    if (tunnelled.length === 0) return [{ ok: false, description: 'no packet was encapsulated' }];
+    // The smallest MTU on the path to the real servers, including any that a router reported.
+    const toDirectors = packets.filter(isTooBig).filter((p) => directorAddresses.has(p.dst));
+    const pathMtu = Math.min(...tunnelled.map((p) => getSegmentMtu(lab, p.segment)), ...toDirectors.map((p) => p.mtu));
+    const innerMtu = pathMtu - Math.max(...tunnelled.map((p) => p.outerBytes - p.length));
+    const toClient = packets.filter(isTooBig).filter((p) => requests.some((request) => request.src === p.dst));
+    const reports = [...new Set(toClient.map((p) => `${p.mtu} bytes by ${p.src}`))].join(', ');
+    // The client may have a small MTU, or have cached the path MTU from another service on the same VIP.
+    const fits = requests.every((p) => p.length <= innerMtu);
+    const hasSmallMtu = client.interfaces.every((i) => getInterfaceMtu(client, i) <= innerMtu);
+    // A router only reports a smaller MTU after an oversized packet, so ignore those packets here.
+    const largest = Math.max(0, ...tunnelled.map((p) => p.outerBytes).filter((bytes) => bytes <= pathMtu));
+    return [
+      reports
+        ? { ok: true, description: `path MTU reported: ${reports}` }
+        : { ok: fits, description: `no path MTU reported to the client${fits ? ' (its packets already fit)' : ''}` },
+      {
+        ok: hasSmallMtu || largest > pathMtu - MTU_TOLERANCE_BYTES,
+        description: `the largest outer packet within the MTU was ${largest} bytes`,
+      },
+    ];
+  });
 }

@@ -14,11 +14,10 @@ import { createResendAction } from '../../actions/reach-servers.ts';
 import { isRefusal, opensFlow, type TransportPacket } from '../../analysis/hops.ts';
 import { formatTally, type RequestBatch } from '../../analysis/requests.ts';
 import {
+  describeEndpoints,
   describeFrames,
   getConnectionKey,
-  getDestinationEndpoint,
   getDirectorAddresses,
-  getSourceEndpoint,
   isConnectionPacket,
   isTooBig,
   selectEvidenceFrames,
@@ -123,10 +122,8 @@ function findUnexpectedResets(lab: Lab, subject: string, packets: readonly Packe
     // An SCTP server aborts the association if the client closes it with data unread.
     if (p.kind === 'sctp') return !isHealthChecker(p.dst, p.dstPort);
     const earlier = segments.slice(0, i).filter((other) => other.kind === 'tcp');
-    return !isClosed(
-      earlier.filter((other) => getConnectionKey(other) === getConnectionKey(p)),
-      usesTls,
-    );
+    const history = earlier.filter((other) => getConnectionKey(other) === getConnectionKey(p));
+    return !isClosed(history, usesTls);
   });
 }
 
@@ -151,10 +148,6 @@ function describeError(lab: Lab, p: IcmpPacket | TransportPacket): string {
   const sender = describeMacOwner(lab, p.srcMac);
   if (p.kind !== 'icmp') return `reset from ${sender}: ${describeEndpoints(p)}`;
   return `ICMP ${ICMP_ERROR_NAMES[p.family][p.type]}${p.mtu === undefined ? '' : ` (MTU ${p.mtu})`} from ${sender} (${p.src}) to ${p.dst}`;
-}
-
-function describeEndpoints(p: TransportPacket): string {
-  return `${getSourceEndpoint(p)} to ${getDestinationEndpoint(p)}`;
 }
 
 /** Plans the check for retransmissions. If the first requests had some, `sendAgain` shows whether they persist. */
@@ -237,16 +230,8 @@ function findRetransmissions(packets: readonly TransportPacket[]): { packet: Tra
   const lastSentUs = new Map<string, number>();
   return packets.flatMap((p) => {
     const position = getSequenceKey(p);
-    const key = [
-      p.segment,
-      p.vlan,
-      p.srcMac,
-      p.dstMac,
-      p.outer?.src,
-      p.outer?.dst,
-      describeEndpoints(p),
-      position,
-    ].join();
+    const link = [p.segment, p.vlan, p.srcMac, p.dstMac, p.outer?.src, p.outer?.dst];
+    const key = [...link, describeEndpoints(p), position].join();
     const previousUs = lastSentUs.get(key);
     lastSentUs.set(key, p.timeUs);
     return position === undefined || previousUs === undefined ? [] : [{ packet: p, gapUs: p.timeUs - previousUs }];

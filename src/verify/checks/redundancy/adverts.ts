@@ -11,8 +11,7 @@ import {
   getVrrpMemberNames,
   requireDefined,
 } from '../../../core/model/lookup.ts';
-import type { VrrpInstance } from '../../../core/model/vrrp.ts';
-import { soleMasterConfirmationMs } from '../../../core/model/vrrp.ts';
+import { soleMasterConfirmationMs, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { describeSpecialAddress, parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet, VrrpPacket } from '../../../core/net/packet.ts';
@@ -29,14 +28,12 @@ import {
 import { findElectionJoinUs } from '../../analysis/keepalived-startup.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';
 import { citeFrames } from '../../analysis/traffic.ts';
-import type { AdvertSender } from '../../analysis/vrrp-sender.ts';
-import { findAdvertSenders, findLatestAdverts, isAdvertSentBy } from '../../analysis/vrrp-sender.ts';
+import { type AdvertSender, findAdvertSenders, findLatestAdverts, isAdvertSentBy } from '../../analysis/vrrp-sender.ts';
 import { maxElectionMs, maxStartupElectionMs } from '../../prediction/budget.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
 import type { Recording } from '../../recording/recording.ts';
-import type { Check, Evaluation } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Check, type Evaluation, passIf } from '../check.ts';
 
 /**
  * Returns the latest adverts that use an instance's virtual router ID but do not come from its members. This happens
@@ -82,13 +79,10 @@ function describeExpectedMaster(vrrp: VrrpInstance): string {
  * Returns the configured priority if the director advertises a different one, as it does when keepalived is running a
  * stale configuration. Skips directors with custom configurations, scripts or commands, which may change the priority.
  */
-function getExpectedPriorityIfWrong(
-  lab: Lab,
-  vrrp: VrrpInstance,
-  { node, newest: { priority } }: AdvertSender,
-): number | undefined {
+function findUnadvertisedPriority(lab: Lab, vrrp: VrrpInstance, { node, newest }: AdvertSender): number | undefined {
   const configured = getVrrpMember(vrrp, node.name).priority;
-  return node.keepalived || !isUnmodifiedNode(node, lab.scenario) || priority === configured ? undefined : configured;
+  const isCustom = node.keepalived || !isUnmodifiedNode(node, lab.scenario);
+  return isCustom || newest.priority === configured ? undefined : configured;
 }
 
 /** Builds the checks of an instance's election and adverts. */
@@ -98,43 +92,42 @@ export function buildVrrpChecks(lab: Lab, vrrp: VrrpInstance): readonly Check[] 
 
 /** Checks which director is master, over a full election period. */
 export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
+  const evaluate = (recording: Recording): Evaluation => {
+    const { lab } = recording;
+    const timing = getMissedAdvertsTiming(recording, vrrp);
+    const packets = recording.packets(timing, 'control');
+    const senders = findAdvertSenders(lab, vrrp, packets).map((s) => ({
+      ...s,
+      expected: findUnadvertisedPriority(lab, vrrp, s),
+    }));
+    const foreign = findForeignAdverts(lab, vrrp, packets);
+    const isConfigured = foreign.length === 0 && senders.every((s) => s.expected === undefined);
+    const silent = describeSilentMasters(recording, vrrp, senders);
+    const isElected =
+      senders.length === 1 &&
+      silent.length === 0 &&
+      getEligibleMasters(vrrp).some((name) => isSoleMaster(recording, vrrp, name));
+    const names = senders.map(
+      (s) => `${s.node.name} (priority ${s.newest.priority}${s.expected ? `, expected ${s.expected}` : ''})`,
+    );
+    return {
+      verdict: isConfigured && isElected ? passAfterElection(recording, vrrp) : 'failed',
+      actual: [
+        `${formatList(names) || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`,
+        ...silent,
+        ...foreign.map((p) => `${p.src} is not a member of ${vrrp.name} but advertises its virtual router ID ${p.id}`),
+      ].join('; '),
+      value: formatList(names),
+      timing: isConfigured ? timing : undefined,
+      ...citeFrames([...senders.map((s) => s.newest), ...foreign], foreign),
+    };
+  };
   return {
     id: 'vrrp.master',
     subject: vrrp.name,
     expected: describeExpectedMaster(vrrp),
     waitMs: maxStartupElectionMs(vrrp),
-    evaluate: (recording) => {
-      const { lab } = recording;
-      const timing = getMissedAdvertsTiming(recording, vrrp);
-      const packets = recording.packets(timing, 'control');
-      const senders = findAdvertSenders(lab, vrrp, packets).map((s) => ({
-        ...s,
-        expected: getExpectedPriorityIfWrong(lab, vrrp, s),
-      }));
-      const foreign = findForeignAdverts(lab, vrrp, packets);
-      const isConfigured = foreign.length === 0 && senders.every((s) => s.expected === undefined);
-      const silent = describeSilentMasters(recording, vrrp, senders);
-      const isElected =
-        senders.length === 1 &&
-        silent.length === 0 &&
-        getEligibleMasters(vrrp).some((name) => isSoleMaster(recording, vrrp, name));
-      const names = senders.map(
-        (s) => `${s.node.name} (priority ${s.newest.priority}${s.expected ? `, expected ${s.expected}` : ''})`,
-      );
-      return {
-        verdict: isConfigured && isElected ? passAfterElection(recording, vrrp) : 'failed',
-        actual: [
-          `${formatList(names) || 'no adverts'} in the last ${formatMs(maxElectionMs(vrrp))}`,
-          ...silent,
-          ...foreign.map(
-            (p) => `${p.src} is not a member of ${vrrp.name} but advertises its virtual router ID ${p.id}`,
-          ),
-        ].join('; '),
-        value: formatList(names),
-        timing: isConfigured ? timing : undefined,
-        ...citeFrames([...senders.map((s) => s.newest), ...foreign], foreign),
-      };
-    },
+    evaluate,
   };
 }
 
@@ -143,29 +136,20 @@ export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): Check {
   const ids = new Set(lab.vrrp.filter((v) => v.segment === vrrp.segment).map((v) => v.id));
   const describeSender = (p: VrrpPacket) =>
     `${findNodeByAddress(lab, p.src)?.name ?? describeMacOwner(lab, p.srcMac)} uses ID ${p.id}`;
-  return {
-    id: 'vrrp.id',
-    subject: vrrp.name,
-    expected: `all adverts on ${vrrp.segment} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(maxElectionMs(vrrp))}`,
-    waitMs: maxStartupElectionMs(vrrp),
-    evaluate: (recording) => {
-      const adverts = recording
-        .packets({ startUs: recording.stepStartUs - 1000 * maxElectionMs(vrrp) }, 'control')
-        .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.segment === vrrp.segment && p.priority > 0);
-      const wrong = adverts.filter((p) => !ids.has(p.id));
-      return {
-        verdict: adverts.length > 0 && wrong.length === 0 ? passAfterElection(recording, vrrp) : 'failed',
-        final: wrong.length > 0,
-        actual: [...new Set(adverts.map(describeSender))].join(', ') || 'no adverts',
-        ...citeFrames(adverts, wrong),
-      };
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    const adverts = recording
+      .packets({ startUs: recording.stepStartUs - 1000 * maxElectionMs(vrrp) }, 'control')
+      .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.segment === vrrp.segment && p.priority > 0);
+    const wrong = adverts.filter((p) => !ids.has(p.id));
+    return {
+      verdict: adverts.length > 0 && wrong.length === 0 ? passAfterElection(recording, vrrp) : 'failed',
+      final: wrong.length > 0,
+      actual: [...new Set(adverts.map(describeSender))].join(', ') || 'no adverts',
+      ...citeFrames(adverts, wrong),
+    };
   };
-}
-
-/** Describes the advert settings that master and backups must agree on. */
-function describeAdvertSettings(version: number, intervalMs: number, destination: string): string {
-  return `version ${version}, every ${formatMs(intervalMs)}, to ${destination}`;
+  const expected = `all adverts on ${vrrp.segment} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(maxElectionMs(vrrp))}`;
+  return { id: 'vrrp.id', subject: vrrp.name, expected, waitMs: maxStartupElectionMs(vrrp), evaluate };
 }
 
 /** Checks that the master's adverts match the lab file. A custom configuration may differ from it. */
@@ -175,28 +159,27 @@ export function buildVrrpAdvertsCheck(vrrp: VrrpInstance): Check {
   // Unicast adverts may go to a member's link-local address, which is not in the lab file.
   const describeDestination = ({ dst }: VrrpPacket) =>
     describeSpecialAddress(requireDefined(parseAddress(dst), dst)) ? dst : 'unicast peers';
-  const expectedSettings = describeAdvertSettings(
+  // Master and backups must agree on these settings.
+  const describeSettings = (version: number, intervalMs: number, destination: string) =>
+    `version ${version}, every ${formatMs(intervalMs)}, to ${destination}`;
+  const expectedSettings = describeSettings(
     vrrp.version,
     vrrp.advertIntervalMs,
     vrrp.unicast ? 'unicast peers' : group,
   );
-  return {
-    id: 'vrrp.adverts',
-    subject: vrrp.name,
-    expected: `adverts for ${vrrp.name} are sent as ${expectedSettings}`,
-    waitMs: 2 * maxElectionMs(vrrp),
-    evaluate: (recording) => {
-      const describe = (p: VrrpPacket) => describeAdvertSettings(p.version, p.intervalMs, describeDestination(p));
-      const senders = findRecentSenders(recording, vrrp, maxElectionMs(vrrp));
-      const adverts = senders.map((s) => s.newest);
-      const wrong = adverts.filter((p) => describe(p) !== expectedSettings);
-      return {
-        verdict: passIf(adverts.length > 0 && wrong.length === 0),
-        actual: senders.map((s) => `${s.node.name}: ${describe(s.newest)}`).join('; ') || 'no adverts',
-        ...citeFrames(adverts, wrong),
-      };
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    const describe = (p: VrrpPacket) => describeSettings(p.version, p.intervalMs, describeDestination(p));
+    const senders = findRecentSenders(recording, vrrp, maxElectionMs(vrrp));
+    const adverts = senders.map((s) => s.newest);
+    const wrong = adverts.filter((p) => describe(p) !== expectedSettings);
+    return {
+      verdict: passIf(adverts.length > 0 && wrong.length === 0),
+      actual: senders.map((s) => `${s.node.name}: ${describe(s.newest)}`).join('; ') || 'no adverts',
+      ...citeFrames(adverts, wrong),
+    };
   };
+  const expected = `adverts for ${vrrp.name} are sent as ${expectedSettings}`;
+  return { id: 'vrrp.adverts', subject: vrrp.name, expected, waitMs: 2 * maxElectionMs(vrrp), evaluate };
 }
 
 /**
@@ -249,14 +232,8 @@ export function buildSyncGroupChecks(lab: Lab, vrrp: VrrpInstance): readonly Che
       timing: apart[0] && getMissedAdvertsTiming(recording, apart[0]),
     };
   };
-  return [
-    {
-      id: 'vrrp.sync',
-      subject: vrrp.name,
-      expected: `the master of ${vrrp.name} is master of its whole sync group ${vrrp.sync}`,
-      requires: [{ id: 'vrrp.standby', subject: vrrp.name }],
-      waitMs: Math.max(...others.map(maxElectionMs)),
-      evaluate,
-    },
-  ];
+  const subject = vrrp.name;
+  const expected = `the master of ${subject} is master of its whole sync group ${vrrp.sync}`;
+  const waitMs = Math.max(...others.map(maxElectionMs));
+  return [{ id: 'vrrp.sync', subject, expected, requires: [{ id: 'vrrp.standby', subject }], waitMs, evaluate }];
 }

@@ -21,73 +21,57 @@ import type { Fault } from '../../../core/model/step.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../../actions/neighbours.ts';
-import { getActiveDirector, getEgressSegment, isMuted } from '../../analysis/directors.ts';
+import { findAddressClaims, getActiveDirector, getEgressSegment, isMuted } from '../../analysis/directors.ts';
 import { citeFrames, getRealServerNodes } from '../../analysis/traffic.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
-import type { Check, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
+import type { Recording } from '../../recording/recording.ts';
+import { type Evaluation, passIf, planCheck, type Stage } from '../check.ts';
 
 /** How long an address may take to resolve in a lab that has just started. */
 const RESOLVE_TIMEOUT_MS = 2000;
 
 /** Returns the ARP or NDP replies that a node received for an address, each with the MAC address that it names. */
 export function findNeighbourReplies(packets: readonly Packet[], querier: LabNode, address: string) {
-  return packets
-    .filter((p) => p.kind === 'arp' || p.kind === 'neighbour')
-    .filter((p) =>
-      p.kind === 'arp' ? p.op === 'reply' && p.sender === address : p.op === 'advertisement' && p.target === address,
-    )
-    .filter((p) => getNodeMacs(querier).includes(p.dstMac))
+  return findAddressClaims(packets, [address])
+    .filter((p) => (p.kind !== 'arp' || p.op === 'reply') && getNodeMacs(querier).includes(p.dstMac))
     .map((p) => ({ ...p, mac: p.kind === 'arp' ? p.senderMac : p.srcMac }));
 }
 
 /** Returns who replied for an address, and whether that was a single one of the allowed MAC addresses. */
-function resolveOwner(
-  lab: Lab,
-  packets: readonly Packet[],
-  querier: LabNode,
-  address: string,
-  allowedMacs: readonly string[],
-) {
-  const replies = findNeighbourReplies(packets, querier, address);
+function resolveOwner(lab: Lab, replies: ReturnType<typeof findNeighbourReplies>, allowedMacs: readonly string[]) {
   const wrong = replies.filter((p) => !allowedMacs.includes(p.mac));
   const owners = [...new Set(replies.map((p) => p.mac))].map((mac) => describeMacOwner(lab, mac));
-  return { address, replies, wrong, owners: formatList(owners), isCorrect: owners.length === 1 && wrong.length === 0 };
+  return { replies, wrong, owners: formatList(owners), isCorrect: owners.length === 1 && wrong.length === 0 };
 }
 
 /** Checks that real servers can resolve each LIP to its director. Otherwise their replies cannot be delivered. */
 export function planLipOwnerCheck(lab: Lab, service: VirtualService): Stage {
   const realServers = getRealServerNodes(lab, service);
-  const expected = getDirectors(lab).flatMap((d) =>
-    getServiceLips(d, service).flatMap(({ address: lip }) => {
-      const from = realServers.find((r) => findSubnetLink(r, lip));
-      return from ? [{ director: d, lip, from }] : [];
+  const lips = getDirectors(lab).flatMap((director) =>
+    getServiceLips(director, service).flatMap(({ address }) => {
+      const querier = realServers.find((r) => findSubnetLink(r, address));
+      return querier ? { director, address, querier } : [];
     }),
   );
-  if (expected.length === 0) return {};
-  const query = createNeighbourQueryAction(expected.map((e) => ({ querier: e.from, address: e.lip })));
-  const check: Check = {
-    id: `${service.mode}.lip`,
-    subject: service.name,
-    expected: `each LIP resolves to its own director: ${expected.map((e) => `${e.lip} on ${e.director.name}`).join(', ')}`,
-    waitMs: RESOLVE_TIMEOUT_MS,
-    evaluate: (recording) => {
-      const packets = recording.packets(recording.result(query));
-      const results = expected.map((e) =>
-        resolveOwner(lab, packets, e.from, e.lip, [getEgressLinkOrFirst(e.director, e.lip).mac]),
-      );
-      return {
-        verdict: passIf(results.every((r) => r.isCorrect)),
-        actual: results.map((r) => `${r.address}: ${r.owners || 'no reply'}`).join(', '),
-        ...citeFrames(
-          results.flatMap((r) => r.replies),
-          results.flatMap((r) => r.wrong),
-        ),
-      };
-    },
-  };
-  return { actions: [query], checks: [check] };
+  if (lips.length === 0) return {};
+  const expected = `each LIP resolves to its own director: ${lips.map((l) => `${l.address} on ${l.director.name}`).join(', ')}`;
+  const check = { id: `${service.mode}.lip`, subject: service.name, expected, waitMs: RESOLVE_TIMEOUT_MS };
+  return planCheck(createNeighbourQueryAction(lips), check, (query, recording) => {
+    const packets = recording.packets(query);
+    const results = lips.map(({ director, address, querier }) => {
+      const replies = findNeighbourReplies(packets, querier, address);
+      return { address, ...resolveOwner(lab, replies, [getEgressLinkOrFirst(director, address).mac]) };
+    });
+    return {
+      verdict: passIf(results.every((r) => r.isCorrect)),
+      actual: results.map((r) => `${r.address}: ${r.owners || 'no reply'}`).join(', '),
+      ...citeFrames(
+        results.flatMap((r) => r.replies),
+        results.flatMap((r) => r.wrong),
+      ),
+    };
+  });
 }
 
 /** Returns a node that reaches an address without a router and does not hold it itself: a client if possible. */
@@ -133,54 +117,46 @@ export function planVipOwnerCheck(
   const querier = findQueryNode(lab, vip, faults);
   if (!querier) return {};
   const query = createNeighbourQueryAction([{ querier, address: vip }]);
-  const check: Check = {
-    id: 'vip.arp',
-    subject: name,
-    expected: `only the active director replies to ${getAddressFamily(vip) === 4 ? 'ARP' : 'neighbour discovery'} for ${vip}${description}`,
-    waitMs: RESOLVE_TIMEOUT_MS,
-    evaluate: (recording) => {
-      const director = getActiveDirector(recording, { vip });
-      const packets = recording
-        .packets(recording.result(query))
-        .filter((p) => !isMuted(recording, describeMacOwner(lab, p.srcMac), p));
-      const allowedMacs = getAllowedVipMacs(lab, vip, director, getEgressSegment(querier, vip));
-      const result = resolveOwner(lab, packets, querier, vip, allowedMacs);
-      return {
-        verdict: passIf(result.isCorrect),
-        actual: `${result.owners || 'no node'} replied; the active director is ${director.name}`,
-        // A second owner may reply too late for one query, so it must not get another chance to.
-        final: result.wrong.length > 0,
-        ...citeFrames(result.replies, result.wrong),
-      };
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    const director = getActiveDirector(recording, { vip });
+    const packets = recording
+      .packets(recording.result(query))
+      .filter((p) => !isMuted(recording, describeMacOwner(lab, p.srcMac), p));
+    const allowedMacs = getAllowedVipMacs(lab, vip, director, getEgressSegment(querier, vip));
+    const result = resolveOwner(lab, findNeighbourReplies(packets, querier, vip), allowedMacs);
+    return {
+      verdict: passIf(result.isCorrect),
+      actual: `${result.owners || 'no node'} replied; the active director is ${director.name}`,
+      // A second owner may reply too late for one query, so it must not get another chance to.
+      final: result.wrong.length > 0,
+      ...citeFrames(result.replies, result.wrong),
+    };
   };
+  const expected = `only the active director replies to ${getAddressFamily(vip) === 4 ? 'ARP' : 'neighbour discovery'} for ${vip}${description}`;
+  const check = { id: 'vip.arp', subject: name, expected, waitMs: RESOLVE_TIMEOUT_MS, evaluate };
   return { actions: [query], checks: [check] };
 }
 
 /** Sends one ARP request and counts the replies. */
 export function planArpRepliesCheck(lab: Lab, querier: LabNode, address: string, count: number): Stage {
   const request = createArpRequestAction(querier, address);
-  const check: Check = {
-    id: 'arp.replies',
-    subject: address,
-    expected: `one ARP request from ${querier.name} for ${address} gets ${count === 1 ? 'one reply' : `${count} replies`}`,
-    waitMs: ARP_REPLY_TIMEOUT_MS,
-    evaluate: (recording) => {
-      const packets = recording.packets({ startUs: recording.result(request).startUs });
-      const sent = packets.find(
-        (p) => p.kind === 'arp' && p.target === address && getNodeMacs(querier).includes(p.srcMac),
-      );
-      if (!sent) throw new ObservationError(`${querier.name} sent no ARP request`);
-      const window = { startUs: sent.timeUs, endUs: sent.timeUs + 1000 * ARP_REPLY_TIMEOUT_MS };
-      const replies = findNeighbourReplies(recording.packets(window), querier, address);
-      const nodes = lab.nodes.filter((node) => findSubnetLink(node, address)).map((node) => node.name);
-      return {
-        verdict: recording.nowUs < window.endUs ? 'inconclusive' : passIf(replies.length === count),
-        actual: `${replies.length}: ${replies.map((p) => `${describeMacOwner(lab, p.mac)} with ${p.mac}`).join(', ') || 'no reply'}`,
-        timing: replies.length < count ? { ...window, nodes, delayMs: ARP_REPLY_TIMEOUT_MS } : undefined,
-        ...citeFrames([sent, ...replies]),
-      };
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    const packets = recording.packets({ startUs: recording.result(request).startUs });
+    const sent = packets.find(
+      (p) => p.kind === 'arp' && p.target === address && getNodeMacs(querier).includes(p.srcMac),
+    );
+    if (!sent) throw new ObservationError(`${querier.name} sent no ARP request`);
+    const window = { startUs: sent.timeUs, endUs: sent.timeUs + 1000 * ARP_REPLY_TIMEOUT_MS };
+    const replies = findNeighbourReplies(recording.packets(window), querier, address);
+    const nodes = lab.nodes.filter((node) => findSubnetLink(node, address)).map((node) => node.name);
+    return {
+      verdict: recording.nowUs < window.endUs ? 'inconclusive' : passIf(replies.length === count),
+      actual: `${replies.length}: ${replies.map((p) => `${describeMacOwner(lab, p.mac)} with ${p.mac}`).join(', ') || 'no reply'}`,
+      timing: replies.length < count ? { ...window, nodes, delayMs: ARP_REPLY_TIMEOUT_MS } : undefined,
+      ...citeFrames([sent, ...replies]),
+    };
   };
+  const expected = `one ARP request from ${querier.name} for ${address} gets ${count === 1 ? 'one reply' : `${count} replies`}`;
+  const check = { id: 'arp.replies', subject: address, expected, waitMs: ARP_REPLY_TIMEOUT_MS, evaluate };
   return { waitingFor: `ARP replies for ${address}`, actions: [request], checks: [check] };
 }

@@ -2,8 +2,15 @@ import type { Budget } from '../../../core/model/budget.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode } from '../../../core/model/lookup.ts';
-import type { Bfd, RoutingDomain } from '../../../core/model/routing-protocols.ts';
-import { isBgp, isOspf, isStatic, listNextHops, listStandbys } from '../../../core/model/routing-protocols.ts';
+import {
+  type Bfd,
+  isBgp,
+  isOspf,
+  isStatic,
+  listNextHops,
+  listStandbys,
+  type RoutingDomain,
+} from '../../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -21,14 +28,18 @@ import {
 } from '../../actions/routing.ts';
 import { countAvailableClients, hasCustomEcmpHash } from '../../analysis/client-addresses.ts';
 import { getVipRoutes, hasNextHops } from '../../analysis/directors.ts';
-import type { RequestBatch } from '../../analysis/requests.ts';
-import { describeResponses, explainFailedRequests, formatTally, isBatchSuccessful } from '../../analysis/requests.ts';
+import {
+  describeResponses,
+  explainFailedRequests,
+  formatTally,
+  isBatchSuccessful,
+  type RequestBatch,
+} from '../../analysis/requests.ts';
 import { citeHops, readTraffic } from '../../analysis/traffic.ts';
 import { getRouteRecoveryBudget, getWithdrawalBudget, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
-import type { Check, Evaluation, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
-import { minSamplesToReachAll } from '../scheduling/scheduler-test.ts';
+import { type Check, type Evaluation, passIf, planCheck, type Stage } from '../check.ts';
+import { minSamplesToReachAll } from '../scheduling/probability.ts';
 import { evaluateTimer } from '../verdict.ts';
 
 /** Returns the protocol name that prefixes check IDs. */
@@ -62,16 +73,13 @@ function requireSessions(recording: Recording, domain: RoutingDomain, routes: Ev
 
 function buildNextHopsCheck(lab: Lab, domain: RoutingDomain, id: Check['id']): Check {
   const standbys = listStandbys(domain);
-  return {
-    id,
-    subject: domain.name,
-    expected: `${describeExpectedRoutes(lab, domain, listNextHops(domain))}${standbys[0] ? `, with ${formatList(standbys)} on standby` : ''}`,
-    evaluate: (recording) =>
-      requireSessions(recording, domain, {
-        verdict: passIf(hasNextHops(recording, domain, listNextHops(domain))),
-        actual: describeRoutes(recording, domain),
-      }),
+  const nextHops = listNextHops(domain);
+  const evaluate = (recording: Recording) => {
+    const verdict = passIf(hasNextHops(recording, domain, nextHops));
+    return requireSessions(recording, domain, { verdict, actual: describeRoutes(recording, domain) });
   };
+  const expected = `${describeExpectedRoutes(lab, domain, nextHops)}${standbys[0] ? `, with ${formatList(standbys)} on standby` : ''}`;
+  return { id, subject: domain.name, expected, evaluate };
 }
 
 /** Checks how long after a change the routers have exactly these directors as next hops. */
@@ -82,26 +90,24 @@ function buildConvergenceCheck(
   change: Action<TimeRange>,
   budget: Budget & { readonly minMs?: number },
 ): Omit<Check, 'id'> {
-  return {
-    subject: domain.name,
-    expected: `${describeExpectedRoutes(lab, domain, directors)} within ${formatMs(budget.ms)} (${budget.description})`,
-    waitMs: budget.ms + 2 * SCHEDULING_MARGIN_MS,
-    evaluate: (recording) => {
-      const { startUs, endUs } = recording.result(change).value;
-      const routes = getVipRoutes(recording, domain);
-      const timer = {
-        startUs,
-        errorMs: (endUs - startUs + Math.max(...routes.map((route) => route.errorUs))) / 1000,
-        budgetMs: budget.ms,
-        minDelay: { ms: budget.minMs ?? 0, sinceUs: startUs },
-        metric: 'convergenceMs',
-        nodes: [...domain.routers, from],
-      };
-      const changedUs = Math.max(...routes.map((route) => route.changedUs));
-      const convergedUs = hasNextHops(recording, domain, directors) ? changedUs : undefined;
-      return evaluateTimer(recording, timer, convergedUs, describeRoutes(recording, domain));
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    const { startUs, endUs } = recording.result(change).value;
+    const routes = getVipRoutes(recording, domain);
+    const timer = {
+      startUs,
+      errorMs: (endUs - startUs + Math.max(...routes.map((route) => route.errorUs))) / 1000,
+      budgetMs: budget.ms,
+      minDelay: { ms: budget.minMs ?? 0, sinceUs: startUs },
+      metric: 'convergenceMs',
+      nodes: [...domain.routers, from],
+    };
+    const changedUs = Math.max(...routes.map((route) => route.changedUs));
+    const convergedUs = hasNextHops(recording, domain, directors) ? changedUs : undefined;
+    return evaluateTimer(recording, timer, convergedUs, describeRoutes(recording, domain));
   };
+  const expected = `${describeExpectedRoutes(lab, domain, directors)} within ${formatMs(budget.ms)} (${budget.description})`;
+  const waitMs = budget.ms + 2 * SCHEDULING_MARGIN_MS;
+  return { subject: domain.name, expected, waitMs, evaluate };
 }
 
 /** Checks that the routers stop using a failed director on time. */
@@ -110,14 +116,11 @@ export function buildWithdrawalCheck(lab: Lab, fault: Fault, withdrawal: Withdra
   const inject = createInjectAction(fault);
   const budget = { ...getWithdrawalBudget(withdrawal), minMs: minWithdrawalMs(fault, withdrawal) };
   const check = buildConvergenceCheck(lab, withdrawal, listNextHops(domain, from), inject, budget);
-  return {
-    ...check,
-    id: 'failover.nexthops',
-    evaluate: (recording) =>
-      getVipRoutes(recording, domain, recording.result(inject).startUs).some((route) => route.directors.includes(from))
-        ? check.evaluate(recording)
-        : { verdict: 'inconclusive', final: true, actual: `${from} was not a next hop before the fault` },
-  };
+  const evaluate = (recording: Recording): Evaluation =>
+    getVipRoutes(recording, domain, recording.result(inject).startUs).some((route) => route.directors.includes(from))
+      ? check.evaluate(recording)
+      : { verdict: 'inconclusive', final: true, actual: `${from} was not a next hop before the fault` };
+  return { ...check, id: 'failover.nexthops', evaluate };
 }
 
 /** Returns how long the routers must keep a director that falls silent just before its next hello is due. */
@@ -174,38 +177,28 @@ function filterNodesWithLabTimers(lab: Lab, names: readonly string[]): readonly 
 
 function buildUpdateDelayCheck(domain: RoutingDomain, nodes: readonly string[]): Check {
   const maxDelayMs = isOspf(domain) ? domain.throttleMs : (isBgp(domain) && domain.advertisementIntervalMs) || 0;
-  return {
-    id: `${getRoutingProtocol(domain)}.pace`,
-    subject: domain.name,
-    expected: `${formatList(nodes)} ${isBgp(domain) && maxDelayMs === 0 ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`,
-    evaluate: (recording) => {
-      const delayMs = (node: string) => recording.result(createUpdateDelayAction(node, domain)).value;
-      return {
-        verdict: passIf(nodes.every((node) => delayMs(node) <= maxDelayMs)),
-        actual: nodes.map((node) => `${node}: ${formatMs(delayMs(node))}`).join('; '),
-      };
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    const delayMs = (node: string) => recording.result(createUpdateDelayAction(node, domain)).value;
+    return {
+      verdict: passIf(nodes.every((node) => delayMs(node) <= maxDelayMs)),
+      actual: nodes.map((node) => `${node}: ${formatMs(delayMs(node))}`).join('; '),
+    };
   };
+  const expected = `${formatList(nodes)} ${isBgp(domain) && maxDelayMs === 0 ? 'send BGP updates immediately' : `announce changes and recalculate routes within ${formatMs(maxDelayMs)}`}`;
+  return { id: `${getRoutingProtocol(domain)}.pace`, subject: domain.name, expected, evaluate };
 }
 
 function buildBfdCheck(domain: RoutingDomain, bfd: Bfd, directors: readonly string[]): Check {
   const describe = ({ intervalMs, multiplier }: Bfd) => `interval ${formatMs(intervalMs)}, multiplier ${multiplier}`;
-  return {
-    id: `${getRoutingProtocol(domain)}.bfd`,
-    subject: domain.name,
-    expected: `BFD on ${formatList(domain.routers)} monitors ${formatList(directors)} with the configured timers: ${describe(bfd)}`,
-    evaluate: (recording) => {
-      const routers = recording.result(createBfdAction(domain)).value;
-      const isMonitored = (name: string) =>
-        routers.every((sessions) => sessions.some((s) => s.director === name && describe(s) === describe(bfd)));
-      return {
-        verdict: passIf(directors.every(isMonitored)),
-        actual:
-          routers.flatMap((sessions) => sessions.map((s) => `${s.director}: ${describe(s)}`)).join('; ') ||
-          'no session',
-      };
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    const routers = recording.result(createBfdAction(domain)).value;
+    const isMonitored = (name: string) =>
+      routers.every((sessions) => sessions.some((s) => s.director === name && describe(s) === describe(bfd)));
+    const descriptions = routers.flat().map((s) => `${s.director}: ${describe(s)}`);
+    return { verdict: passIf(directors.every(isMonitored)), actual: descriptions.join('; ') || 'no session' };
   };
+  const expected = `BFD on ${formatList(domain.routers)} monitors ${formatList(directors)} with the configured timers: ${describe(bfd)}`;
+  return { id: `${getRoutingProtocol(domain)}.bfd`, subject: domain.name, expected, evaluate };
 }
 
 /**
@@ -219,29 +212,24 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualS
     name: 'send requests over every route',
     run: (testbed) => sendFromClients(testbed, service, clients, Math.ceil(count / clients)),
   };
-  const check: Check = {
-    id: `${getRoutingProtocol(domain)}.spread`,
-    subject: service.name,
-    expected: `connections are spread over ${formatList(listNextHops(domain))}, and all succeed`,
-    evaluate: (recording) => {
-      const batch = recording.result(send).value;
-      const { arrivals, local } = readTraffic(recording, service, [batch]);
-      const forwarders = [...arrivals.map(({ from }) => from), ...local.map(({ to }) => to)];
-      const actual = formatTally(forwarders, 'no connections were forwarded');
-      const reachedAll = batch.directors.every((name) => forwarders.includes(name));
-      if (!reachedAll && hasCustomEcmpHash(lab, service) && clients < count && isBatchSuccessful(batch))
-        return {
-          verdict: 'inconclusive',
-          actual: `${actual}; the client's subnet has too few free addresses to reach every route`,
-        };
+  const id = `${getRoutingProtocol(domain)}.spread`;
+  const expected = `connections are spread over ${formatList(listNextHops(domain))}, and all succeed`;
+  return planCheck(send, { id, subject: service.name, expected }, ({ value: batch }, recording) => {
+    const { arrivals, local } = readTraffic(recording, service, [batch]);
+    const forwarders = [...arrivals.map(({ from }) => from), ...local.map(({ to }) => to)];
+    const actual = formatTally(forwarders, 'no connections were forwarded');
+    const reachedAll = batch.directors.every((name) => forwarders.includes(name));
+    if (!reachedAll && hasCustomEcmpHash(lab, service) && clients < count && isBatchSuccessful(batch))
       return {
-        verdict: passIf(reachedAll && isBatchSuccessful(batch)),
-        actual: isBatchSuccessful(batch) ? actual : `${actual}; ${describeResponses(batch.requests, 'requests')}`,
-        value: actual,
-        ...citeHops(arrivals),
-        ...explainFailedRequests(lab, [batch]),
+        verdict: 'inconclusive',
+        actual: `${actual}; the client's subnet has too few free addresses to reach every route`,
       };
-    },
-  };
-  return { actions: [send], checks: [check] };
+    return {
+      verdict: passIf(reachedAll && isBatchSuccessful(batch)),
+      actual: isBatchSuccessful(batch) ? actual : `${actual}; ${describeResponses(batch.requests)}`,
+      value: actual,
+      ...citeHops(arrivals),
+      ...explainFailedRequests(lab, [batch]),
+    };
+  });
 }

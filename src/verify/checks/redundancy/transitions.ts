@@ -1,15 +1,17 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { getAddressFamily, getNode, getVrrpMember, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import type { Fault } from '../../../core/model/step.ts';
-import type { VrrpInstance } from '../../../core/model/vrrp.ts';
-import { masterDownIntervalMs, skewTimeMs, VRRP_OWNER_PRIORITY } from '../../../core/model/vrrp.ts';
+import { masterDownIntervalMs, skewTimeMs, VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
-import type { VrrpFailover } from '../../../nodes/faults/failovers.ts';
-import { findSplitBrainInstances, getPossibleSuccessors, isOfStandby } from '../../../nodes/faults/failovers.ts';
+import {
+  findSplitBrainInstances,
+  getPossibleSuccessors,
+  isOfStandby,
+  type VrrpFailover,
+} from '../../../nodes/faults/failovers.ts';
 import type { Action } from '../../actions/action.ts';
 import {
   createChangeAction,
@@ -40,11 +42,9 @@ import {
   maxElectionMs,
   SCHEDULING_MARGIN_MS,
 } from '../../prediction/budget.ts';
-import type { Phase } from '../../prediction/phases.ts';
-import { listFaultNodes, listTrackedInstances } from '../../prediction/phases.ts';
+import { listFaultNodes, listTrackedInstances, type Phase } from '../../prediction/phases.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
-import type { Check, Evaluation } from '../check.ts';
-import { passIf } from '../check.ts';
+import { type Check, type Evaluation, passIf } from '../check.ts';
 import { evaluateTimer, type ProtocolTimer, toleranceMs } from '../verdict.ts';
 import { describeMasters, getMissedAdvertsTiming } from './adverts.ts';
 import { buildRouteRecoveryCheck, buildWithdrawalCheck } from './routes.ts';
@@ -58,41 +58,23 @@ export function describeSuccessors(failovers: readonly VrrpFailover[]): string {
 export function buildTransitionChecks(phase: Phase): readonly Check[] {
   const { lab, fault, heals, failovers, withdrawals, interrupted } = phase;
   if (interrupted) return [];
-  const change = createChangeAction(phase);
-  const maySkipGarp = faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
-  const buildFailback = (failover: VrrpFailover) => {
-    const { vrrp, from } = failover;
-    const timeoutMs =
-      (vrrp.trackerDelayMs ?? 0) + getPreemptionBudget(failover).ms + (maySkipGarp ? vrrp.garpRefreshMs : 0);
-    const announces = !maySkipGarp || vrrp.garpRefreshMs > 0;
-    return [
-      buildFailbackCheck(fault, failover),
-      ...(announces ? buildAnnouncementChecks('return', vrrp, [from], change, timeoutMs) : []),
-    ];
-  };
-  const buildTakeover = (failover: VrrpFailover) => {
-    const successors = getPossibleSuccessors(failover);
-    return [
-      buildTakeoverCheck(fault, failover),
-      ...buildAnnouncementChecks('failover', failover.vrrp, successors, change, getTakeoverBudget(failover).ms),
-    ];
-  };
   if (heals)
     return [
-      ...failovers.filter(({ failsBack }) => failsBack).flatMap(buildFailback),
+      ...failovers.filter(({ failsBack }) => failsBack).flatMap((failover) => buildFailbackChecks(phase, failover)),
       ...withdrawals.map((w) => buildRouteRecoveryCheck(lab, fault, w)),
     ];
   return [
-    ...failovers.flatMap(buildTakeover),
+    ...failovers.flatMap((failover) => buildTakeoverChecks(phase, failover)),
     ...withdrawals.filter((w) => !isOfStandby(w)).map((w) => buildWithdrawalCheck(lab, fault, w)),
-    ...findSplitBrainInstances(lab, fault).map((vrrp) => buildSplitBrainCheck(vrrp, listFaultNodes(fault), change)),
+    ...findSplitBrainInstances(lab, fault).map((vrrp) => buildSplitBrainCheck(phase, vrrp)),
   ];
 }
 
 /** Checks that a partition took effect. */
-function buildSplitBrainCheck(vrrp: VrrpInstance, nodes: readonly string[], change: Action<TimeRange>): Check {
+function buildSplitBrainCheck(phase: Phase, vrrp: VrrpInstance): Check {
+  const nodes = listFaultNodes(phase.fault);
   const evaluate = (recording: Recording): Evaluation => {
-    recording.result(change); // throws if the change failed
+    readChange(recording, phase); // throws if the change failed
     const masters = getCurrentMasters(recording, vrrp);
     return {
       verdict: passIf(masters.toSorted().join() === nodes.toSorted().join()),
@@ -145,66 +127,75 @@ function formatAlternatives(nodes: readonly LabNode[]): string {
   return nodes.map((n) => n.name).join(' or ');
 }
 
-/** Checks that a backup takes over when its timer expires, counted from the old master's last advert. */
-function buildTakeoverCheck(fault: Fault, failover: VrrpFailover): Check {
+/**
+ * Checks that a backup takes over when its timer expires, counted from the old master's last advert, and that it
+ * announces the addresses.
+ */
+function buildTakeoverChecks(phase: Phase, failover: VrrpFailover): readonly Check[] {
+  const { fault } = phase;
   const { vrrp, from, dataPlane, linkUpDetection, syncGroup } = failover;
   const successors = getPossibleSuccessors(failover);
   const budget = getBackupWaitBudget(failover);
   const detectionMs = (dataPlane?.detection ?? linkUpDetection)?.ms ?? (fault.kind === 'cut' ? CARRIER_DELAY_MS : 0);
-  return {
-    id: 'failover.master',
-    subject: vrrp.name,
-    expected: `${formatAlternatives(successors)} becomes the only master ${formatMs(budget.ms)} after the last advert from ${from.name} (${budget.description})`,
-    waitMs: detectionMs + budget.ms + maxElectionMs(vrrp),
-    evaluate: (recording) => {
-      const injection = recording.result(createInjectAction(fault)).value;
-      const period = findMasterPeriods(recording, vrrp, injection.startUs).find(
-        ({ node, startUs }) => startUs >= injection.startUs && successors.some(({ name }) => name === node),
+  const evaluate = (recording: Recording): Evaluation => {
+    const injection = recording.result(createInjectAction(fault)).value;
+    const period = findMasterPeriods(recording, vrrp, injection.startUs).find(
+      ({ node, startUs }) => startUs >= injection.startUs && successors.some(({ name }) => name === node),
+    );
+    const first = period?.packet;
+    const findLastAdvert = (instance: VrrpInstance, mutedUs: number) =>
+      findAdverts(recording, instance, [from]).findLast(
+        (p) => (!first || p.timeUs < first.timeUs) && !(isMuting(fault) && p.timeUs > mutedUs),
       );
-      const first = period?.packet;
-      const findLastAdvert = (instance: VrrpInstance, mutedUs: number) =>
-        findAdverts(recording, instance, [from]).findLast(
-          (p) => (!first || p.timeUs < first.timeUs) && !(isMuting(fault) && p.timeUs > mutedUs),
-        );
-      const last = findLastAdvert(vrrp, injection.startUs);
-      if (!last) throw new ObservationError(`${from.name} sent no adverts before the fault`);
-      const silentUs = Math.max(...syncGroup.map((instance) => findLastAdvert(instance, injection.endUs)?.timeUs ?? 0));
-      const backupWaitMs = last.priority === 0 ? skewTimeMs : masterDownIntervalMs;
-      return evaluateTakeover(recording, vrrp, successors, first, {
-        // A master that ignores the fault must not postpone the deadline.
-        startUs: Math.min(silentUs, injection.endUs + 1000 * detectionMs),
-        budgetMs: budget.ms,
-        minDelay: { ms: period ? backupWaitMs(vrrp, getPriority(vrrp, period)) : 0, sinceUs: last.timeUs },
-      });
-    },
+    const last = findLastAdvert(vrrp, injection.startUs);
+    if (!last) throw new ObservationError(`${from.name} sent no adverts before the fault`);
+    const silentUs = Math.max(...syncGroup.map((instance) => findLastAdvert(instance, injection.endUs)?.timeUs ?? 0));
+    const backupWaitMs = last.priority === 0 ? skewTimeMs : masterDownIntervalMs;
+    return evaluateTakeover(recording, vrrp, successors, first, {
+      // A master that ignores the fault must not postpone the deadline.
+      startUs: Math.min(silentUs, injection.endUs + 1000 * detectionMs),
+      budgetMs: budget.ms,
+      minDelay: { ms: period ? backupWaitMs(vrrp, getPriority(vrrp, period)) : 0, sinceUs: last.timeUs },
+    });
   };
+  const expected = `${formatAlternatives(successors)} becomes the only master ${formatMs(budget.ms)} after the last advert from ${from.name} (${budget.description})`;
+  const waitMs = detectionMs + budget.ms + maxElectionMs(vrrp);
+  return [
+    { id: 'failover.master', subject: vrrp.name, expected, waitMs, evaluate },
+    ...buildAnnouncementChecks('failover', vrrp, successors, createChangeAction(phase), getTakeoverBudget(failover).ms),
+  ];
 }
 
-/** Checks that the recovered director preempts on time, counted from when it enters the BACKUP state. */
-function buildFailbackCheck(fault: Fault, failover: VrrpFailover): Check {
+/**
+ * Checks that the recovered director preempts on time, counted from when it enters the BACKUP state, and that it
+ * announces the addresses.
+ */
+function buildFailbackChecks(phase: Phase, failover: VrrpFailover): readonly Check[] {
+  const { lab, fault } = phase;
   const { vrrp, from, syncGroup } = failover;
   const election = getRejoinBudget(syncGroup, from.name, failover.restarts);
   const totalMs = getPreemptionBudget(failover).ms;
-  return {
-    id: 'return.master',
-    subject: vrrp.name,
-    expected: `${from.name} becomes the only master within ${formatMs(election.ms)} of rejoining the election (${election.description})`,
-    waitMs: (vrrp.trackerDelayMs ?? 0) + 2 * totalMs + maxElectionMs(vrrp),
-    evaluate: (recording) => {
-      recording.requireCollector('log', from.name);
-      const healUs = recording.result(createHealAction(fault)).startUs;
-      const { isLogged, ...start } = findElectionStart(recording, fault, syncGroup);
-      if (start.startUs === Number.POSITIVE_INFINITY)
-        return { verdict: 'failed', actual: `keepalived on ${from.name} is still starting` };
-      // vrrp_startup_delay begins while keepalived is still starting.
-      const launchUs = findKeepalivedLaunchUs(recording, from.name, healUs);
-      return evaluateTakeover(recording, vrrp, [from], findFailbackAdvert(recording, fault, vrrp), {
-        ...start,
-        budgetMs: isLogged ? election.ms : totalMs,
-        minDelay: { ms: minPreemptionMs(failover), sinceUs: launchUs },
-      });
-    },
+  const evaluate = (recording: Recording): Evaluation => {
+    recording.requireCollector('log', from.name);
+    const healUs = recording.result(createHealAction(fault)).startUs;
+    const { isLogged, ...start } = findElectionStart(recording, fault, syncGroup);
+    if (start.startUs === Number.POSITIVE_INFINITY)
+      return { verdict: 'failed', actual: `keepalived on ${from.name} is still starting` };
+    // vrrp_startup_delay begins while keepalived is still starting.
+    const launchUs = findKeepalivedLaunchUs(recording, from.name, healUs);
+    return evaluateTakeover(recording, vrrp, [from], findFailbackAdvert(recording, fault, vrrp), {
+      ...start,
+      budgetMs: isLogged ? election.ms : totalMs,
+      minDelay: { ms: minPreemptionMs(failover), sinceUs: launchUs },
+    });
   };
+  const expected = `${from.name} becomes the only master within ${formatMs(election.ms)} of rejoining the election (${election.description})`;
+  const waitMs = (vrrp.trackerDelayMs ?? 0) + 2 * totalMs + maxElectionMs(vrrp);
+  const check = { id: 'return.master', subject: vrrp.name, expected, waitMs, evaluate };
+  const maySkipGarp = faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
+  if (maySkipGarp && vrrp.garpRefreshMs === 0) return [check];
+  const timeoutMs = (vrrp.trackerDelayMs ?? 0) + totalMs + (maySkipGarp ? vrrp.garpRefreshMs : 0);
+  return [check, ...buildAnnouncementChecks('return', vrrp, [from], createChangeAction(phase), timeoutMs)];
 }
 
 /**
@@ -226,12 +217,9 @@ function measureTakeoverBacklogMs(recording: Recording, node: string, advertUs: 
   const { lab, stageStartUs } = recording;
   const logged = recording.logs(node).filter(({ text }) => text.includes('Entering MASTER STATE'));
   // A guest kernel may relay the log only once keepalived is idle again, so first adverts count too.
-  const advertised = lab.vrrp
-    .flatMap(
-      (vrrp) =>
-        findAdverts(recording, vrrp, [getNode(lab, node)], stageStartUs - 1000 * advertLifetimeMs(vrrp))[0] ?? [],
-    )
-    .filter(({ timeUs }) => timeUs > stageStartUs);
+  const findFirstAdvert = (vrrp: VrrpInstance) =>
+    findAdverts(recording, vrrp, [getNode(lab, node)], stageStartUs - 1000 * advertLifetimeMs(vrrp))[0] ?? [];
+  const advertised = lab.vrrp.flatMap(findFirstAdvert).filter(({ timeUs }) => timeUs > stageStartUs);
   const busySinceUs = [...logged, ...advertised]
     .flatMap(({ timeUs }) => (timeUs < advertUs ? timeUs : []))
     .sort((a, b) => b - a)
@@ -271,14 +259,11 @@ function evaluateTakeover(
     ...citeFrames([first, ...senders.map((s) => s.packet)]),
   };
   if (result.verdict === 'failed') return result;
-  const overlap = {
-    startUs: first.timeUs,
-    endUs: rival?.startUs ?? first.timeUs,
-    nodes: senders.map((s) => s.node),
-  };
+  const nodes = senders.map((s) => s.node);
+  const overlap = { startUs: first.timeUs, endUs: rival?.startUs ?? first.timeUs, nodes };
   const overlapMs = (overlap.endUs - overlap.startUs) / 1000;
   const actual = `${result.actual}${rival ? `, and ${rival.node} was still sending ${formatMs(overlapMs)} later` : ''}`;
-  if (overlapMs > vrrp.advertIntervalMs + toleranceMs(recording, overlap, overlap.nodes))
+  if (overlapMs > vrrp.advertIntervalMs + toleranceMs(recording, overlap, nodes))
     return { ...result, verdict: 'failed', actual, timing: { ...overlap, delayMs: vrrp.advertIntervalMs } };
   if (!getCurrentMasters(recording, vrrp).includes(master.node)) {
     const timing = getMissedAdvertsTiming(recording, vrrp, master.startUs);

@@ -1,11 +1,17 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNodeAddresses, getPrimaryClient, requireDefined } from '../../../core/model/lookup.ts';
+import {
+  getNodeAddresses,
+  getPrimaryClient,
+  getServicesWithSameMark,
+  requireDefined,
+} from '../../../core/model/lookup.ts';
 import { getClientSourceAddress } from '../../../core/model/routing.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { isInNetwork } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
+import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { getLabDrivers } from '../../../nodes/drivers/index.ts';
 import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { Action } from '../../actions/action.ts';
@@ -19,7 +25,7 @@ import {
   type RequestBatch,
   tallyResponses,
 } from '../../analysis/requests.ts';
-import { isServiceRequest } from '../../analysis/traffic.ts';
+import { describeServiceEndpoints, isServiceRequest } from '../../analysis/traffic.ts';
 import { SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import type { Phase } from '../../prediction/phases.ts';
 import type { Recording } from '../../recording/recording.ts';
@@ -27,7 +33,7 @@ import { type Check, type Evaluation, passIf, type Stage } from '../check.ts';
 import { evaluateDuration } from '../verdict.ts';
 
 /** Decides a check that clients keep their server. By default, all requests must have gone to the same one. */
-export function evaluateAffinity(
+function evaluateAffinity(
   lab: Lab,
   { persistence, realServers }: VirtualService,
   batches: readonly RequestBatch[],
@@ -69,6 +75,30 @@ export function planAffinityCheck(
     before,
     after: { actions: [after], checks: [{ id: 'fault.sticky', subject: service.name, expected, evaluate }] },
   };
+}
+
+const CONNECTIONS_PER_PORT = 4;
+
+/** Checks that a client's connections to all ports of a table entry go to one real server. */
+export function planPortAffinityChecks(lab: Lab, service: VirtualService): readonly Stage[] {
+  const { entry, ...plain } = service;
+  // The ports that share the entry, each with the service used to send requests to it.
+  const targets =
+    entry?.kind === 'ports'
+      ? entry.requestPorts.map((port) => ({ target: plain, port }))
+      : getServicesWithSameMark(lab.services, service).map((target) => ({ target, port: target.port }));
+  if (!service.persistence || targets.length < 2 || !targets.every((t) => getServiceApp(t.target).identifiesServer))
+    return [];
+  const actions = targets.map(({ target, port }) =>
+    createBatchAction(`connect to ${target.name} on port ${port}`, target, { port, count: CONNECTIONS_PER_PORT }),
+  );
+  const evaluate = (recording: Recording) => {
+    const batches = actions.map((action) => recording.result(action).value);
+    const tallies = batches.map((batch, i) => `port ${targets[i]?.port}: ${tallyResponses(batch)}`);
+    return evaluateAffinity(lab, service, batches, tallies.join('; '));
+  };
+  const expected = `connections from one client to ${targets.map(({ target, port }) => describeServiceEndpoints({ ...target, port })).join(', ')} go to the same real server`;
+  return [{ actions, checks: [{ id: 'service.affinity', subject: service.name, expected, evaluate }] }];
 }
 
 const REQUEST_COUNT = 10;

@@ -14,25 +14,17 @@ import type { RealServer, VirtualService } from '../../../core/model/service.ts'
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../../nodes/drivers/index.ts';
+import { createSchedulerAction, type SchedulerLoad } from '../../actions/scheduling.ts';
 import { countAvailableClients, describeEachClient, groupServersBySource } from '../../analysis/client-addresses.ts';
-import type { RequestResult } from '../../analysis/requests.ts';
-import { formatTally, getRespondingServers } from '../../analysis/requests.ts';
-import type { Traffic } from '../../analysis/traffic.ts';
-import { getRequestEndpoint, getSourceEndpoint, REQUESTS_PER_BATCH } from '../../analysis/traffic.ts';
-import type { Check, Stage } from '../check.ts';
-import { passIf } from '../check.ts';
-import type { GetTraffic } from '../forwarding/request-path.ts';
-import { defineTrafficCheck } from '../forwarding/request-path.ts';
-import type { ExclusionTraffic } from './scheduler-test.ts';
 import {
-  binomialUpperBound,
-  countOccurrences,
-  FALSE_FAILURE_PROBABILITY,
-  getSchedulableNames,
-  minSamplesToReachAll,
-  planSchedulerTest,
-  type SchedulerTest,
-} from './scheduler-test.ts';
+  explainFailedRequests,
+  formatTally,
+  getRespondingServers,
+  type RequestResult,
+} from '../../analysis/requests.ts';
+import { getRequestEndpoint, getSourceEndpoint, REQUESTS_PER_BATCH, type Traffic } from '../../analysis/traffic.ts';
+import { type Check, defineTrafficCheck, type GetTraffic, passIf, planCheck, type Stage } from '../check.ts';
+import { binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './probability.ts';
 
 /** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
 const TOLERANCE = 1;
@@ -61,24 +53,23 @@ export function buildRoundRobinChecks(lab: Lab, service: VirtualService, traffic
   const expected = compareTotals
     ? `${names.join(', ')} get equal shares, ±${tolerance} ${oneWay ? 'to allow for other clients' : 'because each worker schedules independently'}`
     : `${names.join(', ')} ${names.length === 1 ? 'gets every connection' : 'get connections in rotation'}, with at most ${TOLERANCE} out of order`;
-  return [
-    defineTrafficCheck('scheduler.rr', service, expected, traffic, (batch) => {
-      const order = getRespondingServers(batch.batches[0].requests);
-      const rotations = groupServersByDirector(batch);
-      if (order.length > 0 && rotations.flat().length === 0)
-        throw new ObservationError('the capture does not show which director forwarded each connection');
-      const worst = Math.max(...rotations.map((rotation) => measureDeviation(rotation, names.length)));
-      const reachedAll = new Set(order).size >= Math.min(names.length, REQUESTS_PER_BATCH);
-      const ok = reachedAll && order.every((name) => names.includes(name)) && worst <= tolerance;
-      const value = formatTally(order, 'no responses');
-      return {
-        // With a single server, the scheduler has no choice to get wrong.
-        verdict: ok && service.realServers.length === 1 ? 'measured' : passIf(ok),
-        actual: `${value}, ${compareTotals ? `largest difference ${worst}` : `${worst} out of order`}`,
-        value,
-      };
-    }),
-  ];
+  const check = defineTrafficCheck('scheduler.rr', service, expected, traffic, (batch) => {
+    const order = getRespondingServers(batch.batches[0].requests);
+    const rotations = groupServersByDirector(batch);
+    if (order.length > 0 && rotations.flat().length === 0)
+      throw new ObservationError('the capture does not show which director forwarded each connection');
+    const worst = Math.max(...rotations.map((rotation) => measureDeviation(rotation, names.length)));
+    const reachedAll = new Set(order).size >= Math.min(names.length, REQUESTS_PER_BATCH);
+    const ok = reachedAll && order.every((name) => names.includes(name)) && worst <= tolerance;
+    const value = formatTally(order, 'no responses');
+    return {
+      // With a single server, the scheduler has no choice to get wrong.
+      verdict: ok && service.realServers.length === 1 ? 'measured' : passIf(ok),
+      actual: `${value}, ${compareTotals ? `largest difference ${worst}` : `${worst} out of order`}`,
+      value,
+    };
+  });
+  return [check];
 }
 
 /** Groups the responding servers by the director that forwarded each connection. */
@@ -111,6 +102,53 @@ export function countRotationBreaks(order: readonly string[], n: number): number
     i += n - 2;
   }
   return breaks;
+}
+
+/** The requests before and after the busiest server was excluded. */
+interface ExclusionTraffic {
+  readonly before: readonly RequestResult[];
+  readonly excluded: string;
+  readonly after: readonly RequestResult[];
+}
+
+/** Traffic to send, and the rule for where it must go. */
+interface SchedulerTest extends SchedulerLoad {
+  readonly expected: string;
+  /** How many requests must get a response, if not all of them. */
+  readonly responses?: number | undefined;
+  /** `servers` handled the first batch, in order. `actual` defaults to their tally. */
+  readonly evaluate: (servers: readonly string[], traffic: ExclusionTraffic) => { ok: boolean; actual?: string };
+}
+
+function countOccurrences(values: readonly string[], value: string): number {
+  return values.filter((v) => v === value).length;
+}
+
+function getSchedulableNames(service: VirtualService): readonly string[] {
+  return getSchedulableServers(service).map(getRealServerName);
+}
+
+/** Besides the test's own rule, requests must get responses, and only from servers with a weight above 0. */
+function planSchedulerTest(id: string, service: VirtualService, test: SchedulerTest): Stage {
+  const action = createSchedulerAction(`test ${id}`, service, test);
+  return planCheck(action, { id, subject: service.name, expected: test.expected }, (result, { lab }) => {
+    const { batches, excluded = '' } = result.value;
+    const [before = [], after = []] = batches.map((batch) => batch.requests);
+    const servers = getRespondingServers(before);
+    const value = formatTally(servers, 'no responses');
+    const { ok, actual = value } =
+      test.exclusion && !excluded ? { ok: false } : test.evaluate(servers, { before, excluded, after });
+    const responders = getRespondingServers([...before, ...after]);
+    const required = test.responses ?? batches.reduce((sum, batch) => sum + batch.count, 0);
+    if (responders.length < required)
+      return {
+        verdict: 'failed',
+        actual: `${actual}; only ${responders.length} of ${required} requests succeeded`,
+        ...explainFailedRequests(lab, batches),
+      };
+    const names = getSchedulableNames(service);
+    return { verdict: passIf(ok && responders.every((name) => names.includes(name))), actual, value };
+  });
 }
 
 /** Returns undefined if the scheduler cannot be tested with this service. */
@@ -193,15 +231,12 @@ function defineTwoChoicesTest(service: VirtualService): SchedulerTest | undefine
     const min = count - binomialUpperBound(count, 1 - server.weight / outcomes);
     return { name: getRealServerName(server), min, max: binomialUpperBound(count, (server.weight + 1) / outcomes) };
   });
+  const isWithin = ({ min, max }: { min: number; max: number }, n: number) => min <= n && n <= max;
   return {
     expected: `of ${count} concurrent connections, ${ranges.map((r) => `${r.name} gets ${r.min} to ${r.max}`).join(', ')}`,
     count,
     hold: true,
-    evaluate: (names) => ({
-      ok: ranges.every(
-        ({ name, min, max }) => min <= countOccurrences(names, name) && countOccurrences(names, name) <= max,
-      ),
-    }),
+    evaluate: (names) => ({ ok: ranges.every((range) => isWithin(range, countOccurrences(names, range.name))) }),
   };
 }
 

@@ -1,0 +1,36 @@
+/**
+ * The accepted probability that a check fails in a healthy lab. Checks that depend on randomness (hashing, ECMP) open
+ * enough connections to stay below it.
+ */
+export const FALSE_FAILURE_PROBABILITY = 1e-6;
+
+/**
+ * Returns how many connections are needed so that the risk of missing any weighted target is at most the accepted one.
+ * Each target is missed with probability (1 − share)^n; the sum is an upper bound for missing any.
+ */
+export function minSamplesToReachAll(weights: readonly number[]): number {
+  const totalWeight = weights.reduce((sum, w) => sum + w, 0);
+  const missProbability = (n: number) =>
+    weights.reduce((sum, w) => sum + (w === 0 ? 0 : (1 - w / totalWeight) ** n), 0);
+  let n = 1;
+  while (missProbability(n) > FALSE_FAILURE_PROBABILITY) n++;
+  return n;
+}
+
+/** Returns P(X > max) for X ~ Binomial(n, probability). */
+export function binomialTail(n: number, probability: number, max: number): number {
+  let term = (1 - probability) ** n;
+  let cumulative = 0;
+  for (let k = 0; k <= Math.min(max, n); k++) {
+    cumulative += term;
+    term *= ((n - k) / (k + 1)) * (probability / (1 - probability));
+  }
+  return Math.max(0, 1 - cumulative);
+}
+
+/** Returns the smallest k for which P(X > k) <= `FALSE_FAILURE_PROBABILITY`, where X ~ Binomial(n, share). */
+export function binomialUpperBound(n: number, share: number): number {
+  let max = 0;
+  while (max < n && binomialTail(n, share, max) > FALSE_FAILURE_PROBABILITY) max++;
+  return max;
+}
