@@ -345,6 +345,10 @@ export function getDirectors(lab: Pick<Lab, 'nodes'>): readonly LabNode[] {
   return lab.nodes.filter((n) => n.kind === 'director');
 }
 
+export function isDirector(lab: Lab, name: string): boolean {
+  return getDirectors(lab).some((node) => node.name === name);
+}
+
 /**
  * Asserts that a value is defined and returns it.
  * @throws Error if it is undefined.

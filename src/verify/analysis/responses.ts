@@ -1,5 +1,5 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, hasAddress, parseRealServerKey } from '../../core/model/lookup.ts';
+import { getDirectors, hasAddress, isDirector, parseRealServerKey } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { BlackBoxService, Service, VirtualService } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
@@ -55,10 +55,6 @@ export function listExpectedServers(recording: Recording, service: BlackBoxServi
   const servers = service.servers ?? findBaseline(recording, service)?.servers ?? [];
   const alternates = service.servers ? [] : (service.alternateServers ?? []);
   return servers.filter((name) => !isDirector(recording.lab, name) && !alternates.includes(name));
-}
-
-function isDirector(lab: Lab, name: string): boolean {
-  return getDirectors(lab).some((d) => d.name === name);
 }
 
 /**

@@ -10,6 +10,7 @@ import {
   getRealServerName,
   getRealServerPorts,
   getRequestPorts,
+  isDirector,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import {
@@ -265,10 +266,6 @@ export function createHealthCheckMatcher(lab: Lab, service: VirtualService) {
     isServiceRequest(service, origin) &&
     !addresses.has(origin.src);
   return (hop: ConnectionHop, clientAddress: string) => addresses.has(clientAddress) && !isMasqueraded(hop);
-}
-
-export function isDirector(lab: Lab, name: string): boolean {
-  return lab.nodes.some((node) => node.name === name && node.kind === 'director');
 }
 
 /** Returns the opening packets that reached a service's real servers, excluding health checks. */

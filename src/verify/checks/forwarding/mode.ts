@@ -7,6 +7,7 @@ import {
   getRealServerPorts,
   getRequestPorts,
   getServiceLips,
+  isDirector,
   splitServiceByMode,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
@@ -30,7 +31,6 @@ import {
   findUnreachedServers,
   getRequestEndpoint,
   getSourceEndpoint,
-  isDirector,
   isOnSegment,
   isServiceRequest,
   REQUESTS_PER_BATCH,

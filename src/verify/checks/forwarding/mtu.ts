@@ -8,6 +8,7 @@ import {
   getPrimaryClient,
   getSegmentMtu,
   hasCustomMtu,
+  isDirector,
 } from '../../../core/model/lookup.ts';
 import type { Service, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
@@ -29,7 +30,6 @@ import {
   findClientReplies,
   getDestinationEndpoint,
   getDirectorAddresses,
-  isDirector,
   isTooBig,
 } from '../../analysis/traffic.ts';
 import { findLossyTransfers, findTransfers, isUploadAcknowledged } from '../../analysis/transfers.ts';
