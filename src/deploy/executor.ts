@@ -137,11 +137,15 @@ export class LabExecutor {
    * @throws ObservationError if the command fails.
    */
   async runTimed(node: string, command: readonly string[]): Promise<number> {
-    return (await this.readTimed(node, command)).startedAtUs;
+    return (await this.runTimedWithOutput(node, command)).startedAtUs;
   }
 
   /** Like `runTimed`, but returns the output too. `outsideGuest` runs it in the container, outside the guest kernel. */
-  async readTimed(node: string, command: readonly string[], { outsideGuest = false } = {}): Promise<TimedExecResult> {
+  async runTimedWithOutput(
+    node: string,
+    command: readonly string[],
+    { outsideGuest = false } = {},
+  ): Promise<TimedExecResult> {
     const location = outsideGuest ? `${node} (outside the guest kernel)` : node;
     const flags = [outsideGuest ? '--outside' : '--tether', '--time'] as const;
     const result = await this.#exec(this.getContainerId(node), location, command, flags);

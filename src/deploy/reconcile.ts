@@ -97,19 +97,21 @@ export function planRepair(lab: Lab, kernels: KernelsByNode, running: LabDeploym
   const exited = names.filter((n) => running.nodes.get(n)?.running === false && ![...interrupted, ...kept].includes(n));
   const absent = names.filter((n) => !running.nodes.has(n));
   const nodes = [...exited, ...absent, ...interrupted];
-  const interruption = 'start-up was interrupted';
-  const cause = 'links were lost with the network namespaces';
+  const interruptedCause = 'start-up was interrupted';
+  const connectCause = 'links were lost with the network namespaces';
   return omitEmptyStages([
     [
       ...findOrphans(lab, running).map((c) => planContainerRemoval(c, 'left over from another run')),
-      ...interrupted.flatMap((n) => running.nodes.get(n) ?? []).map((c) => planContainerRemoval(c, interruption)),
+      ...interrupted.flatMap((n) => running.nodes.get(n) ?? []).map((c) => planContainerRemoval(c, interruptedCause)),
     ],
     [
       ...absent.map((name) => planCreation(kernels, name, 'container is missing')),
-      ...interrupted.map((name) => planCreation(kernels, name, interruption)),
+      ...interrupted.map((name) => planCreation(kernels, name, interruptedCause)),
     ],
     nodes.map((target) => ({ op: 'start', target, cause: exited.includes(target) ? 'container exited' : 'new' })),
-    nodes.length > 0 ? [{ op: 'connect', target: getContainerName(lab.name), nodes, bridges: false, cause }] : [],
+    nodes.length > 0
+      ? [{ op: 'connect', target: getContainerName(lab.name), nodes, bridges: false, cause: connectCause }]
+      : [],
   ]);
 }
 

@@ -62,7 +62,7 @@ if [ -e /lab/setup.sh ]; then
   bash -Eeu "$lib/setup.sh" /lab/setup.sh
 fi
 
-# After a restart, timers run before a test can start its own heartbeat here. See src/verify/collect/heartbeat.ts.
+# After a restart, timers run before a test can start its own heartbeat here. See src/verify/collect/monitors.ts.
 if [ -e /lab/booted ] && [ -z "${LAB_VIRTUAL_TIME-}" ]; then timeout 20 heartbeat 25 100 500 > /run/boot-heartbeat 2>&1 & fi
 : > /lab/booted
 

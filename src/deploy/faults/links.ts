@@ -27,7 +27,11 @@ const SET_PORTS_SCRIPT = 'state=$1; shift; for port; do ip link set $port $state
  * Cuts or restores a node's links on the given segments. Where a guest kernel supports it, also changes the carrier at
  * both ends, so that bonds and VRRP detect the change.
  */
-export async function setLinkState(executor: LabExecutor, { node, segments }: FaultLinks, state: 'up' | 'down') {
+export async function setLinkState(
+  executor: LabExecutor,
+  { node, segments }: FaultLinks,
+  state: 'up' | 'down',
+): Promise<TimestampUs> {
   const endpoints = executor.lab.nodes.flatMap((n) =>
     n.interfaces.flatMap((iface, i) =>
       segments.includes(iface.segment) ? [{ name: n.name, iface, port: getFabricPortName(n.name, i) }] : [],
@@ -51,7 +55,12 @@ export async function setLinkState(executor: LabExecutor, { node, segments }: Fa
 }
 
 /** Sets the carrier of an interface and returns the time, or undefined if the node's kernel does not control it. */
-async function setGuestCarrier(executor: LabExecutor, name: string, iface: Interface, state: 'up' | 'down') {
+async function setGuestCarrier(
+  executor: LabExecutor,
+  name: string,
+  iface: Interface,
+  state: 'up' | 'down',
+): Promise<TimestampUs | undefined> {
   const node = getNode(executor.lab, name);
   if (!getNetworkStack(executor.lab, node).interfaces) return undefined;
   const device = kernels[getRunningKernels(executor.running).get(name) ?? HOST_KERNEL].getCarrierDevice(node, iface);
@@ -119,7 +128,11 @@ export function keepsCarrier(executor: LabExecutor, node: string): boolean {
 type FilterAction = 'reset' | 'silence';
 
 /** Installs and verifies a filter on a real server's ports, using nftables or falling back to tc. */
-export async function addServerFilter(executor: LabExecutor, { kind, node, text }: Fault, action: FilterAction) {
+export async function addServerFilter(
+  executor: LabExecutor,
+  { kind, node, text }: Fault,
+  action: FilterAction,
+): Promise<TimestampUs> {
   const ports = findServerMemberships(executor.lab, node).flatMap(({ service, realServer }) =>
     service.protocol === 'tcp' ? getRealServerPorts(service, realServer).map(String) : [],
   );
@@ -215,11 +228,15 @@ export function buildNetemArgs(activeFaults: readonly Fault[], node: string, seg
 }
 
 /** Applies all active shaping faults to the links that the given fault targets. */
-export async function applyShaping(executor: LabExecutor, { node: name, segments }: Fault, faults: readonly Fault[]) {
+export async function applyShaping(
+  executor: LabExecutor,
+  { node: name, segments }: Fault,
+  activeFaults: readonly Fault[],
+): Promise<TimestampUs> {
   const timeUs = await executor.nowUs();
   const node = getNode(executor.lab, name);
   for (const iface of node.interfaces.filter((i) => segments.includes(i.segment))) {
-    const netem = buildNetemArgs(faults, name, iface.segment);
+    const netem = buildNetemArgs(activeFaults, name, iface.segment);
     const shapedInNode = await shapeInNode(executor, name, iface, netem);
     // Guest kernels have netem, but the host kernel may not.
     if (netem !== '' && !shapedInNode) await insertNetemHop(executor, node, iface, netem);

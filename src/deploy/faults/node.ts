@@ -36,7 +36,7 @@ function runEngineFault(node: string, operation: Promise<void>): Promise<void> {
 }
 
 /** Limits a node to a fraction of one CPU. 0 removes the limit. */
-export function limitCpu(executor: LabExecutor, node: string, share: number): Promise<void> {
+export async function limitCpu(executor: LabExecutor, node: string, share: number): Promise<void> {
   return runEngineFault(node, executor.engine.limitCpu(executor.getContainerId(node), share));
 }
 

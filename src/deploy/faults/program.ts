@@ -25,7 +25,7 @@ const SIGNALS = {
 
 /** Runs a command where the fault's program runs. */
 function runBesideProgram(executor: LabExecutor, { node, program }: Fault, command: readonly string[]) {
-  return executor.readTimed(node, command, { outsideGuest: program === KERNEL_PROGRAM });
+  return executor.runTimedWithOutput(node, command, { outsideGuest: program === KERNEL_PROGRAM });
 }
 
 /** Returns the IDs of the processes of a fault's program. */
@@ -69,7 +69,11 @@ export async function findProgramObstacle(executor: LabExecutor, fault: Fault): 
  * Kills, stops or suspends every process of a program, and waits until that has happened.
  * @throws ObservationError if it does not, or if the program's ports are still served.
  */
-export async function signalProgram(executor: LabExecutor, fault: Fault, action: 'kill' | 'stop' | 'hang') {
+export async function signalProgram(
+  executor: LabExecutor,
+  fault: Fault,
+  action: 'kill' | 'stop' | 'hang',
+): Promise<TimestampUs> {
   const pids = await listProcesses(executor, fault);
   // The supervisor signals only the main process, so that this can end its children in order.
   const stoppedAtUs =

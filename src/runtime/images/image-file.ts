@@ -33,10 +33,14 @@ export async function loadImages(engine: Engine, tags: readonly string[], file: 
     throw createArchiveFailure(file, (error as Error).message);
   });
   for (const [tag, digestLabel] of digestLabels) {
-    const reason = tags.includes(tag)
-      ? `image ${tag} does not match its tag: label ${LABEL.digest} is ${digestLabel ?? 'missing'}`
-      : `it contains ${tag}, which does not belong to this version of lvslab; expected ${tags.join(', ')}`;
-    if (!tags.includes(tag) || (tag !== BASE_TAG && digestLabel !== tag)) throw createArchiveFailure(file, reason);
+    if (!tags.includes(tag)) {
+      const reason = `it contains ${tag}, which does not belong to this version of lvslab; expected ${tags.join(', ')}`;
+      throw createArchiveFailure(file, reason);
+    }
+    if (tag !== BASE_TAG && digestLabel !== tag) {
+      const reason = `image ${tag} does not match its tag: label ${LABEL.digest} is ${digestLabel ?? 'missing'}`;
+      throw createArchiveFailure(file, reason);
+    }
   }
   if (digestLabels.size === 0) throw createArchiveFailure(file, 'it contains no images');
   await engine.store.load(createReadStream(file));

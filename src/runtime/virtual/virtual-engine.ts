@@ -3,7 +3,7 @@ import { EventEmitter, once } from 'node:events';
 import { constants } from 'node:os';
 import { PassThrough, type Readable } from 'node:stream';
 import { LABEL } from '../../core/model/docker-labels.ts';
-import type { ImageDetails } from '../../core/model/node.ts';
+import type { ContainerRequirements, ImageDetails } from '../../core/model/node.ts';
 import type { Clock } from '../../core/util/clock.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import type { Container, ContainerSpec, Engine, ExecOptions, LogOptions, StreamOptions } from '../engine/engine.ts';
@@ -275,7 +275,12 @@ export class VirtualEngine implements Engine {
     return output;
   }
 
-  async runOnce(...[image, command, needs, labels]: Parameters<Engine['runOnce']>) {
+  async runOnce(
+    image: string,
+    command: readonly string[],
+    needs: ContainerRequirements,
+    labels: Record<string, string>,
+  ) {
     const id = await this.create({ name: '', image, hostname: 'probe', labels, needs, command });
     await this.start(id);
     const code = await this.#getJob(id).exit;

@@ -80,8 +80,10 @@ async function transfer(testbed: Testbed, service: Service, options: RequestOpti
   const payloadBytes =
     getLargeRequestBytes(lab, service, options.client ? getNode(lab, options.client) : undefined) ?? 0;
   const count = countLargeRequests(lab, service);
-  const send = (more: RequestOptions, status?: number) =>
-    sendBatch(testbed, status ? { ...service, response: { status } } : service, { count, ...options, ...more });
+  const send = (more: RequestOptions, expectedStatus?: number) => {
+    const expecting = expectedStatus ? { ...service, response: { status: expectedStatus } } : service;
+    return sendBatch(testbed, expecting, { count, ...options, ...more });
+  };
   if (getServiceApp(service).largeResponseBytes === undefined) {
     const { hasLargePage, paddedStatus } = findBaseline(testbed.recording, service) ?? {};
     const downloads = hasLargePage ? [await send({ path: '/big' }, 200)] : [];

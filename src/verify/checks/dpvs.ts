@@ -312,13 +312,12 @@ export function planPassiveHealthChecks(lab: Lab, service: VirtualService): read
   const subject = service.name;
   const expected = `when ${name} stops listening, at most ${maxFailures} of ${count} requests fail and it gets weight 0`;
   const removal = { id: 'passive.down', subject, expected, waitMs: INHIBIT_MS / 2, evaluate: evaluateRemoval };
-  // A server that is still down when it is tried again stays out for twice as long.
-  const waitMs = 4 * INHIBIT_MS;
   const restoration = {
     id: 'passive.up',
     subject,
     expected: `${name} gets requests again after it has started`,
-    waitMs,
+    // A server that is still down when it is tried again stays out for twice as long.
+    waitMs: 4 * INHIBIT_MS,
   };
   return [
     { actions: [createInjectAction(fault.value), whileStopped], checks: [removal] },

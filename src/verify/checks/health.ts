@@ -256,7 +256,8 @@ function describeDirectorRequests(
     if (p.dstPort !== getHealthCheckPort(health, realServer))
       return ignoredTargets.includes(target) || !opensFlow(p) ? [] : `${from} ${target}`;
     if (!describePacket) return isExpected ? `${from} ${target}` : [];
-    return describePacket(p) ? `${from} ${target}, ${describePacket(p)}` : [];
+    const detail = describePacket(p);
+    return detail ? `${from} ${target}, ${detail}` : [];
   };
   const otherTargets = lab.services
     .filter((s) => s !== service)
@@ -277,13 +278,16 @@ const STATE_DESCRIPTIONS = {
 };
 
 export function getHealthPrerequisites(lab: Lab, service: VirtualService): readonly Prerequisite[] {
-  const canHaveHealthChecks = getDirectors(lab).some((d) => service.health || d.keepalived);
-  return canHaveHealthChecks ? [{ id: 'health.result', subject: service.name }] : [];
+  return canHaveHealthChecks(lab, service) ? [{ id: 'health.result', subject: service.name }] : [];
+}
+
+function canHaveHealthChecks(lab: Lab, service: VirtualService): boolean {
+  return getDirectors(lab).some((d) => service.health || d.keepalived);
 }
 
 /** Checks that the health checks pass. Until each has run, a working service may be about to lose its real servers. */
 export function planHealthResults(lab: Lab, service: VirtualService): readonly Stage[] {
-  if (getHealthPrerequisites(lab, service).length === 0) return [];
+  if (!canHaveHealthChecks(lab, service)) return [];
   const action: Action<readonly DirectorCheckers[]> = {
     name: `health checkers ${service.name}`,
     run: (testbed) => waitForHealthResults(testbed, [service], { bail: true }),

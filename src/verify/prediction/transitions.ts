@@ -88,7 +88,7 @@ export function listPermittedTransitions(phase: Phase): readonly TransitionPatte
   const masters = listMasterTransitions(phase);
   const affected = lab.services.filter((s) => (s.suspends && masters[0]) || losesQuorum(s, fault.node));
   const domains = withdrawals.map((w) => w.domain);
-  const announced = [...step.during, ...step.healed].filter((e) => !isPredicted(phase, e));
+  const unpredicted = [...step.during, ...step.healed].filter((e) => !isPredicted(phase, e));
   const permitNextHop = (director: string, isUp: boolean) =>
     ({ signal: 'nexthop', director, ...(!heals && { isUp }) }) as const;
   const patterns: readonly TransitionPattern[] = [
@@ -101,7 +101,7 @@ export function listPermittedTransitions(phase: Phase): readonly TransitionPatte
     // A route can return on the LSA from before a restart, and vanish once more.
     ...listSuccessors(domains, fault.node).map((director) => permitNextHop(director, true)),
     ...withdrawals.filter((w) => !isOfStandby(w)).map(({ from }) => permitNextHop(from, false)),
-    ...listExpectedTransitions(lab, announced),
+    ...listExpectedTransitions(lab, unpredicted),
   ];
   if (!interrupted) return patterns;
   return [...patterns, ...listPermittedTransitions(interrupted)].map(({ isUp: _, ...pattern }) => pattern);

@@ -1,6 +1,6 @@
 // Confirms the cause of a failure by experiment: correct a setting, repeat the failed request, and undo the correction.
 
-import { ignoreObservationError, ObservationError } from '../../core/errors/observation-error.ts';
+import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -166,7 +166,8 @@ export function createConfirmAction(
         // No experiment can follow one with a fault, because there is no time to heal that.
         if (confirmed || faults[0]) return confirmed;
       } catch (error) {
-        return ignoreObservationError(error);
+        if (error instanceof ObservationError) return undefined;
+        throw error;
       }
     }
     return undefined;

@@ -195,8 +195,8 @@ export async function testLab(
   await attempt(async () => {
     const observed = running ?? (await inspectDeployment(engine, lab.name));
     await attempt(() => saveLogs(engine, evidence, observed.nodes));
-    // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
     const wait = { timeoutMs: TEARDOWN_TIMEOUT_MS, intervalMs: 20 };
+    // If the lab is being taken down, its nodes disappear before the fabric and cause misleading engine errors.
     if (running && failure instanceof EngineError)
       await engine.clock.pollUntil(() => labRemoved.signal.aborted || undefined, wait);
     const alive = labRemoved.signal.aborted ? undefined : running;

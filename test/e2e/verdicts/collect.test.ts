@@ -78,7 +78,7 @@ describe('collectors', () => {
       await healFault(testbed, fault, TIMEOUT_MS);
       const startedAtUs = await testbed.runTimed('lb', ['true']);
       const stall = ['sh', '-c', 'pkill -STOP linux.uml; sleep 0.5; pkill -CONT linux.uml'];
-      await testbed.readTimed('lb', stall, { outsideGuest: true });
+      await testbed.runTimedWithOutput('lb', stall, { outsideGuest: true });
       await testbed.watchNodes();
       await testbed.sync();
       const stalls = testbed.recording.entries('stall').filter((s) => s.node === 'lb' && s.timeUs > startedAtUs);

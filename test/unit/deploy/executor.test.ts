@@ -23,7 +23,7 @@ describe('a timed command', () => {
 
   it('records when it started, not when it was requested', async () => {
     const requestedAtMs = Date.now();
-    const { startedAtUs, stdout } = await executor.readTimed('lb', ['printf', '%s\n%s', 'first', 'second']);
+    const { startedAtUs, stdout } = await executor.runTimedWithOutput('lb', ['printf', '%s\n%s', 'first', 'second']);
     expect(stdout).toBe('first\nsecond');
     expect(startedAtUs / 1000).toBeGreaterThanOrEqual(requestedAtMs + 300);
     expect(startedAtUs / 1000).toBeLessThan(Date.now() + 1);

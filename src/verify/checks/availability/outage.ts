@@ -205,7 +205,7 @@ function evaluateOutage(seen: ObservedDamage): Evaluation {
   return { verdict: 'failed', actual, value, timing };
 }
 
-/** Returns the time since `startUs`, and the nodes whose stalls in it could have harmed a series. */
+/** Returns the time since the outage's start, and the nodes whose stalls in it could have harmed the series. */
 function getProbedPeriod({ recording, damage: { service, client }, startUs }: ObservedDamage) {
   return { startUs, endUs: recording.nowUs, nodes: getProbedNodes(recording, service, client) };
 }

@@ -303,7 +303,7 @@ function buildCustomSnatCheck(lab: Lab, rule: SnatRule, entries: readonly Expect
   return buildPropertyCheck(rule.name, directors, waitMs, property);
 }
 
-const CONNECTION_COUNT = 4;
+const MATCH_CONNECTION_COUNT = 4;
 
 function countEntryConnections(tables: readonly ServiceTable[], key: string): number {
   return tables
@@ -322,7 +322,7 @@ export function planTableEntryChecks(lab: Lab, service: VirtualService): readonl
   const isCustom = directors.some((d) => hasCustomTable(d) || d.setup !== undefined);
   const isCountable = !service.ops && directors.every((d) => getDriver(d).supportsMultiPortEntries);
   if (!isCountable || (!isCustom && service.entry === undefined)) return [];
-  const action = createEntryCountersAction(service, CONNECTION_COUNT);
+  const action = createEntryCountersAction(service, MATCH_CONNECTION_COUNT);
   const evaluate = (recording: Recording): Evaluation => {
     const { batch, before, after } = recording.result(action).value;
     const candidates = new Set(
@@ -332,7 +332,7 @@ export function planTableEntryChecks(lab: Lab, service: VirtualService): readonl
       .map((key) => [key, countEntryConnections(after, key) - countEntryConnections(before, key)] as const)
       .filter(([, n]) => n > 0);
     const matched = findMatchedEntry(candidates, new Map(added));
-    const summary = `of ${CONNECTION_COUNT} connections, ${added.map(([key, n]) => `${n} matched ${key}`).join(', ') || 'none matched an entry'} on ${batch.directors.join(', ')}`;
+    const summary = `of ${MATCH_CONNECTION_COUNT} connections, ${added.map(([key, n]) => `${n} matched ${key}`).join(', ') || 'none matched an entry'} on ${batch.directors.join(', ')}`;
     if (matched) return { verdict: 'passed', actual: summary + describeEntryScope(service, matched), value: matched };
     const actual = summary + diagnoseUnmatched(lab, service, candidates);
     return { verdict: 'failed', actual, ...explainFailedRequests(lab, [batch]) };
@@ -350,7 +350,7 @@ export function findMatchedEntry(
   candidates: ReadonlySet<string>,
   connectionCounts: ReadonlyMap<string, number>,
 ): string | undefined {
-  return [...connectionCounts].find(([entry, n]) => candidates.has(entry) && n > CONNECTION_COUNT / 2)?.[0];
+  return [...connectionCounts].find(([entry, n]) => candidates.has(entry) && n > MATCH_CONNECTION_COUNT / 2)?.[0];
 }
 
 /** Notes when an entry matches more traffic than the lab file declares. */

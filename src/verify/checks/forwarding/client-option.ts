@@ -12,6 +12,7 @@ import { formatFirstItems } from '../../analysis/requests.ts';
 import {
   citeHops,
   describeEndpoints,
+  getDestinationEndpoint,
   getRequestEndpoint,
   getSourceEndpoint,
   REQUESTS_PER_BATCH,
@@ -99,7 +100,7 @@ export function buildClientOptionCheck(service: VirtualService, getTraffic: GetT
     const connections = findArrivedConnections(service, batch, option);
     const getPossibleClients = ({ frame }: Hop) => {
       const matching = batch.requests.filter(
-        (r) => `${r.peerEndpoint} to ${r.serverEndpoint}` === describeEndpoints(frame),
+        (r) => r.peerEndpoint === getSourceEndpoint(frame) && r.serverEndpoint === getDestinationEndpoint(frame),
       );
       return (matching.length > 0 ? matching : batch.requests).map(getRequestEndpoint);
     };

@@ -1,3 +1,5 @@
+// Checks that traffic follows the path of a forwarding mode: first the requests, then the replies.
+
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   getDirectors,
