@@ -1,8 +1,38 @@
 import * as z from 'zod';
 import { didYouMean } from '../core/text/suggest.ts';
-import type { DiagnosticCollector } from './diagnostic.ts';
+import { DiagnosticCollector } from './diagnostic.ts';
 import { labFileSchema, NODE_KEYS, type RawLab, splitServices } from './schema/lab.ts';
-import type { Anchor, LabSource, YamlPath } from './source.ts';
+import type { Anchor, LabSource, RelatedPath, YamlPath } from './source.ts';
+
+/** The errors of a lab file, beginning with those of its syntax. Entries have keys such as `services.web`. */
+export class LabErrors extends DiagnosticCollector {
+  readonly source: LabSource;
+  /**
+   * Entries that were removed as invalid. References to them are not reported as errors. A trailing dot (`nodes.`)
+   * marks a whole section as incomplete.
+   */
+  readonly dropped: Set<string>;
+  /** The first error of each optional entry that has one. */
+  readonly rejections = new Map<string, string>();
+  readonly #optionalEntries: readonly string[];
+
+  /** @param optionalEntries The entries that the lab can do without. */
+  constructor(source: LabSource, optionalEntries: readonly string[] = []) {
+    super(source.file);
+    this.source = source;
+    this.dropped = new Set(getUnparsedPaths(source));
+    this.#optionalEntries = optionalEntries;
+    this.merge(source.diagnostics);
+  }
+
+  /** Adds an error at a path. A message with a suggestion is only worth its time if it will be shown. */
+  report(path: YamlPath, anchor: Anchor, buildMessage: () => string, related?: RelatedPath): void {
+    const entry = path.slice(0, 2).join('.');
+    if (this.#optionalEntries.includes(entry) && !this.rejections.has(entry))
+      this.rejections.set(entry, buildMessage());
+    this.add(() => this.source.createDiagnostic(path, buildMessage(), anchor, related));
+  }
+}
 
 type Issue = z.core.$ZodIssue;
 
@@ -56,28 +86,26 @@ function unwrapUnionIssue(issue: Issue): readonly Issue[] {
   );
 }
 
-function reportIssue(source: LabSource, issue: Issue, diagnostics: DiagnosticCollector): void {
+function reportIssue(errors: LabErrors, issue: Issue): void {
+  const { source } = errors;
   const path = issue.path as YamlPath;
   const [parent, name] = [path.slice(0, -1), String(path.at(-1))];
   const value = getValueAt(source.value, path);
-  // A suggestion is only worth its time if the error will be shown.
-  const addError = (errorPath: YamlPath, anchor: Anchor, buildMessage: () => string) =>
-    diagnostics.add(() => source.createDiagnostic(errorPath, buildMessage(), anchor));
   if (issue.code === 'unrecognized_keys') {
     const known = getKnownKeys(path);
     const suggest = (key: string) =>
       suggestMissingSpace(key, known) || didYouMean(key, known) || suggestLabKey(key, known);
     for (const key of issue.keys.filter((k) => path.length > 0 || !source.unparsedPaths.has(`${k}.`)))
-      addError([...path, key], 'key', () => `unknown key "${key}"${suggest(key)}`);
+      errors.report([...path, key], 'key', () => `unknown key "${key}"${suggest(key)}`);
   } else if (issue.code === 'invalid_key') {
-    addError(path, 'key', () => `invalid name "${name}": ${issue.issues[0]?.message}`);
+    errors.report(path, 'key', () => `invalid name "${name}": ${issue.issues[0]?.message}`);
   } else if (isNodeKey(path) && getValueAt(source.value, ['segments', name]) === undefined) {
     // `reportUnknownNodeKeys` reports keys that are not segment names.
   } else if (value === undefined && path.length > 0) {
     const owner = parent.length > 0 ? `"${parent.join('.')}"` : 'the lab';
-    addError(parent, 'key', () => `${owner} is missing "${name}": ${issue.message}`);
+    errors.report(parent, 'key', () => `${owner} is missing "${name}": ${issue.message}`);
   } else
-    addError(path, isObject(value) ? 'key' : 'value', () => {
+    errors.report(path, isObject(value) ? 'key' : 'value', () => {
       if (name === 'password') return typeof value === 'number' ? `${issue.message}, in quotes` : issue.message;
       const allowed = issue.code === 'invalid_value' ? issue.values.map(String) : [];
       const suggest = (text: string) => suggestMissingSpace(text, getKnownKeys(path)) || didYouMean(text, allowed);
@@ -85,26 +113,21 @@ function reportIssue(source: LabSource, issue: Issue, diagnostics: DiagnosticCol
     });
 }
 
-/** The part of a lab file that passed schema validation. */
-export interface SchemaResult {
-  /** The file without its invalid entries; undefined if too little is left to check further. */
-  readonly raw: RawLab | undefined;
-  /** Entries that were removed, such as `nodes.rs1`. References to them are not reported as errors. */
-  readonly dropped: ReadonlySet<string>;
-}
-
-/** Validates a parsed file against the schema. Adds all errors to `diagnostics` and returns the valid remainder. */
-export function validateSchema(source: LabSource, diagnostics: DiagnosticCollector): SchemaResult {
+/**
+ * Validates the source of `errors` against the schema.
+ * @returns The file without its invalid entries, or undefined if too little is left to check further.
+ */
+export function validateSchema(errors: LabErrors): RawLab | undefined {
+  const { source, dropped } = errors;
   const parsed = labFileSchema.safeParse(source.value);
   const issues = (parsed.error?.issues ?? []).flatMap(unwrapUnionIssue).flatMap((i) => omitSyntaxRelated(source, i));
-  for (const issue of issues) reportIssue(source, issue, diagnostics);
-  reportUnknownNodeKeys(source, diagnostics);
-  const dropped = new Set(getUnparsedPaths(source));
+  for (const issue of issues) reportIssue(errors, issue);
+  reportUnknownNodeKeys(errors);
   const isValid = parsed.success && dropped.size === 0;
   const { data } = isValid ? parsed : labFileSchema.safeParse(removeInvalidEntries(source.value, issues, dropped));
   // Addresses cannot be validated unless all segments are known.
   const hasAllSegments = ![...dropped].some((entry) => entry.startsWith('segments.'));
-  return { raw: data && hasAllSegments ? splitServices(stripPrototypes(data)) : undefined, dropped };
+  return data && hasAllSegments ? stripPrototypes(splitServices(data)) : undefined;
 }
 
 /** Drops an issue, or those of its keys, that a syntax error may have caused. */
@@ -120,8 +143,7 @@ function omitSyntaxRelated(source: LabSource, issue: Issue): readonly Issue[] {
 function isUnparsed(source: LabSource, [section, entry, key]: YamlPath): boolean {
   const unparsedPaths = getUnparsedPaths(source);
   if (section === undefined) return false;
-  if (getValueAt(source.value, [section]) === undefined) return unparsedPaths.has(`${section}.`);
-  if (entry === undefined) return unparsedPaths.has(`${section}.`);
+  if (entry === undefined || getValueAt(source.value, [section]) === undefined) return unparsedPaths.has(`${section}.`);
   return unparsedPaths.has(`${section}.${entry}`) && !source.keysBeforeError.has(`${section}.${entry}.${key}`);
 }
 
@@ -166,7 +188,8 @@ function removeInvalidEntries(value: unknown, issues: readonly Issue[], dropped:
 }
 
 /** Reports keys of nodes that are neither known nor the name of a segment. */
-function reportUnknownNodeKeys(source: LabSource, diagnostics: DiagnosticCollector): void {
+function reportUnknownNodeKeys(errors: LabErrors): void {
+  const { source } = errors;
   const [segments, nodes] = [getValueAt(source.value, ['segments']), getValueAt(source.value, ['nodes'])];
   if (segments === undefined || source.unparsedPaths.has('segments.')) return; // any key may be a segment
   const known = new Set([...(isObject(segments) ? Object.keys(segments) : []), ...NODE_KEYS]);
@@ -174,7 +197,7 @@ function reportUnknownNodeKeys(source: LabSource, diagnostics: DiagnosticCollect
   for (const [node, value] of isObject(nodes) ? Object.entries(nodes) : [])
     for (const key of isObject(value) && !Array.isArray(value) ? Object.keys(value) : [])
       if (!known.has(key) && !isUnparsed(source, ['nodes', node, key]))
-        diagnostics.add(() => source.createDiagnostic(['nodes', node, key], describe(key), 'key'));
+        errors.report(['nodes', node, key], 'key', () => describe(key));
 }
 
 /** The lab file's keys for the keywords of keepalived.conf that have a different name. */

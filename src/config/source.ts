@@ -241,26 +241,6 @@ export interface RelatedPath {
   readonly path: YamlPath;
 }
 
-/** A parsed YAML file, possibly partial, with the source location of every value. */
-export interface LabSource {
-  readonly file: string;
-  readonly value: unknown;
-  readonly lines: readonly string[];
-  /** Syntax errors and duplicate keys. */
-  readonly diagnostics: DiagnosticCollector;
-  /**
-   * Entries that a syntax error made unreliable, such as `nodes.rs1`: the entry with the error and the rest of its
-   * section. `nodes.` means that further entries may be missing.
-   */
-  readonly unparsedPaths: ReadonlySet<string>;
-  /** Keys of the first unparsed entry that precede its syntax error, such as `nodes.rs1.kind`. */
-  readonly keysBeforeError: ReadonlySet<string>;
-  /** Present only if the file has duplicate keys. */
-  readonly shadowed?: ShadowedValues | undefined;
-  /** Creates a diagnostic at the key or value of `path`, or at the nearest ancestor that exists. */
-  createDiagnostic(path: YamlPath, message: string, anchor?: Anchor, related?: RelatedPath): Diagnostic;
-}
-
 /** The file parsed with the first value of each duplicate key, so that errors in those values are reported too. */
 interface ShadowedValues {
   readonly source: LabSource;
@@ -268,41 +248,57 @@ interface ShadowedValues {
   has(diagnostic: Diagnostic): boolean;
 }
 
-class YamlSource implements LabSource {
+/** A parsed YAML file, possibly partial, with the source location of every value. `parseLabSource` creates it. */
+export class LabSource {
   readonly file: string;
   value: unknown = undefined;
-  readonly diagnostics: DiagnosticCollector;
-  unparsedPaths: ReadonlySet<string> = new Set();
-  keysBeforeError: ReadonlySet<string> = new Set();
-  shadowed: ShadowedValues | undefined;
   readonly lines: readonly string[];
   readonly document: Document;
-  readonly #counter = new LineCounter();
-  readonly #text: string;
-  readonly #aliasTargets = new Map<Alias, Node>();
-  #secrets: SourceSecrets | undefined;
+  /** Syntax errors and duplicate keys. */
+  readonly diagnostics: DiagnosticCollector;
+  /**
+   * Entries that a syntax error made unreliable, such as `nodes.rs1`: the entry with the error and the rest of its
+   * section. `nodes.` means that further entries may be missing.
+   */
+  unparsedPaths: ReadonlySet<string> = new Set();
+  /** Keys of the first unparsed entry that precede its syntax error, such as `nodes.rs1.kind`. */
+  keysBeforeError: ReadonlySet<string> = new Set();
+  /** Present only if the file has duplicate keys. */
+  shadowed: ShadowedValues | undefined;
+  // `withValue` inherits these, which is not possible with #fields.
+  private readonly counter = new LineCounter();
+  private readonly text: string;
+  private readonly aliasTargets = new Map<Alias, Node>();
+  private secrets: SourceSecrets | undefined;
 
   constructor(file: string, text: string) {
     this.file = file;
     this.diagnostics = new DiagnosticCollector(file);
     this.lines = text.split(/\r?\n/);
     this.document = parseDocument(text, {
-      lineCounter: this.#counter,
+      lineCounter: this.counter,
       merge: true,
       prettyErrors: false,
       logLevel: 'error',
     });
-    this.#text = text;
+    this.text = text;
+  }
+
+  /** Returns a view of the file with another value. Errors in what the file lacks are located at the nearest ancestor. */
+  withValue(value: unknown): LabSource {
+    // Keys without a value would count as present.
+    return Object.assign(Object.create(this), { value: JSON.parse(JSON.stringify(value)) });
   }
 
   getOffset({ line, column }: SourceLocation): number {
-    return (this.#counter.lineStarts[line - 1] ?? 0) + column - 1;
+    return (this.counter.lineStarts[line - 1] ?? 0) + column - 1;
   }
 
+  /** Creates a diagnostic at the key or value of `path`, or at the nearest ancestor that exists. */
   createDiagnostic(path: YamlPath, message: string, anchor: Anchor = 'value', related?: RelatedPath): Diagnostic {
-    const getLine = (other: YamlPath) => this.#counter.linePos(this.#findRange(other, 'key')[0]).line;
+    const getLine = (other: YamlPath) => this.counter.linePos(this.findRange(other, 'key')[0]).line;
     const other = related && { message: related.message, line: getLine(related.path) };
-    return this.createRangeDiagnostic(this.#findRange(path, anchor), message, other);
+    return this.createRangeDiagnostic(this.findRange(path, anchor), message, other);
   }
 
   /** Reports undefined or circular aliases and invalid keys. Also returns the number of values with aliases expanded. */
@@ -318,7 +314,7 @@ class YamlSource implements LabSource {
       const target = anchors.get(name);
       if (!target) report(alias, `alias "*${name}" has no preceding anchor; add "&${name}" to the value it refers to`);
       else if (!sizes.has(target)) report(alias, `"*${name}" is inside the value that it refers to`);
-      else this.#aliasTargets.set(alias, target);
+      else this.aliasTargets.set(alias, target);
       return (target && sizes.get(target)) ?? 1;
     };
     const visitPair = ({ key, value }: Pair): number => {
@@ -348,24 +344,24 @@ class YamlSource implements LabSource {
   }
 
   createRangeDiagnostic([start, end]: Range, message: string, related?: Diagnostic['related']): Diagnostic {
-    const from = this.#counter.linePos(start);
-    const to = this.#counter.linePos(end);
+    const from = this.counter.linePos(start);
+    const to = this.counter.linePos(end);
     const line = Math.max(1, from.line);
     const column = Math.max(1, from.col);
-    this.#secrets ??= findSourceSecrets(this.#text, this.document);
-    const source = this.#secrets.maskedLines[line - 1] ?? '';
+    this.secrets ??= findSourceSecrets(this.text, this.document);
+    const source = this.secrets.maskedLines[line - 1] ?? '';
     const length = to.line === from.line ? to.col - from.col : source.length - column + 1;
     const location: SourceLocation = { line, column, length: Math.max(1, length) };
     const diagnostic = { file: this.file, message, location, source, ...(related ? { related } : {}) };
-    return redactDiagnostic(diagnostic, this.#secrets.redactor);
+    return redactDiagnostic(diagnostic, this.secrets.redactor);
   }
 
-  #findRange(path: YamlPath, anchor: Anchor): Range {
+  private findRange(path: YamlPath, anchor: Anchor): Range {
     let node: unknown = this.document.contents;
     let range: Range =
       isNode(node) && node.range ? [node.range[0], Math.min(node.range[1], node.range[0] + 1)] : [0, 0];
     for (const [i, key] of path.entries()) {
-      if (isAlias(node)) node = this.#aliasTargets.get(node);
+      if (isAlias(node)) node = this.aliasTargets.get(node);
       const pair = isMap(node)
         ? node.items.findLast((p) => isScalar(p.key) && String(p.key.value) === String(key))
         : undefined;
@@ -387,7 +383,7 @@ function getNodeRange(node: Node): Range {
 
 /** Parses the file again, keeping the first value of each duplicate key. Returns undefined if that fails. */
 function parseShadowedValues(original: LabSource, text: string): ShadowedValues | undefined {
-  const source = new YamlSource(original.file, text);
+  const source = new LabSource(original.file, text);
   const { document } = source;
   const ranges: Range[] = [];
   visit(document, {
@@ -439,7 +435,7 @@ export function parseLabSource(file: string, bytes: Buffer): Result<LabSource, r
   if (/\r(?!\n)/.test(text)) return reject('the file has CR line endings; use LF or CRLF');
   const violation = findLimitViolation(text);
   if (violation) return fail([createOffsetDiagnostic(file, text, violation)]);
-  const source = new YamlSource(file, text);
+  const source = new LabSource(file, text);
   const { diagnostics, document } = source;
   const { contents } = document;
   const rejectUnlessReported = (message: string) =>

@@ -1,5 +1,7 @@
 import { getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import type { NodeExtension } from '../../nodes/stand-ins.ts';
 import type { Cluster } from '../import/cluster.ts';
 import type { ConfigFolder } from '../import/local-files.ts';
 import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
@@ -41,6 +43,19 @@ export interface DerivedEntry {
   readonly mismatch?: string;
 }
 
+/** What a director needs for the programs in its keepalived.conf. */
+export interface ScriptPlan {
+  readonly extension: NodeExtension;
+  /** The scripts whose dependencies are found by running them. */
+  readonly scripts: readonly UserScript[];
+  readonly supplies: readonly Supply[];
+  /** Those that the configuration itself shows. */
+  readonly dependencies: readonly Dependency[];
+  readonly findings: readonly FileFinding[];
+  /** The paths of the stand-ins. */
+  readonly standIns: readonly string[];
+}
+
 /** What the entries, stand-ins and steps of a lab are derived from. */
 export interface DeriveContext {
   readonly cluster: Cluster;
@@ -53,6 +68,8 @@ export interface DeriveContext {
   /** The name of the proxy's processes, if it is not the usual one. */
   readonly proxyProcess: string | undefined;
   readonly notes: ImportNotes;
+  /** By director. Filled in while the nodes are resolved. */
+  readonly plans: Map<string, ScriptPlan>;
   /** Opens the folder of one of the user's files. */
   readonly openFolder: (file: string) => ConfigFolder;
 }

@@ -20,7 +20,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
 import { describeSupply, extendNode, withSupplies } from '../../nodes/stand-ins.ts';
-import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
+import type { Diagnostic } from '../diagnostic.ts';
 import { tryStat } from '../discovery.ts';
 import {
   buildCluster,
@@ -43,18 +43,25 @@ import { preprocessConfig } from '../keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../keepalived/read-director.ts';
 import type { FirewallMark } from '../keepalived/read-endpoints.ts';
 import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../keepalived/statements.ts';
-import { validateSchema } from '../load.ts';
+import { LabErrors, validateSchema } from '../load.ts';
 import type { ProxyProgram } from '../proxy/proxy-config.ts';
-import { type LabOverrides, resolveLab } from '../resolve/lab.ts';
+import { type LabOverrides, resolveLab, resolveTopology } from '../resolve/lab.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
-import { resolveNode } from '../resolve/node.ts';
-import { type ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
-import type { LabSource, YamlPath } from '../source.ts';
-import { type DeriveContext, type DerivedEntry, type Entry, isGuessedLink, isMapping, toEntries } from './context.ts';
+import type { ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
+import type { LabSource } from '../source.ts';
+import {
+  type DeriveContext,
+  type DerivedEntry,
+  type Entry,
+  isGuessedLink,
+  isMapping,
+  type ScriptPlan,
+  toEntries,
+} from './context.ts';
 import { deriveDirectorKeys, listBfdDependencies, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
 import { buildBackend, deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
-import { getStandInPath, planScripts, type ScriptPlan } from './scripts.ts';
+import { getStandInPath, planScripts } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
 import { deriveInstances, findLoneInstances } from './vrrp.ts';
 
@@ -88,35 +95,11 @@ export function derivesFromFiles(file: unknown): file is Entry {
 }
 
 /** Resolves only the segments and nodes. Their errors are reported later, with all others. */
-function resolveTopology(source: LabSource, { lab, segments, nodes, driver }: Entry, overrides: LabOverrides) {
-  const topology = withValue(source, { lab, segments, nodes, driver });
-  const diagnostics = new DiagnosticCollector(source.file);
-  const { raw, dropped } = validateSchema(topology, diagnostics);
-  if (!raw || diagnostics.count + source.diagnostics.count > 0) return undefined;
-  const resolver = new Resolver(
-    raw,
-    topology,
-    () => ok({ bytes: Buffer.alloc(0), mode: 0 }),
-    { dropped, diagnostics },
-    overrides,
-  );
-  resolver.resolveSegments();
-  return { raw, resolver, nodes: Object.keys(raw.nodes).map((name) => resolveNode(resolver, name)) };
-}
-
-type Topology = NonNullable<ReturnType<typeof resolveTopology>>;
-
-function withValue(
-  source: LabSource,
-  value: unknown,
-  onError: (path: YamlPath, message: string) => void = () => undefined,
-): LabSource {
-  const createDiagnostic: LabSource['createDiagnostic'] = (path, message, ...rest) => {
-    onError(path, message);
-    return source.createDiagnostic(path, message, ...rest);
-  };
-  // Keys without a value would count as present.
-  return { ...source, shadowed: undefined, value: JSON.parse(JSON.stringify(value)), createDiagnostic };
+function previewTopology(source: LabSource, { lab, segments, nodes, driver }: Entry, overrides: LabOverrides) {
+  const errors = new LabErrors(source.withValue({ lab, segments, nodes, driver }));
+  const raw = validateSchema(errors);
+  if (!raw || errors.count > 0) return undefined;
+  return resolveTopology(raw, errors, () => ok({ bytes: Buffer.alloc(0), mode: 0 }), overrides);
 }
 
 function toMachineFacts(name: string, links: readonly Link[]): MachineFacts {
@@ -125,7 +108,7 @@ function toMachineFacts(name: string, links: readonly Link[]): MachineFacts {
 }
 
 /** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
-function readDirectors(source: LabSource, { raw, nodes }: Topology, access: FileAccess, notes: ImportNotes) {
+function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: FileAccess, notes: ImportNotes) {
   const errors: Diagnostic[] = [];
   const { allowOutside } = access;
   const marks = toEntries((source.value as Entry)['services']).flatMap(([, { mark, vip, port, protocol = 'tcp' }]) => {
@@ -189,7 +172,8 @@ function readDirectors(source: LabSource, { raw, nodes }: Topology, access: File
 }
 
 /** Returns a node for each server that the files name and the lab file does not, if it is on a segment of the lab. */
-function deriveMissingServers(cluster: Cluster, { raw, resolver, nodes }: Topology): Entry {
+function deriveMissingServers(cluster: Cluster, resolver: Resolver): Entry {
+  const { raw, nodes } = resolver;
   const addresses = [
     ...cluster.services.flatMap(listServers).map(({ address }) => address),
     ...listBackendHosts(cluster).flatMap((host) => parseAddress(host) ?? []),
@@ -263,7 +247,7 @@ export function deriveLab(
   access: FileAccess,
 ): Result<{ lab: Lab; remarks: readonly string[] }, readonly Diagnostic[]> {
   const original = source.value as Entry;
-  const declared = resolveTopology(source, original, overrides);
+  const declared = previewTopology(source, original, overrides);
   if (!declared) {
     const result = resolveLab(source, readFile, overrides);
     return result.ok ? ok({ lab: result.value, remarks: [] }) : result;
@@ -278,10 +262,11 @@ export function deriveLab(
   const context: DeriveContext = {
     cluster,
     source,
-    nodes: resolveTopology(source, file, overrides)?.nodes ?? declared.nodes,
+    nodes: previewTopology(source, file, overrides)?.nodes ?? declared.nodes,
     accepted: [file['untested'] ?? []].flat().map(String),
     proxyProcess: /^\w[\w.-]*$/.exec(String(file['proxy_process'] ?? ''))?.[0],
     notes,
+    plans: new Map(),
     openFolder: (path) => new ConfigFolder(path, access.allowOutside),
   };
   const balanced = [...deriveVirtualServices(context), ...deriveSnatRules(context)];
@@ -299,40 +284,26 @@ export function deriveLab(
       ? ok({ bytes, mode: (tryStat(conf.config.file)?.mode ?? 0o600) & 0o644 })
       : readFile(name, mayBeExternal);
   };
-  const resolveEntries = (current: readonly DerivedEntry[]): Result<Lab, readonly Diagnostic[]> => {
-    const services = cluster.services.filter((_, i) => current[i] && isTested(current[i], context));
-    const serve = probes.flatMap(({ probePort: port }) =>
-      port === undefined ? [] : ({ port, protocol: 'tcp' } as const),
-    );
-    const plans = new Map<string, ScriptPlan>();
-    const completeNode = (node: LabNode) => {
-      const server = withServerPorts(node, services, context);
-      const backend = extendNode(server, buildBackend(server, context));
-      const director = cluster.directors.find(({ name }) => name === node.name);
-      if (!director) return backend;
-      // A derived backup would repeat the notes of its original, with the line numbers of a generated text.
-      const own = director.derived ? { ...context, notes: new ImportNotes() } : context;
-      const plan = planScripts(director, node, own);
-      plans.set(node.name, plan);
-      const balancer = withBalancerFiles(extendNode(backend, { ...plan.extension, serve }), director, own);
-      return director.proxy ? withProxy(balancer, director.proxy, context) : balancer;
-    };
-    const rejected = new Map<DerivedEntry, string>();
-    const completed = withValue(source, buildLabFile(file, current, services, context), ([section, name], message) => {
-      const entry = current.find((e) => e.section === section && e.name === name && !e.isDeclared);
-      if (entry && !rejected.has(entry)) rejected.set(entry, message);
-    });
-    const result = resolveLab(completed, readAny, { ...overrides, completeNode });
-    if (result.ok && notes.diagnostics.count > 0) return fail(notes.listErrors());
-    if (result.ok) return ok(completeLab(result.value, current, plans, context));
+  const probePorts = probes.flatMap(({ probePort }) => probePort ?? []);
+  const build = (current: readonly DerivedEntry[]) => {
+    const services = listTestedServices(current, context);
+    const completed = source.withValue(buildLabFile(file, current, context));
+    const errors = new LabErrors(completed, current.filter(({ isDeclared }) => !isDeclared).map(getEntryKey));
+    const completeNode = (node: LabNode) => supplyNode(node, services, probePorts, context);
+    const result = resolveLab(completed, readAny, { ...overrides, completeNode }, errors);
     // What keepalived accepts but the model does not is not the user's error. It cannot be tested.
-    return rejected.size > 0
-      ? resolveEntries(current.map((entry) => ({ ...entry, obstacle: entry.obstacle ?? rejected.get(entry) })))
-      : result;
+    const vetted = current.map((e) => ({ ...e, obstacle: e.obstacle ?? errors.rejections.get(getEntryKey(e)) }));
+    return { result, vetted, hasRejections: errors.rejections.size > 0 };
   };
-  const resolved = resolveEntries(mergeDeclarations(entries, file));
+  const candidates = mergeDeclarations(entries, file);
+  const first = build(candidates);
+  // If the services that needed DPVS are rejected, the others run on kernel LVS, which has other limits.
+  const trial = needsDpvs(candidates, context) === needsDpvs(first.vetted, context) ? first : build(first.vetted);
+  // The nodes must have the LIPs, ports and pages of the remaining entries alone.
+  const resolved = trial.hasRejections ? build(trial.vetted).result : trial.result;
   if (!resolved.ok) return resolved;
-  const lab = resolved.value;
+  if (notes.diagnostics.count > 0) return fail(notes.listErrors());
+  const lab = completeLab(resolved.value, trial.vetted, context);
   const remarks = notes.getWarnings().filter(({ kind }) => kind === 'remark');
   if (lab.scenario[0] || file['scenario']) return ok({ lab, remarks: remarks.map(formatImportWarning) });
   const reasons = (lab.findings ?? []).map(({ subject, actual }) => ({
@@ -350,15 +321,49 @@ export function deriveLab(
   return fail([{ file: source.file, message }, ...reasons]);
 }
 
+/** Adds what the directors' files need on a node. `services` are those that the lab tests. */
+function supplyNode(
+  node: LabNode,
+  services: readonly VirtualServerConfig[],
+  probePorts: number[],
+  context: DeriveContext,
+) {
+  const server = withServerPorts(node, services, context);
+  const backend = extendNode(server, buildBackend(server, context));
+  const director = context.cluster.directors.find(({ name }) => name === node.name);
+  if (!director) return backend;
+  // A derived backup would repeat the notes of its original, with the line numbers of a generated text.
+  const own = director.derived ? { ...context, notes: new ImportNotes() } : context;
+  const plan = planScripts(director, node, own);
+  context.plans.set(node.name, plan);
+  const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
+  const balancer = withBalancerFiles(extendNode(backend, { ...plan.extension, serve }), director, own);
+  return director.proxy ? withProxy(balancer, director.proxy, context) : balancer;
+}
+
+function getEntryKey({ section, name }: DerivedEntry): string {
+  return `${section}.${name}`;
+}
+
 function isTested({ obstacle, subject }: DerivedEntry, { accepted }: DeriveContext): boolean {
   return obstacle === undefined && !accepted.includes(subject);
+}
+
+/** Lists the virtual servers whose entries are tested. Those entries come first, in the same order. */
+function listTestedServices(entries: readonly DerivedEntry[], context: DeriveContext): readonly VirtualServerConfig[] {
+  return context.cluster.services.filter((_, i) => entries[i] && isTested(entries[i], context));
+}
+
+function needsDpvs(entries: readonly DerivedEntry[], context: DeriveContext): boolean {
+  return listTestedServices(entries, context).some(
+    (s) => Object.keys(s.dpvs).length > 0 || s.realServers.some((r) => r.address.family !== s.vip.family),
+  );
 }
 
 /** Returns the lab file with the derived entries. Those that are not tested may still be in the directors' tables. */
 function buildLabFile(
   file: Entry,
   entries: readonly DerivedEntry[],
-  services: readonly VirtualServerConfig[],
   context: DeriveContext,
 ): Entry {
   const buildSection = (section: DerivedEntry['section']) => {
@@ -370,9 +375,8 @@ function buildLabFile(
     return all[0] ? Object.fromEntries(all) : undefined;
   };
   const { directors } = context.cluster;
-  const needsDpvs = services.some(
-    (s) => Object.keys(s.dpvs).length > 0 || s.realServers.some((r) => r.address.family !== s.vip.family),
-  );
+  const services = listTestedServices(entries, context);
+  const ownDriver = directors.find(({ config }) => config.driver)?.config.driver;
   const timeouts = services[0] && directors[0]?.config.timeouts;
   const loadsOwnTable = directors.some(({ conf, config }) => conf ?? config.script);
   const untested = new Set([
@@ -388,8 +392,7 @@ function buildLabFile(
     return [name, director ? deriveDirectorKeys(director, services, node, context) : node];
   });
   return {
-    driver:
-      directors.find(({ config }) => config.driver)?.config.driver ?? (needsDpvs ? CUSTOM_BUILD_DRIVER : undefined),
+    driver: ownDriver ?? (needsDpvs(entries, context) ? CUSTOM_BUILD_DRIVER : undefined),
     timeouts: timeouts && {
       tcp: formatLabDuration(timeouts.tcpMs),
       fin: formatLabDuration(timeouts.finMs),
@@ -405,16 +408,11 @@ function buildLabFile(
 }
 
 /** Adds what no lab file can say: stand-ins, scripts, findings, timers, caveats and the default scenario. */
-function completeLab(
-  resolved: Lab,
-  entries: readonly DerivedEntry[],
-  plans: ReadonlyMap<string, ScriptPlan>,
-  context: DeriveContext,
-): Lab {
-  const { cluster, notes, accepted, source } = context;
+function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: DeriveContext): Lab {
+  const { cluster, notes, accepted, source, plans } = context;
   const collect = <K extends 'scripts' | 'supplies' | 'dependencies' | 'findings'>(key: K) =>
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
-  const local = planLocalServers(context, plans);
+  const local = planLocalServers(context);
   const untestable = entries.flatMap(({ subject, obstacle, location }): FileFinding | [] => {
     if (obstacle === undefined || accepted.includes(subject) || local.subjects.includes(subject)) return [];
     const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(obstacle)}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
@@ -510,7 +508,7 @@ function completeLab(
 }
 
 /** A director that is its own real server tracks that server with its health check, and its `notify_down` script moves the VIP. */
-function planLocalServers({ cluster, notes }: DeriveContext, plans: ReadonlyMap<string, ScriptPlan>) {
+function planLocalServers({ cluster, notes, plans }: DeriveContext) {
   const servers = cluster.ownServers.map((local) => ({
     ...local,
     isMissing: plans.get(local.director)?.standIns.includes(getStandInPath(local.program) ?? ''),

@@ -2,17 +2,10 @@
 
 import { basename, dirname } from 'node:path';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
-import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
-import {
-  canSupplyProgram,
-  createFile,
-  LOGGING_SCRIPT,
-  type NodeExtension,
-  SAFE_NAME,
-  SAFE_PATH,
-} from '../../nodes/stand-ins.ts';
+import { canSupplyProgram, createFile, LOGGING_SCRIPT, SAFE_NAME, SAFE_PATH } from '../../nodes/stand-ins.ts';
 import type { Cluster, ImportedDirector } from '../import/cluster.ts';
 import { isBalancerConfig } from '../import/formats.ts';
 import { type ConfigFolder, toUserFile } from '../import/local-files.ts';
@@ -27,7 +20,7 @@ import { getTrackerKey } from '../keepalived/read-vrrp.ts';
 import { explainUnexecutable, needsBashAsSh, SOCKET_REDIRECTION, splitCommand } from '../keepalived/script-format.ts';
 import { stripShell } from '../keepalived/statements.ts';
 import type { ProxyConfig } from '../proxy/proxy-config.ts';
-import type { DeriveContext } from './context.ts';
+import type { DeriveContext, ScriptPlan } from './context.ts';
 
 /** Programs in the node image that a configuration may call. A Docker test verifies this list. */
 export const NODE_IMAGE_PROGRAMS =
@@ -61,19 +54,6 @@ function isProgramAvailable(path: string): boolean {
 
 function needsSupply(path: string): boolean {
   return canSupplyProgram(path.replace(BIN_PREFIX, '')) || /^\/etc\/init\.d\/[\w.-]+$/.test(path);
-}
-
-/** What a director needs for the programs in its keepalived.conf. */
-export interface ScriptPlan {
-  readonly extension: NodeExtension;
-  /** The scripts whose dependencies are found by running them. */
-  readonly scripts: readonly UserScript[];
-  readonly supplies: readonly Supply[];
-  /** Those that the configuration itself shows. */
-  readonly dependencies: readonly Dependency[];
-  readonly findings: readonly FileFinding[];
-  /** The paths of the stand-ins. */
-  readonly standIns: readonly string[];
 }
 
 /** Returns where a stand-in for a program goes, or undefined if that is no path that the lab can create. */

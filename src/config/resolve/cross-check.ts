@@ -20,7 +20,7 @@ import { KERNEL_PROGRAM, listStepFaults } from '../../core/model/step.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { getHostPrefix } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import type { Driver, DriverLabView, UnsupportedServiceFeature } from '../../nodes/drivers/driver.ts';
+import type { Driver, UnsupportedServiceFeature } from '../../nodes/drivers/driver.ts';
 import { getDriver, getDriversOrDefault } from '../../nodes/drivers/index.ts';
 import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
 import { explainIrreplaceableNode } from '../containers.ts';
@@ -33,8 +33,9 @@ import { validateFirewallMarks } from './service.ts';
 /**
  * Reports errors that involve several sections, such as a VIP that no director announces or an unmet mode requirement.
  */
-export function crossCheck(resolver: Resolver, lab: DriverLabView): void {
-  const { nodes, services, vrrp, ospf, bgp = [], staticDomains = [] } = lab;
+export function crossCheck(resolver: Resolver): void {
+  const { lab } = resolver;
+  const { nodes, services, vrrp, ospf, bgp, staticDomains } = lab;
   const directors = getDirectors(lab);
   const announced = [...vrrp, ...ospf, ...bgp, ...staticDomains].flatMap((group) => group.services);
   const mustAnnounce =
@@ -204,6 +205,11 @@ export function validateModel(resolver: Resolver, lab: Lab): void {
       const keys = typeof resolver.raw.scenario?.[step.indexInFile ?? 0]?.fault === 'string' ? [] : ['inject'];
       resolver.reject([...getStepPath(step), 'fault', ...keys], error);
     }
+  validateAccessLists(resolver, lab);
+}
+
+/** Reports an `allow` or `deny` list that shuts out the client which tests the service. */
+export function validateAccessLists(resolver: Resolver, lab: Pick<Lab, 'nodes' | 'services' | 'vrrp'>): void {
   for (const service of lab.services.filter((s) => s.allow || s.deny)) {
     const address = findClientAddress(lab, service)?.address;
     if (address === undefined || isClientAdmitted(service, address)) continue;

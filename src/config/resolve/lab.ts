@@ -9,13 +9,13 @@ import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { markCustomServers } from '../containers.ts';
-import { type Diagnostic, DiagnosticCollector } from '../diagnostic.ts';
+import type { Diagnostic } from '../diagnostic.ts';
 import { matchesLabService, readCustomConfigs } from '../keepalived/custom-configs.ts';
-import { validateSchema } from '../load.ts';
+import { LabErrors, validateSchema } from '../load.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
 import { resolveBlackBoxService, validateNodePorts } from './app.ts';
-import { crossCheck, validateModel } from './cross-check.ts';
+import { crossCheck, validateAccessLists, validateModel } from './cross-check.ts';
 import { validateSegmentMtus } from './links.ts';
 import { resolveBuilds, resolveNode } from './node.ts';
 import { type ReferencedFileReader, Resolver, type ResolverOptions } from './resolver.ts';
@@ -23,7 +23,7 @@ import { resolveRouting } from './routing.ts';
 import { applySharedHealthPort, resolveService } from './service.ts';
 import { resolveSnat } from './snat.ts';
 import { resolveSteps } from './step.ts';
-import { addCustomSettings, addSyncGroupContenders, resolveVrrp } from './vrrp.ts';
+import { addCustomSettings, addSyncGroupContenders, resolveVirtualAddresses, resolveVrrp } from './vrrp.ts';
 
 /** Options that the caller gives in addition to the lab file. */
 export interface LabOverrides extends ResolverOptions {
@@ -40,40 +40,26 @@ export interface LabOverrides extends ResolverOptions {
 export function resolveLab(
   source: LabSource,
   readFile: ReferencedFileReader,
-  { name, completeNode = (node) => node, ...options }: LabOverrides = {},
+  overrides: LabOverrides = {},
+  errors = new LabErrors(source),
 ): Result<Lab, readonly Diagnostic[]> {
-  const diagnostics = new DiagnosticCollector(source.file);
-  diagnostics.merge(source.diagnostics);
   // The values that a duplicate key overrides may have errors too.
-  const shadowed = source.shadowed && resolveLab(source.shadowed.source, readFile, options);
+  const shadowed = source.shadowed && resolveLab(source.shadowed.source, readFile, overrides);
   for (const diagnostic of shadowed?.ok === false ? shadowed.error : [])
-    if (source.shadowed?.has(diagnostic)) diagnostics.add(() => diagnostic);
-  const { raw, dropped } = validateSchema(source, diagnostics);
-  if (!raw) return fail(diagnostics.list());
-  const resolver = new Resolver(raw, source, readFile, { dropped, diagnostics }, options);
-  const resolveEach = <R, T>(section: string, entries: Record<string, R> = {}, resolve: EntryResolver<R, T>) =>
-    Object.entries(entries).flatMap(([key, value]) => resolve(resolver.at(section, key), key, value) ?? []);
-  resolver.resolveSegments();
-  validateSegmentMtus(resolver);
-  const { nodes } = resolver;
-  nodes.push(...Object.keys(raw.nodes).map((node) => completeNode(resolveNode(resolver, node))));
-  const services = resolveEach('services', raw.services, resolveService);
-  for (const node of nodes) validateNodePorts(resolver, node, services);
-  const blackBoxServices = resolveEach('services', raw.blackBoxServices, resolveBlackBoxService);
-  const instances = resolveEach('vrrp', raw.vrrp, (...entry) =>
-    resolveVrrp(...entry, [...services, ...blackBoxServices]),
-  );
-  const vrrp = addCustomSettings(addSyncGroupContenders(instances), nodes);
-  const snat = resolveEach('snat', raw.snat, (...entry) => resolveSnat(...entry, vrrp));
-  const { ospf, bgp, staticDomains } = resolveRouting(resolver, { services, vrrp });
-  crossCheck(resolver, { nodes, services, snat, vrrp, ospf, bgp, staticDomains });
-  const untested = resolveUntested(resolver.at('untested'), services);
+    if (source.shadowed?.has(diagnostic)) errors.add(() => diagnostic);
+  const raw = validateSchema(errors);
+  if (!raw) return fail(errors.list());
+  const resolver = resolveTopology(raw, errors, readFile, overrides);
+  resolveSections(resolver);
+  const { nodes, services, blackBoxServices, snat, vrrp, ospf, bgp, staticDomains } = resolver.lab;
+  const untested = resolveUntested(resolver.at('untested'));
   const builds = resolveBuilds(resolver);
-  const scenario = resolveSteps(resolver, { nodes, services, blackBoxServices, snat, vrrp, ospf, bgp });
-  if (diagnostics.count > 0) return fail(diagnostics.list());
+  const scenario = resolveSteps(resolver);
+  if (errors.rejections.size > 0) rejectDependents(resolver);
+  if (errors.count > 0) return fail(errors.list());
   const { timeouts } = raw;
   const lab = withDerivedServices<Lab>({
-    name: name ?? raw.lab,
+    name: overrides.name ?? raw.lab,
     lab: raw.lab,
     source: raw.source ?? '',
     segments: [...resolver.segments].map(([segment, subnets]) => {
@@ -104,11 +90,68 @@ export function resolveLab(
     }),
   });
   validateModel(resolver, lab);
-  return diagnostics.count > 0 ? fail(diagnostics.list()) : ok({ ...lab, services: inheritDpvsOptions(resolver, lab) });
+  return errors.count > 0 ? fail(errors.list()) : ok({ ...lab, services: inheritDpvsOptions(resolver, lab) });
 }
 
-/** Resolves one named entry of a section. Returns undefined if nothing usable is left of it. */
-type EntryResolver<Raw, T> = (scope: Resolver, name: string, raw: Raw) => T | undefined;
+/** Returns a resolver that has resolved the segments and the nodes. */
+export function resolveTopology(
+  raw: RawLab,
+  errors: LabErrors,
+  readFile: ReferencedFileReader,
+  overrides: LabOverrides,
+) {
+  const { completeNode = (node) => node } = overrides;
+  const resolver = new Resolver(raw, errors, readFile, overrides);
+  resolver.resolveSegments();
+  validateSegmentMtus(resolver);
+  resolver.nodes.push(...Object.keys(raw.nodes).map((name) => completeNode(resolveNode(resolver, name))));
+  return resolver;
+}
+
+/** Resolves the named entries of a section. `resolve` returns undefined if nothing usable is left of one. */
+function resolveEntries<Raw, T>(
+  section: Resolver,
+  entries: Record<string, Raw> = {},
+  resolve: (scope: Resolver, name: string, raw: Raw) => T | undefined,
+): readonly T[] {
+  return Object.entries(entries).flatMap(([name, raw]) => resolve(section.at(name), name, raw) ?? []);
+}
+
+/** Resolves the services, VRRP instances, SNAT rules and routing domains. Each may refer to those before it. */
+function resolveSections(resolver: Resolver): void {
+  const { raw, lab } = resolver;
+  lab.services = resolveEntries(resolver.at('services'), raw.services, resolveService);
+  for (const node of lab.nodes) validateNodePorts(resolver, node, lab.services);
+  lab.blackBoxServices = resolveEntries(resolver.at('services'), raw.blackBoxServices, resolveBlackBoxService);
+  const instances = resolveEntries(resolver.at('vrrp'), raw.vrrp, resolveVrrp);
+  lab.vrrp = addCustomSettings(addSyncGroupContenders(instances), lab.nodes);
+  resolveAddressUsers(resolver);
+}
+
+/** Resolves and checks what needs a director to have its address: SNAT rules, and the routes to each service. */
+function resolveAddressUsers(resolver: Resolver): void {
+  resolver.lab.snat = resolveEntries(resolver.at('snat'), resolver.raw.snat, resolveSnat);
+  resolveRouting(resolver);
+  crossCheck(resolver);
+}
+
+/**
+ * Goes on without the rejected entries, and rejects those that relied on them. Without its service, a VIP must be a free
+ * address on a segment. Without its instance, no director has it.
+ */
+function rejectDependents(resolver: Resolver): void {
+  const { raw, lab, errors } = resolver;
+  const omitRejected = <T extends { readonly name: string }>(section: string, entries: readonly T[]) =>
+    entries.filter(({ name }) => !errors.rejections.has(`${section}.${name}`));
+  // These will not be corrected, so their absence is no longer a reason to suppress errors.
+  for (const entry of errors.rejections.keys()) errors.dropped.delete(entry);
+  lab.services = omitRejected('services', lab.services);
+  lab.blackBoxServices = omitRejected('services', lab.blackBoxServices);
+  resolveEntries(resolver.at('vrrp'), raw.vrrp, resolveVirtualAddresses);
+  lab.vrrp = omitRejected('vrrp', lab.vrrp);
+  resolveAddressUsers(resolver);
+  validateAccessLists(resolver, lab);
+}
 
 /** Returns whether nothing configures a director: it is manual, and has no script or program either. */
 function isLeftToUser(nodes: Lab['nodes']): boolean {
@@ -123,12 +166,12 @@ function resolveCaveats({ caveats }: RawLab, nodes: Lab['nodes']): Pick<Lab, 'ca
 }
 
 /** Resolves the `untested` list to IPVS table notation. */
-function resolveUntested(scope: Resolver, services: readonly VirtualService[]): readonly string[] {
+function resolveUntested(scope: Resolver): readonly string[] {
   return scope.listItems(scope.raw.untested).flatMap(([text, item]) => {
     const entry = parseTableEntryKey(text);
     if (!entry) return [];
     const label = formatTableEntryKey(entry);
-    const tested = services.find((s) => formatTableEntryKey(getTableEntryKey(s)) === label);
+    const tested = scope.lab.services.find((s) => formatTableEntryKey(getTableEntryKey(s)) === label);
     if (tested) item.reject(`${label} is already tested as service "${tested.name}"; remove one of the two`);
     return label;
   });

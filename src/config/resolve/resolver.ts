@@ -6,8 +6,10 @@ import {
   type PortBackend,
   PROGRAM_VERSION_PATTERN,
 } from '../../core/model/keywords.ts';
-import { getDirectors, requireDefined } from '../../core/model/lookup.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode, UserFile } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
 import {
   type Address,
   describeReservedAddress,
@@ -23,10 +25,10 @@ import {
 import { didYouMean } from '../../core/text/suggest.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
 import { getDeviceNameConflict } from '../../nodes/kernels/device-names.ts';
-import type { DiagnosticCollector } from '../diagnostic.ts';
+import type { LabErrors } from '../load.ts';
 import type { FileContent } from '../safe-read.ts';
 import type { RawLab } from '../schema/lab.ts';
-import type { Anchor, LabSource, RelatedPath, YamlPath } from '../source.ts';
+import type { Anchor, RelatedPath, YamlPath } from '../source.ts';
 
 /**
  * Reads a file referenced by the lab file. An error is a phrase to append to the file name, such as "does not exist".
@@ -57,6 +59,11 @@ type Rejection =
   | [message: string]
   | [keys: string | number | YamlPath, message: string, related?: RelatedPath | undefined];
 
+type Section = 'services' | 'blackBoxServices' | 'vrrp' | 'snat' | 'ospf' | 'bgp' | 'staticDomains';
+
+/** The part of the model that has been resolved so far. */
+export type PartialLab = { readonly nodes: LabNode[] } & { [Key in Section]: NonNullable<Lab[Key]> };
+
 /** Points from an error to the entry of a section that it conflicts with. */
 export function pointToEntry(section: string, name: string): RelatedPath {
   return { message: `"${name}" is declared here`, path: [section, name] };
@@ -64,7 +71,7 @@ export function pointToEntry(section: string, name: string): RelatedPath {
 
 /**
  * Resolves a lab file. A resolver stands at one value of the file, and reports its errors there. `at` returns a view of
- * a value below it, which shares the segments, nodes, addresses and errors found so far.
+ * a value below it, which shares the model, addresses and errors found so far.
  */
 export class Resolver {
   readonly path: YamlPath = [];
@@ -75,33 +82,27 @@ export class Resolver {
   /** Explicit MTUs, by segment. */
   readonly mtus = new Map<string, number>();
   readonly nodes: LabNode[] = [];
+  readonly lab: PartialLab = {
+    nodes: this.nodes,
+    services: [],
+    blackBoxServices: [],
+    vrrp: [],
+    snat: [],
+    ospf: [],
+    bgp: [],
+    staticDomains: [],
+  };
   readonly macs = new MacAllocator();
+  readonly errors: LabErrors;
   // Views inherit these from the root, which is not possible with #fields.
   private readonly claims = new Map<string, RelatedPath>();
-  private readonly source: LabSource;
   private readonly readFile: ReferencedFileReader;
-  private readonly dropped: ReadonlySet<string>;
-  private readonly incompleteSections: ReadonlySet<string>;
-  private readonly diagnostics: DiagnosticCollector;
 
-  /**
-   * `dropped` lists the entries that were removed as invalid, such as `nodes.rs1`. A trailing dot (`nodes.`) marks a
-   * whole section as incomplete. Errors are added to `diagnostics`.
-   */
-  constructor(
-    raw: RawLab,
-    source: LabSource,
-    readFile: ReferencedFileReader,
-    { dropped, diagnostics }: { readonly dropped: ReadonlySet<string>; readonly diagnostics: DiagnosticCollector },
-    options: ResolverOptions,
-  ) {
+  constructor(raw: RawLab, errors: LabErrors, readFile: ReferencedFileReader, options: ResolverOptions) {
     this.raw = raw;
-    this.options = options;
-    this.source = source;
+    this.errors = errors;
     this.readFile = readFile;
-    this.dropped = dropped;
-    this.incompleteSections = new Set([...dropped].map((entry) => entry.slice(0, entry.indexOf('.'))));
-    this.diagnostics = diagnostics;
+    this.options = options;
   }
 
   at(...keys: YamlPath): Resolver {
@@ -111,7 +112,7 @@ export class Resolver {
   /** Returns the view of a step of `raw.scenario`, from which the invalid steps of the file were removed. */
   atStep(index: number): Resolver {
     let indexInFile = index;
-    for (let i = 0; i <= indexInFile; i++) if (this.dropped.has(`scenario.${i}`)) indexInFile++;
+    for (let i = 0; i <= indexInFile; i++) if (this.errors.dropped.has(`scenario.${i}`)) indexInFile++;
     return this.root.at('scenario', indexInFile);
   }
 
@@ -122,12 +123,12 @@ export class Resolver {
 
   /** Returns whether invalid entries were removed from any of these sections. Used to suppress follow-on errors. */
   isIncomplete(...sections: readonly string[]): boolean {
-    return sections.some((section) => this.incompleteSections.has(section));
+    return [...this.errors.dropped].some((entry) => sections.some((section) => entry.startsWith(`${section}.`)));
   }
 
   /** Returns whether an entry was removed as invalid. */
   isInvalidEntry(section: string, name: string): boolean {
-    return this.dropped.has(`${section}.${name}`) || this.dropped.has(`${section}.`);
+    return this.errors.dropped.has(`${section}.${name}`) || this.errors.dropped.has(`${section}.`);
   }
 
   /** Reports an error that underlines a value. */
@@ -142,13 +143,13 @@ export class Resolver {
 
   private report(anchor: Anchor, ...rejection: Rejection): undefined {
     const [keys, message, related] = rejection.length === 1 ? [[], rejection[0], undefined] : rejection;
-    this.diagnostics.add(() => this.source.createDiagnostic(this.path.concat(keys), message, anchor, related));
+    this.errors.report(this.path.concat(keys), anchor, () => message, related);
   }
 
-  /** Reports an address that already has an owner. Otherwise records its `usage`, if that is given. */
+  /** Reports an address that already has another owner. Otherwise records its `usage`, if that is given. */
   claimAddress({ text }: Address, usage?: string): void {
     const other = this.claims.get(text);
-    if (other) this.reject([], `${text} is already in use`, other);
+    if (other && other.path.join() !== this.path.join()) this.reject([], `${text} is already in use`, other);
     else if (usage !== undefined) this.claims.set(text, { message: `it is ${usage}`, path: this.path });
   }
 
@@ -251,11 +252,15 @@ export class Resolver {
     return this.segments.has(name);
   }
 
-  /** Finds a service by name. Reports an error if it does not exist. */
-  resolveServiceName<S extends { readonly name: string }>(services: readonly S[], name: string): S | undefined {
+  /** Finds a service by name. If there is none, reports that with the closest of their names and the `alternatives`. */
+  resolveServiceName(
+    name: string,
+    services = listServices(this.lab),
+    alternatives: string[] = [],
+  ): Service | undefined {
     const service = services.find((s) => s.name === name);
     if (service || this.isInvalidEntry('services', name)) return service;
-    const names = services.map((s) => s.name);
+    const names = [...services.map((s) => s.name), ...alternatives];
     return this.reject(`there is no service "${name}"${didYouMean(name, names)}`);
   }
 

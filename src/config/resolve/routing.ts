@@ -1,7 +1,6 @@
 // The routing domains of the lab file, completed from the users' frr.conf files. A value that both state must be the same.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
   getAddressFamily,
@@ -57,14 +56,9 @@ function getDomainFamily({ raw }: Resolver, { addresses: [first = ''] }: RawDoma
 }
 
 /** Resolves what OSPF and BGP domains have in common. `earlier` has the domains above it in its section. */
-function resolveDomain(
-  scope: Resolver,
-  name: string,
-  raw: RawDomain,
-  services: Services,
-  earlier: [string, RawDomain][],
-) {
+function resolveDomain(scope: Resolver, name: string, raw: RawDomain, earlier: [string, RawDomain][]) {
   const { on, addresses, standby = [] } = raw;
+  const { services } = scope.lab;
   const family = getDomainFamily(scope, raw);
   for (const [i, segment] of on.entries()) {
     scope.at('on', i).validateSegmentName(segment);
@@ -76,7 +70,7 @@ function resolveDomain(
     .at('addresses')
     .listItems(addresses)
     .map(([service, item]) => {
-      const vip = item.resolveServiceName(services, service)?.vip;
+      const vip = item.resolveServiceName(service, services)?.vip;
       if (vip && getAddressFamily(vip) !== family)
         item.reject(
           `VIP ${vip} is IPv${getAddressFamily(vip)}, but the preceding VIPs are IPv${family}; use one domain per address family`,
@@ -110,9 +104,9 @@ function resolveDomain(
 }
 
 /** Resolves one entry of the `bgp` section. */
-function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>, services: Services): BgpDomain {
+function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>): BgpDomain {
   const earlier = listEarlierEntries(scope.raw.bgp, name);
-  const domain = resolveDomain(scope, name, raw, services, earlier);
+  const domain = resolveDomain(scope, name, raw, earlier);
   const { family } = domain;
   const { as, peer = as, program } = raw;
   for (const [other, o] of earlier)
@@ -146,9 +140,9 @@ function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>, service
 const DEFAULT_THROTTLE = '5s';
 
 /** Resolves one entry of the `ospf` section. */
-function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>, services: Services): OspfDomain {
+function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>): OspfDomain {
   const earlier = listEarlierEntries(scope.raw.ospf, name);
-  const domain = resolveDomain(scope, name, raw, services, earlier);
+  const domain = resolveDomain(scope, name, raw, earlier);
   const throttleMs = durationToMs(raw.throttle ?? DEFAULT_THROTTLE);
   const [first, { throttle = DEFAULT_THROTTLE } = {}] =
     earlier.find(([, o]) => getDomainFamily(scope, o) === domain.family) ?? [];
@@ -164,11 +158,9 @@ function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>, servi
 }
 
 /** Resolves the `ospf` and `bgp` sections. Other VIPs outside VRRP get their domain from frr.conf files and static routes, and name it. */
-export function resolveRouting(
-  resolver: Resolver,
-  { services, vrrp }: Pick<Lab, 'services' | 'vrrp'>,
-): Required<Pick<Lab, 'ospf' | 'bgp' | 'staticDomains'>> {
-  const { raw, nodes } = resolver;
+export function resolveRouting(resolver: Resolver): void {
+  const { raw, lab } = resolver;
+  const { nodes, services, vrrp } = lab;
   const declared = [...Object.values(raw.ospf ?? {}), ...Object.values(raw.bgp ?? {})];
   const taken = [...vrrp.flatMap((v) => v.services), ...declared.flatMap((d) => d.addresses)];
   const getVip = (name = '') => services.find((s) => s.name === name)?.vip ?? '';
@@ -179,22 +171,22 @@ export function resolveRouting(
       return [getVip(entry.addresses[0]), entry] as const;
     });
   const as = getDirectors({ nodes }).find(({ frr }) => frr?.localAs)?.frr?.localAs ?? 0;
-  const bgp = [...Object.entries(raw.bgp ?? {}), ...derive({ 4: 'bgpd', 6: 'bgpd' })].map(([name, entry]) => {
+  lab.bgp = [...Object.entries(raw.bgp ?? {}), ...derive({ 4: 'bgpd', 6: 'bgpd' })].map(([name, entry]) => {
     const scope = resolver.at('bgp', name);
-    const domain = resolveBgp(scope, name, { as, ...entry }, services);
+    const domain = resolveBgp(scope, name, { as, ...entry });
     return completeBgpDomain(scope, raw.bgp?.[name] ?? {}, domain, getVip(entry.addresses[0]));
   });
-  const ospf = [...Object.entries(raw.ospf ?? {}), ...derive({ 4: 'ospfd', 6: 'ospf6d' })].map(([name, entry]) => {
+  lab.ospf = [...Object.entries(raw.ospf ?? {}), ...derive({ 4: 'ospfd', 6: 'ospf6d' })].map(([name, entry]) => {
     const scope = resolver.at('ospf', name);
-    const domain = resolveOspf(scope, name, entry, services);
+    const domain = resolveOspf(scope, name, entry);
     return completeOspfDomain(scope, raw.ospf?.[name] ?? {}, domain, getVip(entry.addresses[0]));
   });
   const remaining = listRemaining();
   const vips = [...new Set(remaining.map(({ vip }) => vip))];
-  const staticDomains = vips.flatMap((vip) => resolveStaticDomain(nodes, remaining, vip) ?? []);
+  lab.staticDomains = vips.flatMap((vip) => resolveStaticDomain(nodes, remaining, vip) ?? []);
   for (const node of nodes)
     for (const { to, bfd } of node.routes) {
-      const isInDomain = staticDomains.some(
+      const isInDomain = lab.staticDomains.some(
         (d) => d.routers.includes(node.name) && d.name === parseDestination(to, 4)?.address.text,
       );
       if (bfd && (node.frr || !isInDomain) && !resolver.isIncomplete('services'))
@@ -203,7 +195,6 @@ export function resolveRouting(
           'bfd needs a host route from a switch without its own frr.conf to a VIP, via directors',
         );
     }
-  return { ospf, bgp, staticDomains };
 }
 
 /** Returns the domain of a VIP whose host route on a switch leads to several directors, or is monitored by BFD. */

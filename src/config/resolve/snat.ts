@@ -9,28 +9,22 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { SNAT_WEIGHT, type SnatGateway, type SnatRule } from '../../core/model/snat.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import { findLink } from './links.ts';
-import { type Resolver, requireAddress } from './resolver.ts';
+import { type PartialLab, type Resolver, requireAddress } from './resolver.ts';
 import { resolveHealthMonitoring, validateHealthOptions } from './service.ts';
 
 type RawRule = RawEntry<'snat'>;
 
 /** Resolves one entry of the `snat` section. Returns undefined if no director can apply the rule. */
-export function resolveSnat(
-  scope: Resolver,
-  name: string,
-  raw: RawRule,
-  vrrp: readonly VrrpInstance[],
-): SnatRule | undefined {
+export function resolveSnat(scope: Resolver, name: string, raw: RawRule): SnatRule | undefined {
   if (Object.hasOwn(scope.raw.services ?? {}, name))
     scope.rejectKey(`"${name}" is already the name of a service, so \`contract: ${name}\` would be ambiguous`);
   const { from, destination, protocols = SNAT_PROTOCOLS } = raw;
   const to = requireAddress(raw.to);
   scope.at('from').resolveNetwork(from);
-  const directors = findOwningDirectors(to.text, scope.nodes, vrrp);
+  const directors = findOwningDirectors(scope.lab, to.text);
   if (directors.length === 0) {
     if (scope.isIncomplete('nodes', 'vrrp')) return undefined;
     return scope.reject('to', `no director has the address ${to.text}; assign it to a director or a vrrp instance`);
@@ -86,10 +80,10 @@ export function resolveSnat(
 }
 
 /** Returns the directors that have an address statically or through VRRP, highest priority first. */
-function findOwningDirectors(address: string, nodes: readonly LabNode[], vrrp: readonly VrrpInstance[]): LabNode[] {
-  const owner = getDirectors({ nodes }).find((n) => hasAddress(n, address));
-  const members = findVrrpInstanceByAddress({ vrrp }, address)?.members ?? [];
-  return owner ? [owner] : members.map(({ node }) => getNode({ nodes }, node));
+function findOwningDirectors(lab: PartialLab, address: string): LabNode[] {
+  const owner = getDirectors(lab).find((n) => hasAddress(n, address));
+  const members = findVrrpInstanceByAddress(lab, address)?.members ?? [];
+  return owner ? [owner] : members.map(({ node }) => getNode(lab, node));
 }
 
 /** Resolves a rule's incoming and outgoing devices on a director, and reports missing ones. */

@@ -2,7 +2,6 @@ import { isUtf8 } from 'node:buffer';
 import { countExtraClientAddresses } from '../../core/model/client-addresses.ts';
 import { listVipDirectors, withDerivedServices } from '../../core/model/derived-services.ts';
 import type { DriverName, StepKeyword } from '../../core/model/keywords.ts';
-import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
   getAddressFamily,
@@ -47,7 +46,7 @@ import { type Resolver, requireAddress } from './resolver.ts';
 import { isOnSegments } from './routing.ts';
 
 /** Resolves one kind of step. On failure, it reports its errors and returns undefined. */
-type StepResolver<K extends StepKeyword> = (scope: Resolver, lab: StepContext, raw: RawStep<K>) => Step | undefined;
+type StepResolver<K extends StepKeyword> = (scope: Resolver, raw: RawStep<K>) => Step | undefined;
 
 const stepResolvers: { readonly [K in StepKeyword]: StepResolver<K> } = {
   contract: resolveContractStep,
@@ -58,7 +57,7 @@ const stepResolvers: { readonly [K in StepKeyword]: StepResolver<K> } = {
   check: resolveCheckStep,
   persistence: resolvePersistenceStep,
   // Shorthand for a `check` step with a `run` expectation.
-  run: (scope, lab, run) => resolveCheckStep(scope.root.at(...scope.path.slice(0, -1)), lab, { run }),
+  run: (scope, run) => resolveCheckStep(scope.root.at(...scope.path.slice(0, -1)), { run }),
   arp: resolveArpStep,
   cut: resolveCutStep,
   load: resolveLoadStep,
@@ -67,18 +66,19 @@ const stepResolvers: { readonly [K in StepKeyword]: StepResolver<K> } = {
 };
 
 /** Resolves the scenario. The default is one contract step for each service and SNAT rule, or else VRRP instance. */
-export function resolveSteps(resolver: Resolver, lab: StepContext): readonly Step[] {
+export function resolveSteps(resolver: Resolver): readonly Step[] {
+  const { lab } = resolver;
   const forwarding = [...listServices(lab), ...lab.snat];
   const steps: NonNullable<RawLab['scenario']> =
     resolver.raw.scenario ?? (forwarding[0] ? forwarding : lab.vrrp).map(({ name }) => ({ contract: name }));
   return steps.flatMap(({ probe, driver, covers, ...kinds }, i) => {
     const scope = resolver.atStep(i);
     const [keyword] = Object.keys(kinds) as [StepKeyword];
-    const step = stepResolvers[keyword](scope.at(keyword), lab, kinds[keyword] as never);
+    const step = stepResolvers[keyword](scope.at(keyword), kinds[keyword] as never);
     const hint = step?.kind === 'fault' ? '; use outage to say what a fault may interrupt' : '';
     if (probe === false && keyword !== 'run' && keyword !== 'check')
       scope.rejectKey('probe', `"probe" applies only to run and check steps${hint}`);
-    if (!step || !usesDriver(lab, driver)) return [];
+    if (!step || !usesDriver(scope, driver)) return [];
     return {
       ...step,
       ...(resolver.raw.scenario && { indexInFile: i }),
@@ -88,12 +88,9 @@ export function resolveSteps(resolver: Resolver, lab: StepContext): readonly Ste
   });
 }
 
-/** The parts of the lab that steps can refer to. */
-type StepContext = Required<Pick<Lab, 'nodes' | 'services' | 'blackBoxServices' | 'snat' | 'vrrp' | 'ospf' | 'bgp'>>;
-
 /** Finds a virtual service by name, or reports an error. */
-function resolveVirtualServiceName(scope: Resolver, lab: StepContext, name: string): VirtualService | undefined {
-  const service = scope.resolveServiceName(listServices(lab), name);
+function resolveVirtualServiceName(scope: Resolver, name: string): VirtualService | undefined {
+  const service = scope.resolveServiceName(name);
   if (!service || isVirtualService(service)) return service;
   return scope.reject(`service "${name}" has no mode, and therefore no table or real servers`);
 }
@@ -101,26 +98,26 @@ function resolveVirtualServiceName(scope: Resolver, lab: StepContext, name: stri
 /** Resolves a step's `service` and `vip`. Also returns the selected services, as far as the lab file shows them. */
 function resolveSelection(
   scope: Resolver,
-  lab: StepContext,
   raw: Pick<RawStep<'idle'>, 'service' | 'vip'>,
 ): { readonly selection: ServiceSelection; readonly selected: readonly Service[] } {
   const services = raw.service === undefined ? undefined : [raw.service].flat();
   const vip = raw.vip && requireAddress(raw.vip).text;
   const selection = { ...(services && { services }), ...(vip && { vip }) };
-  for (const name of services ?? []) scope.at('service').resolveServiceName(listServices(lab), name);
+  for (const name of services ?? []) scope.at('service').resolveServiceName(name);
   if (services && vip) scope.rejectKey('vip', 'vip and service are mutually exclusive; remove one of them');
   const scenario = [{ kind: 'idle', durationMs: 0, flow: 'survives', ...selection } as const];
-  const selected = listServices(withDerivedServices({ ...lab, scenario })).filter((s) => isSelected(selection, s));
-  if (vip && !services && !scope.isIncomplete('nodes', 'services', 'vrrp'))
-    validateVip(scope.at('vip'), lab, vip, selected);
+  const selected = listServices(withDerivedServices({ ...scope.lab, scenario })).filter((s) =>
+    isSelected(selection, s),
+  );
+  if (vip && !services && !scope.isIncomplete('nodes', 'services', 'vrrp')) validateVip(scope.at('vip'), vip, selected);
   return { selection, selected };
 }
 
 /** A director's own script or program may move an address, or listen on a port, that the lab file does not show. */
-function validateVip(scope: Resolver, lab: StepContext, vip: string, selected: readonly Service[]): void {
-  const directors = listVipDirectors(lab, vip);
-  const floating = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
-  const vips = [...new Set([...listServices(lab).map((s) => s.vip), ...floating])];
+function validateVip(scope: Resolver, vip: string, selected: readonly Service[]): void {
+  const directors = listVipDirectors(scope.lab, vip);
+  const floating = scope.lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+  const vips = [...new Set([...listServices(scope.lab).map((s) => s.vip), ...floating])];
   if (scope.lacks('client')) scope.reject(NO_CLIENT_MESSAGE);
   else if (directors.some((d) => d.setup || d.programs)) return;
   else if (!vips.includes(vip))
@@ -130,8 +127,8 @@ function validateVip(scope: Resolver, lab: StepContext, vip: string, selected: r
 }
 
 /** Reports a step that needs more client addresses than the client's subnet has free. */
-function validateClientAddressCount(scope: Resolver, lab: StepContext, service: Service, count: number): void {
-  const available = countExtraClientAddresses(lab, service, count) ?? count;
+function validateClientAddressCount(scope: Resolver, service: Service, count: number): void {
+  const available = countExtraClientAddresses(scope.lab, service, count) ?? count;
   if (available < count)
     scope.reject(
       `this step needs ${count} extra client addresses, but the subnet has room for ${available}; use a larger subnet`,
@@ -139,11 +136,11 @@ function validateClientAddressCount(scope: Resolver, lab: StepContext, service: 
 }
 
 /** Returns whether a step or expectation with this `driver` key applies to the lab. */
-function usesDriver({ nodes }: StepContext, driver: DriverName | undefined): boolean {
+function usesDriver({ nodes }: Resolver, driver: DriverName | undefined): boolean {
   return driver === undefined || nodes.some((node) => node.driver === driver);
 }
 
-function resolveArpStep(scope: Resolver, _lab: StepContext, raw: RawStep<'arp'>): Step {
+function resolveArpStep(scope: Resolver, raw: RawStep<'arp'>): Step {
   scope.at('from').resolveNodeName(raw.from);
   if (getAddressFamily(raw.address) === 6)
     scope.reject(
@@ -153,19 +150,23 @@ function resolveArpStep(scope: Resolver, _lab: StepContext, raw: RawStep<'arp'>)
   return { kind: 'arp', ...raw };
 }
 
-function resolveContractStep(scope: Resolver, lab: StepContext, name: string): Step | undefined {
+function resolveContractStep(scope: Resolver, name: string): Step | undefined {
   const isIn = (section: 'snat' | 'vrrp') =>
-    lab[section].some((s) => s.name === name) || scope.isInvalidEntry(section, name);
+    scope.lab[section].some((s) => s.name === name) || scope.isInvalidEntry(section, name);
   if (isIn('snat')) return { kind: 'snat', rule: name };
-  if (listServices(lab).some((s) => s.name === name)) return { kind: 'contract', service: name };
+  if (listServices(scope.lab).some((s) => s.name === name)) return { kind: 'contract', service: name };
   if (isIn('vrrp')) return { kind: 'vrrp', instance: name };
   // This reports the name, and suggests the closest of all three kinds.
-  scope.resolveServiceName([...listServices(lab), ...lab.snat, ...lab.vrrp], name);
+  scope.resolveServiceName(
+    name,
+    listServices(scope.lab),
+    [...scope.lab.snat, ...scope.lab.vrrp].map((entry) => entry.name),
+  );
   return undefined;
 }
 
-function resolveIdleStep(scope: Resolver, lab: StepContext, raw: RawStep<'idle'>): Step {
-  const { selection, selected } = resolveSelection(scope, lab, raw);
+function resolveIdleStep(scope: Resolver, raw: RawStep<'idle'>): Step {
+  const { selection, selected } = resolveSelection(scope, raw);
   if (selected[0] && !selected.some(canHoldIdleConnections))
     scope.rejectKey(
       `service "${selected[0].name}" runs ${selected[0].app} over ${selected[0].protocol}; only HTTP and MySQL connections can be kept idle`,
@@ -184,17 +185,17 @@ function resolveLoad(scope: Resolver, service: Service | undefined, raw: RawLoad
   return load;
 }
 
-function resolveLoadStep(scope: Resolver, lab: StepContext, raw: RawStep<'load'>): Step {
+function resolveLoadStep(scope: Resolver, raw: RawStep<'load'>): Step {
   const options = typeof raw === 'string' ? { service: raw } : raw;
-  const { selection, selected } = resolveSelection(scope, lab, options);
+  const { selection, selected } = resolveSelection(scope, options);
   if (selected.length + Object.keys(selection).length === 0 && !scope.isIncomplete('services'))
     scope.reject('the lab has no service to send requests to');
   const durationMs = options.duration === undefined ? DEFAULT_LOAD_DURATION_MS : durationToMs(options.duration);
   return { kind: 'load', ...selection, load: resolveLoad(scope, selected[0], options, durationMs), durationMs };
 }
 
-function resolvePersistenceStep(scope: Resolver, lab: StepContext, name: string): Step | undefined {
-  const service = resolveVirtualServiceName(scope, lab, name);
+function resolvePersistenceStep(scope: Resolver, name: string): Step | undefined {
+  const service = resolveVirtualServiceName(scope, name);
   if (!service) return undefined;
   const { persistence, scheduler, realServers } = service;
   if (!persistence) scope.reject(`service "${name}" has no persistence`);
@@ -205,7 +206,7 @@ function resolvePersistenceStep(scope: Resolver, lab: StepContext, name: string)
   const { timeouts: raw } = scope.raw;
   const toSeconds = (text: string) => durationToMs(text) / 1000;
   const timeouts = raw && { tcp: toSeconds(raw.tcp), fin: toSeconds(raw.fin), udp: toSeconds(raw.udp) };
-  for (const driver of getDriversOrDefault(lab.nodes)) {
+  for (const driver of getDriversOrDefault(scope.lab.nodes)) {
     const lingerMs = driver.connectionLingerMs(service, timeouts ?? driver.defaultTimeouts);
     if (!persistence || lingerMs <= persistence.timeoutMs) continue;
     const needsOtherMode = driver.connectionLingerMs(service, { tcp: 0, fin: 0, udp: 0 }) > persistence.timeoutMs;
@@ -223,10 +224,10 @@ const MIN_AFFINITY_CLIENTS = 4;
 
 type RawOptions = Exclude<RawStep<'fault'>, string>;
 
-function resolveFaultStep(scope: Resolver, lab: StepContext, raw: RawStep<'fault'>): FaultStep | undefined {
+function resolveFaultStep(scope: Resolver, raw: RawStep<'fault'>): FaultStep | undefined {
   const options: RawOptions = typeof raw === 'string' ? { inject: raw } : raw;
   const resolveFault = (text: string, keys: YamlPath) => {
-    const parsed = parseFault(text, lab);
+    const parsed = parseFault(text, scope.lab);
     if (!parsed.ok && !scope.isIncomplete('nodes')) scope.reject(keys, parsed.error);
     return parsed.ok ? [parsed.value] : [];
   };
@@ -235,16 +236,16 @@ function resolveFaultStep(scope: Resolver, lab: StepContext, raw: RawStep<'fault
     .flatMap((text) => resolveFault(text, typeof raw === 'string' ? [] : ['inject']));
   const { during_recovery: recovery, failback } = options;
   const [interruption] = recovery ? resolveFault(recovery.inject, ['during_recovery', 'inject']) : [];
-  const { selection, selected } = resolveSelection(scope, lab, options);
+  const { selection, selected } = resolveSelection(scope, options);
   const clients = options.clients && [options.clients].flat();
   for (const client of clients || []) scope.at('clients').resolveNodeName(client, 'client');
   validateOptions(scope, options, faults, selected);
-  if (options.sticky) validateStickiness(scope.at('sticky'), lab, selected);
+  if (options.sticky) validateStickiness(scope.at('sticky'), selected);
   const configFile = scope.at('with').readUserFile(options.with);
   const [first, ...others] = faults.map((f) => (configFile && f.kind === 'reload' ? { ...f, configFile } : f));
   if (!first) return undefined;
   const resolveExpectations = (key: 'during' | 'healed') =>
-    (options[key] ?? []).flatMap((e, i) => resolveExpectation(scope.at(key, i), lab, e) ?? []);
+    (options[key] ?? []).flatMap((e, i) => resolveExpectation(scope.at(key, i), e) ?? []);
   return {
     kind: 'fault',
     faults: [first, ...others],
@@ -286,9 +287,9 @@ function validateOptions(scope: Resolver, raw: RawOptions, faults: Fault[], sele
       scope.rejectKey(['outage', name], `the step selects no service "${name}"${didYouMean(name, names)}`);
 }
 
-function validateStickiness(scope: Resolver, lab: StepContext, selected: readonly Service[]): void {
+function validateStickiness(scope: Resolver, selected: readonly Service[]): void {
   const sticky = selected.filter(keepsClients);
-  for (const service of sticky) validateClientAddressCount(scope, lab, service, MIN_AFFINITY_CLIENTS);
+  for (const service of sticky) validateClientAddressCount(scope, service, MIN_AFFINITY_CLIENTS);
   if (selected[0] && !sticky[0])
     scope.reject(
       `service "${selected[0].name}" has neither persistence nor a hashing scheduler, so clients do not stay on the same real server`,
@@ -304,7 +305,7 @@ function resolveLimits({ outage, flow }: Pick<RawOptions, 'outage' | 'flow'>): D
   return { ...limits, outage: Object.fromEntries(Object.entries(outage).map(([name, text]) => [name, parse(text)])) };
 }
 
-function resolveCutStep(scope: Resolver, lab: StepContext, raw: RawStep<'cut'>): Step | undefined {
+function resolveCutStep(scope: Resolver, raw: RawStep<'cut'>): Step | undefined {
   const node = scope.at('node').resolveNodeName(raw.node);
   if (!node) return undefined;
   const missing = scope
@@ -314,14 +315,14 @@ function resolveCutStep(scope: Resolver, lab: StepContext, raw: RawStep<'cut'>):
   for (const [link, item] of missing) item.reject(`"${node.name}" has no interface on segment "${link}"`);
   const inject = `cut:${raw.node}@${raw.links.join('+')}`;
   const outage = raw.expect === 'responds' ? undefined : 'until-healed';
-  return missing[0] ? undefined : resolveFaultStep(scope, lab, { inject, service: raw.service, outage });
+  return missing[0] ? undefined : resolveFaultStep(scope, { inject, service: raw.service, outage });
 }
 
 /** A failover is a fault that kills the master. */
-function resolveFailoverStep(scope: Resolver, lab: StepContext, raw: RawStep<'failover'>): Step | undefined {
+function resolveFailoverStep(scope: Resolver, raw: RawStep<'failover'>): Step | undefined {
   const { kill, to } = raw;
-  const service = scope.at('service').resolveServiceName(listServices(lab), raw.service);
-  const vrrp = service && findVrrpInstanceByAddress(lab, service.vip);
+  const service = scope.at('service').resolveServiceName(raw.service);
+  const vrrp = service && findVrrpInstanceByAddress(scope.lab, service.vip);
   const directors = (['kill', 'to'] as const).map((key) => {
     const director = scope.at(key).resolveNodeName(raw[key], 'director');
     if (!director || !service || scope.isIncomplete('vrrp') || vrrp?.members.some((m) => m.node === raw[key]))
@@ -342,12 +343,12 @@ function resolveFailoverStep(scope: Resolver, lab: StepContext, raw: RawStep<'fa
     );
   else if (successor && successor.node !== to)
     scope.reject('to', `"${to}" will not take over: "${successor.node}" has the next highest priority`);
-  return resolveFaultStep(scope, lab, { inject: `kill:${kill}`, service: raw.service });
+  return resolveFaultStep(scope, { inject: `kill:${kill}`, service: raw.service });
 }
 
-function resolveHealthStep(scope: Resolver, lab: StepContext, raw: RawStep<'health'>): FaultStep | undefined {
+function resolveHealthStep(scope: Resolver, raw: RawStep<'health'>): FaultStep | undefined {
   const { stop } = raw;
-  const service = resolveVirtualServiceName(scope.at('service'), lab, raw.service);
+  const service = resolveVirtualServiceName(scope.at('service'), raw.service);
   const server = scope.at('stop').resolveRealServerName(stop);
   if (!service) return undefined;
   const { name, health } = service;
@@ -364,37 +365,37 @@ function resolveHealthStep(scope: Resolver, lab: StepContext, raw: RawStep<'heal
       'service',
       `service "${name}" uses a ping check, which still passes when the server program is stopped; ${hint}, or another health check`,
     );
-  const otherProgram = findSeparateHealthProgram(lab, service, stop);
+  const otherProgram = findSeparateHealthProgram(scope.lab, service, stop);
   if (otherProgram !== undefined)
     scope.reject(
       'stop',
       `the health check of "${name}" probes port ${health?.port}, where ${otherProgram} keeps responding on ${stop} after ${getServiceApp(service).program} stops; ${hint}, or check the service port`,
     );
   if (!server) return undefined;
-  const program = findServerProgram(lab, service, stop);
+  const program = findServerProgram(scope.lab, service, stop);
   if (program === undefined || server.container)
     return scope.reject('stop', `lvslab does not run the server of "${name}" on ${stop}; ${hint}`);
-  return resolveFaultStep(scope, lab, { inject: `stop:${stop}/${program}`, service: name });
+  return resolveFaultStep(scope, { inject: `stop:${stop}/${program}`, service: name });
 }
 
-function resolveSorryStep(scope: Resolver, lab: StepContext, name: string): Step | undefined {
-  const service = resolveVirtualServiceName(scope, lab, name);
+function resolveSorryStep(scope: Resolver, name: string): Step | undefined {
+  const service = resolveVirtualServiceName(scope, name);
   if (!service) return undefined;
   if (!service.sorry) return scope.reject(`service "${name}" has no sorry server; add sorry:`);
   const inject = [...new Set(service.realServers.map(({ node }) => node))].flatMap(
-    (stop) => resolveHealthStep(scope, lab, { service: name, stop })?.faults[0].text ?? [],
+    (stop) => resolveHealthStep(scope, { service: name, stop })?.faults[0].text ?? [],
   );
-  return resolveFaultStep(scope, lab, { inject, service: name });
+  return resolveFaultStep(scope, { inject, service: name });
 }
 
 /** An upgrade is a fault that stops keepalived, and is healed with another version. */
-function resolveUpgradeStep(scope: Resolver, lab: StepContext, raw: RawStep<'upgrade'>): Step | undefined {
+function resolveUpgradeStep(scope: Resolver, raw: RawStep<'upgrade'>): Step | undefined {
   const { node, keepalived, ...options } = raw;
   const director = scope.at('node').resolveNodeName(node, 'director');
   if (!director) return undefined;
   if (director.manual) scope.reject('node', `"${node}" is manual, so lvslab does not run its keepalived`);
   const upgrade = scope.at('keepalived').resolveKeepalivedBuild(node, director.driver, keepalived);
-  const step = resolveFaultStep(scope, lab, { ...options, inject: `stop:${node}/${KEEPALIVED}` });
+  const step = resolveFaultStep(scope, { ...options, inject: `stop:${node}/${KEEPALIVED}` });
   return step && upgrade !== undefined ? { ...step, upgrade } : undefined;
 }
 
@@ -415,37 +416,37 @@ export const MARGIN_MS = 1000;
 /** Time for a service to start or stop responding, or for a table to match. */
 const DEFAULT_TIMEOUT_MS = 3000;
 
-function resolveCheckStep(scope: Resolver, lab: StepContext, raw: RawExpectation): Step | undefined {
-  const expect = resolveExpectation(scope, lab, raw);
+function resolveCheckStep(scope: Resolver, raw: RawExpectation): Step | undefined {
+  const expect = resolveExpectation(scope, raw);
   return expect && { kind: 'check', expect };
 }
 
 /** Resolves an expectation. Returns undefined if it has errors or applies to another driver. */
-function resolveExpectation(scope: Resolver, lab: StepContext, raw: RawExpectation): Expectation | undefined {
+function resolveExpectation(scope: Resolver, raw: RawExpectation): Expectation | undefined {
   for (const [key, owner] of OPTION_OWNERS)
     if (raw[key] !== undefined && raw[owner] === undefined)
       scope.rejectKey(key, `"${key}" applies only to ${owner} and has no effect here`);
   if (raw.within && raw.run?.within)
     scope.rejectKey('within', '"within" is already set inside run; specify it only once');
-  if (!usesDriver(lab, raw.driver)) return undefined;
-  if (raw.master) return resolveMaster(scope, lab, raw, [raw.master].flat());
-  if (raw.weight !== undefined) return resolveWeight(scope, lab, raw, raw.weight);
+  if (!usesDriver(scope, raw.driver)) return undefined;
+  if (raw.master) return resolveMaster(scope, raw, [raw.master].flat());
+  if (raw.weight !== undefined) return resolveWeight(scope, raw, raw.weight);
   if (raw.responds !== undefined) {
     const { from } = raw;
     const by = [raw.by ?? []].flat();
     for (const name of by) scope.at('by').resolveNodeName(name);
-    const service = scope.at('responds').resolveServiceName(listServices(lab), raw.responds);
+    const service = scope.at('responds').resolveServiceName(raw.responds);
     if (!service) return undefined;
     if (from === 'one-port' && service.protocol !== 'udp')
       scope.reject(
         'from',
         `"${service.name}" is not a UDP service; a client cannot immediately reuse a TCP or SCTP port`,
       );
-    if (typeof from === 'number') validateClientAddressCount(scope.at('from'), lab, service, from);
+    if (typeof from === 'number') validateClientAddressCount(scope.at('from'), service, from);
     return { kind: 'responds', service: service.name, by, ...(from && { from }), ...resolveTiming(raw) };
   }
   if (raw.unreachable !== undefined) {
-    const service = scope.at('unreachable').resolveServiceName(listServices(lab), raw.unreachable);
+    const service = scope.at('unreachable').resolveServiceName(raw.unreachable);
     return service && { kind: 'unreachable', service: service.name, ...resolveTiming(raw) };
   }
   if (raw.output) {
@@ -467,14 +468,9 @@ function resolveTiming(raw: RawExpectation, defaultTimeoutMs = DEFAULT_TIMEOUT_M
   };
 }
 
-function resolveWeight(
-  scope: Resolver,
-  lab: StepContext,
-  raw: RawExpectation,
-  weight: number | 'none',
-): Expectation | undefined {
+function resolveWeight(scope: Resolver, raw: RawExpectation, weight: number | 'none'): Expectation | undefined {
   const { real } = raw;
-  const service = resolveVirtualServiceName(scope.at('service'), lab, raw.service ?? lab.services[0]?.name ?? '');
+  const service = resolveVirtualServiceName(scope.at('service'), raw.service ?? scope.lab.services[0]?.name ?? '');
   if (real === undefined) return scope.rejectKey('the real server is missing; add real: REALSERVER');
   if (!service) return undefined;
   const { name, realServers, health } = service;
@@ -496,17 +492,12 @@ export function maxMasterChangeMs(vrrp: VrrpInstance): number {
   );
 }
 
-function resolveMaster(
-  scope: Resolver,
-  lab: StepContext,
-  raw: RawExpectation,
-  nodes: string[],
-): Expectation | undefined {
+function resolveMaster(scope: Resolver, raw: RawExpectation, nodes: string[]): Expectation | undefined {
   const { instance } = raw;
-  const names = lab.vrrp.map((v) => v.name);
+  const names = scope.lab.vrrp.map((v) => v.name);
   if (instance && !names.includes(instance) && !scope.isInvalidEntry('vrrp', instance))
     return scope.reject('instance', `there is no VRRP instance "${instance}"${didYouMean(instance, names)}`);
-  const instances = lab.vrrp.filter((v) => !instance || v.name === instance);
+  const instances = scope.lab.vrrp.filter((v) => !instance || v.name === instance);
   if (instances.length === 0 && !scope.isIncomplete('vrrp')) scope.rejectKey('the lab has no VRRP instance');
   for (const name of nodes)
     if (

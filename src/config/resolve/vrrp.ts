@@ -5,6 +5,7 @@ import {
   getPreferredMasters,
   getVrrpAddressDevice,
   type Link,
+  listServices,
 } from '../../core/model/lookup.ts';
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
@@ -32,12 +33,13 @@ type RawVrrp = RawEntry<'vrrp'>;
 const MAX_V3_ADVERT_INTERVAL_MS = 40_950;
 
 /** Resolves one entry of the `vrrp` section. */
-export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp, services: readonly Service[]): VrrpInstance {
+export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpInstance {
+  const services = listServices(scope.lab);
   const instances = Object.entries(scope.raw.vrrp ?? {});
   const findOther = (matches: (other: RawVrrp) => unknown) => instances.find(([n, v]) => n < name && matches(v));
   scope.at('on').validateSegmentName(raw.on);
   const members = resolveMembers(scope, raw);
-  const { addresses, serviceNames } = resolveAddresses(scope, name, raw, services);
+  const { addresses, serviceNames } = resolveVirtualAddresses(scope, name, raw);
   const family = inferAdvertFamily(raw, services);
   const version = raw.version === 3 || (raw.version === undefined && family === 6) ? 3 : 2;
   const hasOwnDevice = raw.vmac || raw.ipvlan;
@@ -228,14 +230,15 @@ function findSegmentLink({ segments }: Resolver, node: LabNode, segment: string)
  * Resolves the virtual addresses from service names and literal addresses. A literal that equals a VIP sets that VIP's
  * prefix length.
  */
-function resolveAddresses(parent: Resolver, name: string, raw: RawVrrp, services: readonly Service[]) {
+export function resolveVirtualAddresses(parent: Resolver, name: string, raw: RawVrrp) {
+  const services = listServices(parent.lab);
   const prefixes = new Map<string, number>();
   const serviceNames: string[] = [];
   const earlier = listEarlierEntries(parent.raw.vrrp, name);
   for (const [text, scope] of parent.at('addresses').listItems(raw.addresses)) {
     const cidr = parseSubnet(text);
     const address = cidr?.address ?? parseAddress(text);
-    const vip = address?.text ?? scope.resolveServiceName(services, text)?.vip;
+    const vip = address?.text ?? scope.resolveServiceName(text)?.vip;
     if (!vip) {
       if (scope.isInvalidEntry('services', text)) serviceNames.push(text);
       continue;

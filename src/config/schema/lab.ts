@@ -218,11 +218,9 @@ export type RawLab = Omit<LabFileContent, 'services'> & {
 export function splitServices({ services, ...lab }: LabFileContent): RawLab {
   const entries = Object.entries(services ?? {});
   const virtual = entries.filter((entry): entry is [string, RawService] => !!entry[1].mode && !!entry[1].reals);
-  const toRecord = <T>(list: readonly [string, T][]): Record<string, T> =>
-    Object.assign(Object.create(null), Object.fromEntries(list));
   return {
     ...lab,
-    ...(services && { services: toRecord(virtual) }),
-    blackBoxServices: toRecord(entries.filter(([, { mode, reals }]) => !mode || !reals)),
+    ...(services && { services: Object.fromEntries(virtual) }),
+    blackBoxServices: Object.fromEntries(entries.filter(([, { mode, reals }]) => !mode || !reals)),
   };
 }

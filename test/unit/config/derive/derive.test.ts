@@ -78,6 +78,39 @@ describe('a value in the lab file', () => {
     expect(importFixture(FILES, append(declareService('mode: dr'))).lab.services).toMatchObject([{ name: 'web' }]));
 });
 
+describe('an entry that the resolver rejects', () => {
+  const listReasons = ({ findings = [] }: Lab) => findings.map(({ subject, actual }) => `${subject}: ${actual}`);
+  const renderBack = (priority: number) =>
+    renderInstance(priority, 'virtual_router_id 41', 'BACK', '10.40.0.101/24') + renderVirtualServer('', '10.40.0.101');
+
+  it.each(['advert_int 300', 'version 3\nadvert_int 50'])('takes the services on its VIP with it: %j', (lines) => {
+    const { lab } = importFixture(renderPair((p) => renderInstance(p, lines) + SERVICE + renderBack(p)));
+    expect(listReasons(lab)).toEqual([
+      expect.stringMatching(/^tcp 10.40.0.100:80: .*no director announces VIP/),
+      expect.stringMatching(/^instance FRONT: /),
+    ]);
+    expect(lab.services).toMatchObject([{ vip: '10.40.0.101' }]);
+  });
+
+  it('leaves the others to kernel LVS if it alone needed DPVS', () => {
+    const nat46 = renderVirtualServer('lb_kind NAT', '10.40.0.101', ['fd00::21']);
+    const ftp = renderVirtualServer('', '10.40.0.102').replaceAll(' 80 ', ' 21 ');
+    const { lab } = importFixture({ 'k.conf': SERVICE + nat46 + ftp });
+    expect(listReasons(lab)).toEqual([expect.stringContaining('NAT64'), expect.stringContaining('FTP')]);
+    expect(getNode(lab, 'lb1').driver).toBe('ipvs');
+  });
+
+  it('leaves nothing behind on the nodes', () => {
+    const rejected = renderVirtualServer('delay_loop 5000', '10.40.0.101').replaceAll(
+      'connect_timeout 1',
+      'connect_port 82',
+    );
+    const { lab } = importFixture({ 'k.conf': SERVICE + rejected });
+    expect(listReasons(lab)).toEqual([expect.stringContaining('from 10ms to 60m')]);
+    expect(getNode(lab, 'rs1').serve).toEqual([]);
+  });
+});
+
 describe('untested', () => {
   const FILES = { 'k.conf': SERVICE + renderVirtualServer('persistence_engine sip', '10.40.0.101') };
 
