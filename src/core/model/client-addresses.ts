@@ -5,7 +5,6 @@ import {
   getAddressFamily,
   getEgressLinkOrFirst,
   getNodeAddresses,
-  getPrimaryClient,
   getServiceClients,
   listServices,
 } from './lookup.ts';
@@ -24,7 +23,8 @@ type LabAddresses = Pick<Lab, 'nodes' | 'services' | 'blackBoxServices' | 'vrrp'
 
 /** Returns the address from which the client reaches a service, if there is one of the service's family. */
 export function findClientAddress({ nodes }: LabAddresses, service: Service): HostAddress | undefined {
-  const client = getPrimaryClient({ nodes }, service);
+  const [client] = getServiceClients({ nodes }, service);
+  if (!client?.interfaces[0]) return undefined;
   return getEgressLinkOrFirst(client, service.vip).addresses.find(
     (a) => getAddressFamily(a.address) === getAddressFamily(service.vip),
   );

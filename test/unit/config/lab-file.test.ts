@@ -655,3 +655,16 @@ describe('the JSON schema', () => {
     expect(validate(parse(replaceInLab('port: 80', 'port: eighty')))).toBe(false);
   });
 });
+
+it.each([
+  ['', 'the lab has no client'],
+  ['client: { kind: client },', 'node "client" is not on any segment'],
+])('reports an unusable client if a step needs its addresses: %j', (client, message) => {
+  const text = `lab: a
+segments: { lan: 10.0.0.0/24 }
+nodes: { ${client} lb: { kind: director, lan: 10.0.0.1 }, rs: { kind: realserver, lan: 10.0.0.2 } }
+services: { web: { vip: 10.0.0.100, port: 80, mode: dr, reals: { rs: 1 } } }
+scenario: [{ check: { responds: web, from: 2 } }]
+`;
+  expect(diagnostics(text)).toContainEqual(expect.stringContaining(message));
+});
