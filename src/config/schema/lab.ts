@@ -3,16 +3,20 @@ import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../cor
 import { parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
 import { kernelRequirementsSchema, nodeSchema } from './node.ts';
 import {
+  arraySchema,
   booleanSchema,
   buildsSchema,
   enumSchema,
   expecting,
   identifierSchema,
   listSchema,
+  mappingSchema,
   mtuSchema,
   nodeNameSchema,
+  recordSchema,
   stringSchema,
   subnetSchema,
+  unionSchema,
 } from './primitives.ts';
 import { bgpSchema, ospfSchema } from './routing.ts';
 import { serviceSchema, snatSchema, timeoutsSchema } from './service.ts';
@@ -27,37 +31,29 @@ const subnetForms = [
 ] as const;
 const SUBNETS_HINT = 'a subnet such as 192.168.100.0/24, a list of subnets, or none for a segment without addresses';
 
-const segmentSchema = z.union(
+const segmentSchema = unionSchema(
+  `${SUBNETS_HINT}; or a mapping with an MTU: { subnet: 192.168.100.0/24, mtu: 9000 }`,
   [
     ...subnetForms,
-    z.strictObject(
-      {
-        subnet: z.union(subnetForms, expecting(`${SUBNETS_HINT}`)).describe('A subnet, a list of subnets, or `none`'),
-        mtu: mtuSchema('Size of the largest IP packet in bytes (default 1500)').optional(),
-      },
-      expecting('a segment: { subnet: SUBNET, mtu: 9000 }'),
-    ),
+    mappingSchema('a segment: { subnet: SUBNET, mtu: 9000 }', {
+      subnet: unionSchema(SUBNETS_HINT, subnetForms).describe('A subnet, a list of subnets, or `none`'),
+      mtu: mtuSchema('Size of the largest IP packet in bytes (default 1500)').optional(),
+    }),
   ],
-  expecting(`${SUBNETS_HINT}; or a mapping with an MTU: { subnet: 192.168.100.0/24, mtu: 9000 }`),
 );
 
 const QEMU_KERNEL_HINT = '6.1, 6.12 or "5.10" (quoted), or a folder containing bzImage and lib/modules';
 
-const kernelSchema = z
-  .union(
-    [
-      z.enum(KERNEL_CHOICES),
-      z.strictObject({
-        qemu: z
-          .union([z.literal(6.1), z.literal(6.12), z.string().min(1)], expecting(`${QEMU_KERNEL_HINT}`))
-          .describe(`A Debian kernel version or a custom kernel: ${QEMU_KERNEL_HINT}`),
-      }),
-    ],
-    expecting(`one of ${KERNEL_CHOICES.join(', ')}; or { qemu: VERSION } with ${QEMU_KERNEL_HINT}`),
-  )
-  .describe(
-    'Kernel for nodes that may need a guest kernel (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`, where VERSION is a Debian kernel (6.1, 6.12 or "5.10") or a folder containing bzImage and lib/modules',
-  );
+const kernelSchema = unionSchema(`one of ${KERNEL_CHOICES.join(', ')}; or { qemu: VERSION } with ${QEMU_KERNEL_HINT}`, [
+  z.enum(KERNEL_CHOICES),
+  z.strictObject({
+    qemu: unionSchema(QEMU_KERNEL_HINT, [z.literal(6.1), z.literal(6.12), z.string().min(1)]).describe(
+      `A Debian kernel version or a custom kernel: ${QEMU_KERNEL_HINT}`,
+    ),
+  }),
+]).describe(
+  'Kernel for nodes that may need a guest kernel (default auto): `auto`, `host`, `uml`, `qemu`, or `{ qemu: VERSION }`, where VERSION is a Debian kernel (6.1, 6.12 or "5.10") or a folder containing bzImage and lib/modules',
+);
 
 const reasonSchema = stringSchema(
   'a short explanation',
@@ -66,128 +62,110 @@ const reasonSchema = stringSchema(
 ).optional();
 
 const caveatListSchema = (description: string) =>
-  z
-    .array(z.string(expecting('a sentence')), expecting('a list of sentences'))
+  arraySchema('a list of sentences', z.string(expecting('a sentence')))
     .describe(description)
     .optional();
 
 /** Lint rules that the lab suppresses. */
-const lintSuppressionsSchema = z.strictObject(
+const lintSuppressionsSchema = mappingSchema(
+  'lint rules, each with a reason to suppress it: { equal-priorities: "the first master keeps the role" }',
   Object.fromEntries(LINT_RULE_IDS.map((id) => [id, reasonSchema])) as Record<
     (typeof LINT_RULE_IDS)[number],
     typeof reasonSchema
   >,
-  expecting('lint rules, each with a reason to suppress it: { equal-priorities: "the first master keeps the role" }'),
 );
 
 /**
  * The lab file schema: the single source for the types, parser, JSON Schema and reference. Every leaf defines its error
  * message.
  */
-export const labFileSchema = z
-  .strictObject(
-    {
-      lab: stringSchema(
-        'a name of at most 41 lower-case letters, digits and hyphens that begins with a letter',
-        "The lab's name",
-        /^[a-z][a-z0-9-]{0,40}$/,
-      ),
-      source: z.string(expecting('a string')).describe('Source of the topology').optional(),
-      from_files: booleanSchema(
-        "Derive the services, VRRP instances and default scenario from the directors' files, and supply what those need. Values in this file are then assertions (default: true with `haproxy`, `nginx`, `ipvsadm` or `backup_of`, or if every director has `keepalived` and this file has no `vrrp`, `scenario` or service with a mode)",
-      ).optional(),
-      proxy_process: stringSchema(
-        'a process name of up to 15 characters',
-        'The name under which HAProxy or nginx runs on your directors, if you have renamed the program',
-        /^\w[\w.-]{0,14}$/,
-      ).optional(),
-      kernel: kernelSchema.optional(),
-      clock: enumSchema(
-        'Clock of `lab test` and `lab measure` (default real). Virtual time skips every wait; `auto` uses it if the lab supports it and gains from it',
-        CLOCK_CHOICES,
-      ).optional(),
-      builds: buildsSchema.describe('Replacements for the programs bundled in the images').optional(),
-      needs: kernelRequirementsSchema(
-        'Kernel features that every director requires; see the node key of the same name',
-      ).optional(),
-      driver: enumSchema(`Load balancer that the directors run (default ${DRIVERS[0]})`, DRIVERS).optional(),
-      segments: z
-        .record(
-          nodeNameSchema('A segment'),
-          segmentSchema,
-          expecting('segments with their subnets: { lan: 192.168.100.0/24 }'),
-        )
-        .meta({
-          description:
-            'Layer-2 networks of the lab. Each is a subnet, a list of subnets, `none` (no addresses), or `{ subnet, mtu }`',
-          examples: [{ wan: '10.0.0.0/24', lan: '192.168.100.0/24' }, { lan: { subnet: '10.0.0.0/24', mtu: 9000 } }],
-        }),
-      nodes: z.record(nodeNameSchema('A node'), nodeSchema, expecting('nodes, each with its kind and addresses')).meta({
-        description: "The lab's nodes",
-        examples: [{ client: { kind: 'client', wan: '10.0.0.48' }, lb: { kind: 'director', wan: '10.0.0.1' } }],
-      }),
-      services: z
-        .record(identifierSchema('A service'), serviceSchema, expecting('services by name'))
-        .describe("The services (default: the ports that the directors' programs serve on each VIP)")
-        .optional(),
-      snat: z
-        .record(identifierSchema('A rule'), snatSchema, expecting('SNAT rules by name'))
-        .describe('SNAT rules of the directors')
-        .optional(),
-      timeouts: timeoutsSchema.optional(),
-      untested: listSchema(
-        stringSchema(
-          'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, instance NAME or hung PROGRAM',
-          'A service',
-          (v) => parseTableEntryKey(v) !== undefined || /^(script|instance|snat|hung) \S/.test(v),
-        ),
-        'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
-        'service',
-      )
-        .describe(
-          "What your files have but the lab need not test: virtual services, ports of the directors' programs, and whatever else a result names",
-        )
-        .optional(),
-      vrrp: z
-        .record(identifierSchema('An instance'), vrrpSchema, expecting('VRRP instances by name'))
-        .describe('VRRP instances that fail VIPs over between directors')
-        .optional(),
-      ospf: z
-        .record(identifierSchema('A domain'), ospfSchema, expecting('OSPF domains by name'))
-        .describe('OSPF domains, in which all directors announce VIPs')
-        .optional(),
-      bgp: z
-        .record(identifierSchema('A domain'), bgpSchema, expecting('BGP domains by name'))
-        .describe('BGP domains, in which all directors announce VIPs')
-        .optional(),
-      lint_ignore: lintSuppressionsSchema
-        .describe('Lint rules to suppress, each with a reason (docs/generated/lint.md)')
-        .optional(),
-      caveats: z
-        .strictObject(
-          {
-            assumed: caveatListSchema('What the lab assumes about your system'),
-            replaced: caveatListSchema('What stand-ins replace'),
-            untested: caveatListSchema('What the scenario does not cover'),
-          },
-          expecting('lists of sentences: { assumed: [...], replaced: [...], untested: [...] }'),
-        )
-        .describe('Printed after every verdict, with the comments that start with `guess:`')
-        .optional(),
-      unconfigured: booleanSchema(
-        'The services do not work until you or the scenario set them up, so `lab up` and `lab test` do not require responses at the start',
-      ).optional(),
-      scenario: z
-        .array(stepSchema, expecting('a list of steps'))
-        .describe('Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance)')
-        .optional(),
-    },
-    expecting('a lab: lab, segments, nodes'),
+export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
+  lab: stringSchema(
+    'a name of at most 41 lower-case letters, digits and hyphens that begins with a letter',
+    "The lab's name",
+    /^[a-z][a-z0-9-]{0,40}$/,
+  ),
+  source: z.string(expecting('a string')).describe('Source of the topology').optional(),
+  from_files: booleanSchema(
+    "Derive the services, VRRP instances and default scenario from the directors' files, and supply what those need. Values in this file are then assertions (default: true with `haproxy`, `nginx`, `ipvsadm` or `backup_of`, or if every director has `keepalived` and this file has no `vrrp`, `scenario` or service with a mode)",
+  ).optional(),
+  proxy_process: stringSchema(
+    'a process name of up to 15 characters',
+    'The name under which HAProxy or nginx runs on your directors, if you have renamed the program',
+    /^\w[\w.-]{0,14}$/,
+  ).optional(),
+  kernel: kernelSchema.optional(),
+  clock: enumSchema(
+    'Clock of `lab test` and `lab measure` (default real). Virtual time skips every wait; `auto` uses it if the lab supports it and gains from it',
+    CLOCK_CHOICES,
+  ).optional(),
+  builds: buildsSchema.describe('Replacements for the programs bundled in the images').optional(),
+  needs: kernelRequirementsSchema(
+    'Kernel features that every director requires; see the node key of the same name',
+  ).optional(),
+  driver: enumSchema(`Load balancer that the directors run (default ${DRIVERS[0]})`, DRIVERS).optional(),
+  segments: recordSchema(
+    'segments with their subnets: { lan: 192.168.100.0/24 }',
+    nodeNameSchema('A segment'),
+    segmentSchema,
+  ).meta({
+    description:
+      'Layer-2 networks of the lab. Each is a subnet, a list of subnets, `none` (no addresses), or `{ subnet, mtu }`',
+    examples: [{ wan: '10.0.0.0/24', lan: '192.168.100.0/24' }, { lan: { subnet: '10.0.0.0/24', mtu: 9000 } }],
+  }),
+  nodes: recordSchema('nodes, each with its kind and addresses', nodeNameSchema('A node'), nodeSchema).meta({
+    description: "The lab's nodes",
+    examples: [{ client: { kind: 'client', wan: '10.0.0.48' }, lb: { kind: 'director', wan: '10.0.0.1' } }],
+  }),
+  services: recordSchema('services by name', identifierSchema('A service'), serviceSchema)
+    .describe("The services (default: the ports that the directors' programs serve on each VIP)")
+    .optional(),
+  snat: recordSchema('SNAT rules by name', identifierSchema('A rule'), snatSchema)
+    .describe('SNAT rules of the directors')
+    .optional(),
+  timeouts: timeoutsSchema.optional(),
+  untested: listSchema(
+    stringSchema(
+      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, instance NAME or hung PROGRAM',
+      'A service',
+      (v) => parseTableEntryKey(v) !== undefined || /^(script|instance|snat|hung) \S/.test(v),
+    ),
+    'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
+    'service',
   )
-  .meta({
-    title: 'lvslab lab file',
-    description: 'A load-balancer testbed: segments, nodes, services, VRRP, and the scenario to test.',
-  });
+    .describe(
+      "What your files have but the lab need not test: virtual services, ports of the directors' programs, and whatever else a result names",
+    )
+    .optional(),
+  vrrp: recordSchema('VRRP instances by name', identifierSchema('An instance'), vrrpSchema)
+    .describe('VRRP instances that fail VIPs over between directors')
+    .optional(),
+  ospf: recordSchema('OSPF domains by name', identifierSchema('A domain'), ospfSchema)
+    .describe('OSPF domains, in which all directors announce VIPs')
+    .optional(),
+  bgp: recordSchema('BGP domains by name', identifierSchema('A domain'), bgpSchema)
+    .describe('BGP domains, in which all directors announce VIPs')
+    .optional(),
+  lint_ignore: lintSuppressionsSchema
+    .describe('Lint rules to suppress, each with a reason (docs/generated/lint.md)')
+    .optional(),
+  caveats: mappingSchema('lists of sentences: { assumed: [...], replaced: [...], untested: [...] }', {
+    assumed: caveatListSchema('What the lab assumes about your system'),
+    replaced: caveatListSchema('What stand-ins replace'),
+    untested: caveatListSchema('What the scenario does not cover'),
+  })
+    .describe('Printed after every verdict, with the comments that start with `guess:`')
+    .optional(),
+  unconfigured: booleanSchema(
+    'The services do not work until you or the scenario set them up, so `lab up` and `lab test` do not require responses at the start',
+  ).optional(),
+  scenario: arraySchema('a list of steps', stepSchema)
+    .describe('Steps of `lab test` (default: a `contract` step for every service, or else for every VRRP instance)')
+    .optional(),
+}).meta({
+  title: 'lvslab lab file',
+  description: 'A load-balancer testbed: segments, nodes, services, VRRP, and the scenario to test.',
+});
 
 /** A lab file that matches the schema. Its names and addresses have not been cross-checked yet. */
 type LabFileContent = z.infer<typeof labFileSchema>;

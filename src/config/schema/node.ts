@@ -11,6 +11,7 @@ import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import {
   addressListSchema,
   addressSchema,
+  arraySchema,
   booleanSchema,
   commandSchema,
   enumSchema,
@@ -20,91 +21,77 @@ import {
   hostAddressSchema,
   integerSchema,
   listSchema,
+  mappingSchema,
   mtuSchema,
   nodeBuildsSchema,
   nodeNameSchema,
   oneOrMore,
   pathSchema,
+  recordSchema,
   stringSchema,
+  textSchema,
+  unionSchema,
 } from './primitives.ts';
 import { bfdSchema } from './routing.ts';
 import { dpvsNodeKeys } from './service.ts';
 
 /** A number, or text without control characters: sysctl.conf has one line per setting. */
-const lineSchema = z.union(
-  [z.string().regex(/^[^\p{Cc}]*$/u, expecting('a number, or text on one line')), z.int()],
-  expecting('a number, or text on one line'),
-);
+const lineSchema = unionSchema('a number, or text on one line', [
+  z.string().regex(/^[^\p{Cc}]*$/u, expecting('a number, or text on one line')),
+  z.int(),
+]);
 
-const segmentAddressesSchema = z
-  .union(
-    [
-      z.literal('none'),
-      hostAddressSchema('address'),
-      z.array(hostAddressSchema('address')).min(1, expecting('at least one address, or none')),
-    ],
-    expecting(`${HOST_ADDRESS_HINT}, a list of these, or none`),
-  )
-  .describe("The node's address on this segment, a list of addresses, or `none` for an interface without an address");
+const segmentAddressesSchema = unionSchema(`${HOST_ADDRESS_HINT}, a list of these, or none`, [
+  z.literal('none'),
+  hostAddressSchema('address'),
+  z.array(hostAddressSchema('address')).min(1, expecting('at least one address, or none')),
+]).describe("The node's address on this segment, a list of addresses, or `none` for an interface without an address");
 
 /** Accepts the interface names found on real machines, such as ens192, enP4p1s0 and bond0.100. */
 const interfaceNameSchema = (description: string) =>
   stringSchema(INTERFACE_NAME_HINT, description, /^[A-Za-z][A-Za-z0-9_.-]{0,14}$/);
 const INTERFACE_NAME_HINT = 'a name of at most 15 letters, digits, dots, hyphens and underscores, such as ens192';
 
-const interfaceNamesSchema = z
-  .record(
-    nodeNameSchema('A segment'),
-    interfaceNameSchema('Interface name'),
-    expecting('interface names by segment: { lan: ens192 }'),
-  )
-  .describe('Interface names by segment (default eth0, eth1 and so on)');
+const interfaceNamesSchema = recordSchema(
+  'interface names by segment: { lan: ens192 }',
+  nodeNameSchema('A segment'),
+  interfaceNameSchema('Interface name'),
+).describe('Interface names by segment (default eth0, eth1 and so on)');
 
-const interfacesSchema = z
-  .array(
-    z.strictObject(
-      {
-        on: nodeNameSchema('The segment that the interface is connected to'),
-        address: addressListSchema('Interface addresses').optional(),
-        name: interfaceNameSchema('Interface name (default eth0, eth1 and so on)').optional(),
-        mtu: mtuSchema("Interface MTU, if smaller than the segment's").optional(),
-      },
-      expecting('an interface: { on: SEGMENT, address: ADDRESS }'),
-    ),
-    expecting('a list of interfaces'),
-  )
-  .describe('Additional interfaces, for a node with more than one on the same segment');
+const interfacesSchema = arraySchema(
+  'a list of interfaces',
+  mappingSchema('an interface: { on: SEGMENT, address: ADDRESS }', {
+    on: nodeNameSchema('The segment that the interface is connected to'),
+    address: addressListSchema('Interface addresses').optional(),
+    name: interfaceNameSchema('Interface name (default eth0, eth1 and so on)').optional(),
+    mtu: mtuSchema("Interface MTU, if smaller than the segment's").optional(),
+  }),
+).describe('Additional interfaces, for a node with more than one on the same segment');
 
 const tunnelSchema = (kind: string) =>
-  z
-    .strictObject(
-      { local: addressSchema('Local address of the tunnel'), remote: addressSchema('Remote address of the tunnel') },
-      expecting('a tunnel: { local: ADDRESS, remote: ADDRESS }'),
-    )
+  mappingSchema('a tunnel: { local: ADDRESS, remote: ADDRESS }', {
+    local: addressSchema('Local address of the tunnel'),
+    remote: addressSchema('Remote address of the tunnel'),
+  })
     .describe(`${kind} tunnel between two addresses`)
     .optional();
 
-const deviceSchema = z
-  .strictObject(
-    {
-      bond: z
-        .union([z.literal(0), z.literal(1), z.literal(4)], expecting('a bonding mode: 0, 1 or 4'))
-        .describe('A bond in this mode: 0 (round-robin), 1 (active-backup) or 4 (LACP)')
-        .optional(),
-      vlan: integerSchema('A VLAN with this id (802.1Q)', 1, 4094).optional(),
-      bridge: z.literal(true, expecting('true')).describe('A bridge').optional(),
-      gre: tunnelSchema('GRE'),
-      ipip: tunnelSchema('IP-in-IP'),
-      over: oneOrMore(
-        stringSchema('a segment or a device of the node', 'The lower device, or devices', (v) => v !== ''),
-        'a segment or a device of the node',
-        'The lower device, or devices',
-      ).optional(),
-      address: addressListSchema('Device addresses').optional(),
-      mtu: mtuSchema('Device MTU, if smaller than that of the lower devices').optional(),
-    },
-    expecting('a device: { bond: 4, over: [SEGMENT, SEGMENT], address: ADDRESS }'),
-  )
+const deviceSchema = mappingSchema('a device: { bond: 4, over: [SEGMENT, SEGMENT], address: ADDRESS }', {
+  bond: unionSchema('a bonding mode: 0, 1 or 4', [z.literal(0), z.literal(1), z.literal(4)])
+    .describe('A bond in this mode: 0 (round-robin), 1 (active-backup) or 4 (LACP)')
+    .optional(),
+  vlan: integerSchema('A VLAN with this id (802.1Q)', 1, 4094).optional(),
+  bridge: z.literal(true, expecting('true')).describe('A bridge').optional(),
+  gre: tunnelSchema('GRE'),
+  ipip: tunnelSchema('IP-in-IP'),
+  over: oneOrMore(
+    textSchema('a segment or a device of the node', 'The lower device, or devices'),
+    'a segment or a device of the node',
+    'The lower device, or devices',
+  ).optional(),
+  address: addressListSchema('Device addresses').optional(),
+  mtu: mtuSchema('Device MTU, if smaller than that of the lower devices').optional(),
+})
   .refine(...exactlyOneOf(DEVICE_KINDS))
   .meta({
     description: 'A virtual network device',
@@ -116,56 +103,46 @@ const deviceSchema = z
 
 const pageTextSchema = stringSchema('up to 1000 characters without $', 'The content', /^[^$\0]{0,1000}$/);
 
-const pageSchema = z
-  .union(
-    [
-      pageTextSchema,
-      z.strictObject({ status: integerSchema('The status', 200, 599), text: pageTextSchema.optional() }),
-      z.strictObject({ file: pathSchema('The file with the content') }),
-    ],
-    expecting('text without $, { status: 204 } or { file: ./page.html }'),
-  )
-  .describe('The content, `{ status, text }` or `{ file }`');
+const pageSchema = unionSchema('text without $, { status: 204 } or { file: ./page.html }', [
+  pageTextSchema,
+  z.strictObject({ status: integerSchema('The status', 200, 599), text: pageTextSchema.optional() }),
+  z.strictObject({ file: pathSchema('The file with the content') }),
+]).describe('The content, `{ status, text }` or `{ file }`');
 
 const gatewaysSchema = listSchema(addressSchema('A gateway'), 'a list of gateways', 'gateway').describe(
   'Gateways, over which connections are spread',
 );
 
-const nextHopSchema = z.union(
+const nextHopSchema = unionSchema(
+  'a gateway address, a segment, a device, blackhole, a list of gateways, or { via: [GATEWAY], bfd: {} }',
   [
-    stringSchema('a gateway address, a segment, a device, or blackhole', 'The next hop or device', (v) => v !== ''),
+    textSchema('a gateway address, a segment, a device, or blackhole', 'The next hop or device'),
     gatewaysSchema,
     z.strictObject({ via: gatewaysSchema, bfd: bfdSchema('BFD, with which a switch stops using a failed director') }),
   ],
-  expecting('a gateway address, a segment, a device, blackhole, a list of gateways, or { via: [GATEWAY], bfd: {} }'),
 );
 
-const programSchema = z
-  .strictObject(
-    {
-      command: commandSchema('Runs the program in the foreground'),
-      ready: oneOrMore(
-        stringSchema(
-          'tcp:PORT, udp:PORT or an absolute path',
-          'A condition',
-          /^((tcp|udp):[1-9]\d{0,4}|\/[!-~]+)$/,
-          (v) => !(Number(v.slice('tcp:'.length)) > 65535),
-        ),
-        'tcp:PORT, udp:PORT or an absolute path',
-        'The program is ready once it listens on this port, or has written this file',
-      ).optional(),
-      reload: oneOrMore(
-        stringSchema('an absolute path', 'A path', (v) => v.startsWith('/')),
-        'an absolute path',
-        'The files that the program reads again on SIGHUP. An edit of them, and the fault `reload`, send that signal and wait for a new child process',
-      ).optional(),
-    },
-    expecting('a program: { command: COMMAND, ready: tcp:80 }'),
-  )
-  .meta({
-    description: 'A supervised program',
-    examples: [{ command: 'haproxy -W -db -f /etc/haproxy.cfg', ready: 'tcp:80' }],
-  });
+const programSchema = mappingSchema('a program: { command: COMMAND, ready: tcp:80 }', {
+  command: commandSchema('Runs the program in the foreground'),
+  ready: oneOrMore(
+    stringSchema(
+      'tcp:PORT, udp:PORT or an absolute path',
+      'A condition',
+      /^((tcp|udp):[1-9]\d{0,4}|\/[!-~]+)$/,
+      (v) => !(Number(v.slice('tcp:'.length)) > 65535),
+    ),
+    'tcp:PORT, udp:PORT or an absolute path',
+    'The program is ready once it listens on this port, or has written this file',
+  ).optional(),
+  reload: oneOrMore(
+    stringSchema('an absolute path', 'A path', (v) => v.startsWith('/')),
+    'an absolute path',
+    'The files that the program reads again on SIGHUP. An edit of them, and the fault `reload`, send that signal and wait for a new child process',
+  ).optional(),
+}).meta({
+  description: 'A supervised program',
+  examples: [{ command: 'haproxy -W -db -f /etc/haproxy.cfg', ready: 'tcp:80' }],
+});
 
 /** A list of required kernel features. */
 export function kernelRequirementsSchema(description: string) {
@@ -177,167 +154,149 @@ export function kernelRequirementsSchema(description: string) {
 }
 
 /** An entry of the `nodes` section. */
-export const nodeSchema = z
-  .object(
-    {
-      kind: enumSchema('Role of the node', NODE_KINDS),
-      kernel: enumSchema(
-        'Kernel that provides the network stack (default: the lab setting)',
-        KERNEL_CHOICES,
-      ).optional(),
-      needs: kernelRequirementsSchema(
-        "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`), `dummy` (dummy devices), `twos` (the scheduler), `namespaces` (entering network namespaces, for keepalived's `net_namespace`). `kernel: auto` picks a kernel that has them",
-      ).optional(),
-      driver: enumSchema('Load balancer that the director runs (default: the lab setting)', DRIVERS).optional(),
-      ...dpvsNodeKeys,
-      interfaces: interfacesSchema.optional(),
-      interface_names: interfaceNamesSchema.optional(),
-      devices: z
-        .record(
-          stringSchema(
-            'a name of at most 15 lower-case letters, digits, dots and hyphens',
-            'A device',
-            /^[a-z][a-z0-9.-]{0,14}$/,
-          ),
-          deviceSchema,
-          expecting('devices by name: { bond1: { bond: 4, over: [...] } }'),
-        )
-        .describe('Bonds, VLANs, bridges and tunnels of the node')
-        .optional(),
-      routes: z
-        .record(
-          stringSchema(
-            'default, or a subnet such as 10.0.0.0/8',
-            'The destination',
-            (v) => v === 'default' || parseSubnet(v) !== undefined || parseAddress(v) !== undefined,
-          ),
-          nextHopSchema,
-          expecting('routes: { default: 192.168.100.1 }'),
-        )
-        .describe(
-          'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`, or to several gateways (ECMP)',
-        )
-        .optional(),
-      lips: listSchema(
-        addressSchema('A local address (LIP) for Full-NAT, on a segment of the director'),
-        'a list of addresses',
-        'address',
-      )
-        .describe('Local addresses (LIPs): the source addresses of this director towards real servers in Full-NAT')
-        .optional(),
-      sysctls: z
-        .record(
-          stringSchema('a sysctl under net., such as net.ipv4.ip_forward', 'A sysctl of the node', (v) =>
-            /^net([./][\w-]+)+$/.test(v),
-          ),
-          lineSchema,
-          expecting('sysctl names, each with its value'),
-        )
-        .describe('Network sysctls, applied before services start')
-        .optional(),
-      serve: z
-        .array(
-          stringSchema(
-            'a port such as 80/tcp, 80/udp, 443/tls, 53/dns or 80/tcp+proxy',
-            'A port',
-            new RegExp(`^[1-9]\\d{0,4}/(${SERVED_PROTOCOLS.join('|')}|(tcp|tls)\\+proxy)$`),
-            (v) => Number.parseInt(v, 10) <= 65535,
-          ),
-          expecting('a list of ports'),
-        )
-        .describe(
-          'Ports that the node serves, in addition to those of its services. `+proxy` expects the PROXY protocol',
-        )
-        .optional(),
-      pages: z
-        .record(
-          stringSchema('a path that starts with / and has no spaces, quotes or query', 'A path', /^\/[^\s"'\\?$]*$/),
-          pageSchema,
-          expecting('pages by path: { /health: ok }'),
-        )
-        .describe('Pages of the built-in web server, for health checks and scripts that expect a certain response')
-        .optional(),
-      hostnames: z
-        .array(stringSchema('a host name', 'A name', /^\w[\w.-]{0,252}$/), expecting('a list of host names'))
-        .describe("Names that resolve to the node's first address on every node")
-        .optional(),
-      manual: booleanSchema(
-        'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script. DPVS gets only its `routes`, and its addresses if the script has no `dpip addr` command',
-      ).optional(),
-      setup: pathSchema(
-        "Your shell script; it runs after the node's addresses are set and before its services start. On a DPVS director, it runs after each start of DPVS",
-      ).optional(),
-      keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
-      ipvsadm: pathSchema(
-        'Your ipvsadm rules, or script of ipvsadm and dpip commands, in place of a keepalived.conf',
-      ).optional(),
-      haproxy: oneOrMore(
-        pathSchema('A file'),
-        'a path',
-        "Your haproxy.cfg, and any further files for `-f`. Debian's HAProxy runs them unchanged",
-      ).optional(),
-      nginx: pathSchema("Your nginx.conf, or a file of its conf.d. Debian's nginx runs it unchanged").optional(),
-      backup_of: nodeNameSchema(
-        "The director whose files this one uses. Its keepalived.conf gets this node's addresses and a lower priority",
-      ).optional(),
-      frr: pathSchema(
-        'Your frr.conf, used unchanged on a director or switch. It supplies the timers and standbys of `bgp` and `ospf`, or the whole section',
-      ).optional(),
-      builds: nodeBuildsSchema.optional(),
-      config_id: stringSchema(
-        'letters, digits, dots, hyphens and underscores',
-        "The name that keepalived compares with `@` conditionals (default: the node's name)",
-        /^\w[\w.-]*$/,
-      ).optional(),
-      config_test: booleanSchema(
-        'Refuse to start if keepalived would skip a part of its configuration (default true). Otherwise it runs as in production, and `configuration.clean` fails',
-      ).optional(),
-      carrier: booleanSchema(
-        'Interfaces lose their carrier when a link is cut (default: only if VRRP tracks an interface or has a sync group)',
-      ).optional(),
-      environment: z
-        .record(
-          stringSchema('a name such as PRIORITY', 'A variable', /^[A-Za-z_]\w*$/),
-          lineSchema,
-          expecting('variables with their values: { PRIORITY: 150 }'),
-        )
-        .describe('Environment variables of keepalived and of `programs`')
-        .optional(),
-      image: stringSchema(
-        'the name of an image, such as my-app:1',
-        'Your image, which the engine must have. Its program replaces the built-in server of a real server, client or host',
-        /^[a-z0-9][\w.:/@-]*$/,
-      ).optional(),
-      packages: listSchema(
-        stringSchema('a Debian package such as haproxy', 'A package', /^[a-z0-9][a-z0-9+.-]+$/),
-        'a list of Debian packages',
-        'package',
-      )
-        .describe("Debian packages to add to the node's image")
-        .optional(),
-      programs: z
-        .record(
-          stringSchema(
-            'a name of at most 31 letters, digits, dots, hyphens and underscores',
-            'A program',
-            /^\w[\w.-]{0,30}$/,
-          ),
-          programSchema,
-          expecting('programs by name: { haproxy: { command: COMMAND } }'),
-        )
-        .describe('Your programs. They start with the node, and faults such as `kill:NODE/PROGRAM` can target them')
-        .optional(),
-      files: z
-        .record(
-          stringSchema('an absolute path in the node', 'A path', (v) => v.startsWith('/')),
-          pathSchema('File'),
-          expecting('files: { /root/rs.sh: ./rs.sh }'),
-        )
-        .describe('Files to copy into the node, keyed by target path')
-        .optional(),
-    },
-    expecting('a node: { kind: ..., SEGMENT: ADDRESS }'),
+export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }', {
+  kind: enumSchema('Role of the node', NODE_KINDS),
+  kernel: enumSchema('Kernel that provides the network stack (default: the lab setting)', KERNEL_CHOICES).optional(),
+  needs: kernelRequirementsSchema(
+    "Kernel features required in addition to the lab's: `netfilter` (iptables, nftables and their modules), `sctp`, `processes` (process events, for keepalived's `track_process`), `dummy` (dummy devices), `twos` (the scheduler), `namespaces` (entering network namespaces, for keepalived's `net_namespace`). `kernel: auto` picks a kernel that has them",
+  ).optional(),
+  driver: enumSchema('Load balancer that the director runs (default: the lab setting)', DRIVERS).optional(),
+  ...dpvsNodeKeys,
+  interfaces: interfacesSchema.optional(),
+  interface_names: interfaceNamesSchema.optional(),
+  devices: recordSchema(
+    'devices by name: { bond1: { bond: 4, over: [...] } }',
+    stringSchema(
+      'a name of at most 15 lower-case letters, digits, dots and hyphens',
+      'A device',
+      /^[a-z][a-z0-9.-]{0,14}$/,
+    ),
+    deviceSchema,
   )
+    .describe('Bonds, VLANs, bridges and tunnels of the node')
+    .optional(),
+  routes: recordSchema(
+    'routes: { default: 192.168.100.1 }',
+    stringSchema(
+      'default, or a subnet such as 10.0.0.0/8',
+      'The destination',
+      (v) => v === 'default' || parseSubnet(v) !== undefined || parseAddress(v) !== undefined,
+    ),
+    nextHopSchema,
+  )
+    .describe(
+      'Static routes. Each maps a destination to a gateway, segment, device or `blackhole`, or to several gateways (ECMP)',
+    )
+    .optional(),
+  lips: listSchema(
+    addressSchema('A local address (LIP) for Full-NAT, on a segment of the director'),
+    'a list of addresses',
+    'address',
+  )
+    .describe('Local addresses (LIPs): the source addresses of this director towards real servers in Full-NAT')
+    .optional(),
+  sysctls: recordSchema(
+    'sysctl names, each with its value',
+    stringSchema('a sysctl under net., such as net.ipv4.ip_forward', 'A sysctl of the node', (v) =>
+      /^net([./][\w-]+)+$/.test(v),
+    ),
+    lineSchema,
+  )
+    .describe('Network sysctls, applied before services start')
+    .optional(),
+  serve: arraySchema(
+    'a list of ports',
+    stringSchema(
+      'a port such as 80/tcp, 80/udp, 443/tls, 53/dns or 80/tcp+proxy',
+      'A port',
+      new RegExp(`^[1-9]\\d{0,4}/(${SERVED_PROTOCOLS.join('|')}|(tcp|tls)\\+proxy)$`),
+      (v) => Number.parseInt(v, 10) <= 65535,
+    ),
+  )
+    .describe('Ports that the node serves, in addition to those of its services. `+proxy` expects the PROXY protocol')
+    .optional(),
+  pages: recordSchema(
+    'pages by path: { /health: ok }',
+    stringSchema('a path that starts with / and has no spaces, quotes or query', 'A path', /^\/[^\s"'\\?$]*$/),
+    pageSchema,
+  )
+    .describe('Pages of the built-in web server, for health checks and scripts that expect a certain response')
+    .optional(),
+  hostnames: arraySchema('a list of host names', stringSchema('a host name', 'A name', /^\w[\w.-]{0,252}$/))
+    .describe("Names that resolve to the node's first address on every node")
+    .optional(),
+  manual: booleanSchema(
+    'Skip automatic service setup (IPVS table, VIPs, sysctls, tunnels) and leave it to your setup script. DPVS gets only its `routes`, and its addresses if the script has no `dpip addr` command',
+  ).optional(),
+  setup: pathSchema(
+    "Your shell script; it runs after the node's addresses are set and before its services start. On a DPVS director, it runs after each start of DPVS",
+  ).optional(),
+  keepalived: pathSchema('Your keepalived.conf, used unchanged in place of the generated one').optional(),
+  ipvsadm: pathSchema(
+    'Your ipvsadm rules, or script of ipvsadm and dpip commands, in place of a keepalived.conf',
+  ).optional(),
+  haproxy: oneOrMore(
+    pathSchema('A file'),
+    'a path',
+    "Your haproxy.cfg, and any further files for `-f`. Debian's HAProxy runs them unchanged",
+  ).optional(),
+  nginx: pathSchema("Your nginx.conf, or a file of its conf.d. Debian's nginx runs it unchanged").optional(),
+  backup_of: nodeNameSchema(
+    "The director whose files this one uses. Its keepalived.conf gets this node's addresses and a lower priority",
+  ).optional(),
+  frr: pathSchema(
+    'Your frr.conf, used unchanged on a director or switch. It supplies the timers and standbys of `bgp` and `ospf`, or the whole section',
+  ).optional(),
+  builds: nodeBuildsSchema.optional(),
+  config_id: stringSchema(
+    'letters, digits, dots, hyphens and underscores',
+    "The name that keepalived compares with `@` conditionals (default: the node's name)",
+    /^\w[\w.-]*$/,
+  ).optional(),
+  config_test: booleanSchema(
+    'Refuse to start if keepalived would skip a part of its configuration (default true). Otherwise it runs as in production, and `configuration.clean` fails',
+  ).optional(),
+  carrier: booleanSchema(
+    'Interfaces lose their carrier when a link is cut (default: only if VRRP tracks an interface or has a sync group)',
+  ).optional(),
+  environment: recordSchema(
+    'variables with their values: { PRIORITY: 150 }',
+    stringSchema('a name such as PRIORITY', 'A variable', /^[A-Za-z_]\w*$/),
+    lineSchema,
+  )
+    .describe('Environment variables of keepalived and of `programs`')
+    .optional(),
+  image: stringSchema(
+    'the name of an image, such as my-app:1',
+    'Your image, which the engine must have. Its program replaces the built-in server of a real server, client or host',
+    /^[a-z0-9][\w.:/@-]*$/,
+  ).optional(),
+  packages: listSchema(
+    stringSchema('a Debian package such as haproxy', 'A package', /^[a-z0-9][a-z0-9+.-]+$/),
+    'a list of Debian packages',
+    'package',
+  )
+    .describe("Debian packages to add to the node's image")
+    .optional(),
+  programs: recordSchema(
+    'programs by name: { haproxy: { command: COMMAND } }',
+    stringSchema(
+      'a name of at most 31 letters, digits, dots, hyphens and underscores',
+      'A program',
+      /^\w[\w.-]{0,30}$/,
+    ),
+    programSchema,
+  )
+    .describe('Your programs. They start with the node, and faults such as `kill:NODE/PROGRAM` can target them')
+    .optional(),
+  files: recordSchema(
+    'files: { /root/rs.sh: ./rs.sh }',
+    stringSchema('an absolute path in the node', 'A path', (v) => v.startsWith('/')),
+    pathSchema('File'),
+  )
+    .describe('Files to copy into the node, keyed by target path')
+    .optional(),
+})
   .catchall(segmentAddressesSchema)
   .meta({
     description: 'A node. In addition to the keys below, add `SEGMENT: ADDRESS` for each segment it is connected to',

@@ -27,9 +27,34 @@ export function integerSchema(description: string, min: number, max: number) {
   return z.int(error).min(min, error).max(max, error).describe(`${description}: ${expected}`);
 }
 
+/** A string that is not empty. */
+export function textSchema(expected: string, description: string) {
+  return stringSchema(expected, description, (v) => v !== '');
+}
+
+/** A mapping with these keys and no others. */
+export function mappingSchema<Shape extends z.ZodRawShape>(expected: string, shape: Shape) {
+  return z.strictObject(shape, expecting(expected));
+}
+
+/** A mapping whose keys the user chooses. */
+export function recordSchema<T extends z.ZodType>(expected: string, key: z.ZodString, value: T) {
+  return z.record(key, value, expecting(expected));
+}
+
+/** A value that can be written in several forms. */
+export function unionSchema<const Forms extends readonly z.ZodType[]>(expected: string, forms: Forms) {
+  return z.union(forms, expecting(expected));
+}
+
+/** A list, which may be empty. */
+export function arraySchema<T extends z.ZodType>(expected: string, item: T) {
+  return z.array(item, expecting(expected));
+}
+
 /** A list of at least one `noun`. */
 export function listSchema<T extends z.ZodType>(item: T, expected: string, noun: string) {
-  return z.array(item, expecting(expected)).min(1, expecting(`at least one ${noun}`));
+  return arraySchema(expected, item).min(1, expecting(`at least one ${noun}`));
 }
 
 /** The arguments of `refine` for a mapping that must have exactly one of some keys. */
@@ -41,12 +66,12 @@ export function exactlyOneOf<Key extends string>(keys: readonly Key[]) {
 
 /** One of a fixed set of keywords. */
 export function enumSchema<const T extends readonly [string, ...string[]]>(description: string, values: T) {
-  return z.enum(values, { error: `expected one of ${values.join(', ')}` }).describe(description);
+  return z.enum(values, expecting(`one of ${values.join(', ')}`)).describe(description);
 }
 
 /** A boolean. */
 export function booleanSchema(description: string) {
-  return z.boolean({ error: 'expected true or false' }).describe(description);
+  return z.boolean(expecting('true or false')).describe(description);
 }
 
 /** Builds the zod options that report "expected ..." for a value of the wrong type. */
@@ -73,6 +98,8 @@ export function durationSchema(description: string, min: string, max: string, un
     return ms !== undefined && ms >= minMs && ms <= maxMs && ms % stepMs === 0;
   });
 }
+/** A timeout or an interval of something that is polled. */
+export const timerSchema = (description: string) => durationSchema(description, '10ms', '60m');
 /** A shell command, on one or more lines. */
 export const commandSchema = (description: string) => stringSchema('a command', description, isShellCommand);
 /** Returns whether a string can be passed to a shell: it is not blank and contains no NUL. */
@@ -80,8 +107,7 @@ export function isShellCommand(value: string): boolean {
   return value.trim() !== '' && !value.includes('\0');
 }
 /** A file, relative to the lab file. */
-export const pathSchema = (description: string) =>
-  stringSchema('a path relative to the lab file', description, (v) => v !== '');
+export const pathSchema = (description: string) => textSchema('a path relative to the lab file', description);
 
 /** Names of nodes and segments become interface names, which Linux limits to 15 characters. */
 const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
@@ -119,11 +145,9 @@ export const subnetSchema = (description: string) =>
 
 /** One value or a list of them. */
 export function oneOrMore<T extends z.ZodType>(item: T, expected: string, description: string) {
-  return z
-    .union([item, z.array(item).min(1, { error: 'expected at least one item' })], {
-      error: `expected ${expected}, or a list of these`,
-    })
-    .describe(`${description}: ${expected}, or a list of these`);
+  const hint = `${expected}, or a list of these`;
+  const list = z.array(item).min(1, expecting('at least one item'));
+  return unionSchema(hint, [item, list]).describe(`${description}: ${hint}`);
 }
 
 /** One address or several. */
@@ -136,13 +160,10 @@ export const portSchema = (description: string) => integerSchema(description, 1,
 
 /** A custom build or a Debian package version. Versions must be strings, because YAML would read 10.10 as 10.1. */
 const programSchema = (description: string, version: string) =>
-  stringSchema(
-    `a path relative to the lab file, or a quoted version from a Debian release ("${version}")`,
-    description,
-    (v) => v !== '',
-  );
+  textSchema(`a path relative to the lab file, or a quoted version from a Debian release ("${version}")`, description);
 
-export const buildsSchema = z.strictObject(
+export const buildsSchema = mappingSchema(
+  'replacements for the bundled programs: { keepalived: ./build/keepalived, frr: "10.3" }',
   {
     keepalived: programSchema(
       'The keepalived binary for IPVS directors, or its build or install folder',
@@ -153,7 +174,6 @@ export const buildsSchema = z.strictObject(
       '10.3',
     ).optional(),
   },
-  expecting('replacements for the bundled programs: { keepalived: ./build/keepalived, frr: "10.3" }'),
 );
 
 /** The keepalived of one director. */
@@ -163,9 +183,6 @@ export const keepalivedBuildSchema = (description: string) =>
     '2.2.7',
   );
 
-export const nodeBuildsSchema = z
-  .strictObject(
-    { keepalived: keepalivedBuildSchema("This director's keepalived") },
-    expecting('{ keepalived: "2.2.7" }'),
-  )
-  .describe("Overrides the lab's `builds` and `--keepalived` on a kernel LVS director");
+export const nodeBuildsSchema = mappingSchema('{ keepalived: "2.2.7" }', {
+  keepalived: keepalivedBuildSchema("This director's keepalived"),
+}).describe("Overrides the lab's `builds` and `--keepalived` on a kernel LVS director");

@@ -27,12 +27,17 @@ import {
   isShellCommand,
   LOOPBACK_ADDRESSES,
   listSchema,
+  mappingSchema,
   nodeNameSchema,
   pathSchema,
   portSchema,
   realServerKeySchema,
+  recordSchema,
   stringSchema,
   subnetSchema,
+  textSchema,
+  timerSchema,
+  unionSchema,
 } from './primitives.ts';
 
 const accessListSchema = (description: string) =>
@@ -80,12 +85,11 @@ export const dpvsNodeKeys = {
     "How a DPVS director accesses its NICs: through packet sockets on the engine's kernel (`af_packet`, the default), or exclusively as virtio NICs of a virtual machine (`virtio`)",
     PORT_BACKENDS,
   ).optional(),
-  port_names: z
-    .record(
-      nodeNameSchema('A segment'),
-      stringSchema('a name such as dpdk1', 'Port name', /^[A-Za-z][\w.-]{0,10}$/),
-      expecting('port names by segment: { lan: dpdk1 }'),
-    )
+  port_names: recordSchema(
+    'port names by segment: { lan: dpdk1 }',
+    nodeNameSchema('A segment'),
+    stringSchema('a name such as dpdk1', 'Port name', /^[A-Za-z][\w.-]{0,10}$/),
+  )
     .describe(
       'DPVS port names by segment (default: NAME for an interface named NAME.kni, otherwise dpdk0, dpdk1 and so on)',
     )
@@ -146,95 +150,72 @@ const pageSchema = z.union([
 
 /** Maximum number of pages in one health check. */
 const MAX_PAGES = 100;
-const pageCountError = `expected one to ${MAX_PAGES} pages`;
+const pageCountError = expecting(`one to ${MAX_PAGES} pages`);
 
 const webCheckSchema = (checker: string) =>
-  z
-    .union(
-      [pageSchema, z.array(pageSchema).min(1, { error: pageCountError }).max(MAX_PAGES, { error: pageCountError })],
-      expecting(
-        `${URL_PATH_HINT}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MAX_PAGES} of these`,
-      ),
-    )
+  unionSchema(
+    `${URL_PATH_HINT}, or { path: /, host: NAME, status: 200, digest: ... }, or a list of at most ${MAX_PAGES} of these`,
+    [pageSchema, z.array(pageSchema).min(1, pageCountError).max(MAX_PAGES, pageCountError)],
+  )
     .describe(`${checker}: a path to request, or \`{ path, host, status, digest, regex }\`, or a list of these`)
     .optional();
 
-const customCheckSchema = z
-  .union(
-    [
-      durationSchema('Longest timeout of any check', '10ms', '60m'),
-      z.strictObject({
-        timeout: durationSchema('Longest timeout of any check', '10ms', '60m'),
-        pages: integerSchema('Maximum number of pages in any check (`url` in HTTP_GET and SSL_GET)', 1, MAX_PAGES),
-      }),
-    ],
-    expecting('a duration such as 3s, or { timeout: 3s, pages: 2 }'),
-  )
+const customCheckSchema = unionSchema('a duration such as 3s, or { timeout: 3s, pages: 2 }', [
+  timerSchema('Longest timeout of any check'),
+  z.strictObject({
+    timeout: timerSchema('Longest timeout of any check'),
+    pages: integerSchema('Maximum number of pages in any check (`url` in HTTP_GET and SSL_GET)', 1, MAX_PAGES),
+  }),
+])
   .describe(
     'Use the checks in a custom keepalived.conf (`keepalived:`), when they differ between real servers or a server has several. Specify the longest timeout, or `{ timeout, pages }`, and set the other timers to those of the slowest check',
   )
   .optional();
 
-const healthSchema = z
-  .strictObject(
-    {
-      tcp: durationSchema('TCP_CHECK: a connection must open within this time', '10ms', '60m').optional(),
-      http: webCheckSchema('HTTP_GET'),
-      ssl: webCheckSchema('SSL_GET'),
-      misc: z
-        .union(
-          [
-            commandSchema('Exits with 0 if the server is healthy'),
-            z.strictObject({
-              script: commandSchema('The command'),
-              dynamic: booleanSchema('The exit code sets the weight: 2 to 255 means 0 to 253 (misc_dynamic)'),
-            }),
-          ],
-          expecting('a command, or { script: COMMAND, dynamic: true }'),
-        )
-        .describe(
-          'MISC_CHECK: a command to run on the director, or `{ script, dynamic }`; {address} and {port} expand to those of the real server',
-        )
-        .optional(),
-      dns: z
-        .strictObject(
-          {
-            // keepalived 2.3 misreads a dot after one character as an empty label (dns_name_handler in
-            // check/check_dns.c).
-            name: stringSchema('a name such as www.example.com, or . alone', 'Name to query', isDnsName).refine(
-              (name) => !/^[^.]\../.test(name),
-              {
-                error:
-                  'keepalived rejects names whose first label is a single character; expected a name such as www.example.com',
-              },
-            ),
-            type: enumSchema('Record type (default A)', DNS_TYPES).optional(),
-          },
-          expecting('a query: { name: NAME }'),
-        )
-        .describe('DNS_CHECK: a query that the server must answer')
-        .optional(),
-      udp: durationSchema('UDP_CHECK: no ICMP port unreachable comes back within this time', '10ms', '60m').optional(),
-      ping: durationSchema('PING_CHECK: an echo reply must come back within this time', '10ms', '60m').optional(),
-      custom: customCheckSchema,
-      timeout: durationSchema(
-        'Timeout of one attempt, where the check does not set it (default 3s)',
-        '10ms',
-        '60m',
-      ).optional(),
-      interval: durationSchema('Interval between checks of a real server (delay_loop)', '10ms', '60m'),
-      port: integerSchema("Port to check (default: the real server's)", 1, 65535).optional(),
-      retry: integerSchema('Retries before the server counts as down (default 1)', 0, 100).optional(),
-      retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
-      warmup: durationSchema(
-        'Maximum random delay before the first check after startup (warmup, default: `interval`)',
-        '0s',
-        '60m',
-      ).optional(),
-      inhibit: booleanSchema('A server that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
-    },
-    expecting('a health check: { tcp: 3s, interval: 3s }'),
-  )
+const healthSchema = mappingSchema('a health check: { tcp: 3s, interval: 3s }', {
+  tcp: timerSchema('TCP_CHECK: a connection must open within this time').optional(),
+  http: webCheckSchema('HTTP_GET'),
+  ssl: webCheckSchema('SSL_GET'),
+  misc: unionSchema('a command, or { script: COMMAND, dynamic: true }', [
+    commandSchema('Exits with 0 if the server is healthy'),
+    z.strictObject({
+      script: commandSchema('The command'),
+      dynamic: booleanSchema('The exit code sets the weight: 2 to 255 means 0 to 253 (misc_dynamic)'),
+    }),
+  ])
+    .describe(
+      'MISC_CHECK: a command to run on the director, or `{ script, dynamic }`; {address} and {port} expand to those of the real server',
+    )
+    .optional(),
+  dns: mappingSchema('a query: { name: NAME }', {
+    // keepalived 2.3 misreads a dot after one character as an empty label (dns_name_handler in
+    // check/check_dns.c).
+    name: stringSchema('a name such as www.example.com, or . alone', 'Name to query', isDnsName).refine(
+      (name) => !/^[^.]\../.test(name),
+      {
+        error:
+          'keepalived rejects names whose first label is a single character; expected a name such as www.example.com',
+      },
+    ),
+    type: enumSchema('Record type (default A)', DNS_TYPES).optional(),
+  })
+    .describe('DNS_CHECK: a query that the server must answer')
+    .optional(),
+  udp: timerSchema('UDP_CHECK: no ICMP port unreachable comes back within this time').optional(),
+  ping: timerSchema('PING_CHECK: an echo reply must come back within this time').optional(),
+  custom: customCheckSchema,
+  timeout: timerSchema('Timeout of one attempt, where the check does not set it (default 3s)').optional(),
+  interval: timerSchema('Interval between checks of a real server (delay_loop)'),
+  port: portSchema("Port to check (default: the real server's)").optional(),
+  retry: integerSchema('Retries before the server counts as down (default 1)', 0, 100).optional(),
+  retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
+  warmup: durationSchema(
+    'Maximum random delay before the first check after startup (warmup, default: `interval`)',
+    '0s',
+    '60m',
+  ).optional(),
+  inhibit: booleanSchema('A server that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
+})
   .refine(...exactlyOneOf(HEALTH_PROBES))
   .meta({
     description: 'Health check that keepalived runs against each real server',
@@ -244,19 +225,14 @@ const healthSchema = z
     ],
   });
 
-const quorumSchema = z
-  .strictObject(
-    {
-      weight: integerSchema('Required total weight of healthy real servers', 1, MAX_WEIGHT),
-      up: commandSchema('Command run on the director when the quorum is reached (quorum_up)').optional(),
-      down: commandSchema('Command run on the director when the quorum is lost (quorum_down)').optional(),
-    },
-    expecting('a quorum: { weight: 2, up: COMMAND, down: COMMAND }'),
-  )
-  .meta({
-    description: 'Quorum of live real servers, and commands to run when it is reached and lost',
-    examples: [{ weight: 2, up: 'echo up >> /tmp/quorum', down: 'echo down >> /tmp/quorum' }],
-  });
+const quorumSchema = mappingSchema('a quorum: { weight: 2, up: COMMAND, down: COMMAND }', {
+  weight: integerSchema('Required total weight of healthy real servers', 1, MAX_WEIGHT),
+  up: commandSchema('Command run on the director when the quorum is reached (quorum_up)').optional(),
+  down: commandSchema('Command run on the director when the quorum is lost (quorum_down)').optional(),
+}).meta({
+  description: 'Quorum of live real servers, and commands to run when it is reached and lost',
+  examples: [{ weight: 2, up: 'echo up >> /tmp/quorum', down: 'echo down >> /tmp/quorum' }],
+});
 
 /** keepalived startup and shutdown options, shared by services and SNAT rules. */
 const alphaOmegaKeys = {
@@ -264,276 +240,220 @@ const alphaOmegaKeys = {
   omega: booleanSchema("Also run the quorum's `down` command when keepalived stops (omega)").optional(),
 };
 
-const snatHealthSchema = z
-  .strictObject(
-    {
-      misc: stringSchema(
-        'a command (SNAT has no port to connect to, so a command is its only check)',
-        'MISC_CHECK: runs on the director and exits with 0 if the address is usable; {address} and {protocol} expand to those of the rule',
-        isShellCommand,
-      ),
-      timeout: durationSchema('Timeout of one attempt (default 3s)', '10ms', '60m').optional(),
-      interval: durationSchema('Interval between checks (delay_loop)', '10ms', '60m'),
-      retry: integerSchema('Retries before the address counts as down (default 1)', 0, 100).optional(),
-      retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
-      inhibit: booleanSchema(
-        'An address that is down stays in the table with weight 0 (inhibit_on_failure)',
-      ).optional(),
-    },
-    expecting('a health check: { misc: COMMAND, interval: 3s }'),
-  )
-  .describe('Health check that keepalived runs for each protocol of the rule: a command (dpvs)');
+const snatHealthSchema = mappingSchema('a health check: { misc: COMMAND, interval: 3s }', {
+  misc: stringSchema(
+    'a command (SNAT has no port to connect to, so a command is its only check)',
+    'MISC_CHECK: runs on the director and exits with 0 if the address is usable; {address} and {protocol} expand to those of the rule',
+    isShellCommand,
+  ),
+  timeout: timerSchema('Timeout of one attempt (default 3s)').optional(),
+  interval: timerSchema('Interval between checks (delay_loop)'),
+  retry: integerSchema('Retries before the address counts as down (default 1)', 0, 100).optional(),
+  retry_delay: durationSchema('Delay before a retry (delay_before_retry, default 1s)', '0s', '60m').optional(),
+  inhibit: booleanSchema('An address that is down stays in the table with weight 0 (inhibit_on_failure)').optional(),
+}).describe('Health check that keepalived runs for each protocol of the rule: a command (dpvs)');
 
 /** Minimum, maximum and granularity of IPVS timeouts: whole seconds, up to a month. */
 const IPVS_TIMEOUT_RANGE = ['1s', '44640m', '1s'] as const;
 
 const THRESHOLD_RANGE = [1, 2 ** 31 - 1] as const;
-const limitSchema = z
-  .union(
-    [
-      integerSchema('Maximum number of connections', ...THRESHOLD_RANGE),
-      z.strictObject({
-        upper: integerSchema('Maximum number of connections (uthreshold)', ...THRESHOLD_RANGE),
-        lower: integerSchema('New connections resume below this number (lthreshold)', ...THRESHOLD_RANGE),
-      }),
-    ],
-    expecting('a number of connections, or { upper: 1000, lower: 800 }'),
-  )
-  .meta({
-    description:
-      'Maximum number of connections, including closed ones that have not expired yet. New connections resume below three quarters of the limit, or below `lower` with `{ upper, lower }`',
-    examples: [1000, { upper: 1000, lower: 800 }],
-  });
+const limitSchema = unionSchema('a number of connections, or { upper: 1000, lower: 800 }', [
+  integerSchema('Maximum number of connections', ...THRESHOLD_RANGE),
+  z.strictObject({
+    upper: integerSchema('Maximum number of connections (uthreshold)', ...THRESHOLD_RANGE),
+    lower: integerSchema('New connections resume below this number (lthreshold)', ...THRESHOLD_RANGE),
+  }),
+]).meta({
+  description:
+    'Maximum number of connections, including closed ones that have not expired yet. New connections resume below three quarters of the limit, or below `lower` with `{ upper, lower }`',
+  examples: [1000, { upper: 1000, lower: 800 }],
+});
 
-const realServerSchema = z
-  .union(
-    [
-      integerSchema('Weight', 0, MAX_WEIGHT),
-      z.strictObject({
-        weight: integerSchema('Weight', 0, MAX_WEIGHT),
-        port: portSchema('Port, if different from the service port (nat and fnat)').optional(),
-        address: addressSchema('Address to use, if the node has several').optional(),
-        mode: enumSchema(
-          "Forwarding mode, if different from the service's (nat, dr and tun can be mixed)",
-          MODES,
-        ).optional(),
-        limit: limitSchema.optional(),
-      }),
-    ],
-    expecting(`a weight from 0 to ${MAX_WEIGHT}, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }`),
-  )
-  .meta({
-    description: 'A weight, or `{ weight, port, address, mode, limit }`',
-    examples: [100, { weight: 100, port: 8080 }],
-  });
-
-const persistenceSchema = z
-  .union(
-    [
-      durationSchema('Persistence timeout', ...IPVS_TIMEOUT_RANGE),
-      z.strictObject({
-        time: durationSchema('How long a client stays with its real server', ...IPVS_TIMEOUT_RANGE),
-        mask: integerSchema('Prefix length; clients in the same prefix are treated as one', 1, 128),
-      }),
-    ],
-    expecting(`${describeDurationRange(...IPVS_TIMEOUT_RANGE)}, or { time: 50s, mask: 24 }`),
-  )
-  .meta({
-    description: 'How long a client stays with the same real server: a duration, or `{ time, mask }`',
-    examples: ['60s', { time: '60s', mask: 24 }],
-  });
-
-const tunnelSchema = z
-  .union(
-    [
-      enumSchema('Encapsulation type', TUNNEL_KINDS),
-      z.strictObject({
-        kind: enumSchema('Encapsulation type', TUNNEL_KINDS),
-        checksum: booleanSchema('Add a checksum of the encapsulated packet').optional(),
-      }),
-    ],
-    expecting(`one of ${TUNNEL_KINDS.join(', ')}, or { kind: gre, checksum: true }`),
-  )
-  .describe(
-    `Encapsulation for tun mode: ${TUNNEL_KINDS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
-  );
-
-const requestSchema = z
-  .strictObject(
-    {
-      host: stringSchema(
-        'a host name',
-        'The Host header and TLS server name (default: the VIP), or the name that the app `dns` resolves',
-        (v) => /^[\w.-]{1,253}$/.test(v),
-      ).optional(),
-      path: stringSchema('a path that starts with / and has no spaces', 'The path and query (default /)', (v) =>
-        /^\/[!-~]{0,1000}$/.test(v),
-      ).optional(),
-      data: stringSchema('up to 1000 characters', 'The message for the app `raw`', (v) =>
-        /^[^\0]{1,1000}$/.test(v),
-      ).optional(),
-    },
-    expecting('{ host: NAME, path: PATH } or { data: TEXT }'),
-  )
-  .meta({ description: 'What clients send', examples: [{ host: 'shop.example.com', path: '/health' }] });
-
-const responseSchema = z
-  .strictObject(
-    {
-      status: integerSchema(
-        'The HTTP status (default: any below 500). For DNS: 200 with records, 204 without, 403 for REFUSED, 404 for NXDOMAIN',
-        200,
-        599,
-      ).optional(),
-      contains: stringSchema('up to 1000 characters', 'Text that the content must include', (v) =>
-        /^[^\0]{1,1000}$/.test(v),
-      ).optional(),
-    },
-    expecting('{ status: STATUS, contains: TEXT }'),
-  )
-  .meta({
-    description: 'The expected response (default: the status and content that the service has at the start)',
-    examples: [{ status: 301 }],
-  });
-
-/** An entry of the `services` section. */
-export const serviceSchema = z
-  .strictObject(
-    {
-      vip: addressSchema('The virtual IP address (VIP) that clients connect to'),
-      port: integerSchema(
-        'Service port, and the default port of the real servers; 0 matches every port of the VIP that no other service uses, and requires persistence',
-        0,
-        65535,
-      ),
-      mark: integerSchema(
-        'Firewall mark that identifies the service instead of VIP and port. Services with the same mark share one table entry. On directors without a setup script, packets are marked automatically',
-        1,
-        4294967295,
-      ).optional(),
-      protocol: enumSchema('Transport (default tcp)', PROTOCOLS).optional(),
-      request: requestSchema.optional(),
-      response: responseSchema.optional(),
-      servers: listSchema(nodeNameSchema('A node'), 'a list of nodes', 'node')
-        .describe(
-          'For a service without `mode`: the nodes that must serve its requests, recognized by the `X-Server` header that `serve` adds (default: those that do at the start)',
-        )
-        .optional(),
+const realServerSchema = unionSchema(
+  `a weight from 0 to ${MAX_WEIGHT}, or { weight: ..., port: ..., address: ..., mode: ..., limit: ... }`,
+  [
+    integerSchema('Weight', 0, MAX_WEIGHT),
+    z.strictObject({
+      weight: integerSchema('Weight', 0, MAX_WEIGHT),
+      port: portSchema('Port, if different from the service port (nat and fnat)').optional(),
+      address: addressSchema('Address to use, if the node has several').optional(),
       mode: enumSchema(
-        'Forwarding mode. Without it, the service is a black box that a proxy, NAT rules or a daemon on the directors serves',
+        "Forwarding mode, if different from the service's (nat, dr and tun can be mixed)",
         MODES,
       ).optional(),
-      tunnel: tunnelSchema.optional(),
-      scheduler: enumSchema('Scheduler of the service (default rr)', SCHEDULERS).optional(),
-      hash: enumSchema("For sh and mh: what is hashed in addition to the client's address (sh-port, mh-port)", [
-        'port',
-      ]).optional(),
-      fallback: booleanSchema(
-        'For sh and mh: use another real server if the selected one is overloaded or has weight 0 (sh-fallback, mh-fallback). Otherwise its clients get no response',
-      ).optional(),
-      ops: booleanSchema(
-        'One-packet scheduling (ops): schedule each datagram separately, even from the same client port',
-      ).optional(),
-      reals: z
-        .record(
-          realServerKeySchema('A real server'),
-          realServerSchema,
-          expecting('real servers with their weights: { rs1: 100 }'),
-        )
-        .describe(
-          'The real servers and their weights; required with `mode`. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
-        )
-        .optional(),
-      lips: listSchema(addressSchema('A LIP of a director'), 'a list of LIPs', 'LIP')
-        .describe(
-          "Which of the directors' LIPs the service uses (fnat; default: those on links that face its real servers)",
-        )
-        .optional(),
-      masquerade: booleanSchema(
-        "For nat: declares that your firewall rules replace the client address with the director's, so real servers need no route to the client (default: true if a director's setup script runs iptables with MASQUERADE or SNAT for the VIP)",
-      ).optional(),
-      persistence: persistenceSchema.optional(),
-      health: healthSchema.optional(),
-      quorum: quorumSchema.optional(),
-      ...alphaOmegaKeys,
-      suspend: z
-        .union([z.boolean(), z.literal('table')], expecting('true, false or table'))
-        .describe(
-          'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. Use `table` if your notify scripts add the service to the table when the director gets the VIP, and remove it afterwards',
-        )
-        .optional(),
-      sorry: stringSchema(
-        `a node name, or ${LOOPBACK_ADDRESSES.join(' or ')} for the director itself`,
-        'The node that serves requests when quorum is lost (sorry_server)',
-        (v) => LOOPBACK_ADDRESSES.includes(v) || nodeNameSchema('').safeParse(v).success,
-      ).optional(),
-      app: enumSchema(
-        "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), smtp (a mail sink), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`), raw (a custom server that replies to `request.data`), connect (a custom server that only has to accept connections). Without `mode`, the default is detected when a test begins",
-        APPS,
-      ).optional(),
-      ...dpvsServiceKeys,
-    },
-    expecting('a service: { vip: ..., port: ..., mode: ..., reals: ... }'),
+      limit: limitSchema.optional(),
+    }),
+  ],
+).meta({
+  description: 'A weight, or `{ weight, port, address, mode, limit }`',
+  examples: [100, { weight: 100, port: 8080 }],
+});
+
+const persistenceSchema = unionSchema(`${describeDurationRange(...IPVS_TIMEOUT_RANGE)}, or { time: 50s, mask: 24 }`, [
+  durationSchema('Persistence timeout', ...IPVS_TIMEOUT_RANGE),
+  z.strictObject({
+    time: durationSchema('How long a client stays with its real server', ...IPVS_TIMEOUT_RANGE),
+    mask: integerSchema('Prefix length; clients in the same prefix are treated as one', 1, 128),
+  }),
+]).meta({
+  description: 'How long a client stays with the same real server: a duration, or `{ time, mask }`',
+  examples: ['60s', { time: '60s', mask: 24 }],
+});
+
+const tunnelSchema = unionSchema(`one of ${TUNNEL_KINDS.join(', ')}, or { kind: gre, checksum: true }`, [
+  enumSchema('Encapsulation type', TUNNEL_KINDS),
+  z.strictObject({
+    kind: enumSchema('Encapsulation type', TUNNEL_KINDS),
+    checksum: booleanSchema('Add a checksum of the encapsulated packet').optional(),
+  }),
+]).describe(
+  `Encapsulation for tun mode: ${TUNNEL_KINDS.join(', ')} (UDP port ${GUE_PORT}), or \`{ kind, checksum }\` (default ipip)`,
+);
+
+const requestSchema = mappingSchema('{ host: NAME, path: PATH } or { data: TEXT }', {
+  host: stringSchema(
+    'a host name',
+    'The Host header and TLS server name (default: the VIP), or the name that the app `dns` resolves',
+    (v) => /^[\w.-]{1,253}$/.test(v),
+  ).optional(),
+  path: stringSchema('a path that starts with / and has no spaces', 'The path and query (default /)', (v) =>
+    /^\/[!-~]{0,1000}$/.test(v),
+  ).optional(),
+  data: stringSchema('up to 1000 characters', 'The message for the app `raw`', (v) =>
+    /^[^\0]{1,1000}$/.test(v),
+  ).optional(),
+}).meta({ description: 'What clients send', examples: [{ host: 'shop.example.com', path: '/health' }] });
+
+const responseSchema = mappingSchema('{ status: STATUS, contains: TEXT }', {
+  status: integerSchema(
+    'The HTTP status (default: any below 500). For DNS: 200 with records, 204 without, 403 for REFUSED, 404 for NXDOMAIN',
+    200,
+    599,
+  ).optional(),
+  contains: stringSchema('up to 1000 characters', 'Text that the content must include', (v) =>
+    /^[^\0]{1,1000}$/.test(v),
+  ).optional(),
+}).meta({
+  description: 'The expected response (default: the status and content that the service has at the start)',
+  examples: [{ status: 301 }],
+});
+
+/** An entry of the `services` section. */
+export const serviceSchema = mappingSchema('a service: { vip: ..., port: ..., mode: ..., reals: ... }', {
+  vip: addressSchema('The virtual IP address (VIP) that clients connect to'),
+  port: integerSchema(
+    'Service port, and the default port of the real servers; 0 matches every port of the VIP that no other service uses, and requires persistence',
+    0,
+    65535,
+  ),
+  mark: integerSchema(
+    'Firewall mark that identifies the service instead of VIP and port. Services with the same mark share one table entry. On directors without a setup script, packets are marked automatically',
+    1,
+    4294967295,
+  ).optional(),
+  protocol: enumSchema('Transport (default tcp)', PROTOCOLS).optional(),
+  request: requestSchema.optional(),
+  response: responseSchema.optional(),
+  servers: listSchema(nodeNameSchema('A node'), 'a list of nodes', 'node')
+    .describe(
+      'For a service without `mode`: the nodes that must serve its requests, recognized by the `X-Server` header that `serve` adds (default: those that do at the start)',
+    )
+    .optional(),
+  mode: enumSchema(
+    'Forwarding mode. Without it, the service is a black box that a proxy, NAT rules or a daemon on the directors serves',
+    MODES,
+  ).optional(),
+  tunnel: tunnelSchema.optional(),
+  scheduler: enumSchema('Scheduler of the service (default rr)', SCHEDULERS).optional(),
+  hash: enumSchema("For sh and mh: what is hashed in addition to the client's address (sh-port, mh-port)", [
+    'port',
+  ]).optional(),
+  fallback: booleanSchema(
+    'For sh and mh: use another real server if the selected one is overloaded or has weight 0 (sh-fallback, mh-fallback). Otherwise its clients get no response',
+  ).optional(),
+  ops: booleanSchema(
+    'One-packet scheduling (ops): schedule each datagram separately, even from the same client port',
+  ).optional(),
+  reals: recordSchema(
+    'real servers with their weights: { rs1: 100 }',
+    realServerKeySchema('A real server'),
+    realServerSchema,
   )
-  .meta({
-    description:
-      'A service: its VIP, port and expected response, and the mode, scheduler and real servers if LVS balances it',
-    examples: [
-      {
-        vip: '10.0.0.100',
-        port: 80,
-        mode: 'dr',
-        reals: { rs1: 1, rs2: 1 },
-        health: { tcp: '1s', interval: '3s' },
-      },
-    ],
-  });
+    .describe(
+      'The real servers and their weights; required with `mode`. Use keys like `rs1:8002` for several servers on one node (nat and fnat)',
+    )
+    .optional(),
+  lips: listSchema(addressSchema('A LIP of a director'), 'a list of LIPs', 'LIP')
+    .describe(
+      "Which of the directors' LIPs the service uses (fnat; default: those on links that face its real servers)",
+    )
+    .optional(),
+  masquerade: booleanSchema(
+    "For nat: declares that your firewall rules replace the client address with the director's, so real servers need no route to the client (default: true if a director's setup script runs iptables with MASQUERADE or SNAT for the VIP)",
+  ).optional(),
+  persistence: persistenceSchema.optional(),
+  health: healthSchema.optional(),
+  quorum: quorumSchema.optional(),
+  ...alphaOmegaKeys,
+  suspend: unionSchema('true, false or table', [z.boolean(), z.literal('table')])
+    .describe(
+      'Run health checks only while the director has the VIP (ha_suspend), so its table is stale right after a takeover. Use `table` if your notify scripts add the service to the table when the director gets the VIP, and remove it afterwards',
+    )
+    .optional(),
+  sorry: stringSchema(
+    `a node name, or ${LOOPBACK_ADDRESSES.join(' or ')} for the director itself`,
+    'The node that serves requests when quorum is lost (sorry_server)',
+    (v) => LOOPBACK_ADDRESSES.includes(v) || nodeNameSchema('').safeParse(v).success,
+  ).optional(),
+  app: enumSchema(
+    "Application on the real servers: http (default), https or dns (default if the real servers serve the port as tls or dns, or the health check uses that protocol), toa (HTTP that reads the client address from TOA or UOA), websocket or download (HTTP with long-lived connections, to show how faults affect them), syslog (one-way datagrams), mysql (MariaDB), smtp (a mail sink), banner (a custom server that sends a greeting, such as sshd or an FTP server, started by the real servers' `setup`), raw (a custom server that replies to `request.data`), connect (a custom server that only has to accept connections). Without `mode`, the default is detected when a test begins",
+    APPS,
+  ).optional(),
+  ...dpvsServiceKeys,
+}).meta({
+  description:
+    'A service: its VIP, port and expected response, and the mode, scheduler and real servers if LVS balances it',
+  examples: [
+    {
+      vip: '10.0.0.100',
+      port: 80,
+      mode: 'dr',
+      reals: { rs1: 1, rs2: 1 },
+      health: { tcp: '1s', interval: '3s' },
+    },
+  ],
+});
 
 /** An entry of the `snat` section. */
-export const snatSchema = z
-  .strictObject(
-    {
-      from: subnetSchema('The subnet of the inside hosts'),
-      to: addressSchema('The translated source address, which belongs to a director or a VRRP instance'),
-      out: stringSchema(
-        'a segment or a device of the director',
-        'Outgoing segment or device on the director',
-        (v) => v !== '',
-      ),
-      in: stringSchema(
-        'a segment or a device of the director',
-        'Incoming segment or device on the director (default: any)',
-        (v) => v !== '',
-      ).optional(),
-      destination: subnetSchema('Translate only packets to this subnet (default: any destination)').optional(),
-      protocols: listSchema(
-        enumSchema('A protocol', SNAT_PROTOCOLS),
-        `a list of ${SNAT_PROTOCOLS.join(', ')}`,
-        `of ${SNAT_PROTOCOLS.join(', ')}`,
-      )
-        .describe('Protocols to translate (default: tcp, udp and icmp)')
-        .optional(),
-      health: snatHealthSchema.optional(),
-      quorum: quorumSchema.optional(),
-      ...alphaOmegaKeys,
-      inside: nodeNameSchema('The inside node that sends the test requests').optional(),
-      outside: nodeNameSchema('The outside node that receives the test requests; it must serve a port').optional(),
-    },
-    expecting('an SNAT rule: { from: SUBNET, to: ADDRESS, out: SEGMENT }'),
+export const snatSchema = mappingSchema('an SNAT rule: { from: SUBNET, to: ADDRESS, out: SEGMENT }', {
+  from: subnetSchema('The subnet of the inside hosts'),
+  to: addressSchema('The translated source address, which belongs to a director or a VRRP instance'),
+  out: textSchema('a segment or a device of the director', 'Outgoing segment or device on the director'),
+  in: textSchema(
+    'a segment or a device of the director',
+    'Incoming segment or device on the director (default: any)',
+  ).optional(),
+  destination: subnetSchema('Translate only packets to this subnet (default: any destination)').optional(),
+  protocols: listSchema(
+    enumSchema('A protocol', SNAT_PROTOCOLS),
+    `a list of ${SNAT_PROTOCOLS.join(', ')}`,
+    `of ${SNAT_PROTOCOLS.join(', ')}`,
   )
-  .meta({
-    description: 'SNAT: hosts of a subnet reach the outside with an address of the director',
-    examples: [{ from: '192.168.100.0/24', to: '10.0.0.1', out: 'wan' }],
-  });
+    .describe('Protocols to translate (default: tcp, udp and icmp)')
+    .optional(),
+  health: snatHealthSchema.optional(),
+  quorum: quorumSchema.optional(),
+  ...alphaOmegaKeys,
+  inside: nodeNameSchema('The inside node that sends the test requests').optional(),
+  outside: nodeNameSchema('The outside node that receives the test requests; it must serve a port').optional(),
+}).meta({
+  description: 'SNAT: hosts of a subnet reach the outside with an address of the director',
+  examples: [{ from: '192.168.100.0/24', to: '10.0.0.1', out: 'wan' }],
+});
 
 /** The `timeouts` section. */
-export const timeoutsSchema = z
-  .strictObject(
-    {
-      tcp: durationSchema('Timeout for established TCP connections', ...IPVS_TIMEOUT_RANGE),
-      fin: durationSchema('Timeout for TCP connections after a FIN', ...IPVS_TIMEOUT_RANGE),
-      udp: durationSchema('Timeout for UDP flows', ...IPVS_TIMEOUT_RANGE),
-    },
-    expecting('timeouts: { tcp: 900s, fin: 120s, udp: 300s }'),
-  )
-  .describe('Connection timeouts of the directors (ipvsadm --set)');
+export const timeoutsSchema = mappingSchema('timeouts: { tcp: 900s, fin: 120s, udp: 300s }', {
+  tcp: durationSchema('Timeout for established TCP connections', ...IPVS_TIMEOUT_RANGE),
+  fin: durationSchema('Timeout for TCP connections after a FIN', ...IPVS_TIMEOUT_RANGE),
+  udp: durationSchema('Timeout for UDP flows', ...IPVS_TIMEOUT_RANGE),
+}).describe('Connection timeouts of the directors (ipvsadm --set)');

@@ -17,22 +17,27 @@ import {
 } from '../../core/model/step.ts';
 import {
   addressSchema,
+  arraySchema,
   booleanSchema,
   commandSchema,
   describeDurationRange,
   durationSchema,
   enumSchema,
   exactlyOneOf,
-  expecting,
   identifierSchema,
   integerSchema,
   keepalivedBuildSchema,
   listSchema,
+  mappingSchema,
   nodeNameSchema,
   oneOrMore,
   pathSchema,
   realServerKeySchema,
+  recordSchema,
   stringSchema,
+  textSchema,
+  timerSchema,
+  unionSchema,
 } from './primitives.ts';
 
 /** A step can wait for up to one day. */
@@ -56,33 +61,27 @@ const linesSchema = (description: string) =>
 const nameSchema = (description: string) => stringSchema('a name without spaces', description, (v) => /^\S+$/.test(v));
 
 /** A command and its documented output. */
-const documentedOutputSchema = z
-  .strictObject(
-    {
-      on: nodeNameSchema('The node'),
-      command: commandSchema("A read-only command, run under the node's kernel"),
-      file: pathSchema('File containing the expected output, such as a listing from a tutorial'),
-      rename: z
-        .record(
-          nameSchema('Name in the expected output'),
-          nameSchema('Name in the lab'),
-          expecting('names: { DOCUMENT: LAB }'),
-        )
-        .describe('Maps names in the expected output to their equivalents in the lab')
-        .optional(),
-      missing_lines: linesSchema(
-        'Lines of the expected output that the lab does not print, as they appear in the file',
-      ).optional(),
-      extra_lines: linesSchema(
-        'Extra lines that the lab prints, as they appear in the lab; put an indented line below its parent line',
-      ).optional(),
-      driver: enumSchema('Run the check only if the node in `on` uses this driver', DRIVERS).optional(),
-    },
-    expecting('{ on: NODE, command: COMMAND, file: FILE }'),
+const documentedOutputSchema = mappingSchema('{ on: NODE, command: COMMAND, file: FILE }', {
+  on: nodeNameSchema('The node'),
+  command: commandSchema("A read-only command, run under the node's kernel"),
+  file: pathSchema('File containing the expected output, such as a listing from a tutorial'),
+  rename: recordSchema(
+    'names: { DOCUMENT: LAB }',
+    nameSchema('Name in the expected output'),
+    nameSchema('Name in the lab'),
   )
-  .describe(
-    'A command must print the same lines as a file, in any order; spacing, counters and link-local addresses are ignored',
-  );
+    .describe('Maps names in the expected output to their equivalents in the lab')
+    .optional(),
+  missing_lines: linesSchema(
+    'Lines of the expected output that the lab does not print, as they appear in the file',
+  ).optional(),
+  extra_lines: linesSchema(
+    'Extra lines that the lab prints, as they appear in the lab; put an indented line below its parent line',
+  ).optional(),
+  driver: enumSchema('Run the check only if the node in `on` uses this driver', DRIVERS).optional(),
+}).describe(
+  'A command must print the same lines as a file, in any order; spacing, counters and link-local addresses are ignored',
+);
 
 function isRegExp(value: string): boolean {
   try {
@@ -94,86 +93,68 @@ function isRegExp(value: string): boolean {
 }
 
 /** A command and its expected result. */
-const runCommandSchema = z
-  .strictObject(
-    {
-      on: nodeNameSchema('The node'),
-      command: commandSchema("The command, run under the node's kernel"),
-      title: stringSchema('a sentence', 'Title of the check (default: the command)', (v) => v !== '').optional(),
-      exit_code: integerSchema('Expected exit code (default 0)', 0, 255).optional(),
-      matches: stringSchema('a regular expression', 'Expected output', isRegExp).optional(),
-      within: durationSchema('Timeout; the command is retried until its result matches', ...WAIT_RANGE).optional(),
-    },
-    expecting('{ on: NODE, command: COMMAND }'),
-  )
-  .describe('Runs a command in a node, and checks its exit code and output');
+const runCommandSchema = mappingSchema('{ on: NODE, command: COMMAND }', {
+  on: nodeNameSchema('The node'),
+  command: commandSchema("The command, run under the node's kernel"),
+  title: textSchema('a sentence', 'Title of the check (default: the command)').optional(),
+  exit_code: integerSchema('Expected exit code (default 0)', 0, 255).optional(),
+  matches: stringSchema('a regular expression', 'Expected output', isRegExp).optional(),
+  within: durationSchema('Timeout; the command is retried until its result matches', ...WAIT_RANGE).optional(),
+}).describe('Runs a command in a node, and checks its exit code and output');
 
 /** A condition that must hold immediately, within a timeout, or for a duration. */
-const expectationSchema = z
-  .strictObject(
-    {
-      master: oneOrMore(nodeNameSchema('A director'), 'a director', 'The only director that sends adverts').optional(),
-      instance: identifierSchema('The VRRP instance (default: all)').optional(),
-      responds: serviceNameSchema('The service must respond to every connection').optional(),
-      by: oneOrMore(nodeNameSchema('A real server'), 'a real server', 'The only real servers that respond').optional(),
-      from: z
-        .union(
-          [z.literal('one-port'), integerSchema('Number of client addresses', 2, SOURCE_ADDRESS_COUNT)],
-          expecting(`one-port, or an integer from 2 to ${SOURCE_ADDRESS_COUNT}`),
-        )
-        .describe(
-          `Source of the requests (default: one client, with a new port each time). \`one-port\` sends all datagrams from one port, so a single real server responds unless the service has \`ops\`. A number from 2 to ${SOURCE_ADDRESS_COUNT} uses that many client addresses in turn`,
-        )
-        .optional(),
-      unreachable: serviceNameSchema('The service must not respond to any connection').optional(),
-      weight: z
-        .union(
-          [integerSchema('A weight', 0, MAX_WEIGHT), z.literal('none')],
-          expecting(`a weight from 0 to ${MAX_WEIGHT}, or none`),
-        )
-        .describe('Expected weight of `real` on every director, or `none` if it must be absent from the table')
-        .optional(),
-      real: realServerKeySchema('The real server that `weight` refers to').optional(),
-      service: serviceNameSchema('The service that `weight` refers to (default: the first)').optional(),
-      run: runCommandSchema.optional(),
-      output: documentedOutputSchema.optional(),
-      driver: enumSchema('Check this only if a director uses this driver', DRIVERS).optional(),
-      within: durationSchema("Timeout (default: derived from the lab's timers)", ...WAIT_RANGE).optional(),
-      interval: durationSchema('Polling interval (default 50ms)', '10ms', '60m').optional(),
-      for: durationSchema('How long the condition must keep holding', ...WAIT_RANGE).optional(),
-    },
-    expecting(`an expectation: one of ${EXPECTATION_KINDS.join(', ')}, optionally with "within", "interval" or "for"`),
-  )
+const expectationSchema = mappingSchema(
+  `an expectation: one of ${EXPECTATION_KINDS.join(', ')}, optionally with "within", "interval" or "for"`,
+  {
+    master: oneOrMore(nodeNameSchema('A director'), 'a director', 'The only director that sends adverts').optional(),
+    instance: identifierSchema('The VRRP instance (default: all)').optional(),
+    responds: serviceNameSchema('The service must respond to every connection').optional(),
+    by: oneOrMore(nodeNameSchema('A real server'), 'a real server', 'The only real servers that respond').optional(),
+    from: unionSchema(`one-port, or an integer from 2 to ${SOURCE_ADDRESS_COUNT}`, [
+      z.literal('one-port'),
+      integerSchema('Number of client addresses', 2, SOURCE_ADDRESS_COUNT),
+    ])
+      .describe(
+        `Source of the requests (default: one client, with a new port each time). \`one-port\` sends all datagrams from one port, so a single real server responds unless the service has \`ops\`. A number from 2 to ${SOURCE_ADDRESS_COUNT} uses that many client addresses in turn`,
+      )
+      .optional(),
+    unreachable: serviceNameSchema('The service must not respond to any connection').optional(),
+    weight: unionSchema(`a weight from 0 to ${MAX_WEIGHT}, or none`, [
+      integerSchema('A weight', 0, MAX_WEIGHT),
+      z.literal('none'),
+    ])
+      .describe('Expected weight of `real` on every director, or `none` if it must be absent from the table')
+      .optional(),
+    real: realServerKeySchema('The real server that `weight` refers to').optional(),
+    service: serviceNameSchema('The service that `weight` refers to (default: the first)').optional(),
+    run: runCommandSchema.optional(),
+    output: documentedOutputSchema.optional(),
+    driver: enumSchema('Check this only if a director uses this driver', DRIVERS).optional(),
+    within: durationSchema("Timeout (default: derived from the lab's timers)", ...WAIT_RANGE).optional(),
+    interval: timerSchema('Polling interval (default 50ms)').optional(),
+    for: durationSchema('How long the condition must keep holding', ...WAIT_RANGE).optional(),
+  },
+)
   .refine(...exactlyOneOf(EXPECTATION_KINDS))
   .describe(
     'An expectation: one of `master`, `responds`, `unreachable`, `weight`, `run`, `output`, with optional timing',
   );
 
-const arpStepSchema = z
-  .strictObject(
-    {
-      address: addressSchema('The address to resolve'),
-      from: nodeNameSchema('The node that sends the request'),
-      replies: integerSchema('Expected number of replies to one request', 0, 64),
-    },
-    expecting('{ address: ADDRESS, from: NODE, replies: 1 }'),
-  )
-  .describe('Sends one ARP request for an address and counts the captured replies');
+const arpStepSchema = mappingSchema('{ address: ADDRESS, from: NODE, replies: 1 }', {
+  address: addressSchema('The address to resolve'),
+  from: nodeNameSchema('The node that sends the request'),
+  replies: integerSchema('Expected number of replies to one request', 0, 64),
+}).describe('Sends one ARP request for an address and counts the captured replies');
 
 const contractStepSchema = serviceNameSchema(
   'Uses packet captures to verify that a service or SNAT rule forwards traffic as its mode requires, or that a VRRP instance has one master',
 );
 
-const idleStepSchema = z
-  .strictObject(
-    {
-      ...selectionKeys,
-      for: durationSchema('How long the connections stay idle', ...WAIT_RANGE),
-      flow: enumSchema('Whether they all survive (default), or some break', FLOW_OUTCOMES).optional(),
-    },
-    expecting('{ service: ..., for: DURATION }'),
-  )
-  .describe('Opens connections, leaves them idle without TCP keepalives, and then uses them again');
+const idleStepSchema = mappingSchema('{ service: ..., for: DURATION }', {
+  ...selectionKeys,
+  for: durationSchema('How long the connections stay idle', ...WAIT_RANGE),
+  flow: enumSchema('Whether they all survive (default), or some break', FLOW_OUTCOMES).optional(),
+}).describe('Opens connections, leaves them idle without TCP keepalives, and then uses them again');
 
 const loadKeys = {
   rate: integerSchema(
@@ -189,43 +170,35 @@ const loadKeys = {
 };
 
 /** The load that runs throughout another step. */
-const backgroundLoadSchema = z
-  .union([z.literal(true), z.strictObject(loadKeys)], expecting('true, or { rate: N, connections: N }'))
-  .describe('Send HTTP load to the first selected service throughout the step: `true`, or `{ rate, connections }`');
+const backgroundLoadSchema = unionSchema('true, or { rate: N, connections: N }', [
+  z.literal(true),
+  z.strictObject(loadKeys),
+]).describe('Send HTTP load to the first selected service throughout the step: `true`, or `{ rate, connections }`');
 
-const loadStepSchema = z
-  .union(
-    [
-      serviceNameSchema('The service'),
-      z.strictObject({
-        service: serviceNameSchema('The service (default: the first)').optional(),
-        vip: addressSchema('Selects the first service of this address instead').optional(),
-        duration: durationSchema(
-          `How long to send requests (default ${DEFAULT_LOAD_DURATION_MS / 1000}s)`,
-          `${MIN_LOAD_DURATION_MS / 1000}s`,
-          '10m',
-        ).optional(),
-        ...loadKeys,
-      }),
-    ],
-    expecting('a service, or { service: ..., duration: 10s, rate: N }'),
-  )
-  .describe('Sends HTTP load to a service with wrk, checks that no request fails, and reports the rate and latency');
+const loadStepSchema = unionSchema('a service, or { service: ..., duration: 10s, rate: N }', [
+  serviceNameSchema('The service'),
+  z.strictObject({
+    service: serviceNameSchema('The service (default: the first)').optional(),
+    vip: addressSchema('Selects the first service of this address instead').optional(),
+    duration: durationSchema(
+      `How long to send requests (default ${DEFAULT_LOAD_DURATION_MS / 1000}s)`,
+      `${MIN_LOAD_DURATION_MS / 1000}s`,
+      '10m',
+    ).optional(),
+    ...loadKeys,
+  }),
+]).describe('Sends HTTP load to a service with wrk, checks that no request fails, and reports the rate and latency');
 
 const persistenceStepSchema = serviceNameSchema(
   'Checks that a client stays with its real server for the persistence time, and moves afterwards',
 );
 
-const faultSchema = stringSchema(
-  'a fault such as kill:lb1',
-  'The fault; `lab fault` lists every kind',
-  (v) => v !== '',
-);
+const faultSchema = textSchema('a fault such as kill:lb1', 'The fault; `lab fault` lists every kind');
 
-const outageSchema = z.union(
-  [z.enum(['until-healed', 'partial']), durationSchema('Maximum outage', ...WAIT_RANGE)],
-  expecting(`${describeDurationRange(...WAIT_RANGE)}, until-healed or partial`),
-);
+const outageSchema = unionSchema(`${describeDurationRange(...WAIT_RANGE)}, until-healed or partial`, [
+  z.enum(['until-healed', 'partial']),
+  durationSchema('Maximum outage', ...WAIT_RANGE),
+]);
 
 const faultOptionsSchema = z.strictObject({
   inject: oneOrMore(
@@ -240,11 +213,10 @@ const faultOptionsSchema = z.strictObject({
     'a client',
     'The clients that the other keys apply to (default: all)',
   ).optional(),
-  outage: z
-    .union(
-      [outageSchema, z.record(serviceNameSchema('A service'), outageSchema)],
-      expecting(`${describeDurationRange(...WAIT_RANGE)}, until-healed, partial, or one of these for each service`),
-    )
+  outage: unionSchema(
+    `${describeDurationRange(...WAIT_RANGE)}, until-healed, partial, or one of these for each service`,
+    [outageSchema, z.record(serviceNameSchema('A service'), outageSchema)],
+  )
     .describe(
       'Longest allowed outage, also for the failback (default: derived from the configured timers), `partial` if some requests keep failing, or `until-healed` if the outage continues until the fault is healed (default for a fault on the only real server). A mapping gives each service its own',
     )
@@ -258,114 +230,82 @@ const faultOptionsSchema = z.strictObject({
     'Expected effect on held connections: all survive, also the failback, or some break',
     FLOW_OUTCOMES,
   ).optional(),
-  failback: z
-    .strictObject(
-      {
-        outage: durationSchema('Longest allowed outage', ...WAIT_RANGE).optional(),
-        flow: enumSchema('Expected effect on held connections', FLOW_OUTCOMES).optional(),
-      },
-      expecting('{ outage: DURATION, flow: breaks }'),
-    )
+  failback: mappingSchema('{ outage: DURATION, flow: breaks }', {
+    outage: durationSchema('Longest allowed outage', ...WAIT_RANGE).optional(),
+    flow: enumSchema('Expected effect on held connections', FLOW_OUTCOMES).optional(),
+  })
     .describe('Replaces `outage` or `flow` once the fault is healed')
     .optional(),
-  during_recovery: z
-    .strictObject(
-      {
-        inject: faultSchema,
-        after: durationSchema('Time since the first fault was healed (default 0s)', ...WAIT_RANGE).optional(),
-      },
-      expecting('{ inject: FAULT, after: DURATION }'),
-    )
+  during_recovery: mappingSchema('{ inject: FAULT, after: DURATION }', {
+    inject: faultSchema,
+    after: durationSchema('Time since the first fault was healed (default 0s)', ...WAIT_RANGE).optional(),
+  })
     .describe('Another fault, which strikes while the lab recovers from the first')
     .optional(),
   split_brain: booleanSchema(
     'Expect two directors to hold a VIP while the fault is active, as when keepalived is killed and leaves its addresses behind. A partition implies this',
   ).optional(),
   sticky: booleanSchema('Clients must stay on the same real servers while the fault is active').optional(),
-  during: z
-    .array(expectationSchema, expecting('a list of expectations'))
+  during: arraySchema('a list of expectations', expectationSchema)
     .describe('Expectations while the faults are active, in this order. Each has the keys of a `check` step')
     .optional(),
-  healed: z
-    .array(expectationSchema, expecting('a list of expectations'))
+  healed: arraySchema('a list of expectations', expectationSchema)
     .describe('Expectations after the faults are healed, in this order. Each has the keys of a `check` step')
     .optional(),
   load: backgroundLoadSchema.optional(),
   repeat: integerSchema('Number of repetitions (default 1)', 1, 1000).optional(),
 });
 
-const faultStepSchema = z
-  .union(
-    [faultSchema, faultOptionsSchema],
-    expecting('a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }'),
-  )
-  .describe(
-    'Injects a fault, checks its effect on every client and service, and heals it. Specify a fault, or `{ inject, ... }`',
-  );
+const faultStepSchema = unionSchema('a fault such as kill:lb1, or { inject: kill:lb1, during: [...], healed: [...] }', [
+  faultSchema,
+  faultOptionsSchema,
+]).describe(
+  'Injects a fault, checks its effect on every client and service, and heals it. Specify a fault, or `{ inject, ... }`',
+);
 
-const cutStepSchema = z
-  .strictObject(
-    {
-      service: serviceNameSchema('The service that `expect` applies to'),
-      node: nodeNameSchema('The node whose links are cut'),
-      links: listSchema(nodeNameSchema('A segment'), 'a list of segments', 'segment').describe(
-        'The links to cut, by segment name',
-      ),
-      expect: enumSchema('Expected behaviour of the service', ['responds', 'unreachable']),
-    },
-    expecting('{ service: ..., node: ..., links: [SEGMENT], expect: responds }'),
-  )
-  .describe(
-    'Shorthand for the fault `cut:NODE@SEGMENT`, with `outage: until-healed` if the service becomes unreachable',
-  );
+const cutStepSchema = mappingSchema('{ service: ..., node: ..., links: [SEGMENT], expect: responds }', {
+  service: serviceNameSchema('The service that `expect` applies to'),
+  node: nodeNameSchema('The node whose links are cut'),
+  links: listSchema(nodeNameSchema('A segment'), 'a list of segments', 'segment').describe(
+    'The links to cut, by segment name',
+  ),
+  expect: enumSchema('Expected behaviour of the service', ['responds', 'unreachable']),
+}).describe(
+  'Shorthand for the fault `cut:NODE@SEGMENT`, with `outage: until-healed` if the service becomes unreachable',
+);
 
-const failoverStepSchema = z
-  .strictObject(
-    {
-      service: serviceNameSchema('The service whose VIP moves'),
-      kill: nodeNameSchema('The director that is killed and started again'),
-      to: nodeNameSchema('The director that must take over'),
-    },
-    expecting('{ service: ..., kill: DIRECTOR, to: DIRECTOR }'),
-  )
-  .describe('Shorthand for the fault `kill:DIRECTOR`, which also validates the expected successor');
+const failoverStepSchema = mappingSchema('{ service: ..., kill: DIRECTOR, to: DIRECTOR }', {
+  service: serviceNameSchema('The service whose VIP moves'),
+  kill: nodeNameSchema('The director that is killed and started again'),
+  to: nodeNameSchema('The director that must take over'),
+}).describe('Shorthand for the fault `kill:DIRECTOR`, which also validates the expected successor');
 
-const healthStepSchema = z
-  .strictObject(
-    {
-      service: serviceNameSchema('The service'),
-      stop: nodeNameSchema('The real server whose application is stopped and restarted'),
-    },
-    expecting('{ service: ..., stop: REALSERVER }'),
-  )
-  .describe(
-    "Shorthand for a fault that stops a real server's application. The health check must remove the server within the time that its timers allow, then add it again",
-  );
+const healthStepSchema = mappingSchema('{ service: ..., stop: REALSERVER }', {
+  service: serviceNameSchema('The service'),
+  stop: nodeNameSchema('The real server whose application is stopped and restarted'),
+}).describe(
+  "Shorthand for a fault that stops a real server's application. The health check must remove the server within the time that its timers allow, then add it again",
+);
 
 const sorryStepSchema = serviceNameSchema(
   'Shorthand for a fault that stops the application on every real server of a service. Its sorry server must take over',
 );
 
-const upgradeStepSchema = z
-  .strictObject(
-    {
-      node: nodeNameSchema('The director'),
-      keepalived: keepalivedBuildSchema('The keepalived to install'),
-      ...faultOptionsSchema.pick({
-        service: true,
-        vip: true,
-        outage: true,
-        flows: true,
-        flow: true,
-        failback: true,
-        load: true,
-      }).shape,
-    },
-    expecting('{ node: DIRECTOR, keepalived: VERSION }'),
-  )
-  .describe(
-    'Stops keepalived on a director, replaces it and starts it again, and measures the impact on clients. The new version runs until the end of the scenario',
-  );
+const upgradeStepSchema = mappingSchema('{ node: DIRECTOR, keepalived: VERSION }', {
+  node: nodeNameSchema('The director'),
+  keepalived: keepalivedBuildSchema('The keepalived to install'),
+  ...faultOptionsSchema.pick({
+    service: true,
+    vip: true,
+    outage: true,
+    flows: true,
+    flow: true,
+    failback: true,
+    load: true,
+  }).shape,
+}).describe(
+  'Stops keepalived on a director, replaces it and starts it again, and measures the impact on clients. The new version runs until the end of the scenario',
+);
 
 /** All kinds of step by keyword, in the order of the reference documentation. */
 const stepKindsSchema = z.object({
@@ -388,22 +328,18 @@ const stepKindsSchema = z.object({
 export type RawStep<Keyword extends StepKeyword> = z.infer<typeof stepKindsSchema>[Keyword];
 
 /** A scenario step: exactly one step keyword, plus optional `covers` labels, `probe` and `driver`. */
-export const stepSchema = z
-  .strictObject(
-    {
-      ...stepKindsSchema.partial().shape,
-      probe: booleanSchema(
-        'Set to false in a `run` or `check` step that interrupts a service on purpose or counts its connections. The probe pauses, and masters, weights and routes may change',
-      ).optional(),
-      driver: enumSchema('Run the step only if a director uses this driver', DRIVERS).optional(),
-      covers: oneOrMore(
-        identifierSchema('An item'),
-        'a name',
-        'Custom labels for what the step demonstrates, such as checklist items',
-      ).optional(),
-    },
-    expecting(`a step: one of ${STEP_KEYWORDS.join(', ')}`),
-  )
+export const stepSchema = mappingSchema(`a step: one of ${STEP_KEYWORDS.join(', ')}`, {
+  ...stepKindsSchema.partial().shape,
+  probe: booleanSchema(
+    'Set to false in a `run` or `check` step that interrupts a service on purpose or counts its connections. The probe pauses, and masters, weights and routes may change',
+  ).optional(),
+  driver: enumSchema('Run the step only if a director uses this driver', DRIVERS).optional(),
+  covers: oneOrMore(
+    identifierSchema('An item'),
+    'a name',
+    'Custom labels for what the step demonstrates, such as checklist items',
+  ).optional(),
+})
   .refine(...exactlyOneOf(STEP_KEYWORDS))
   .meta({
     description: 'One step; steps run in order',
