@@ -125,7 +125,7 @@ export function validateSchema(errors: LabErrors): RawLab | undefined {
   reportUnknownNodeKeys(errors);
   const isValid = parsed.success && dropped.size === 0;
   const { data } = isValid ? parsed : labFileSchema.safeParse(removeInvalidEntries(source.value, issues, dropped));
-  // Addresses cannot be validated unless all segments are known.
+  // Addresses cannot be validated unless all segments are known. The resolver relies on this.
   const hasAllSegments = ![...dropped].some((entry) => entry.startsWith('segments.'));
   return data && hasAllSegments ? stripPrototypes(splitServices(data)) : undefined;
 }

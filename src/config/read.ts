@@ -7,13 +7,13 @@ import type { Lab } from '../core/model/lab.ts';
 import { didYouMean } from '../core/text/suggest.ts';
 import { getStateFolder } from '../core/util/folders.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
-import { deriveLab, derivesFromFiles } from './derive/derive.ts';
+import { deriveLab } from './derive/derive.ts';
 import type { Diagnostic } from './diagnostic.ts';
 import { BUNDLED_LABS_FOLDER, getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
 import { readConfigFile } from './keepalived/files.ts';
-import { type LabOverrides, resolveLab } from './resolve/lab.ts';
-import type { ReferencedFileReader } from './resolve/resolver.ts';
+import { resolveLab } from './resolve/lab.ts';
+import type { LabOverrides, ReferencedFileReader } from './resolve/resolver.ts';
 import { formatFileSize, locateCustomBuild, readFileSafely } from './safe-read.ts';
 import { LAB_FILE_LIMITS, type LabSource, parseLabSource } from './source.ts';
 
@@ -113,11 +113,9 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
     ...options,
     findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
   };
-  if (derivesFromFiles(source.value.value)) {
-    const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
-    const derived = deriveLab(source.value, readFile, overrides, { locate, allowOutside: !rootDir });
-    return derived.ok ? ok({ ...derived.value, source: source.value, folder }) : derived;
-  }
+  const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
+  const derived = deriveLab(source.value, readFile, overrides, { locate, allowOutside: !rootDir });
+  if (derived) return derived.ok ? ok({ ...derived.value, source: source.value, folder }) : derived;
   const lab = resolveLab(source.value, readFile, overrides);
   return lab.ok ? ok({ lab: lab.value, remarks: [], source: source.value, folder }) : lab;
 }

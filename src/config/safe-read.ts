@@ -41,11 +41,7 @@ const CHUNK_BYTES = 64 * 1024;
  * and enforces the limit regardless of the reported size. Fails if the path is swapped between the check and the read.
  */
 export function readFileSafely(path: string, limits: ReadLimits): Result<FileContent, string> {
-  try {
-    return readRegularFile(path, limits);
-  } catch (error) {
-    return fail(describeFsError(error as NodeJS.ErrnoException));
-  }
+  return catchFsError(() => readRegularFile(path, limits));
 }
 
 /** Size limit for a custom build, which is copied into an image. */
@@ -60,7 +56,7 @@ export function locateCustomBuild(
   kind: 'file' | 'folder' | 'file or folder',
   rootDir: string | undefined,
 ): Result<string, string> {
-  try {
+  return catchFsError(() => {
     const realPath = realpathSync(path);
     if (isOutside(realPath, rootDir)) return fail(describeOutsidePath(realPath));
     const stats = statSync(realPath);
@@ -79,9 +75,7 @@ export function locateCustomBuild(
         return fail(`exceeds the size limit for a build (${formatFileSize(MAX_BUILD_BYTES)})`);
     }
     return ok(realPath);
-  } catch (error) {
-    return fail(describeFsError(error as NodeJS.ErrnoException));
-  }
+  });
 }
 
 /** Recursively yields every entry that is not a folder. */
@@ -170,6 +164,11 @@ const FS_ERRORS: Readonly<Record<string, string>> = {
   EAGAIN: 'has no data to read; reading it would block',
 };
 
-function describeFsError({ code = '', message }: NodeJS.ErrnoException): string {
-  return FS_ERRORS[code] ?? `cannot be read: ${message}`;
+function catchFsError<T>(call: () => Result<T, string>): Result<T, string> {
+  try {
+    return call();
+  } catch (error) {
+    const { code = '', message } = error as NodeJS.ErrnoException;
+    return fail(FS_ERRORS[code] ?? `cannot be read: ${message}`);
+  }
 }

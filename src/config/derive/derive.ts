@@ -45,9 +45,9 @@ import type { FirewallMark } from '../keepalived/read-endpoints.ts';
 import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../keepalived/statements.ts';
 import { LabErrors, validateSchema } from '../load.ts';
 import type { ProxyProgram } from '../proxy/proxy-config.ts';
-import { type LabOverrides, resolveLab, resolveTopology } from '../resolve/lab.ts';
+import { resolveLab, resolveTopology } from '../resolve/lab.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
-import type { ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
+import type { LabOverrides, ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
 import type { LabSource } from '../source.ts';
 import {
   type DeriveContext,
@@ -79,7 +79,7 @@ const MAX_CAVEATS = 30;
 const OWN_KEYS: readonly string[] = ['app', 'request', 'response', 'servers', 'inside', 'outside'];
 
 /** Returns whether a lab's services, instances and scenario come from its directors' files. */
-export function derivesFromFiles(file: unknown): file is Entry {
+function derivesFromFiles(file: unknown): file is Entry {
   if (!isMapping(file) || file['from_files'] === false) return false;
   const directors = toEntries(file['nodes'])
     .map(([, node]) => node)
@@ -238,20 +238,19 @@ function mergeDeclarations(entries: readonly DerivedEntry[], file: Entry): reado
 
 /**
  * Resolves a lab whose services, VRRP instances and default scenario come from its directors' files.
- * @returns The lab, and the remarks on how keepalived reads those files.
+ * @returns The lab, and the remarks on how keepalived reads those files. Undefined if the lab file stands alone, or has an
+ * invalid topology, which `resolveLab` reports.
  */
 export function deriveLab(
   source: LabSource,
   readFile: ReferencedFileReader,
   overrides: LabOverrides,
   access: FileAccess,
-): Result<{ lab: Lab; remarks: readonly string[] }, readonly Diagnostic[]> {
-  const original = source.value as Entry;
+): Result<{ lab: Lab; remarks: readonly string[] }, readonly Diagnostic[]> | undefined {
+  const original = source.value;
+  if (!derivesFromFiles(original)) return undefined;
   const declared = previewTopology(source, original, overrides);
-  if (!declared) {
-    const result = resolveLab(source, readFile, overrides);
-    return result.ok ? ok({ lab: result.value, remarks: [] }) : result;
-  }
+  if (!declared) return undefined;
   const notes = new ImportNotes();
   const { cluster, errors } = readDirectors(source, declared, access, notes);
   if (!cluster) return fail([...errors, ...notes.listErrors()]);
@@ -361,11 +360,7 @@ function needsDpvs(entries: readonly DerivedEntry[], context: DeriveContext): bo
 }
 
 /** Returns the lab file with the derived entries. Those that are not tested may still be in the directors' tables. */
-function buildLabFile(
-  file: Entry,
-  entries: readonly DerivedEntry[],
-  context: DeriveContext,
-): Entry {
+function buildLabFile(file: Entry, entries: readonly DerivedEntry[], context: DeriveContext): Entry {
   const buildSection = (section: DerivedEntry['section']) => {
     const own = entries.filter((entry) => entry.section === section);
     const others = Object.entries(isMapping(file[section]) ? file[section] : {}).filter(
@@ -419,13 +414,10 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
   const idle = cluster.directors.find(({ proxy }) => proxy && !proxy.listeners.some(({ routes }) => routes[0]))?.proxy;
-  if (idle)
-    untestable.push({
-      id: 'files.tested',
-      subject: idle.program,
-      verdict: 'inconclusive',
-      actual: `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`,
-    });
+  if (idle) {
+    const actual = `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`;
+    untestable.push({ id: 'files.tested', subject: idle.program, verdict: 'inconclusive', actual });
+  }
   const mismatches = entries.flatMap(({ subject, mismatch }): FileFinding | [] =>
     mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
   );

@@ -2,7 +2,6 @@ import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { withDerivedServices } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { formatSubnet } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
@@ -16,26 +15,18 @@ import type { RawLab } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
 import { resolveBlackBoxService, validateNodePorts } from './app.ts';
 import { crossCheck, validateAccessLists, validateModel } from './cross-check.ts';
-import { validateSegmentMtus } from './links.ts';
+import { resolveSegments } from './links.ts';
 import { resolveBuilds, resolveNode } from './node.ts';
-import { type ReferencedFileReader, Resolver, type ResolverOptions } from './resolver.ts';
+import { type LabOverrides, type ReferencedFileReader, Resolver } from './resolver.ts';
 import { resolveRouting } from './routing.ts';
 import { applySharedHealthPort, resolveService } from './service.ts';
 import { resolveSnat } from './snat.ts';
 import { resolveSteps } from './step.ts';
 import { addCustomSettings, addSyncGroupContenders, resolveVirtualAddresses, resolveVrrp } from './vrrp.ts';
 
-/** Options that the caller gives in addition to the lab file. */
-export interface LabOverrides extends ResolverOptions {
-  /** The name of the running instance. Defaults to the lab name. */
-  readonly name?: string | undefined;
-  /** Adds what a node needs besides its entry in the lab file. */
-  readonly completeNode?: (node: LabNode) => LabNode;
-}
-
 /**
  * Validates a parsed lab file and builds the model. On failure, returns all syntax, schema and semantic errors
- * together.
+ * together. `errors` also has the reasons for which optional entries were rejected.
  */
 export function resolveLab(
   source: LabSource,
@@ -102,8 +93,7 @@ export function resolveTopology(
 ) {
   const { completeNode = (node) => node } = overrides;
   const resolver = new Resolver(raw, errors, readFile, overrides);
-  resolver.resolveSegments();
-  validateSegmentMtus(resolver);
+  resolveSegments(resolver);
   resolver.nodes.push(...Object.keys(raw.nodes).map((name) => completeNode(resolveNode(resolver, name))));
   return resolver;
 }

@@ -1,5 +1,6 @@
-// The interfaces, virtual devices and routes of a node.
+// The segments, and the interfaces, virtual devices and routes of a node.
 
+import { createHash } from 'node:crypto';
 import {
   DEFAULT_MTU,
   findSubnetLink,
@@ -23,12 +24,12 @@ import {
   parseSubnet,
   type Subnet,
   subnetContains,
+  subnetsOverlap,
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { getDeviceNameConflict, getInterfaceNameConflict } from '../../nodes/kernels/device-names.ts';
 import { NODE_KEYS, type RawNode } from '../schema/lab.ts';
-import type { YamlPath } from '../source.ts';
-import { type Resolver, requireAddress } from './resolver.ts';
+import { pointToEntry, type Resolver, requireAddress, requireSubnet } from './resolver.ts';
 import { resolveBfd } from './routing.ts';
 
 /** Finds a link by the name of its segment, or by its own. */
@@ -43,10 +44,47 @@ function validateIpv6Mtu(scope: Resolver, mtu: number, addresses: readonly strin
     scope.reject('mtu', `MTU ${mtu} is too small for ${ipv6}; IPv6 needs at least ${MIN_IPV6_MTU} (RFC 8200)`);
 }
 
-/** Reports segments whose MTU is too small for their IPv6 subnet. */
-export function validateSegmentMtus(resolver: Resolver): void {
-  for (const [name, mtu] of resolver.mtus)
-    validateIpv6Mtu(resolver.at('segments', name), mtu, resolver.segments.get(name)?.map((s) => s.address.text) ?? []);
+/** Resolves the subnets and the MTU of each segment. */
+export function resolveSegments({ raw, root, segments, mtus }: Resolver): void {
+  for (const [name, value] of Object.entries(raw.segments)) {
+    const segment = root.at('segments', name);
+    const conflict = getDeviceNameConflict(name);
+    if (conflict !== undefined) segment.rejectKey(`a segment cannot be named "${name}": ${conflict}`);
+    const isLongForm = typeof value === 'object' && 'subnet' in value;
+    const [list, scope] = isLongForm ? [value.subnet, segment.at('subnet')] : [value, segment];
+    const subnets: Subnet[] = [];
+    segments.set(name, subnets);
+    for (const [text, item] of scope.listItems(list === 'none' ? [] : list)) {
+      const { address } = toNetwork(requireSubnet(text));
+      const kind = describeSpecialAddress(address);
+      if (kind !== undefined) item.reject(`${text} cannot be a subnet: ${address.text} is ${kind}`);
+      const network = item.resolveNetwork(text, 'subnet');
+      for (const [other, existing] of segments) {
+        const message = `${text} overlaps ${other === name ? 'another subnet' : 'the subnet'} of segment "${other}"`;
+        if (existing.some((s) => subnetsOverlap(network, s)))
+          scope.reject([], message, pointToEntry('segments', other));
+      }
+      subnets.push(network);
+    }
+    if (isLongForm && value.mtu !== undefined) mtus.set(name, value.mtu);
+  }
+  for (const [name, mtu] of mtus)
+    validateIpv6Mtu(root.at('segments', name), mtu, segments.get(name)?.map((s) => s.address.text) ?? []);
+}
+
+/**
+ * Allocates a unique MAC address, locally administered and unicast. Where possible it is 02:00 (02:06 for IPv6) plus the
+ * last four bytes of the first IP address, so 192.168.100.11 gets 02:00:c0:a8:64:0b. With no IP address, or on a
+ * collision, it is derived from `seed`, which must be unique among the lab's interfaces and devices.
+ */
+function allocateMac({ macs }: Resolver, [host]: readonly HostAddress[], seed: string): string {
+  const format = (kind: string, hex: string) => ['02', kind, ...(hex.padStart(8, '0').match(/../g) ?? [])].join(':');
+  const hash = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 8);
+  const address = host && parseAddress(host.address);
+  let mac = address && format(address.family === 4 ? '00' : '06', (address.value & 0xffffffffn).toString(16));
+  for (let i = 0; mac === undefined || macs.has(mac); i++) mac = format('ff', hash(i === 0 ? seed : `${seed}#${i}`));
+  macs.add(mac);
+  return mac;
 }
 
 /** An interface as declared in the lab file. */
@@ -56,7 +94,7 @@ interface InterfaceSpec {
   readonly scope: Resolver;
   readonly addresses: ReturnType<Resolver['listItems']>;
   readonly customName: string | undefined;
-  readonly nameKeys: YamlPath;
+  readonly nameScope: Resolver;
   readonly mtu?: number | undefined;
 }
 
@@ -72,23 +110,22 @@ export function resolveInterfaces(
 ): Interface[] {
   const specs = listInterfaceSpecs(scope, node, raw);
   const names = specs.map(({ customName }, i) => customName ?? getDefaultName(i));
-  for (const [i, { scope, nameKeys, customName, segment }] of specs.entries()) {
+  for (const [i, { nameScope, customName, segment }] of specs.entries()) {
     if (customName === undefined) continue;
     const conflict = getInterfaceNameConflict(customName);
     const other = specs.find((_, n) => n !== i && names[n] === customName);
-    const reject = (message: string) => scope.reject(nameKeys, message);
-    if (conflict !== undefined) reject(`an interface cannot be named "${customName}": ${conflict}`);
+    if (conflict !== undefined) nameScope.reject(`an interface cannot be named "${customName}": ${conflict}`);
     else if (other?.customName && specs.indexOf(other) < i)
-      reject(`"${node}" already has an interface "${customName}" on segment "${other.segment}"`);
+      nameScope.reject(`"${node}" already has an interface "${customName}" on segment "${other.segment}"`);
     else if (other && !other.customName)
-      reject(
+      nameScope.reject(
         `"${customName}" is the default name of the interface on segment "${other.segment}"; rename that interface too`,
       );
     else if (segment !== customName && specs.some((spec) => spec.segment === customName))
-      reject(`"${customName}" is also a segment that "${node}" is on; choose another name`);
+      nameScope.reject(`"${customName}" is also a segment that "${node}" is on; choose another name`);
   }
   return specs.map((spec, i) => {
-    const { segment, customName } = spec;
+    const { segment, customName: name = getDefaultName(i) } = spec;
     const addresses = spec.addresses.flatMap(([text, item]) => resolveSegmentAddress(item, text, segment, node) ?? []);
     const segmentMtu = scope.mtus.get(segment) ?? DEFAULT_MTU;
     if (spec.mtu && spec.mtu > segmentMtu)
@@ -96,15 +133,8 @@ export function resolveInterfaces(
     if (spec.mtu) validateIpv6Mtu(spec.scope, spec.mtu, listAddresses(addresses));
     const mtu = spec.mtu ?? scope.mtus.get(segment);
     const port = raw.port_names?.[segment];
-    const mac = scope.macs.allocate(addresses, `${node}/${toEthName(i)}`);
-    return {
-      ...(port && { port }),
-      name: customName ?? getDefaultName(i),
-      segment,
-      addresses,
-      mac,
-      ...(mtu && { mtu }),
-    };
+    const mac = allocateMac(scope, addresses, `${node}/${toEthName(i)}`);
+    return { ...(port && { port }), name, segment, addresses, mac, ...(mtu && { mtu }) };
   });
 }
 
@@ -130,13 +160,13 @@ function listInterfaceSpecs(scope: Resolver, node: string, raw: RawNode): readon
     scope,
     addresses: scope.at(segment).listItems(raw[segment] === 'none' ? [] : raw[segment]),
     customName: raw.interface_names?.[segment],
-    nameKeys: ['interface_names', segment],
+    nameScope: scope.at('interface_names', segment),
   }));
   const listed = (raw.interfaces ?? []).flatMap(({ on, address, name, mtu }, i) => {
     const item = scope.at('interfaces', i);
     if (!item.at('on').validateSegmentName(on)) return [];
     const addresses = item.at('address').listItems(address);
-    return { segment: on, scope: item, addresses, customName: name, nameKeys: ['name'], mtu };
+    return { segment: on, scope: item, addresses, customName: name, nameScope: item.at('name'), mtu };
   });
   return [...keyed, ...listed];
 }
@@ -159,7 +189,6 @@ function resolveDeviceAddress(scope: Resolver, text: string, node: string): Host
   const { address, prefix: explicitPrefix } = scope.assignAddress(text, `an address of node "${node}"`);
   const prefix = explicitPrefix ?? scope.findSubnet(address)?.subnet.prefix;
   if (prefix !== undefined) return { address: address.text, prefix };
-  if (scope.isIncomplete('segments')) return undefined;
   return scope.reject(`${text} is not in any subnet of the lab; add a prefix length, such as ${text}/24`);
 }
 
@@ -180,7 +209,7 @@ export function resolveDevices(parent: Resolver, node: string, rawNode: RawNode,
     const addresses = items.flatMap(([text, item]) => resolveDeviceAddress(item, text, node) ?? []);
     const lowerLinks = [raw.over ?? []].flat().flatMap((lower) => {
       const link = findLink({ interfaces, devices }, lower);
-      if (!link && !scope.isIncomplete('segments'))
+      if (!link)
         scope.reject(
           'over',
           `node "${node}" has no interface on segment "${lower}" and no earlier device with that name`,
@@ -209,12 +238,12 @@ function buildDevice(
   lowerLinks: readonly Link[],
 ): Device | undefined {
   const { name, addresses } = base;
-  const allocateMac = () => scope.macs.allocate(addresses, `${node}/${name}`);
+  const allocate = () => allocateMac(scope, addresses, `${node}/${name}`);
   const over = lowerLinks.map((l) => l.name);
   const [first, second] = lowerLinks;
   if (raw.bond !== undefined) {
     if (!first) return scope.rejectKey(`bond "${name}" has no slaves; add over: [SEGMENT, SEGMENT]`);
-    return { ...base, mac: allocateMac(), kind: 'bond', mode: raw.bond, over };
+    return { ...base, mac: allocate(), kind: 'bond', mode: raw.bond, over };
   }
   if (raw.vlan !== undefined) {
     if (!first || second)
@@ -223,7 +252,7 @@ function buildDevice(
   }
   const kind = raw.gre ? 'gre' : 'ipip';
   const tunnel = raw[kind];
-  if (!tunnel) return { ...base, mac: allocateMac(), kind: 'bridge', over };
+  if (!tunnel) return { ...base, mac: allocate(), kind: 'bridge', over };
   const { local, remote } = tunnel;
   if (raw.over !== undefined)
     return scope.rejectKey(
@@ -297,13 +326,13 @@ export function resolveRoutes(parent: Resolver, node: LabNode, raw: RawNode): Ro
     if (nextHop === 'blackhole') return { to: destination };
     if (!gateway) {
       const device = findLink(node, String(nextHop));
-      if (!device && !scope.isIncomplete('segments'))
+      if (!device)
         scope.reject(
           `expected a gateway address, a segment or device of "${node.name}", or blackhole, not "${nextHop}"`,
         );
       return device && { to: destination, dev: device.name };
     }
-    const [gatewayError] = gateways.flatMap((one) => findGatewayError(scope, node, one, target) ?? []);
+    const [gatewayError] = gateways.flatMap((one) => findGatewayError(node, one, target) ?? []);
     if (gatewayError) return scope.reject(gatewayError);
     if (typeof nextHop === 'string') {
       const link = isLinkLocal(gateway) ? findGatewayLink(node, gateway) : undefined;
@@ -343,7 +372,7 @@ function findDestinationError(node: LabNode, to: string, target: Subnet): string
 }
 
 /** Returns why a gateway cannot forward. It must have the route's family, and belong to a neighbour of the node. */
-function findGatewayError(scope: Resolver, node: LabNode, gateway: Address, target: Subnet): string | undefined {
+function findGatewayError(node: LabNode, gateway: Address, target: Subnet): string | undefined {
   const { text, family } = gateway;
   if (family !== target.address.family)
     return `gateway ${text} is IPv${family}, but the route is IPv${target.address.family}`;
@@ -353,6 +382,6 @@ function findGatewayError(scope: Resolver, node: LabNode, gateway: Address, targ
   if (!special && hasAddress(node, text))
     return `gateway ${text} belongs to "${node.name}" itself; use the address of the next hop`;
   if (special ?? reserved) return `gateway ${text} is ${special ?? reserved} and cannot be assigned to a node`;
-  if (link || scope.isIncomplete('segments')) return undefined;
+  if (link) return undefined;
   return `gateway ${text} is not on any subnet of "${node.name}"${isLinkLocal(gateway) ? '; if the node has several IPv6 links, add fe80::/64 to the intended segment and give the node an address in it' : ''}`;
 }

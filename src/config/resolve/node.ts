@@ -43,7 +43,7 @@ function resolveSysctls(scope: Resolver, node: string, raw: RawNode, links: read
   const devices = links.map((l) => l.name);
   for (const [name, value] of sysctls) {
     const device = DEVICE_SYSCTL.exec(name)?.[1];
-    if (device && !isBuiltInDeviceName(device) && !devices.includes(device) && !scope.isIncomplete('segments'))
+    if (device && !isBuiltInDeviceName(device) && !devices.includes(device))
       scope.rejectKey(name, `"${node}" has no device "${device}"; it has ${devices.join(', ')}`);
     const number = Number(value);
     const isInt32 = Number.isInteger(number) && number >= -INT32_LIMIT && number < INT32_LIMIT && value.trim() !== '';
@@ -65,7 +65,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   const portBackends = driver && drivers[driver].ports;
   const ports = portBackends && (raw.ports ?? options.dpvsPorts);
   const interfaces = resolveInterfaces(scope, name, raw, ports && portBackends[ports]);
-  if (interfaces.length === 0 && !scope.isIncomplete('segments')) {
+  if (interfaces.length === 0) {
     const names = [...scope.segments.keys()].map((s) => `"${s}"`).join(' or ');
     scope.rejectKey(`node "${name}" is not on any segment; give it an address on ${names || 'one'}`);
   }
@@ -217,7 +217,7 @@ function resolveLips(scope: Resolver, node: LabNode, raw: RawNode): Lip[] {
   return scope.listItems(raw.lips).flatMap(([text, item]) => {
     const { address } = item.assignAddress(text, `a LIP of director "${node.name}"`);
     const link = findSubnetLink(node, address.text);
-    if (!link && !scope.isIncomplete('segments'))
+    if (!link)
       item.reject(`LIP ${text} is outside every segment that "${node.name}" is on; real servers cannot reply to it`);
     return link ? { address: address.text, interface: link.name } : [];
   });
@@ -232,8 +232,7 @@ function resolveKniAddresses(scope: Resolver, node: LabNode, raw: RawNode): read
       const neighbour = addresses.find((a) => isInNetwork(address.text, `${a.address}/${a.prefix}`));
       if (neighbour) return { address: address.text, prefix: neighbour.prefix, interface: name };
     }
-    if (!scope.isIncomplete('segments'))
-      item.reject(`KNI address ${text} is not on the subnet of any link of "${node.name}"`);
+    item.reject(`KNI address ${text} is not on the subnet of any link of "${node.name}"`);
     return [];
   });
 }

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import { ok, type Result } from '../../core/errors/result.ts';
 import {
   BUNDLED_BUILD,
@@ -8,7 +7,7 @@ import {
 } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
-import type { HostAddress, LabNode, UserFile } from '../../core/model/node.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Service } from '../../core/model/service.ts';
 import {
   type Address,
@@ -19,12 +18,10 @@ import {
   parseSubnet,
   type Subnet,
   subnetContains,
-  subnetsOverlap,
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
-import { getDeviceNameConflict } from '../../nodes/kernels/device-names.ts';
 import type { LabErrors } from '../load.ts';
 import type { FileContent } from '../safe-read.ts';
 import type { RawLab } from '../schema/lab.ts';
@@ -45,7 +42,11 @@ export type ReferencedFileReader = (
 export type BuildLocator = (path: string, kind: 'file' | 'folder' | 'file or folder') => Result<string, string>;
 
 /** Options that the caller gives in addition to the lab file. */
-export interface ResolverOptions {
+export interface LabOverrides {
+  /** The name of the running instance. Defaults to the lab name. */
+  readonly name?: string | undefined;
+  /** Adds what a node needs besides its entry in the lab file. */
+  readonly completeNode?: (node: LabNode) => LabNode;
   /** The driver for directors that do not specify one. */
   readonly driver?: DriverName | undefined;
   /** The DPVS port backend for directors that do not specify one. */
@@ -77,7 +78,7 @@ export class Resolver {
   readonly path: YamlPath = [];
   readonly root: Resolver = this;
   readonly raw: RawLab;
-  readonly options: ResolverOptions;
+  readonly options: LabOverrides;
   readonly segments = new Map<string, readonly Subnet[]>();
   /** Explicit MTUs, by segment. */
   readonly mtus = new Map<string, number>();
@@ -92,13 +93,14 @@ export class Resolver {
     bgp: [],
     staticDomains: [],
   };
-  readonly macs = new MacAllocator();
+  /** The MAC addresses that have been allocated. */
+  readonly macs = new Set<string>();
   readonly errors: LabErrors;
   // Views inherit these from the root, which is not possible with #fields.
   private readonly claims = new Map<string, RelatedPath>();
   private readonly readFile: ReferencedFileReader;
 
-  constructor(raw: RawLab, errors: LabErrors, readFile: ReferencedFileReader, options: ResolverOptions) {
+  constructor(raw: RawLab, errors: LabErrors, readFile: ReferencedFileReader, options: LabOverrides) {
     this.raw = raw;
     this.errors = errors;
     this.readFile = readFile;
@@ -122,7 +124,7 @@ export class Resolver {
   }
 
   /** Returns whether invalid entries were removed from any of these sections. Used to suppress follow-on errors. */
-  isIncomplete(...sections: readonly string[]): boolean {
+  isIncomplete(...sections: readonly (keyof PartialLab)[]): boolean {
     return [...this.errors.dropped].some((entry) => sections.some((section) => entry.startsWith(`${section}.`)));
   }
 
@@ -179,31 +181,6 @@ export class Resolver {
     return subnet ?? { address };
   }
 
-  resolveSegments(): void {
-    for (const [name, value] of Object.entries(this.raw.segments)) {
-      const segment = this.at('segments', name);
-      const conflict = getDeviceNameConflict(name);
-      if (conflict !== undefined) segment.rejectKey(`a segment cannot be named "${name}": ${conflict}`);
-      const isLongForm = typeof value === 'object' && 'subnet' in value;
-      const [list, scope] = isLongForm ? [value.subnet, segment.at('subnet')] : [value, segment];
-      if (isLongForm && value.mtu !== undefined) this.mtus.set(name, value.mtu);
-      const subnets: Subnet[] = [];
-      this.segments.set(name, subnets);
-      for (const [text, item] of scope.listItems(list === 'none' ? [] : list)) {
-        const { address } = toNetwork(requireSubnet(text));
-        const kind = describeSpecialAddress(address);
-        if (kind !== undefined) item.reject(`${text} cannot be a subnet: ${address.text} is ${kind}`);
-        const network = item.resolveNetwork(text, 'subnet');
-        for (const [other, existing] of this.segments) {
-          const message = `${text} overlaps ${other === name ? 'another subnet' : 'the subnet'} of segment "${other}"`;
-          if (existing.some((s) => subnetsOverlap(network, s)))
-            scope.reject([], message, pointToEntry('segments', other));
-        }
-        subnets.push(network);
-      }
-    }
-  }
-
   /** Parses a subnet and clears its host bits. Reports an error if any were set. */
   resolveNetwork(text: string, noun = 'network'): Subnet {
     const subnet = requireSubnet(text);
@@ -247,7 +224,7 @@ export class Resolver {
 
   /** Returns whether a segment exists. Reports an error if it does not. */
   validateSegmentName(name: string, anchor: Anchor = 'value'): boolean {
-    if (!this.segments.has(name) && !this.isInvalidEntry('segments', name))
+    if (!this.segments.has(name))
       this.report(anchor, `there is no segment "${name}"${didYouMean(name, this.segments.keys())}`);
     return this.segments.has(name);
   }
@@ -292,43 +269,12 @@ export function requireAddress(text: string): Address {
   return requireDefined(parseAddress(text), `address ${text}`);
 }
 
-function requireSubnet(text: string): Subnet {
+/** Parses a subnet that the schema has accepted. */
+export function requireSubnet(text: string): Subnet {
   return requireDefined(parseSubnet(text), `subnet ${text}`);
 }
 
 /** Returns the entries of a section that come before `name`. */
 export function listEarlierEntries<T>(section: Readonly<Record<string, T>> | undefined, name: string): [string, T][] {
   return Object.entries(section ?? {}).slice(0, Math.max(0, Object.keys(section ?? {}).indexOf(name)));
-}
-
-/** Allocates unique MAC addresses within a lab. */
-class MacAllocator {
-  readonly #allocated = new Set<string>();
-
-  /**
-   * Allocates a MAC address. Where possible it is 02:00 (02:06 for IPv6) plus the last four bytes of the first IP
-   * address, so 192.168.100.11 gets 02:00:c0:a8:64:0b. With no IP address, or on a collision, it is derived from
-   * `seed`, which must be unique among the lab's interfaces and devices.
-   */
-  allocate(addresses: readonly HostAddress[], seed: string): string {
-    let mac = deriveFromAddress(addresses[0]);
-    for (let i = 0; mac === undefined || this.#allocated.has(mac); i++)
-      mac = deriveFromSeed(i === 0 ? seed : `${seed}#${i}`);
-    this.#allocated.add(mac);
-    return mac;
-  }
-}
-
-function deriveFromAddress(host: HostAddress | undefined): string | undefined {
-  const address = host && parseAddress(host.address);
-  return address && formatMac(address.family === 4 ? '00' : '06', (address.value & 0xffffffffn).toString(16));
-}
-
-function deriveFromSeed(seed: string): string {
-  return formatMac('ff', createHash('sha256').update(seed).digest('hex').slice(0, 8));
-}
-
-/** Formats a MAC address: locally administered and unicast (02). */
-function formatMac(kind: string, suffixHex: string): string {
-  return ['02', kind, ...(suffixHex.padStart(8, '0').match(/../g) ?? [])].join(':');
 }

@@ -172,14 +172,14 @@ export function resolveRouting(resolver: Resolver): void {
     });
   const as = getDirectors({ nodes }).find(({ frr }) => frr?.localAs)?.frr?.localAs ?? 0;
   lab.bgp = [...Object.entries(raw.bgp ?? {}), ...derive({ 4: 'bgpd', 6: 'bgpd' })].map(([name, entry]) => {
-    const scope = resolver.at('bgp', name);
-    const domain = resolveBgp(scope, name, { as, ...entry });
-    return completeBgpDomain(scope, raw.bgp?.[name] ?? {}, domain, getVip(entry.addresses[0]));
+    const [scope, stated] = [resolver.at('bgp', name), raw.bgp?.[name] ?? {}];
+    const domain = addBgpSettings(scope, stated, resolveBgp(scope, name, { as, ...entry }));
+    return addStandbys(scope, stated, domain, getVip(entry.addresses[0]));
   });
   lab.ospf = [...Object.entries(raw.ospf ?? {}), ...derive({ 4: 'ospfd', 6: 'ospf6d' })].map(([name, entry]) => {
-    const scope = resolver.at('ospf', name);
-    const domain = resolveOspf(scope, name, entry);
-    return completeOspfDomain(scope, raw.ospf?.[name] ?? {}, domain, getVip(entry.addresses[0]));
+    const [scope, stated] = [resolver.at('ospf', name), raw.ospf?.[name] ?? {}];
+    const domain = addOspfSettings(scope, stated, resolveOspf(scope, name, entry));
+    return addStandbys(scope, stated, domain, getVip(entry.addresses[0]));
   });
   const remaining = listRemaining();
   const vips = [...new Set(remaining.map(({ vip }) => vip))];
@@ -411,7 +411,7 @@ const NEEDS_COUNTERPART = {
 };
 
 /** Adds the standbys of the files. Those that the lab file states stay, and the test shows whether they are right. */
-function completeDomain<D extends BgpDomain | OspfDomain>(scope: Resolver, stated: Stated, domain: D, vip: string): D {
+function addStandbys<D extends BgpDomain | OspfDomain>(scope: Resolver, stated: Stated, domain: D, vip: string): D {
   const daemon = getRoutingDaemon(domain);
   const nodes = listDomainNodes(scope, domain);
   for (const { node, config } of listSpeakers(nodes)) {
@@ -430,7 +430,8 @@ function completeDomain<D extends BgpDomain | OspfDomain>(scope: Resolver, state
   return isAllGenerated || keepsStated ? domain : { ...domain, ...derived };
 }
 
-function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, vip: string): BgpDomain {
+/** Takes the AS numbers and the timers from the files. */
+function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): BgpDomain {
   const nodes = listDomainNodes(scope, domain);
   const routers = nodes.filter(({ name }) => domain.routers.includes(name));
   const ownRouters = listSpeakers(routers);
@@ -442,7 +443,7 @@ function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, v
       const ends = [near, far].filter((end) => end !== undefined);
       return ends[0] ? { node, near, far, ends } : [];
     });
-  if (!sessions[0]) return completeDomain(scope, stated, domain, vip);
+  if (!sessions[0]) return domain;
   const read = createSettingReader(scope, stated, sessions);
   const minOf = (ends: (typeof sessions)[number]['ends'], key: 'holdTimeMs' | 'keepaliveMs') =>
     Math.min(...ends.map((end) => end[key]));
@@ -461,7 +462,7 @@ function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, v
   // The ends agree on the shorter hold time, and send at least three keepalives in it (RFC 4271 §4.2, §4.4).
   const readKeepaliveMs = ({ near, ends }: (typeof sessions)[number]) =>
     Math.min(near?.keepaliveMs ?? minOf(ends, 'keepaliveMs'), 1000 * Math.floor(minOf(ends, 'holdTimeMs') / 3000));
-  const completed = {
+  return {
     ...rest,
     as,
     peer: read('peer', domain.peer, ({ near }) => routerAs ?? near?.as ?? externalAs),
@@ -476,18 +477,18 @@ function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, v
     ...(bfd && { bfd }),
     ...(restartTimeMs && { restartTimeMs }),
   };
-  return completeDomain(scope, stated, completed, vip);
 }
 
 /** The AS of generated routers if the directors only say `remote-as external`: the last private one (RFC 6996). */
 const UNUSED_PRIVATE_AS = 4_294_967_294;
 
-function completeOspfDomain(scope: Resolver, stated: Stated, domain: OspfDomain, vip: string): OspfDomain {
+/** Takes the area and the timers from the files. */
+function addOspfSettings(scope: Resolver, stated: Stated, domain: OspfDomain): OspfDomain {
   const speakers = listSpeakers(listDomainNodes(scope, domain));
   const links = speakers
     .flatMap((s) => listOspfLinks(s, domain.family))
     .filter((l) => domain.segments.includes(l.segment));
-  if (!links[0]) return completeDomain(scope, stated, domain, vip);
+  if (!links[0]) return domain;
   const read = createSettingReader(scope, stated, links);
   const findBfd = (segment: string, kind: LabNode['kind']) =>
     links.find((l) => l.segment === segment && l.node.kind === kind)?.bfd;
@@ -496,7 +497,7 @@ function completeOspfDomain(scope: Resolver, stated: Stated, domain: OspfDomain,
     negotiateBfd(findBfd(segment, 'director'), findBfd(segment, 'switch')),
   );
   const throttleMs = Math.max(...speakers.map(({ config }) => readOspfThrottleMs(config.statements, domain.family)));
-  const completed = {
+  return {
     ...domain,
     area: String(read('area', toNumber(domain.area), ({ area }) => toNumber(area))),
     helloIntervalMs: read('hello', domain.helloIntervalMs, (link) => link.helloIntervalMs, ' ms'),
@@ -509,5 +510,4 @@ function completeOspfDomain(scope: Resolver, stated: Stated, domain: OspfDomain,
     }),
     ...(bfd && { bfd }),
   };
-  return completeDomain(scope, stated, completed, vip);
 }

@@ -120,11 +120,7 @@ function validateVip(scope: Resolver, raw: RawService, vip: Address): void {
     scope.reject(
       `${vip.text} is link-local, so clients cannot reach it without specifying an interface; use another VIP`,
     );
-  if (
-    !scope.isIncomplete('segments', 'nodes') &&
-    !scope.findSubnet(vip) &&
-    !scope.nodes.some((n) => findRoute(n, vip.text))
-  )
+  if (!scope.isIncomplete('nodes') && !scope.findSubnet(vip) && !scope.nodes.some((n) => findRoute(n, vip.text)))
     scope.reject(`${vip.text} is outside every segment, and no node has a route to it; no client can reach it`);
 }
 

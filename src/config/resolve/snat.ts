@@ -90,8 +90,7 @@ function findOwningDirectors(lab: PartialLab, address: string): LabNode[] {
 function resolveGateway(scope: Resolver, raw: RawRule, director: LabNode): SnatGateway | undefined {
   const [out, ingress] = (['out', 'in'] as const).map((key) => {
     const link = raw[key] ? findLink(director, raw[key]) : undefined;
-    if (raw[key] && !link && !scope.isIncomplete('segments'))
-      scope.reject(key, `director "${director.name}" has no segment or device "${raw[key]}"`);
+    if (raw[key] && !link) scope.reject(key, `director "${director.name}" has no segment or device "${raw[key]}"`);
     return link;
   });
   if (ingress && ingress === out)

@@ -249,8 +249,7 @@ export function resolveVirtualAddresses(parent: Resolver, name: string, raw: Raw
       const isLocal = isLinkLocal(address) && !scope.findSubnet(address);
       const scoped = isLocal ? { ...address, text: `${vip}%${raw.on}` } : address;
       scope.claimAddress(scoped, `an address of VRRP instance "${name}"`);
-      if (!isLocal && !scope.findSubnet(address) && !scope.isIncomplete('segments'))
-        scope.reject(`${vip} is outside every segment; no node can reach it`);
+      if (!isLocal && !scope.findSubnet(address)) scope.reject(`${vip} is outside every segment; no node can reach it`);
     } else {
       // Two instances could put the VIP on two directors at the same time.
       const other = earlier.find(([, v]) => v.addresses.some((item) => findItemAddress(item, services) === vip));
@@ -307,7 +306,7 @@ function resolveTracks(parent: Resolver, { track = [] }: RawVrrp, members: reado
       scope.reject('segment', `"${segment}" is already tracked; keepalived ignores the duplicate`);
     const devices = members.flatMap(({ node }) => {
       const link = findSegmentLink(scope, getNode(scope, node), segment);
-      if (!link && !scope.isIncomplete('segments'))
+      if (!link)
         scope.reject(
           'segment',
           `director "${node}" is not on segment "${segment}"${didYouMean(segment, scope.segments.keys())}`,
