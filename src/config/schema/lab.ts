@@ -128,7 +128,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     stringSchema(
       'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, instance NAME or hung PROGRAM',
       'A service',
-      (v) => parseTableEntryKey(v) !== undefined || /^(script|instance|snat|hung) \S/.test(v),
+      (v) => parseTableEntryKey(v) !== undefined || /^(script|instance|snat|backend|hung) \S/.test(v),
     ),
     'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
     'service',

@@ -391,6 +391,12 @@ describe('a backend of a proxy', () => {
       ),
   );
 
+  it('is accepted as untested by its name', () => {
+    const backends = `${BACKENDS}backend api\n  server a 10.40.0.23:80\n`;
+    const frontend = '  bind :80\n  use_backend api if { src 10.0.0.0/8 }';
+    expect(importProxy(frontend, backends, append('untested: [backend api]')).findings).toEqual([]);
+  });
+
   it('is told from another on the same host by its port', () => {
     const lab = importProxy(
       '  bind :80\n  use_backend api if { path_beg /api }',
