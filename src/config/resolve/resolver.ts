@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import { ok, type Result } from '../../core/errors/result.ts';
 import {
   BUNDLED_BUILD,
@@ -6,8 +5,10 @@ import {
   type PortBackend,
   PROGRAM_VERSION_PATTERN,
 } from '../../core/model/keywords.ts';
-import { getDirectors, requireDefined } from '../../core/model/lookup.ts';
-import type { HostAddress, LabNode, UserFile } from '../../core/model/node.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
+import type { Service } from '../../core/model/service.ts';
 import {
   type Address,
   describeReservedAddress,
@@ -17,16 +18,14 @@ import {
   parseSubnet,
   type Subnet,
   subnetContains,
-  subnetsOverlap,
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { drivers } from '../../nodes/drivers/index.ts';
-import { getDeviceNameConflict } from '../../nodes/kernels/device-names.ts';
-import type { DiagnosticCollector } from '../diagnostic.ts';
+import type { LabErrors } from '../load.ts';
 import type { FileContent } from '../safe-read.ts';
 import type { RawLab } from '../schema/lab.ts';
-import type { Anchor, LabSource, RelatedPath, YamlPath } from '../source.ts';
+import type { Anchor, RelatedPath, YamlPath } from '../source.ts';
 
 /**
  * Reads a file referenced by the lab file. An error is a phrase to append to the file name, such as "does not exist".
@@ -43,7 +42,11 @@ export type ReferencedFileReader = (
 export type BuildLocator = (path: string, kind: 'file' | 'folder' | 'file or folder') => Result<string, string>;
 
 /** Options that the caller gives in addition to the lab file. */
-export interface ResolverOptions {
+export interface LabOverrides {
+  /** The name of the running instance. Defaults to the lab name. */
+  readonly name?: string | undefined;
+  /** Adds what a node needs besides its entry in the lab file. */
+  readonly completeNode?: (node: LabNode) => LabNode;
   /** The driver for directors that do not specify one. */
   readonly driver?: DriverName | undefined;
   /** The DPVS port backend for directors that do not specify one. */
@@ -57,6 +60,11 @@ type Rejection =
   | [message: string]
   | [keys: string | number | YamlPath, message: string, related?: RelatedPath | undefined];
 
+type Section = 'services' | 'blackBoxServices' | 'vrrp' | 'snat' | 'ospf' | 'bgp' | 'staticDomains';
+
+/** The part of the model that has been resolved so far. */
+export type PartialLab = { readonly nodes: LabNode[] } & { [Key in Section]: NonNullable<Lab[Key]> };
+
 /** Points from an error to the entry of a section that it conflicts with. */
 export function pointToEntry(section: string, name: string): RelatedPath {
   return { message: `"${name}" is declared here`, path: [section, name] };
@@ -64,44 +72,39 @@ export function pointToEntry(section: string, name: string): RelatedPath {
 
 /**
  * Resolves a lab file. A resolver stands at one value of the file, and reports its errors there. `at` returns a view of
- * a value below it, which shares the segments, nodes, addresses and errors found so far.
+ * a value below it, which shares the model, addresses and errors found so far.
  */
 export class Resolver {
   readonly path: YamlPath = [];
   readonly root: Resolver = this;
   readonly raw: RawLab;
-  readonly options: ResolverOptions;
+  readonly options: LabOverrides;
   readonly segments = new Map<string, readonly Subnet[]>();
   /** Explicit MTUs, by segment. */
   readonly mtus = new Map<string, number>();
   readonly nodes: LabNode[] = [];
-  readonly macs = new MacAllocator();
+  readonly lab: PartialLab = {
+    nodes: this.nodes,
+    services: [],
+    blackBoxServices: [],
+    vrrp: [],
+    snat: [],
+    ospf: [],
+    bgp: [],
+    staticDomains: [],
+  };
+  /** The MAC addresses that have been allocated. */
+  readonly macs = new Set<string>();
+  readonly errors: LabErrors;
   // Views inherit these from the root, which is not possible with #fields.
   private readonly claims = new Map<string, RelatedPath>();
-  private readonly source: LabSource;
   private readonly readFile: ReferencedFileReader;
-  private readonly dropped: ReadonlySet<string>;
-  private readonly incompleteSections: ReadonlySet<string>;
-  private readonly diagnostics: DiagnosticCollector;
 
-  /**
-   * `dropped` lists the entries that were removed as invalid, such as `nodes.rs1`. A trailing dot (`nodes.`) marks a
-   * whole section as incomplete. Errors are added to `diagnostics`.
-   */
-  constructor(
-    raw: RawLab,
-    source: LabSource,
-    readFile: ReferencedFileReader,
-    { dropped, diagnostics }: { readonly dropped: ReadonlySet<string>; readonly diagnostics: DiagnosticCollector },
-    options: ResolverOptions,
-  ) {
+  constructor(raw: RawLab, errors: LabErrors, readFile: ReferencedFileReader, options: LabOverrides) {
     this.raw = raw;
-    this.options = options;
-    this.source = source;
+    this.errors = errors;
     this.readFile = readFile;
-    this.dropped = dropped;
-    this.incompleteSections = new Set([...dropped].map((entry) => entry.slice(0, entry.indexOf('.'))));
-    this.diagnostics = diagnostics;
+    this.options = options;
   }
 
   at(...keys: YamlPath): Resolver {
@@ -111,7 +114,7 @@ export class Resolver {
   /** Returns the view of a step of `raw.scenario`, from which the invalid steps of the file were removed. */
   atStep(index: number): Resolver {
     let indexInFile = index;
-    for (let i = 0; i <= indexInFile; i++) if (this.dropped.has(`scenario.${i}`)) indexInFile++;
+    for (let i = 0; i <= indexInFile; i++) if (this.errors.dropped.has(`scenario.${i}`)) indexInFile++;
     return this.root.at('scenario', indexInFile);
   }
 
@@ -121,13 +124,13 @@ export class Resolver {
   }
 
   /** Returns whether invalid entries were removed from any of these sections. Used to suppress follow-on errors. */
-  isIncomplete(...sections: readonly string[]): boolean {
-    return sections.some((section) => this.incompleteSections.has(section));
+  isIncomplete(...sections: readonly (keyof PartialLab)[]): boolean {
+    return [...this.errors.dropped].some((entry) => sections.some((section) => entry.startsWith(`${section}.`)));
   }
 
   /** Returns whether an entry was removed as invalid. */
   isInvalidEntry(section: string, name: string): boolean {
-    return this.dropped.has(`${section}.${name}`) || this.dropped.has(`${section}.`);
+    return this.errors.dropped.has(`${section}.${name}`) || this.errors.dropped.has(`${section}.`);
   }
 
   /** Reports an error that underlines a value. */
@@ -142,13 +145,13 @@ export class Resolver {
 
   private report(anchor: Anchor, ...rejection: Rejection): undefined {
     const [keys, message, related] = rejection.length === 1 ? [[], rejection[0], undefined] : rejection;
-    this.diagnostics.add(() => this.source.createDiagnostic(this.path.concat(keys), message, anchor, related));
+    this.errors.report(this.path.concat(keys), anchor, () => message, related);
   }
 
-  /** Reports an address that already has an owner. Otherwise records its `usage`, if that is given. */
+  /** Reports an address that already has another owner. Otherwise records its `usage`, if that is given. */
   claimAddress({ text }: Address, usage?: string): void {
     const other = this.claims.get(text);
-    if (other) this.reject([], `${text} is already in use`, other);
+    if (other && other.path.join() !== this.path.join()) this.reject([], `${text} is already in use`, other);
     else if (usage !== undefined) this.claims.set(text, { message: `it is ${usage}`, path: this.path });
   }
 
@@ -176,31 +179,6 @@ export class Resolver {
     this.claimAddress(address, usage);
     this.validateAssignable(address, subnet);
     return subnet ?? { address };
-  }
-
-  resolveSegments(): void {
-    for (const [name, value] of Object.entries(this.raw.segments)) {
-      const segment = this.at('segments', name);
-      const conflict = getDeviceNameConflict(name);
-      if (conflict !== undefined) segment.rejectKey(`a segment cannot be named "${name}": ${conflict}`);
-      const isLongForm = typeof value === 'object' && 'subnet' in value;
-      const [list, scope] = isLongForm ? [value.subnet, segment.at('subnet')] : [value, segment];
-      if (isLongForm && value.mtu !== undefined) this.mtus.set(name, value.mtu);
-      const subnets: Subnet[] = [];
-      this.segments.set(name, subnets);
-      for (const [text, item] of scope.listItems(list === 'none' ? [] : list)) {
-        const { address } = toNetwork(requireSubnet(text));
-        const kind = describeSpecialAddress(address);
-        if (kind !== undefined) item.reject(`${text} cannot be a subnet: ${address.text} is ${kind}`);
-        const network = item.resolveNetwork(text, 'subnet');
-        for (const [other, existing] of this.segments) {
-          const message = `${text} overlaps ${other === name ? 'another subnet' : 'the subnet'} of segment "${other}"`;
-          if (existing.some((s) => subnetsOverlap(network, s)))
-            scope.reject([], message, pointToEntry('segments', other));
-        }
-        subnets.push(network);
-      }
-    }
   }
 
   /** Parses a subnet and clears its host bits. Reports an error if any were set. */
@@ -246,16 +224,20 @@ export class Resolver {
 
   /** Returns whether a segment exists. Reports an error if it does not. */
   validateSegmentName(name: string, anchor: Anchor = 'value'): boolean {
-    if (!this.segments.has(name) && !this.isInvalidEntry('segments', name))
+    if (!this.segments.has(name))
       this.report(anchor, `there is no segment "${name}"${didYouMean(name, this.segments.keys())}`);
     return this.segments.has(name);
   }
 
-  /** Finds a service by name. Reports an error if it does not exist. */
-  resolveServiceName<S extends { readonly name: string }>(services: readonly S[], name: string): S | undefined {
+  /** Finds a service by name. If there is none, reports that with the closest of their names and the `alternatives`. */
+  resolveServiceName(
+    name: string,
+    services = listServices(this.lab),
+    alternatives: string[] = [],
+  ): Service | undefined {
     const service = services.find((s) => s.name === name);
     if (service || this.isInvalidEntry('services', name)) return service;
-    const names = services.map((s) => s.name);
+    const names = [...services.map((s) => s.name), ...alternatives];
     return this.reject(`there is no service "${name}"${didYouMean(name, names)}`);
   }
 
@@ -287,43 +269,12 @@ export function requireAddress(text: string): Address {
   return requireDefined(parseAddress(text), `address ${text}`);
 }
 
-function requireSubnet(text: string): Subnet {
+/** Parses a subnet that the schema has accepted. */
+export function requireSubnet(text: string): Subnet {
   return requireDefined(parseSubnet(text), `subnet ${text}`);
 }
 
 /** Returns the entries of a section that come before `name`. */
 export function listEarlierEntries<T>(section: Readonly<Record<string, T>> | undefined, name: string): [string, T][] {
   return Object.entries(section ?? {}).slice(0, Math.max(0, Object.keys(section ?? {}).indexOf(name)));
-}
-
-/** Allocates unique MAC addresses within a lab. */
-class MacAllocator {
-  readonly #allocated = new Set<string>();
-
-  /**
-   * Allocates a MAC address. Where possible it is 02:00 (02:06 for IPv6) plus the last four bytes of the first IP
-   * address, so 192.168.100.11 gets 02:00:c0:a8:64:0b. With no IP address, or on a collision, it is derived from
-   * `seed`, which must be unique among the lab's interfaces and devices.
-   */
-  allocate(addresses: readonly HostAddress[], seed: string): string {
-    let mac = deriveFromAddress(addresses[0]);
-    for (let i = 0; mac === undefined || this.#allocated.has(mac); i++)
-      mac = deriveFromSeed(i === 0 ? seed : `${seed}#${i}`);
-    this.#allocated.add(mac);
-    return mac;
-  }
-}
-
-function deriveFromAddress(host: HostAddress | undefined): string | undefined {
-  const address = host && parseAddress(host.address);
-  return address && formatMac(address.family === 4 ? '00' : '06', (address.value & 0xffffffffn).toString(16));
-}
-
-function deriveFromSeed(seed: string): string {
-  return formatMac('ff', createHash('sha256').update(seed).digest('hex').slice(0, 8));
-}
-
-/** Formats a MAC address: locally administered and unicast (02). */
-function formatMac(kind: string, suffixHex: string): string {
-  return ['02', kind, ...(suffixHex.padStart(8, '0').match(/../g) ?? [])].join(':');
 }

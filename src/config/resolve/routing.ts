@@ -1,7 +1,6 @@
 // The routing domains of the lab file, completed from the users' frr.conf files. A value that both state must be the same.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
   getAddressFamily,
@@ -56,14 +55,9 @@ function getDomainFamily({ raw }: Resolver, { addresses: [first = ''] }: RawDoma
 }
 
 /** Resolves what OSPF and BGP domains have in common. `earlier` has the domains above it in its section. */
-function resolveDomain(
-  scope: Resolver,
-  name: string,
-  raw: RawDomain,
-  services: Services,
-  earlier: [string, RawDomain][],
-) {
+function resolveDomain(scope: Resolver, name: string, raw: RawDomain, earlier: [string, RawDomain][]) {
   const { on, addresses, standby = [] } = raw;
+  const { services } = scope.lab;
   const family = getDomainFamily(scope, raw);
   for (const [i, segment] of on.entries()) {
     scope.at('on', i).validateSegmentName(segment);
@@ -75,7 +69,7 @@ function resolveDomain(
     .at('addresses')
     .listItems(addresses)
     .map(([service, item]) => {
-      const vip = item.resolveServiceName(services, service)?.vip;
+      const vip = item.resolveServiceName(service, services)?.vip;
       if (vip && getAddressFamily(vip) !== family)
         item.reject(
           `VIP ${vip} is IPv${getAddressFamily(vip)}, but the preceding VIPs are IPv${family}; use one domain per address family`,
@@ -109,9 +103,9 @@ function resolveDomain(
 }
 
 /** Resolves one entry of the `bgp` section. */
-function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>, services: Services): BgpDomain {
+function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>): BgpDomain {
   const earlier = listEarlierEntries(scope.raw.bgp, name);
-  const domain = resolveDomain(scope, name, raw, services, earlier);
+  const domain = resolveDomain(scope, name, raw, earlier);
   const { family } = domain;
   const { as, peer = as, program } = raw;
   for (const [other, o] of earlier)
@@ -145,9 +139,9 @@ function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>, service
 const DEFAULT_THROTTLE = '5s';
 
 /** Resolves one entry of the `ospf` section. */
-function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>, services: Services): OspfDomain {
+function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>): OspfDomain {
   const earlier = listEarlierEntries(scope.raw.ospf, name);
-  const domain = resolveDomain(scope, name, raw, services, earlier);
+  const domain = resolveDomain(scope, name, raw, earlier);
   const throttleMs = durationToMs(raw.throttle ?? DEFAULT_THROTTLE);
   const [first, { throttle = DEFAULT_THROTTLE } = {}] =
     earlier.find(([, o]) => getDomainFamily(scope, o) === domain.family) ?? [];
@@ -163,11 +157,9 @@ function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>, servi
 }
 
 /** Resolves the `ospf` and `bgp` sections. Other VIPs outside VRRP get their domain from frr.conf files and static routes, and name it. */
-export function resolveRouting(
-  resolver: Resolver,
-  { services, vrrp }: Pick<Lab, 'services' | 'vrrp'>,
-): Required<Pick<Lab, 'ospf' | 'bgp' | 'staticDomains'>> {
-  const { raw, nodes } = resolver;
+export function resolveRouting(resolver: Resolver): void {
+  const { raw, lab } = resolver;
+  const { nodes, services, vrrp } = lab;
   const declared = [...Object.values(raw.ospf ?? {}), ...Object.values(raw.bgp ?? {})];
   const taken = [...vrrp.flatMap((v) => v.services), ...declared.flatMap((d) => d.addresses)];
   const getVip = (name = '') => services.find((s) => s.name === name)?.vip ?? '';
@@ -178,22 +170,22 @@ export function resolveRouting(
       return [getVip(entry.addresses[0]), entry] as const;
     });
   const as = getDirectors({ nodes }).find(({ frr }) => frr?.localAs)?.frr?.localAs ?? 0;
-  const bgp = [...Object.entries(raw.bgp ?? {}), ...derive({ 4: 'bgpd', 6: 'bgpd' })].map(([name, entry]) => {
-    const scope = resolver.at('bgp', name);
-    const domain = resolveBgp(scope, name, { as, ...entry }, services);
-    return completeBgpDomain(scope, raw.bgp?.[name] ?? {}, domain, getVip(entry.addresses[0]));
+  lab.bgp = [...Object.entries(raw.bgp ?? {}), ...derive({ 4: 'bgpd', 6: 'bgpd' })].map(([name, entry]) => {
+    const [scope, stated] = [resolver.at('bgp', name), raw.bgp?.[name] ?? {}];
+    const domain = addBgpSettings(scope, stated, resolveBgp(scope, name, { as, ...entry }));
+    return addStandbys(scope, stated, domain, getVip(entry.addresses[0]));
   });
-  const ospf = [...Object.entries(raw.ospf ?? {}), ...derive({ 4: 'ospfd', 6: 'ospf6d' })].map(([name, entry]) => {
-    const scope = resolver.at('ospf', name);
-    const domain = resolveOspf(scope, name, entry, services);
-    return completeOspfDomain(scope, raw.ospf?.[name] ?? {}, domain, getVip(entry.addresses[0]));
+  lab.ospf = [...Object.entries(raw.ospf ?? {}), ...derive({ 4: 'ospfd', 6: 'ospf6d' })].map(([name, entry]) => {
+    const [scope, stated] = [resolver.at('ospf', name), raw.ospf?.[name] ?? {}];
+    const domain = addOspfSettings(scope, stated, resolveOspf(scope, name, entry));
+    return addStandbys(scope, stated, domain, getVip(entry.addresses[0]));
   });
   const remaining = listRemaining();
   const vips = [...new Set(remaining.map(({ vip }) => vip))];
-  const staticDomains = vips.flatMap((vip) => resolveStaticDomain(nodes, remaining, vip) ?? []);
+  lab.staticDomains = vips.flatMap((vip) => resolveStaticDomain(nodes, remaining, vip) ?? []);
   for (const node of nodes)
     for (const { to, bfd } of node.routes) {
-      const isInDomain = staticDomains.some(
+      const isInDomain = lab.staticDomains.some(
         (d) => d.routers.includes(node.name) && d.name === parseDestination(to, 4)?.address.text,
       );
       if (bfd && (node.frr || !isInDomain) && !resolver.isIncomplete('services'))
@@ -202,7 +194,6 @@ export function resolveRouting(
           'bfd needs a host route from a switch without its own frr.conf to a VIP, via directors',
         );
     }
-  return { ospf, bgp, staticDomains };
 }
 
 /** Returns the domain of a VIP whose host route on a switch leads to several directors, or is monitored by BFD. */
@@ -419,7 +410,7 @@ const NEEDS_COUNTERPART = {
 };
 
 /** Adds the standbys of the files. Those that the lab file states stay, and the test shows whether they are right. */
-function completeDomain<D extends BgpDomain | OspfDomain>(scope: Resolver, stated: Stated, domain: D, vip: string): D {
+function addStandbys<D extends BgpDomain | OspfDomain>(scope: Resolver, stated: Stated, domain: D, vip: string): D {
   const daemon = getRoutingDaemon(domain);
   const nodes = listDomainNodes(scope, domain);
   for (const { node, config } of listSpeakers(nodes)) {
@@ -438,7 +429,8 @@ function completeDomain<D extends BgpDomain | OspfDomain>(scope: Resolver, state
   return isAllGenerated || keepsStated ? domain : { ...domain, ...derived };
 }
 
-function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, vip: string): BgpDomain {
+/** Takes the AS numbers and the timers from the files. */
+function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): BgpDomain {
   const nodes = listDomainNodes(scope, domain);
   const routers = nodes.filter(({ name }) => domain.routers.includes(name));
   const ownRouters = listSpeakers(routers);
@@ -450,7 +442,7 @@ function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, v
       const ends = [near, far].filter((end) => end !== undefined);
       return ends[0] ? { node, near, far, ends } : [];
     });
-  if (!sessions[0]) return completeDomain(scope, stated, domain, vip);
+  if (!sessions[0]) return domain;
   const read = createSettingReader(scope, stated, sessions);
   const minOf = (ends: (typeof sessions)[number]['ends'], key: 'holdTimeMs' | 'keepaliveMs') =>
     Math.min(...ends.map((end) => end[key]));
@@ -469,7 +461,7 @@ function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, v
   // The ends agree on the shorter hold time, and send at least three keepalives in it (RFC 4271 §4.2, §4.4).
   const readKeepaliveMs = ({ near, ends }: (typeof sessions)[number]) =>
     Math.min(near?.keepaliveMs ?? minOf(ends, 'keepaliveMs'), 1000 * Math.floor(minOf(ends, 'holdTimeMs') / 3000));
-  const completed = {
+  return {
     ...rest,
     as,
     peer: read('peer', domain.peer, ({ near }) => routerAs ?? near?.as ?? externalAs),
@@ -484,18 +476,18 @@ function completeBgpDomain(scope: Resolver, stated: Stated, domain: BgpDomain, v
     ...(bfd && { bfd }),
     ...(restartTimeMs && { restartTimeMs }),
   };
-  return completeDomain(scope, stated, completed, vip);
 }
 
 /** The AS of generated routers if the directors only say `remote-as external`: the last private one (RFC 6996). */
 const UNUSED_PRIVATE_AS = 4_294_967_294;
 
-function completeOspfDomain(scope: Resolver, stated: Stated, domain: OspfDomain, vip: string): OspfDomain {
+/** Takes the area and the timers from the files. */
+function addOspfSettings(scope: Resolver, stated: Stated, domain: OspfDomain): OspfDomain {
   const speakers = listSpeakers(listDomainNodes(scope, domain));
   const links = speakers
     .flatMap((s) => listOspfLinks(s, domain.family))
     .filter((l) => domain.segments.includes(l.segment));
-  if (!links[0]) return completeDomain(scope, stated, domain, vip);
+  if (!links[0]) return domain;
   const read = createSettingReader(scope, stated, links);
   const findBfd = (segment: string, kind: LabNode['kind']) =>
     links.find((l) => l.segment === segment && l.node.kind === kind)?.bfd;
@@ -504,7 +496,7 @@ function completeOspfDomain(scope: Resolver, stated: Stated, domain: OspfDomain,
     negotiateBfd(findBfd(segment, 'director'), findBfd(segment, 'switch')),
   );
   const throttleMs = Math.max(...speakers.map(({ config }) => readOspfThrottleMs(config.statements, domain.family)));
-  const completed = {
+  return {
     ...domain,
     area: String(read('area', toNumber(domain.area), ({ area }) => toNumber(area))),
     helloIntervalMs: read('hello', domain.helloIntervalMs, (link) => link.helloIntervalMs, ' ms'),
@@ -517,5 +509,4 @@ function completeOspfDomain(scope: Resolver, stated: Stated, domain: OspfDomain,
     }),
     ...(bfd && { bfd }),
   };
-  return completeDomain(scope, stated, completed, vip);
 }
