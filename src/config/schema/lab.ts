@@ -126,7 +126,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   timeouts: timeoutsSchema.optional(),
   untested: listSchema(
     stringSchema(
-      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, instance NAME or hung PROGRAM',
+      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME or hung PROGRAM',
       'A service',
       (v) => parseTableEntryKey(v) !== undefined || /^(script|instance|snat|backend|hung) \S/.test(v),
     ),

@@ -12,7 +12,6 @@ import { readReportFrames } from '../../verify/recording/saved-run.ts';
 import { getPcapFileName } from '../../verify/results/evidence.ts';
 import type { FrameViewModel } from './data.ts';
 
-
 /** Returns the file name for a capture that was reduced to the frames that checks refer to. */
 export function toExcerptName(captureName: string): string {
   return captureName.replace(/\.pcap$/, '.excerpt.pcap');
