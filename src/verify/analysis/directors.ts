@@ -45,7 +45,15 @@ export function findMasterPeriods(recording: Recording, vrrp: VrrpInstance, sinc
   const lifetimeUs = 1000 * advertLifetimeMs(vrrp);
   const blockedLifetimeUs = lifetimeUs + 1000 * ADDRESS_RESOLUTION_RETRY_MS;
   const adverts = readAdverts(recording, vrrp, sinceUs - lifetimeUs);
-  const blocked = findBlockedAdverts(recording, vrrp, sinceUs - blockedLifetimeUs);
+  // The request may be for another instance, which took over a moment earlier. The advert itself is then the better evidence.
+  const precedesAdvert = (node: string, { timeUs }: Packet) =>
+    adverts.some(
+      (p) =>
+        p.timeUs >= timeUs && p.timeUs <= timeUs + 1000 * JITTER_MS && isAdvertSentBy(getNode(recording.lab, node), p),
+    );
+  const blocked = findBlockedAdverts(recording, vrrp, sinceUs - blockedLifetimeUs).filter(
+    ({ node, packet }) => !precedesAdvert(node, packet),
+  );
   const findPeriods = (node: string) =>
     [
       ...adverts

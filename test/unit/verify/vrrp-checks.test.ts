@@ -4,7 +4,7 @@ import { getNode, getService, requireDefined } from '../../../src/core/model/loo
 import type { VrrpInstance } from '../../../src/core/model/vrrp.ts';
 import type { Packet, VrrpPacket } from '../../../src/core/net/packet.ts';
 import type { Action } from '../../../src/verify/actions/action.ts';
-import { getActiveDirectors, getCurrentMasters } from '../../../src/verify/analysis/directors.ts';
+import { findMasterPeriods, getActiveDirectors, getCurrentMasters } from '../../../src/verify/analysis/directors.ts';
 import { findMasterIntervals, hasAnnouncementRace } from '../../../src/verify/analysis/vrrp-sender.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';
 import {
@@ -186,6 +186,9 @@ describe('a unicast master that asks for its peer', () => {
 
   it('does not hide a master that sends adverts', () =>
     expect(getCurrentMasters(record([advert('lb1', 8900)]), unicast)).toEqual(['lb2', 'lb1']));
+
+  it('is master only from its own advert on, if that follows at once', () =>
+    expect(findMasterPeriods(record([advert('lb2', 9080)]), unicast, 0).map((p) => p.startUs)).toEqual([9_080_000]));
 
   it('is no master once keepalived has exited', () =>
     expect(getCurrentMasters(record([], 'keepalived: ended by signal 9'), unicast)).toEqual([]));
