@@ -176,7 +176,12 @@ export class PlanRunner {
         [LABEL.fabric]: this.#getContainerId(),
       },
       needs: getNodeRequirements(this.#lab, node, kernel),
-      command: scriptCommand(node.container ? 'shared-network' : 'private-network', 'nodectl', 'init', token),
+      command: [
+        ...(node.container ? scriptCommand('shared-network') : scriptCommand('private-network')),
+        'nodectl',
+        'init',
+        token,
+      ],
       network: await this.#provideUserContainer(node),
       volumesFrom: this.#getContainerId(),
     });
