@@ -139,7 +139,15 @@ function describeRoute(route: ProxyRoute, listener: Listener, director: Imported
   };
   const preferred = [...new Set(servers.flatMap(({ node, isSpare }) => (node && !isSpare ? node.name : [])))];
   const { location } = listener;
-  return { location, obstacle, value, backends: isLocal ? [] : backends, preferred, reachesStandIns };
+  return {
+    location,
+    obstacle,
+    value,
+    backends: isLocal ? [] : backends,
+    preferred,
+    isSticky: backend?.isSticky,
+    reachesStandIns,
+  };
 }
 
 /**
@@ -178,6 +186,7 @@ export function deriveProxyServices(context: DeriveContext): readonly DerivedEnt
   const getKey = ({ subject, value: { request } }: (typeof entries)[number]) =>
     `${subject} ${request?.host} ${request?.path ?? '/'}`;
   const unique = uniqueBy(entries, getKey).map((entry) => {
+    if (entry.isSticky) return { ...entry, alternateServers: entry.backends };
     const alternateServers = listAlternateServers(entries.filter((other) => getKey(other) === getKey(entry)));
     if (!alternateServers[0]) return entry;
     context.notes.assume(
@@ -198,8 +207,12 @@ export function buildBackend(node: LabNode, context: DeriveContext): NodeExtensi
         .map((server) => ({ server, pages })),
     ),
   );
-  const pages = uses.flatMap((use) =>
-    use.pages.map(({ path, status, text }) => ({ path, status, content: text.replaceAll('$', '') })),
+  const pages = uses.flatMap(({ server, pages }) =>
+    pages.map(({ text, ...page }) => ({
+      ...page,
+      content: text.replaceAll('$', ''),
+      port: (server.check ?? server).port,
+    })),
   );
   const all = uses.flatMap(({ server }) =>
     [server, server.check ?? []].flat().map((port) => ({ ...port, host: server.host })),

@@ -130,6 +130,7 @@ function readBackend(section: Section, isTlsForwarded: boolean): Backend {
     forwardsTls: servers[0]?.protocol === 'tls' && !declared[0]?.options.includes('ssl'),
     usesAllServers:
       !has(/^(balance (first|uri|url_param|hdr|rdp-cookie|hash)|stick |use-server )/) && !has(/^server .* weight /),
+    isSticky: has(/^stick (on|match) /),
     obstacle: obstacles.find((text) => typeof text === 'string'),
   };
 }
@@ -161,21 +162,53 @@ const ACL_METHODS: readonly (readonly [RegExp, 'host' | 'path', string, string])
   [/^(path|url)(_beg|_dir|_sub)?( -m (str|beg|dir|sub))?$/, 'path', '', ''],
 ];
 
+/** Splits the words after `if` or `unless` into alternatives, and those into terms: ACLs that must or must not match (§7.2). */
+function parseCondition(section: Section, words: readonly string[]) {
+  return words
+    .join(' ')
+    .split(/ (?:\|\||or) /)
+    .map((alternative) =>
+      [...alternative.matchAll(/(!?) ?(?:\{(.*?)\}|([^\s!]+))/g)].map(([, not, inline, name]) => {
+        const named = findLines(section, /^acl /).find((line) => line[1] === name) ?? [];
+        const acl = inline?.trim().split(' ') ?? named.slice(2);
+        return { isNegated: not === '!', acl: acl.filter((word) => word !== '-i').join(' ') };
+      }),
+    );
+}
+
+/** Returns a request that matches an ACL, or undefined if that tests more than host and path. */
+function solveAcl(acl: string): ProxyRoute['request'] | undefined {
+  const [, method = '', value = ''] = /^(\S+(?: -m \w+)?) (\S+)/.exec(acl) ?? [];
+  const [, key, start, end] = ACL_METHODS.find(([pattern]) => pattern.test(method)) ?? [];
+  const text = `${start}${value}${end}`.replace(/:\d+$/, '');
+  return key && (key === 'host' ? /^\w[\w.-]*$/ : /^\/[!-~]*$/).test(text) ? { [key]: text } : undefined;
+}
+
 /** Returns a request that meets the first alternative of a condition, or undefined if it tests more than host and path. */
-function solveCondition(section: Section, condition: readonly string[]): ProxyRoute['request'] | undefined {
-  const [keyword, ...words] = condition;
-  if (keyword !== 'if') return {};
-  const terms = (words.join(' ').split(/ (?:\|\||or) /)[0] ?? '').match(/!? ?\{.*?\}|!? ?[^\s!]+/g) ?? [];
-  const required = terms.map((term) => term.trim()).filter((term) => !term.startsWith('!'));
-  const parts = required.map((term) => {
-    const named = findLines(section, /^acl /).find(([, name]) => name === term) ?? [];
-    const acl = term.startsWith('{') ? term.slice(1, -1).trim().split(' ') : named.slice(2);
-    const [, method = '', value = ''] = /^(\S+(?: -m \w+)?) (\S+)/.exec(acl.filter((w) => w !== '-i').join(' ')) ?? [];
-    const [, key, start, end] = ACL_METHODS.find(([pattern]) => pattern.test(method)) ?? [];
-    const text = `${start}${value}${end}`.replace(/:\d+$/, '');
-    return key && (key === 'host' ? /^\w[\w.-]*$/ : /^\/[!-~]*$/).test(text) ? { [key]: text } : undefined;
-  });
+function solveCondition(section: Section, [keyword, ...words]: readonly string[]): ProxyRoute['request'] | undefined {
+  const [terms = []] = keyword === 'if' ? parseCondition(section, words) : [];
+  const parts = terms.flatMap(({ isNegated, acl }) => (isNegated ? [] : [solveAcl(acl)]));
   return parts.includes(undefined) ? undefined : Object.assign({}, ...parts);
+}
+
+/**
+ * Returns whether a section redirects a request, always or because of whether it uses TLS. An ACL that tests neither that
+ * nor host and path is assumed not to match. Any other redirect makes the route's test inconclusive.
+ */
+function isRedirected(section: Section, { host, path }: ProxyRoute['request'], usesTls: boolean): boolean {
+  const matches = (acl: string) => {
+    const solution = solveAcl(acl);
+    return acl === 'ssl_fc'
+      ? usesTls
+      : !!solution && (solution.host ?? host) === host && (solution.path ?? path) === path;
+  };
+  return findLines(section, /^(http-request )?redirect /).some((words) => {
+    const start = words.findIndex((word) => word === 'if' || word === 'unless');
+    if (start < 0) return true;
+    const condition = parseCondition(section, words.slice(start + 1));
+    const holds = condition.some((terms) => terms.every(({ isNegated, acl }) => matches(acl) !== isNegated));
+    return condition.flat().some(({ acl }) => acl === 'ssl_fc') && holds === (words[start] === 'if');
+  });
 }
 
 /** Returns the rules of `use_backend %[SAMPLE,map(FILE)]`: one for each line of the map (§7.3.1). */
@@ -207,11 +240,10 @@ function readListeners(section: Section, findBackend: (name: string) => Backend 
       const { host, port } = splitEndpoint(endpoint.replace(/^ipv[46]@/, ''));
       if (port === undefined || /[@/]/.test(host)) return [];
       const usesTls = words.includes('ssl');
-      const redirect = '^(http-request )?redirect ((?! (if|unless) ).)*';
-      const redirects =
-        has(new RegExp(`${redirect}$`)) ||
-        (!usesTls && has(new RegExp(String.raw`${redirect} (if ! ?|unless )\{ ssl_fc \}$`)));
-      const ownRoutes = redirects || (!routes[0] && !servesItself) ? [{ request: {}, backend: undefined }] : routes;
+      const redirects = isRedirected(section, {}, usesTls);
+      const passed = routes.filter(({ request }) => !isRedirected(section, request, usesTls));
+      const respondsItself = redirects || (!routes[0] && !servesItself);
+      const ownRoutes = respondsItself ? [...passed, { request: {}, backend: undefined }] : passed;
       const { address, obstacle } = readBinding(host, {
         proxyHeader: words.includes('accept-proxy'),
         clientCertificate: getValue(words, 'verify') === 'required',

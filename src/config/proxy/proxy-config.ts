@@ -34,6 +34,8 @@ export interface Backend {
   readonly forwardsTls: boolean;
   /** Whether a few dozen clients reach every server that is not a spare. */
   readonly usesAllServers: boolean;
+  /** Set if clients stay with the server that took over, after their own is back. */
+  readonly isSticky?: boolean;
   /** Why the lab's web servers cannot stand in for its servers. */
   readonly obstacle?: string | undefined;
 }

@@ -104,6 +104,8 @@ export interface Page {
   readonly path: string;
   readonly status: number;
   readonly content: string | UserFile;
+  /** The only port that has it. */
+  readonly port?: number;
 }
 
 export interface HostAddress {

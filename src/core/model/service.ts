@@ -131,7 +131,7 @@ export interface BlackBoxService extends Service {
   readonly needsDetection?: true;
   /** Set if a proxy should pass the request to the lab's web servers, whose responses name them. */
   readonly reachesStandIns?: true;
-  /** The nodes that the proxies of some directors prefer, while the others keep them as spares. */
+  /** The nodes of which any may respond: each director prefers another one, or clients stay with the one that took over. */
   readonly alternateServers?: readonly string[];
 }
 

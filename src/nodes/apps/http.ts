@@ -1,5 +1,6 @@
 import type { LabNode, Page } from '../../core/model/node.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { NodeConfig } from '../base/node-config.ts';
 import type { AppDefinition, PortKind, ServerPort } from './app.ts';
@@ -85,10 +86,21 @@ export function buildPageFiles({ pages = [] }: LabNode): NodeConfig['files'] {
   return { '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`, ...Object.fromEntries(own) };
 }
 
-function renderPage({ path, status, content }: Page, index: number): string {
-  if (typeof content !== 'string') return `location = "${path}" { root /lab/www; try_files /${index} =404; }`;
+function renderPage({ status, content }: Page, index: number): string {
+  if (typeof content !== 'string') return `root /lab/www; try_files /${index} =404;`;
   // For a redirect, the text is the location.
-  return `location = "${path}" { return ${status} ${JSON.stringify(status >= 300 && status < 400 ? content || '/json' : content)}; }`;
+  return `return ${status} ${JSON.stringify(status >= 300 && status < 400 ? content || '/json' : content)};`;
+}
+
+/** Renders the location of each path. A page for every port takes precedence over those for one. */
+function renderPages(pages: readonly Page[]): readonly string[] {
+  return [...groupBy(pages, ({ path }) => path)].map(([path, own]) => {
+    const common = own.find(({ port }) => port === undefined);
+    const body = common
+      ? renderPage(common, pages.indexOf(common))
+      : `${own.map((page) => `if ($server_port = ${page.port}) { ${renderPage(page, 0)} }`).join(' ')} try_files "" @default;`;
+    return `        location = "${path}" { ${body} }\n`;
+  });
 }
 
 /** A port of nginx. It listens on every address, unless `address` is given. */
@@ -102,7 +114,6 @@ export function renderNginxConf(node: LabNode, ports: readonly NginxPort[], pidF
       (endpoint) => `        listen ${endpoint} ${LISTEN_OPTIONS[portKind]};\n`,
     ),
   );
-  const ownPages = pages.map((page, i) => `        ${renderPage(page, i)}\n`);
   const texts = JSON.stringify(pageTexts.map((text) => `${text}\n`).join('')).slice(1, -1);
   return `worker_processes 1;
 error_log stderr notice;
@@ -129,7 +140,7 @@ ${listeners.join('')}${ports.some(({ portKind }) => portKind.startsWith('tls')) 
             return 200 '{"server":"${name}","client":"$client","asked":"$asked","host":"$http_host"$proxy}\\n';
         }
         location = /big { root /lab/www; }
-${ownPages.join('')}        location / {
+${renderPages(pages).join('')}        location / {
             root /var/www/html;
             try_files $uri $uri/index.html @default;
         }

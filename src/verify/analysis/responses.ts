@@ -95,11 +95,11 @@ function isExpectedServer(recording: Recording, service: Service, name: string, 
   if (!servers || servers.includes(name)) return true;
   if (isDirector(lab, name)) return servers.some((other) => isDirector(lab, other));
   if ('servers' in service) return false;
-  if ((service as BlackBoxService).alternateServers?.includes(name)) return true;
+  const usual = [...servers, ...((service as BlackBoxService).alternateServers ?? [])];
   // A proxy may have a spare server, and keep using it until it notices that the usual one is back.
   const step = recording.stepAt(timeUs);
   const faults = step ? listStepFaults(step) : [];
-  return faults.some((fault) => servers.includes(fault.node));
+  return usual.includes(name) || faults.some((fault) => usual.includes(fault.node));
 }
 
 /** A table is read a moment after it changes. */

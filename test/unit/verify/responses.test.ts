@@ -132,6 +132,13 @@ describe('a response', () => {
     expect(describeUnexpectedResponse(recording, getWeb(lab), { status: 200, server: 'b' }, 0)).toBe(expected);
   });
 
+  it('may come from a spare server while an alternate is down', () => {
+    const lab = createLab('', 'fault: kill:b');
+    const recording = buildRecording(lab, { entries: [baseline({ servers: ['a'] })] });
+    const service: BlackBoxService = { ...getWeb(lab), alternateServers: ['a', 'b'] };
+    expect(describeUnexpectedResponse(recording, service, { status: 200, server: 'c' }, 0)).toBeUndefined();
+  });
+
   it.each([
     [999, undefined],
     [1000, foreign('b')],

@@ -94,6 +94,17 @@ describe('reading haproxy.cfg', () => {
   );
 
   it.each([
+    ['redirect scheme https', ':80', [undefined]],
+    ['redirect scheme https if !{ ssl_fc }', ':443 ssl', ['app']],
+    ['acl tls ssl_fc\nhttp-request redirect scheme https unless tls', ':80', [undefined]],
+    ['acl a path_beg /acme\nredirect scheme https if !{ ssl_fc } !a\nuse_backend app if a', ':80', ['app', undefined]],
+    ['redirect location /login unless { src 10.0.0.0/8 }', ':80', ['app']],
+  ])('finds the backends that remain after %j on %s', (rules, bind, backends) => {
+    const [listener] = read('haproxy', renderHaproxy(rules, '', bind)).listeners;
+    expect(listener?.routes.map(({ backend }) => backend?.name)).toEqual(backends);
+  });
+
+  it.each([
     ['default-server ssl', { protocol: 'tls' }],
     ['default-server send-proxy-v2', { expectsProxyHeader: true }],
     ['default-server port 9200', { check: { port: 9200 } }],
