@@ -17,9 +17,10 @@ COPY uml /uml-install
 COPY src /src
 ARG UML=7.2um1
 RUN sh /uml-install/install.sh "$UML" /kernel & sh /src/build.sh /out && wait $!
-# Self-signed certificate for TLS servers. Clients do not verify it.
+# Self-signed certificate for TLS servers. The lab's clients do not verify it, but a tracked script may.
 RUN mkdir -p /out/tls && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 \
-    -subj /CN=lvslab -keyout /out/tls/key.pem -out /out/tls/cert.pem 2>/dev/null
+    -subj /CN=lvslab -addext subjectAltName=DNS:lvslab,DNS:localhost,IP:127.0.0.1,IP:::1 \
+    -keyout /out/tls/key.pem -out /out/tls/cert.pem 2>/dev/null
 
 FROM ${BASE}
 # Remove unused files in the layer that installs them, or they would still take up space: documentation, translations,

@@ -11,7 +11,7 @@ import {
   hasAddress,
   type Link,
 } from '../core/model/lookup.ts';
-import type { LabNode, UserFile, UserProgram } from '../core/model/node.ts';
+import type { LabNode, Page, UserFile, UserProgram } from '../core/model/node.ts';
 import { findAddressOwners } from '../core/model/routing.ts';
 import type { Supply } from '../core/model/user-files.ts';
 import { getHostPrefix } from '../core/net/cidr.ts';
@@ -51,8 +51,28 @@ export const NOTIFICATION_LOG = '/tmp/notifications';
 
 export const LOGGING_SCRIPT = `#!/bin/sh\necho "$0 $*" >> ${NOTIFICATION_LOG}\n`;
 
-/** Runs a command as the current user. */
-const SUDO_SCRIPT = '#!/bin/sh\nwhile getopts :g:u: option; do :; done\nshift $((OPTIND - 1))\nexec "$@"\n';
+const SUDO_REQUESTS = '/run/sudo-requests';
+
+/** Runs a command as root. Nodes have no-new-privileges, so for another user `SUDO_SERVER` runs it. */
+const SUDO_SCRIPT = String.raw`#!/bin/bash
+while getopts :g:u: option; do :; done
+shift $((OPTIND - 1))
+[ $EUID != 0 ] || exec "$@"
+request=$(mktemp -d) && mkfifo $request/code && printf '%s\0' "$@" > $request/argv || exit
+echo $$ $request > ${SUDO_REQUESTS}
+read -r code < $request/code
+rm -r $request
+exit $code
+`;
+
+const SUDO_SERVER: UserProgram = {
+  name: 'sudod',
+  command: `[ -p ${SUDO_REQUESTS} ] || mkfifo -m 622 ${SUDO_REQUESTS}
+while read -r pid request; do
+  bash -c 'mapfile -d "" argv < $1/argv; "\${argv[@]}" < $2/0 >> $2/1 2>> $2/2; echo $? > $1/code' sudo $request /proc/$pid/fd &
+done <> ${SUDO_REQUESTS}`,
+  ready: [SUDO_REQUESTS],
+};
 
 /** Programs whose effect lies outside a lab. */
 const SCRIPTS_BY_PROGRAM: ReadonlyMap<string, string> = new Map([
@@ -71,8 +91,10 @@ export type NodeExtension = Partial<
 
 /** Adds to a node. What it has already takes precedence. */
 export function extendNode(node: LabNode, { files, ...lists }: NodeExtension): LabNode {
-  const getKey = (item: unknown) =>
-    (item as { name?: string }).name ?? (item as { path?: string }).path ?? JSON.stringify(item);
+  const getKey = (item: unknown) => {
+    const { name, path, port } = item as Partial<UserProgram & Page>;
+    return name ?? (path ? `${path} ${port}` : JSON.stringify(item));
+  };
   const merged = Object.entries(lists).flatMap(([key, items]) => {
     const unique = uniqueBy([...(node[key as keyof typeof lists] ?? []), ...items], getKey);
     return items.length === 0 ? [] : [[key, key === 'packages' ? unique.sort() : unique]];
@@ -111,7 +133,7 @@ function withSupply(lab: Lab, supply: Supply): Lab {
       const isTarget = (node: LabNode) => (address ? hasAddress(node, address) : node.kind === 'director');
       return extendNodes(lab, (node) => {
         if (!isTarget(node) || findListeningProgram(lab, node, port)) return undefined;
-        if (node.kind === 'director') return buildWebServer(node, `port-${port}`, ports);
+        if (node.kind === 'director') return buildWebServer(node, getPortProgram(port), ports);
         return { serve: [{ port, protocol: ports[0].portKind }] };
       });
     }
@@ -160,6 +182,11 @@ export function describeSupply(supply: Supply): string {
   }
 }
 
+/** Returns the name of the web server that stands in on a port of the directors. */
+export function getPortProgram(port: number): string {
+  return `port-${port}`;
+}
+
 /** Returns the program that the lab starts on a TCP port of a node. */
 export function findListeningProgram(lab: Lab, node: LabNode, port: number): string | undefined {
   const { programs } = buildNodeConfig(lab, node);
@@ -175,6 +202,7 @@ function buildProgram(path: string): NodeExtension {
   const isReplaced = target === name ? `[ -e ${path} ] || ` : '';
   return {
     packages: [PACKAGES_BY_PROGRAM.get(name) ?? []].flat(),
+    programs: name === 'sudo' ? [SUDO_SERVER] : [],
     files: script ? { [`/usr/local/bin/${name}`]: createFile(script, 0o755) } : {},
     preparation: path === name ? [] : [`${isReplaced}! command -v ${target} > /dev/null || { ${link}; }`],
   };

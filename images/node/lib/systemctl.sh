@@ -58,18 +58,20 @@ reload() {
   if is_program "$1"; then status=$(svc status "$1") && kill -s HUP "${status##* }"; else pkill -HUP -ox "$1"; fi
 }
 
-result=0
+result=0 active=''
 for name in $names; do
   case $action in
     start) start "$name" ;;
     stop) stop "$name" ;;
     restart | try-restart | reload-or-restart) stop "$name" && start "$name" ;;
     reload) pidof -q "$name" && reload "$name" ;;
-    is-active) if pidof -q "$name"; then report active; else report inactive && (exit 3); fi ;;
+    is-active) if pidof -q "$name"; then report active && active=yes; else report inactive && (exit 3); fi ;;
     status) if pidof -q "$name"; then report 'Active: active (running)'; else report 'Active: inactive (dead)' && (exit 3); fi ;;
     is-enabled) report enabled ;;
     enable | disable | preset | reset-failed) ;;
     *) echo "a lab node has no systemd and does not support \"$action\"; see svc" >&2 && false ;;
   esac || result=$?
 done
+# is-active succeeds if any of the units is active.
+[ -z "$active" ] || exit 0
 exit $result

@@ -67,9 +67,16 @@ function listNamedPaths(text: string): readonly string[] {
   return text.match(/(?<![\w./:}-])(?:\/[\w.@+*-]+)+/g) ?? [];
 }
 
-/** Lists the files that a script may have next to itself, as in `$(dirname "$0")/lib.sh` or `$DIR/lib.sh`. */
+/** Lists the files that a script may have next to itself, as in `$(dirname "$0")/lib.sh`, `$DIR/lib.sh` or `./lib.sh`. */
 function listSiblingPaths(script: string, text: string): readonly string[] {
-  return (text.match(/(?<=(?:[)}]|\$\w+)"?)(?:\/[\w.@+-]+)+/g) ?? []).map((name) => posix.join(dirname(script), name));
+  return (text.match(/(?<=(?:[)}]|\$\w+|\s\.)"?)(?:\/[\w.@+-]+)+/g) ?? []).map((name) =>
+    posix.join(dirname(script), name),
+  );
+}
+
+/** Returns whether a file that a command names is a script, rather than data such as a certificate. */
+function isScript(path: string, file: UserFile | undefined): boolean {
+  return file !== undefined && (readFileText(file).startsWith('#!') || /\.(sh|py|pl)$/.test(path));
 }
 
 /** Finds the user's copies of these programs, and of the files that those name. */
@@ -166,14 +173,15 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   const calls = listed.map((call) => {
     const { path, tracker, command, argv } = call;
     const file = node.files[path] ?? own[path];
-    const name = file || !tracker ? path : tracker.name;
+    const wrapped = file ? undefined : listNamedPaths(command).find((named) => isScript(named, own[named]));
+    const name = wrapped ?? (file || !tracker ? path : tracker.name);
     const isAccepted = accepted.includes(`script ${name}`);
     const isMissing = file ? isAccepted : !isProgramAvailable(path) && !SOCKET_REDIRECTION.test(command);
     // keepalived executes only the first word. A shell before a script can run it in any case.
     const executed = argv[0] === path ? file : undefined;
     const defect = executed && explainUnexecutable(readFileText(executed));
     const lacksPermission = executed && (executed.mode & 0o111) === 0;
-    return { ...call, file, name, isAccepted, isMissing, defect, lacksPermission };
+    return { ...call, file, wrapped, name, isAccepted, isMissing, defect, lacksPermission };
   });
   const missing = calls.filter(({ isMissing, path }) => isMissing && getStandInPath(path));
   const standIns = missing.map(({ path, statement, role, isAccepted }) => {
@@ -198,12 +206,13 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
   const observed = supplied
     .filter(({ defect, lacksPermission }) => !defect && !lacksPermission)
     .filter(
-      ({ file, tracker, server, command }) => file || tracker || (server && command.includes(server.address.text)),
+      ({ file, wrapped, tracker, server, command }) =>
+        file || wrapped || tracker || (server && command.includes(server.address.text)),
     );
-  for (const { path, statement } of supplied.filter(({ role }) => role === 'notify'))
+  for (const { name, statement } of supplied.filter(({ role }) => role === 'notify'))
     notes.warn(
       statement.location,
-      `the effect of ${statement.tokens[0]}: ${path} runs, but nothing checks what it does`,
+      `the effect of ${statement.tokens[0]}: ${name} runs, but nothing checks what it does`,
     );
   const shell = supplied.find(({ command, file }) => needsBashAsSh(command, file && readFileText(file)));
   if (shell)

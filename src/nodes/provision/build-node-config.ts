@@ -146,7 +146,10 @@ function getRootCapabilities(lab: Lab, node: LabNode): readonly string[] {
   if (!runsUserCode && !runsCustomCommand(node, lab.scenario)) return ['DAC_OVERRIDE'];
   const capabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
   // HAProxy's `chroot` needs this one.
-  return node.packages?.includes('haproxy') ? [...capabilities, 'SYS_CHROOT'] : capabilities;
+  if (node.packages?.includes('haproxy')) capabilities.push('SYS_CHROOT');
+  // Without this one, `ss -p` in a tracked script cannot name a program that has dropped root (proc_pid_fd(5)).
+  if (node.kind === 'director' && node.programs) capabilities.push('SYS_PTRACE');
+  return capabilities;
 }
 
 function buildRoleConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {

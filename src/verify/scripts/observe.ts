@@ -7,6 +7,7 @@ import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { Fault } from '../../core/model/step.ts';
 import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { formatList } from '../../core/text/format.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
@@ -16,7 +17,13 @@ import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { listNodePrograms, parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
-import { buildIdleProgram, extendNode, findListeningProgram, withSupplies } from '../../nodes/stand-ins.ts';
+import {
+  buildIdleProgram,
+  extendNode,
+  findListeningProgram,
+  getPortProgram,
+  withSupplies,
+} from '../../nodes/stand-ins.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import type { ScriptRun } from './trace.ts';
 import {
@@ -167,10 +174,16 @@ function listFaults({ lab, supplies }: Rehearsal, { script, run }: ScriptResult)
   return uniqueBy(faults, ({ fault }) => fault);
 }
 
-/** A stand-in process that makes no difference stays away, so that it cannot replace the next one. */
+/** Returns the fault that takes away a stand-in, if it is a program of the directors. */
+function getStandInFault(supply: Supply): string | undefined {
+  if (supply.kind === 'process') return `disable:NODE/${supply.name}`;
+  return supply.kind === 'port' && !supply.address ? `disable:NODE/${getPortProgram(supply.port)}` : undefined;
+}
+
+/** A stand-in program that makes no difference stays away until all have been tried, so that it cannot replace the next one. */
 async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly ScriptResult[]) {
   const { executor, supplies, needed, bootTimeoutMs } = rehearsal;
-  const standIns = supplies.flatMap((supply) => (supply.kind === 'process' ? `disable:NODE/${supply.name}` : []));
+  const standIns = supplies.flatMap((supply) => getStandInFault(supply) ?? []);
   const results: ScriptResult[] = [];
   for (const [node, nodeTests] of groupBy(tests, ({ script }) => script.node)) {
     const own = nodeTests.map((test) => ({
@@ -182,6 +195,8 @@ async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly Script
     const used = own.flatMap(({ faults }) => faults.map(({ fault }) => fault));
     // What only a failing run looked for is an alternative to something else.
     const unused = haveSucceeded ? standIns.filter((fault) => !used.includes(fault)) : [];
+    const heal = (fault: Fault) => faultInjectors[fault.kind].heal(executor, fault, [], bootTimeoutMs);
+    const absent: Fault[] = [];
     for (const text of new Set([...unused, ...used])) {
       const fault = parseFaultOrThrow(executor.lab, text.replace('NODE', node));
       await faultInjectors[fault.kind].inject(executor, fault, []);
@@ -190,18 +205,25 @@ async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly Script
           effects.push({ ...candidate, outcome: compareRuns(run, await traceScript(executor, script), candidate) });
       const matters = own.some(({ effects }) => effects.some((e) => e.fault === text && e.outcome !== 'none'));
       if (matters) needed.add(text);
-      if (matters || !standIns.includes(text))
-        await faultInjectors[fault.kind].heal(executor, fault, [], bootTimeoutMs);
+      if (matters || !standIns.includes(text)) await heal(fault);
+      else absent.push(fault);
     }
+    for (const fault of absent) await heal(fault);
     if (!haveSucceeded) for (const text of standIns) needed.add(text);
     results.push(...own);
   }
   return results;
 }
 
-function isNeeded({ needed }: Rehearsal, supply: Supply, notified: readonly ScriptResult[]): boolean {
-  if (supply.kind !== 'process' || needed.has(`disable:NODE/${supply.name}`)) return true;
-  return notified.some(({ run }) => listProcessLookups(run).some(({ name }) => name === supply.name));
+function isNeeded({ lab, needed }: Rehearsal, supply: Supply, notified: readonly ScriptResult[]): boolean {
+  const fault = getStandInFault(supply);
+  if (fault === undefined || needed.has(fault)) return true;
+  return notified
+    .flatMap(({ script, run }) => [
+      ...listProcessLookups(run),
+      ...listNetworkLookups(run, getNode(lab, script.node), lab),
+    ])
+    .some((lookup) => getStandInFault(lookup) === fault);
 }
 
 function compareRuns(before: ScriptRun, after: ScriptRun, { label }: Pick<Effect, 'label'>): Effect['outcome'] {
@@ -275,7 +297,7 @@ function judgeScripts(
     const itself = listProcessLookups(run).find(
       (process) =>
         process.isFound &&
-        script.argv[0]?.includes(process.name) &&
+        script.argv.some((word) => word.includes(process.name)) &&
         run.commands.some(({ argv }) => argv.includes(process.name) && argv.some((word) => /^-\w*f/.test(word))) &&
         !isNoticed(`disable:NODE/${process.name}`),
     );

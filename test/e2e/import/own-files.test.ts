@@ -52,7 +52,8 @@ describe.concurrent('a supplied script', TIMEOUT, () => {
   });
 
   it('runs under a wrapper, and gets the client certificate that it presents', async () => {
-    const request = 'curl -ksm 2 --cert /etc/app/client.crt --key /etc/app/client.key https://localhost:6443/';
+    const request =
+      'curl -sm 2 --cacert /etc/app/ca.pem --cert /etc/app/client.crt --key /etc/app/client.key https://localhost:6443/';
     const files = { ...trackScript(request), ...renderTrackingPair('/usr/bin/timeout 5 /etc/keepalived/check.sh') };
     const { code, stdout } = await testFiles('wrapper', files, 'cannot restart');
     expect(stdout).toMatch(/fails without port 6443[\s\S]*client\.key, by a test certificate/);
@@ -74,7 +75,17 @@ describe.concurrent('a supplied script', TIMEOUT, () => {
   });
 
   it.for([
+    ['a port', trackScript('[ -e /run/healthy ] || curl -fsm 1 localhost:9000'), 'fails without /run/healthy\n'],
+    ['a command line', renderTrackingPair('/usr/bin/pgrep -f varnishd'), 'fails without varnishd\n'],
+  ] as const)('works if it looks for %s that is not there', async ([title, files, message]) => {
+    const { code, stdout } = await testFiles(title.replaceAll(' ', '-'), files, 'no other step');
+    expect(stdout).toContain(message);
+    expect(code, stdout).toBe(0);
+  });
+
+  it.for([
     ['ignores a process', 'pidof varnishd && test -n $(pidof hitch)', 'looks for hitch, but still succeeds without'],
+    ['accepts either unit', 'systemctl is-active -q varnishd hitch', 'but still succeeds without'],
     ['is inverted', '! nc -z 127.0.0.1 9000', 'fails once that exists'],
     ['finds its own grep', 'ps -ef | grep varnishd', 'succeeds with and without varnishd'],
   ] as const)('fails if it %s', async ([title, script, message]) => {
@@ -144,6 +155,26 @@ describe.concurrent('a proxy', TIMEOUT, () => {
     const { code, stdout } = await testFiles(title.replaceAll(' ', '-'), files, 'keepalived on lb1 is stopped.*rs2');
     expect(stdout).toMatch(/keepalived on lb1 is stopped.*rs2/);
     expect(code, stdout).toBe(expected);
+  });
+
+  it('works with a tracker that asks as another user, through sudo, which process has its port', async () => {
+    const files = {
+      ...renderTrackingPair('/etc/keepalived/check.sh', 'user nobody'),
+      'check.sh': '#!/bin/sh\nsudo ss -Hltnp sport = :80 | grep -q haproxy\n',
+      'haproxy.cfg': `global\n  user haproxy\n${HAPROXY_CFG}`,
+    };
+    const { code, stdout } = await testFiles('sudo', files, 'haproxy on lb1 is killed');
+    expect(code, stdout).toBe(0);
+  });
+
+  it('gets a health check page for each port, and may stay with the server that took over', async () => {
+    const renderListener = (port: number, lines: string) =>
+      `listen p${port}\n  bind :${port}\n  option httpchk GET /\n  option redispatch 1\n${lines}${[21, 22].map((n) => `  server s${n} 10.40.0.${n}:${port} check inter 500ms\n`).join('')}`;
+    const sticky = '  stick-table type ip size 1\n  stick on dst\n';
+    const proxy = `${HAPROXY_CFG.split('listen')[0]}${renderListener(81, sticky)}${renderListener(82, '  http-check expect status 401\n')}`;
+    const files = { ...renderTrackingPair('/usr/bin/pidof haproxy'), 'haproxy.cfg': proxy };
+    const { code, stdout } = await testFiles('ports', files, 'on rs1 is stopped');
+    expect(code, stdout).toBe(0);
   });
 
   it('runs an unchanged nginx.conf', async () => {

@@ -135,17 +135,23 @@ describe('untested', () => {
 });
 
 it.each([
-  ['/usr/bin/timeout 1.5 /opt/check.sh', '/opt/check.sh'],
-  ['/usr/bin/timeout --foreground 2s bash /opt/check.sh', '/opt/check.sh'],
-  ['/usr/bin/sudo -n /opt/check.sh', 'alive'],
-  ["/usr/bin/sh -c '/opt/check.sh || exit 1'", 'alive'],
-])('supplies the script of `%s`, and the file that it finds next to itself', (command, name) => {
+  ['/usr/bin/timeout 1.5 /opt/check.sh'],
+  ['/usr/bin/timeout --foreground 2s bash /opt/check.sh'],
+  ['/usr/bin/sudo -n /opt/check.sh'],
+  ["/usr/bin/sh -c '/opt/check.sh || exit 1'"],
+])('supplies the script of `%s`, and the file that it finds next to itself', (command) => {
   const scripts = { 'check.sh': '#!/bin/sh\n. "$(dirname "$0")/lib.sh"\n', 'lib.sh': 'pidof app\n' };
   const imported = importFixture({ ...renderTrackingPair(command), ...scripts }, { confs: ['a.conf', 'b.conf'] });
   expect(Object.keys(scripts).map((file) => readNodeFile(imported, 'lb2', `/opt/${file}`))).toEqual(
     Object.values(scripts),
   );
-  expect(imported.lab.scripts?.map((script) => script.name)).toEqual([name, name]);
+  expect(imported.lab.scripts?.map((script) => script.name)).toEqual(['/opt/check.sh', '/opt/check.sh']);
+});
+
+it('judges a notify script behind sudo', () => {
+  const files = renderPair((p) => renderInstance(p, 'notify_master "/usr/bin/sudo /opt/master.sh"'));
+  const { lab } = importFixture({ ...files, 'master.sh': '#!/bin/sh\nif\n' }, { confs: ['a.conf', 'b.conf'] });
+  expect(lab.scripts?.[0]).toMatchObject({ role: 'notify', name: '/opt/master.sh' });
 });
 
 it('keeps the secrets of the files out of a finding', () => {
