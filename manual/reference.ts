@@ -4,17 +4,7 @@ import { joinBlocks, renderCode, toSentence } from './markdown.ts';
 
 /** Generates the CLI reference from the command definitions. */
 export async function renderCommandReference(): Promise<string> {
-  const sections = await Promise.all(
-    cliCommands.flatMap((entry) =>
-      'commands' in entry
-        ? [
-            `## lab ${entry.name}`,
-            toSentence(entry.summary),
-            ...entry.commands.map((command) => renderCommand(`### lab ${entry.name} ${command.name}`, command)),
-          ]
-        : renderCommand(`## lab ${entry.name}`, entry),
-    ),
-  );
+  const sections = await Promise.all(cliCommands.map((entry) => renderCommand('## lab', entry)));
   return joinBlocks(
     '# Commands',
     'A lab is given as the name of a folder in `labs/`, or as a path. Most commands default to the lab.yaml in the current folder. [Run in CI](/ci.md#options-for-ci) lists the exit codes.',
@@ -22,7 +12,12 @@ export async function renderCommandReference(): Promise<string> {
   );
 }
 
-async function renderCommand(heading: string, entry: CommandEntry): Promise<string> {
+async function renderCommand(prefix: string, entry: CommandEntry): Promise<string> {
+  const heading = `${prefix} ${entry.name}`;
+  if ('commands' in entry) {
+    const sections = await Promise.all(entry.commands.map((child) => renderCommand(`#${heading}`, child)));
+    return joinBlocks(heading, toSentence(entry.summary), ...sections);
+  }
   const command = await entry.load();
   const escapeCell = (text: string) => text.replaceAll('|', '\\|');
   const rows = [

@@ -26,3 +26,8 @@ export interface RunningLab extends LabDeployment {
   readonly lab: Lab;
   readonly fabric: Container;
 }
+
+/** Returns whether a lab has a definition, and its fabric is running. */
+export function isLabRunning(deployment: LabDeployment): deployment is RunningLab {
+  return deployment.lab !== undefined && deployment.fabric?.running === true;
+}

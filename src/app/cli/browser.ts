@@ -2,9 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { EXIT_CODES } from '../../core/errors/failure.ts';
 import { PRIVATE_MODES } from '../../core/util/safe-files.ts';
-import { isTerminal, print } from '../../report/terminal/print.ts';
 
 /** Opens a URL in the browser. Errors are ignored because callers also print the URL. */
 export async function openBrowser(url: string): Promise<void> {
@@ -24,12 +22,4 @@ export async function openSecretUrl(url: string, launch = openBrowser): Promise<
   const html = `<!doctype html><meta http-equiv="refresh" content="0;url=${url}"><a href="${url}">Open lvslab</a>\n`;
   writeFileSync(file, html, { mode: PRIVATE_MODES.file });
   await launch(pathToFileURL(file).href);
-}
-
-/** Prints the URL of a file and, if stdout is a terminal, opens it in the browser. Returns the exit code. */
-export async function openPage(file: string): Promise<number> {
-  const url = pathToFileURL(file).href;
-  print(url);
-  if (isTerminal('stdout')) await openBrowser(url);
-  return EXIT_CODES.ok;
 }

@@ -2,36 +2,48 @@ import { randomUUID } from 'node:crypto';
 import { appendFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import { findLabFile } from '../../config/read.ts';
-import { Failure } from '../../core/errors/failure.ts';
+import { EXIT_CODES, Failure } from '../../core/errors/failure.ts';
 import { type AnnotationLocation, buildGithubAnnotations } from '../../report/annotations.ts';
+import { saveLastRuns, toLastRuns } from '../../report/saved-reports.ts';
 import { formatMarkdownSummary } from '../../report/summary.ts';
 import { print } from '../../report/terminal/print.ts';
-import type { Report } from '../../verify/results/history.ts';
+import { groupReportsByLab, type Report } from '../../verify/results/history.ts';
 import { findStepLines } from '../../verify/scenario/select-steps.ts';
 import { loadLab } from '../library/load-lab.ts';
-
-/** Reports checks that did not pass as GitHub Actions annotations. */
-export interface Annotator {
-  annotate(reports: readonly Report[]): void;
-}
+import { tryWriteHtmlReport } from './report-folder.ts';
+import type { CommandSession } from './session.ts';
 
 /**
- * Disables GitHub Actions workflow commands until the process exits, so that node output cannot inject any; only
- * `annotate` emits them. Returns undefined outside GitHub Actions and with `--json`.
+ * Returns a function that records a test for `--last-failed`, and writes its page (if there is a `pageFolder`), its GitHub
+ * Actions annotations and its summary. That returns 3 if a file cannot be written.
+ *
+ * In GitHub Actions without `--json`, this disables workflow commands until the process exits, so that node output cannot
+ * inject any; only the annotations are emitted as such.
  */
-export function createAnnotator({ json }: { readonly json?: boolean }): Annotator | undefined {
-  if (process.env['GITHUB_ACTIONS'] !== 'true' || json) return undefined;
-  const token = randomUUID();
-  print(`::stop-commands::${token}`);
-  process.once('exit', () => print(`::${token}::`));
-  return {
-    annotate: (reports) =>
-      print(
-        [`::${token}::`, ...buildGithubAnnotations(reports, createStepLocator()), `::stop-commands::${token}`].join(
-          '\n',
-        ),
-      ),
+export function createPublisher({ json, summary }: { readonly json?: boolean; readonly summary?: string }) {
+  const token = process.env['GITHUB_ACTIONS'] === 'true' && !json ? randomUUID() : undefined;
+  const stopCommands = `::stop-commands::${token}`;
+  const resumeCommands = `::${token}::`;
+  if (token) {
+    print(stopCommands);
+    process.once('exit', () => print(resumeCommands));
+  }
+  return ({ emit, note }: CommandSession, reports: readonly Report[], { pageFolder, isMatrix }: Publication) => {
+    // Matrix instances cannot be rerun by name, so they are not recorded.
+    const historyError = isMatrix ? undefined : saveLastRuns(resolve(), toLastRuns(groupReportsByLab(reports)));
+    if (historyError !== undefined) note(`cannot record this run for --last-failed: ${historyError}`);
+    const isPageWritten = tryWriteHtmlReport(pageFolder, emit);
+    if (token)
+      print([resumeCommands, ...buildGithubAnnotations(reports, createStepLocator()), stopCommands].join('\n'));
+    const summaryError = appendSummary(reports, summary);
+    if (summaryError !== undefined) note(summaryError);
+    return isPageWritten && summaryError === undefined ? EXIT_CODES.ok : EXIT_CODES.environment;
   };
+}
+
+interface Publication {
+  readonly pageFolder: string | undefined;
+  readonly isMatrix: boolean;
 }
 
 /**
@@ -50,10 +62,9 @@ export function appendSummary(reports: readonly Report[], file: string | undefin
 
 /** Returns a function that maps a step to its file and line. Each lab file is read once. */
 function createStepLocator(): (report: Report, step: string | undefined) => AnnotationLocation | undefined {
-  const files = new Map<string, { readonly file: string; readonly lines: ReadonlyMap<string, number> } | undefined>();
+  const files = new Map<string, ReturnType<typeof locateLabFile>>();
   const root = process.env['GITHUB_WORKSPACE'] ?? resolve();
-  return (report, step) => {
-    const { file } = report;
+  return ({ file }, step) => {
     if (!files.has(file)) files.set(file, locateLabFile(file, root));
     const labFile = files.get(file);
     return labFile && { file: labFile.file, line: step === undefined ? 1 : labFile.lines.get(step) };
@@ -68,9 +79,8 @@ function locateLabFile(argument: string, root: string) {
   try {
     const file = findLabFile(argument);
     const relativePath = relative(root, resolve(file));
-    return relativePath.startsWith('..')
-      ? undefined
-      : { file: relativePath, lines: findStepLines(file, loadLab(argument)) };
+    if (relativePath.startsWith('..')) return undefined;
+    return { file: relativePath, lines: findStepLines(file, loadLab(argument)) };
   } catch (error) {
     if (error instanceof Failure) return undefined;
     throw error;

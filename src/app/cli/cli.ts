@@ -3,8 +3,7 @@ import packageJson from '../../../package.json' with { type: 'json' };
 import { EXIT_CODES, Failure } from '../../core/errors/failure.ts';
 import { toFileAccessFailure } from '../../core/util/safe-files.ts';
 import { hasOutputFailed, print, printError } from '../../report/terminal/print.ts';
-import { commandsByTask } from './commands.ts';
-import type { CliCommand } from './define-command.ts';
+import { type CommandEntry, cliCommands } from './commands.ts';
 
 /** What containerlab, Docker and kubectl call the commands of `lab`. */
 const FAMILIAR_NAMES = new Map([
@@ -14,6 +13,12 @@ const FAMILIAR_NAMES = new Map([
   ['status', 'inspect'],
   ['ssh', 'shell'],
 ]);
+const EXAMPLES = [
+  'lab up fnat-keepalived',
+  'lab exec fnat-keepalived client -- curl 192.168.100.254',
+  'lab test fnat-keepalived',
+  'lab down fnat-keepalived',
+];
 /** How many of a command's examples follow a usage error. */
 const MAX_USAGE_EXAMPLES = 3;
 
@@ -31,7 +36,13 @@ async function toRunningLabNames(value: unknown): Promise<unknown> {
 }
 
 /** `path` is the command as it is typed, such as `lab images list`. */
-function configureCommand(command: Command, path: string, definition: CliCommand): void {
+async function configureCommand(command: Command, path: string, entry: CommandEntry): Promise<void> {
+  if ('commands' in entry) {
+    for (const child of entry.commands)
+      await configureCommand(command.command(child.name).description(child.summary), `${path} ${child.name}`, child);
+    return;
+  }
+  const definition = await entry.load();
   command.passThroughOptions(definition.passThrough);
   for (const { syntax, help } of Object.values(definition.arguments)) command.argument(syntax, help);
   for (const { option } of Object.values(definition.flags)) command.addOption(option);
@@ -40,7 +51,7 @@ function configureCommand(command: Command, path: string, definition: CliCommand
       name,
       completes === 'running lab' ? await toRunningLabNames(args[i]) : args[i],
     ]);
-    exitCode = await definition.run(Object.fromEntries(await Promise.all(values)), command.opts());
+    exitCode = (await definition.run(Object.fromEntries(await Promise.all(values)), command.opts())) ?? EXIT_CODES.ok;
   });
   if (definition.notes.length > 0) command.addHelpText('after', `\n${definition.notes.join('\n')}`);
   command.addHelpText('after', formatExamples(definition.examples));
@@ -68,25 +79,12 @@ async function createProgram(argv: readonly string[]): Promise<Command> {
       writeErr: printError,
       outputError: (text) => printError(text.replace(/^error: /, 'lab: ')),
     })
-    .addHelpText(
-      'after',
-      formatExamples([
-        'lab up fnat-keepalived',
-        'lab exec fnat-keepalived client -- curl 192.168.100.254',
-        'lab test fnat-keepalived',
-        'lab down fnat-keepalived',
-      ]),
-    );
+    .addHelpText('after', formatExamples(EXAMPLES));
   const selected = argv.find((word) => !word.startsWith('-'));
-  for (const [task, entries] of Object.entries(commandsByTask))
-    for (const entry of entries) {
-      const command = lab.command(entry.name).description(entry.summary).helpGroup(`${task}:`);
-      if (entry.name !== selected) continue;
-      if ('load' in entry) configureCommand(command, `lab ${entry.name}`, await entry.load());
-      else
-        for (const { name, summary, load } of entry.commands)
-          configureCommand(command.command(name).description(summary), `lab ${entry.name} ${name}`, await load());
-    }
+  for (const entry of cliCommands) {
+    const command = lab.command(entry.name).description(entry.summary).helpGroup(`${entry.heading}:`);
+    if (entry.name === selected) await configureCommand(command, `lab ${entry.name}`, entry);
+  }
   return lab;
 }
 

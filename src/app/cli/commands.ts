@@ -1,260 +1,137 @@
 import type { CliCommand } from './define-command.ts';
 
-/** A command as `lab --help` lists it. Its file is loaded on demand, so that one command does not pay for all. */
-export interface CommandEntry {
-  readonly name: string;
-  readonly summary: string;
-  load(): Promise<CliCommand>;
-}
-
-/** Commands with a common prefix, such as `lab images`. */
-export interface CommandGroup {
-  readonly name: string;
-  readonly summary: string;
-  readonly commands: readonly CommandEntry[];
-}
-
-/** All commands, under the headings of `lab --help`. */
-export const commandsByTask: Readonly<Record<string, readonly (CommandEntry | CommandGroup)[]>> = {
-  'Write a lab': [
-    {
-      name: 'init',
-      summary: 'Create a lab from a template',
-      load: async () => (await import('./commands/init.ts')).initCommand,
-    },
-    {
-      name: 'import',
-      summary: 'Write a lab file for your keepalived.conf, haproxy.cfg, nginx.conf or ipvsadm rules',
-      load: async () => (await import('./commands/import.ts')).importCommand,
-    },
-    {
-      name: 'validate',
-      summary: 'Check lab files for errors and lint warnings',
-      load: async () => (await import('./commands/validate.ts')).validateCommand,
-    },
-    {
-      name: 'lint',
-      summary: 'Warn about likely mistakes in your configuration files, without starting anything',
-      load: async () => (await import('./commands/validate.ts')).lintCommand,
-    },
-    {
-      name: 'graph',
-      summary: 'Draw the topology: segments, nodes, addresses, VIPs and packet paths',
-      load: async () => (await import('./commands/graph.ts')).graphCommand,
-    },
-    {
-      name: 'explain',
-      summary: 'Explain the path of a packet hop by hop, with the checks that verify it',
-      load: async () => (await import('./commands/explain.ts')).explainCommand,
-    },
-    {
-      name: 'schema',
-      summary: 'Print the JSON Schema for lab files',
-      load: async () => (await import('./commands/schema.ts')).schemaCommand,
-    },
-  ],
-  'Run a lab': [
-    {
-      name: 'up',
-      summary: 'Start a lab, or apply the changes in its files to the running lab',
-      load: async () => (await import('./commands/up.ts')).upCommand,
-    },
-    {
-      name: 'down',
-      summary: 'Stop and remove labs and their resources',
-      load: async () => (await import('./commands/down.ts')).downCommand,
-    },
-    {
-      name: 'ls',
-      summary: 'List running labs, or the bundled ones',
-      load: async () => (await import('./commands/ls.ts')).lsCommand,
-    },
-    {
-      name: 'inspect',
-      summary: 'Show node state, addresses, service tables, VRRP masters and active faults',
-      load: async () => (await import('./commands/inspect.ts')).inspectCommand,
-    },
-    {
-      name: 'ui',
-      summary: 'Open a web UI to monitor labs, inject faults, capture packets, run tests and edit lab files',
-      load: async () => (await import('./commands/ui.ts')).uiCommand,
-    },
-    {
-      name: 'logs',
-      summary: 'Show node logs',
-      load: async () => (await import('./commands/logs.ts')).logsCommand,
-    },
-    {
-      name: 'exec',
-      summary: 'Run a command in a node',
-      load: async () => (await import('./commands/exec.ts')).execCommand,
-    },
-    {
-      name: 'shell',
-      summary: 'Open a shell in a node',
-      load: async () => (await import('./commands/exec.ts')).interactiveShellCommand,
-    },
-    {
-      name: 'cp',
-      summary: 'Copy a file between this machine and a node',
-      load: async () => (await import('./commands/cp.ts')).cpCommand,
-    },
-    {
-      name: 'port-forward',
-      summary: "Make TCP services reachable on this machine's loopback address",
-      load: async () => (await import('./commands/port-forward.ts')).portForwardCommand,
-    },
-    {
-      name: 'capture',
-      summary: 'Capture packets and print them or write them to a pcap file',
-      load: async () => (await import('./commands/capture.ts')).captureCommand,
-    },
-    {
-      name: 'fault',
-      summary: 'Inject a fault into a running lab (undo it with `lab heal`)',
-      load: async () => (await import('./commands/fault.ts')).faultCommand,
-    },
-    {
-      name: 'heal',
-      summary: 'Heal active faults, restore killed nodes, and undo changes left by an aborted test',
-      load: async () => (await import('./commands/fault.ts')).healCommand,
-    },
-  ],
-  'Test and measure': [
-    {
-      name: 'test',
-      summary: 'Run the checks and scenarios of one or more labs',
-      load: async () => (await import('./commands/test.ts')).testCommand,
-    },
-    {
-      name: 'explore',
-      summary: 'Try every single fault, then pairs, and show what takes the cluster down',
-      load: async () => (await import('./commands/explore.ts')).exploreCommand,
-    },
-    {
-      name: 'measure',
-      summary: 'Measure the impact of a fault on clients over repeated runs',
-      load: async () => (await import('./commands/measure.ts')).measureCommand,
-    },
-    {
-      name: 'load',
-      summary: 'Send HTTP load through a VIP, alone or during a fault, and report its rate, errors and latency',
-      load: async () => (await import('./commands/load.ts')).loadCommand,
-    },
-    {
-      name: 'checklist',
-      summary: "Run DPVS's release checklist against a build",
-      load: async () => (await import('./commands/checklist.ts')).checklistCommand,
-    },
-    {
-      name: 'bisect',
-      summary: 'Find the commit of a program that broke a check',
-      load: async () => (await import('./commands/bisect.ts')).bisectCommand,
-    },
-    {
-      name: 'task',
-      summary: 'Run one task of a `lab test --on` job (called by a scheduler)',
-      load: async () => (await import('./commands/task.ts')).taskCommand,
-    },
-  ],
-  'Read results': [
-    {
-      name: 'report',
-      summary: 'Open, merge or replay test reports',
-      commands: [
-        {
-          name: 'open',
-          summary: 'Open an HTML report in a browser (prints the URL if there is no terminal)',
-          load: async () => (await import('./commands/report.ts')).reportOpenCommand,
-        },
-        {
-          name: 'merge',
-          summary: 'Merge several reports, such as those of shards, into one',
-          load: async () => (await import('./commands/report.ts')).reportMergeCommand,
-        },
-        {
-          name: 'replay',
-          summary: 'Evaluate the checks of a saved report again, without a container engine',
-          load: async () => (await import('./commands/report.ts')).reportReplayCommand,
-        },
-      ],
-    },
-    {
-      name: 'compare',
-      summary: 'Compare the verdicts and metrics of two sets of reports',
-      load: async () => (await import('./commands/compare.ts')).compareCommand,
-    },
-  ],
-  'Set up': [
-    {
-      name: 'doctor',
-      summary: 'Check what this host and its container engine support',
-      load: async () => (await import('./commands/doctor.ts')).doctorCommand,
-    },
-    {
-      name: 'images',
-      summary: 'Manage node images',
-      commands: [
-        {
-          name: 'list',
-          summary: 'List images and whether the engine has them',
-          load: async () => (await import('./commands/images.ts')).imagesListCommand,
-        },
-        {
-          name: 'build',
-          summary: 'Pull or build missing images',
-          load: async () => (await import('./commands/images.ts')).imagesBuildCommand,
-        },
-        {
-          name: 'push',
-          summary: 'Push images to a registry and record their digests',
-          load: async () => (await import('./commands/images.ts')).imagesPushCommand,
-        },
-        {
-          name: 'pull',
-          summary: 'Pull missing images from a registry',
-          load: async () => (await import('./commands/images.ts')).imagesPullCommand,
-        },
-        {
-          name: 'save',
-          summary: 'Save images to a tar archive',
-          load: async () => (await import('./commands/images.ts')).imagesSaveCommand,
-        },
-        {
-          name: 'load',
-          summary: 'Load images from an archive created by `lab images save`',
-          load: async () => (await import('./commands/images.ts')).imagesLoadCommand,
-        },
-        {
-          name: 'prune',
-          summary: 'Remove unused images from other lvslab versions',
-          load: async () => (await import('./commands/images.ts')).imagesPruneCommand,
-        },
-      ],
-    },
-    {
-      name: 'completion',
-      summary: 'Set up shell completion for bash, zsh or fish',
-      commands: [
-        ...(['bash', 'zsh', 'fish'] as const).map((shell) => ({
-          name: shell,
-          summary: `Print the completion script for ${shell}`,
-          load: async () => (await import('./commands/completion.ts')).defineScriptCommand(shell),
-        })),
-        {
-          name: 'install',
-          summary: 'Install completion for your shell (edits .bashrc or .zshrc for bash and zsh)',
-          load: async () => (await import('./commands/completion.ts')).completionInstallCommand,
-        },
-      ],
-    },
-    {
-      name: 'docs',
-      summary: 'Open the manual in a browser',
-      load: async () => (await import('./commands/docs.ts')).docsCommand,
-    },
-  ],
+/** The summary of each command and group of commands, under the headings of `lab --help`. */
+const SUMMARIES = {
+  'Write a lab': {
+    init: 'Create a lab from a template',
+    import: 'Write a lab file for your keepalived.conf, haproxy.cfg, nginx.conf or ipvsadm rules',
+    validate: 'Check lab files for errors and lint warnings',
+    lint: 'Warn about likely mistakes in your configuration files, without starting anything',
+    graph: 'Draw the topology: segments, nodes, addresses, VIPs and packet paths',
+    explain: 'Explain the path of a packet hop by hop, with the checks that verify it',
+    schema: 'Print the JSON Schema for lab files',
+  },
+  'Run a lab': {
+    up: 'Start a lab, or apply the changes in its files to the running lab',
+    down: 'Stop and remove labs and their resources',
+    ls: 'List running labs, or the bundled ones',
+    inspect: 'Show node state, addresses, service tables, VRRP masters and active faults',
+    ui: 'Open a web UI to monitor labs, inject faults, capture packets, run tests and edit lab files',
+    logs: 'Show node logs',
+    exec: 'Run a command in a node',
+    shell: 'Open a shell in a node',
+    cp: 'Copy a file between this machine and a node',
+    'port-forward': "Make TCP services reachable on this machine's loopback address",
+    capture: 'Capture packets and print them or write them to a pcap file',
+    fault: 'Inject a fault into a running lab (undo it with `lab heal`)',
+    heal: 'Heal active faults, restore killed nodes, and undo changes left by an aborted test',
+  },
+  'Test and measure': {
+    test: 'Run the checks and scenarios of one or more labs',
+    explore: 'Try every single fault, then pairs, and show what takes the cluster down',
+    measure: 'Measure the impact of a fault on clients over repeated runs',
+    load: 'Send HTTP load through a VIP, alone or during a fault, and report its rate, errors and latency',
+    checklist: "Run DPVS's release checklist against a build",
+    bisect: 'Find the commit of a program that broke a check',
+    task: 'Run one task of a `lab test --on` job (called by a scheduler)',
+  },
+  'Read results': {
+    report: 'Open, merge or replay test reports',
+    'report open': 'Open an HTML report in a browser (prints the URL if there is no terminal)',
+    'report merge': 'Merge several reports, such as those of shards, into one',
+    'report replay': 'Evaluate the checks of a saved report again, without a container engine',
+    compare: 'Compare the verdicts and metrics of two sets of reports',
+  },
+  'Set up': {
+    doctor: 'Check what this host and its container engine support',
+    images: 'Manage node images',
+    'images list': 'List images and whether the engine has them',
+    'images build': 'Pull or build missing images',
+    'images push': 'Push images to a registry and record their digests',
+    'images pull': 'Pull missing images from a registry',
+    'images save': 'Save images to a tar archive',
+    'images load': 'Load images from an archive created by `lab images save`',
+    'images prune': 'Remove unused images from other lvslab versions',
+    completion: 'Set up shell completion for bash, zsh or fish',
+    'completion bash': 'Print the completion script for bash',
+    'completion zsh': 'Print the completion script for zsh',
+    'completion fish': 'Print the completion script for fish',
+    'completion install': 'Install completion for your shell (edits .bashrc or .zshrc for bash and zsh)',
+    docs: 'Open the manual in a browser',
+  },
 };
 
+type Heading = keyof typeof SUMMARIES;
+type CommandPath = Exclude<
+  { [H in Heading]: keyof (typeof SUMMARIES)[H] }[Heading],
+  'report' | 'images' | 'completion'
+>;
+
+/** A command's file is loaded on demand, so that one command does not pay for all. */
+const LOADERS: Readonly<Record<CommandPath, () => Promise<CliCommand>>> = {
+  init: async () => (await import('./commands/init.ts')).initCommand,
+  import: async () => (await import('./commands/import.ts')).importCommand,
+  validate: async () => (await import('./commands/validate.ts')).validateCommand,
+  lint: async () => (await import('./commands/validate.ts')).lintCommand,
+  graph: async () => (await import('./commands/graph.ts')).graphCommand,
+  explain: async () => (await import('./commands/explain.ts')).explainCommand,
+  schema: async () => (await import('./commands/schema.ts')).schemaCommand,
+  up: async () => (await import('./commands/up.ts')).upCommand,
+  down: async () => (await import('./commands/down.ts')).downCommand,
+  ls: async () => (await import('./commands/ls.ts')).lsCommand,
+  inspect: async () => (await import('./commands/inspect.ts')).inspectCommand,
+  ui: async () => (await import('./commands/ui.ts')).uiCommand,
+  logs: async () => (await import('./commands/logs.ts')).logsCommand,
+  exec: async () => (await import('./commands/exec.ts')).execCommand,
+  shell: async () => (await import('./commands/exec.ts')).interactiveShellCommand,
+  cp: async () => (await import('./commands/cp.ts')).cpCommand,
+  'port-forward': async () => (await import('./commands/port-forward.ts')).portForwardCommand,
+  capture: async () => (await import('./commands/capture.ts')).captureCommand,
+  fault: async () => (await import('./commands/fault.ts')).faultCommand,
+  heal: async () => (await import('./commands/fault.ts')).healCommand,
+  test: async () => (await import('./commands/test.ts')).testCommand,
+  explore: async () => (await import('./commands/explore.ts')).exploreCommand,
+  measure: async () => (await import('./commands/measure.ts')).measureCommand,
+  load: async () => (await import('./commands/load.ts')).loadCommand,
+  checklist: async () => (await import('./commands/checklist.ts')).checklistCommand,
+  bisect: async () => (await import('./commands/bisect.ts')).bisectCommand,
+  task: async () => (await import('./commands/task.ts')).taskCommand,
+  'report open': async () => (await import('./commands/report.ts')).reportOpenCommand,
+  'report merge': async () => (await import('./commands/report.ts')).reportMergeCommand,
+  'report replay': async () => (await import('./commands/report.ts')).reportReplayCommand,
+  compare: async () => (await import('./commands/compare.ts')).compareCommand,
+  doctor: async () => (await import('./commands/doctor.ts')).doctorCommand,
+  'images list': async () => (await import('./commands/images.ts')).imagesListCommand,
+  'images build': async () => (await import('./commands/images.ts')).imagesBuildCommand,
+  'images push': async () => (await import('./commands/images.ts')).imagesPushCommand,
+  'images pull': async () => (await import('./commands/images.ts')).imagesPullCommand,
+  'images save': async () => (await import('./commands/images.ts')).imagesSaveCommand,
+  'images load': async () => (await import('./commands/images.ts')).imagesLoadCommand,
+  'images prune': async () => (await import('./commands/images.ts')).imagesPruneCommand,
+  'completion bash': async () => (await import('./commands/completion.ts')).defineScriptCommand('bash'),
+  'completion zsh': async () => (await import('./commands/completion.ts')).defineScriptCommand('zsh'),
+  'completion fish': async () => (await import('./commands/completion.ts')).defineScriptCommand('fish'),
+  'completion install': async () => (await import('./commands/completion.ts')).completionInstallCommand,
+  docs: async () => (await import('./commands/docs.ts')).docsCommand,
+};
+
+/** A command, or a group of commands with a common prefix, such as `lab images`. */
+export type CommandEntry = { readonly name: string; readonly summary: string; readonly heading: string } & (
+  | { readonly load: () => Promise<CliCommand> }
+  | { readonly commands: readonly CommandEntry[] }
+);
+
+/** Returns the commands that directly follow a prefix, such as `images `. */
+function listCommands(prefix: string): readonly CommandEntry[] {
+  return Object.entries(SUMMARIES).flatMap(([heading, summaries]) =>
+    Object.entries(summaries).flatMap(([path, summary]) => {
+      const name = path.slice(prefix.length);
+      if (!path.startsWith(prefix) || name.includes(' ')) return [];
+      const content = path in LOADERS ? { load: LOADERS[path as CommandPath] } : { commands: listCommands(`${path} `) };
+      return { name, summary, heading, ...content };
+    }),
+  );
+}
+
 /** All commands, in the order of `lab --help`. */
-export const cliCommands = Object.values(commandsByTask).flat();
+export const cliCommands = listCommands('');

@@ -1,6 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { commandError } from '../../core/errors/failure.ts';
 
+/** The end of a bisection. `firstBad` is a commit hash, or undefined if only skipped commits remain. */
+interface BisectOutcome {
+  readonly firstBad: string | undefined;
+}
+
 /** A git repository to bisect. */
 export class GitRepository {
   readonly folder: string;
@@ -25,15 +30,15 @@ export class GitRepository {
   }
 
   /**
-   * Starts a bisection.
+   * Starts a bisection, and returns its outcome if there is nothing to test.
    * @throws Failure with git's error message.
    */
-  start(good: string, bad: string, firstParent = false): string {
+  start(good: string, bad: string, firstParent = false): BisectOutcome | undefined {
     return this.#bisect('start', ...(firstParent ? ['--first-parent'] : []), bad, good, '--');
   }
 
-  /** Marks the current commit; git then checks out the next one. */
-  mark(verdict: 'good' | 'bad' | 'skip'): string {
+  /** Marks the current commit; git then checks out the next one. Returns undefined while the bisection continues. */
+  mark(verdict: 'good' | 'bad' | 'skip'): BisectOutcome | undefined {
     this.#clean();
     return this.#bisect(verdict);
   }
@@ -67,12 +72,14 @@ export class GitRepository {
     this.#git(['reset', '--quiet', '--hard']);
   }
 
-  #bisect(...args: readonly string[]): string {
+  #bisect(...args: readonly string[]): BisectOutcome | undefined {
     const { status, stdout, stderr } = this.#git(['bisect', ...args]);
+    const hasOnlySkipped = stdout.includes("There are only 'skip'ped commits left to test");
     // git exits with 2 when only skipped commits are left.
-    if (status !== 0 && !stdout.includes(ONLY_SKIPPED))
+    if (status !== 0 && !hasOnlySkipped)
       throw commandError(`git cannot bisect ${this.folder}: ${(stderr + stdout).trim()}`);
-    return stdout;
+    const [, firstBad] = /^([0-9a-f]{40}) is the first bad commit/m.exec(stdout) ?? [];
+    return firstBad !== undefined || hasOnlySkipped ? { firstBad } : undefined;
   }
 
   #git(args: readonly string[]) {
@@ -81,16 +88,4 @@ export class GitRepository {
       env: { ...process.env, LC_ALL: 'C', GIT_PAGER: 'cat' },
     });
   }
-}
-
-const ONLY_SKIPPED = "There are only 'skip'ped commits left to test";
-
-/**
- * Parses `git bisect` output. Returns undefined while the bisection continues; `firstBad` is undefined if only skipped
- * commits remain.
- */
-export function parseBisectOutcome(output: string): { readonly firstBad: string | undefined } | undefined {
-  const [, first] = /^([0-9a-f]{40}) is the first bad commit/m.exec(output) ?? [];
-  if (first !== undefined) return { firstBad: first };
-  return output.includes(ONLY_SKIPPED) ? { firstBad: undefined } : undefined;
 }

@@ -4,31 +4,16 @@ import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
 import type { LabOptions } from '../library/load-lab.ts';
 
-/** The values that an axis accepts. */
-interface AxisValues {
-  readonly description: string;
-  accepts(value: string): boolean;
-}
-
-const oneOf = (choices: readonly string[]) => ({
-  description: `one of ${choices.join(', ')}`,
-  accepts: (v: string) => choices.includes(v),
-});
-const anyValue = (description: string): AxisValues => ({ description, accepts: () => true });
-
-/** The options that `--matrix` can vary. */
+/** The options that `--matrix` can vary, each with its choices or a description of its values. */
 const AXES = {
-  kernel: oneOf([...KERNELS, ...STOCK_KERNELS]),
-  driver: oneOf(DRIVERS),
-  dpvs: anyValue('the bin folder of a DPVS build, or an image that contains it'),
-  qemu: anyValue('a version packaged by Debian, such as 6.1, or a folder containing a kernel'),
-  keepalived: anyValue(
+  kernel: [...KERNELS, ...STOCK_KERNELS],
+  driver: DRIVERS,
+  dpvs: 'the bin folder of a DPVS build, or an image that contains it',
+  qemu: 'a version packaged by Debian, such as 6.1, or a folder containing a kernel',
+  keepalived:
     '`image` for the bundled version, a version packaged by Debian, such as 2.2.7, or the path to a binary or its folder',
-  ),
-  frr: anyValue(
-    '`image` for the bundled version, a version packaged by Debian, such as 8.4.4, or a folder containing a build',
-  ),
-} as const satisfies Readonly<Record<string, AxisValues>>;
+  frr: '`image` for the bundled version, a version packaged by Debian, such as 8.4.4, or a folder containing a build',
+};
 
 type AxisName = keyof typeof AXES;
 
@@ -42,7 +27,7 @@ export interface MatrixAxis {
 }
 
 /** One combination of axis values. Every lab is tested once per cell. */
-export interface MatrixCell {
+interface MatrixCell {
   /** 1-based; used in the names of the cell's lab instances. */
   readonly number: number;
   /** For example `qemu=6.1 keepalived=./mine`. */
@@ -52,15 +37,15 @@ export interface MatrixCell {
 
 /** Parses `AXIS=VALUE,VALUE`. Returns an error message if the text is invalid. */
 export function parseAxis(text: string): MatrixAxis | string {
-  const [name = '', valueList] = text.split(/=(.*)/s, 2);
-  if (!(Object.keys(AXES) as string[]).includes(name))
+  const [name = '', valueList = ''] = text.split(/=(.*)/s, 2);
+  if (!Object.hasOwn(AXES, name))
     return `expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of ${Object.keys(AXES).join(', ')}`;
   const axis = name as AxisName;
-  const { description, accepts }: AxisValues = AXES[axis];
-  const values = [...new Set((valueList ?? '').split(','))];
-  return values.every((v) => v !== '' && accepts(v))
-    ? { name: axis, values }
-    : `each value of ${axis} must be ${description}`;
+  const accepted: string | readonly string[] = AXES[axis];
+  const values = [...new Set(valueList.split(','))];
+  if (values.every((v) => v !== '' && (typeof accepted === 'string' || accepted.includes(v))))
+    return { name: axis, values };
+  return `each value of ${axis} must be ${typeof accepted === 'string' ? accepted : `one of ${accepted.join(', ')}`}`;
 }
 
 /**
@@ -81,24 +66,12 @@ export function expandMatrix(
       'use only one of them',
     );
   return combinations.map((pairs, i) => {
-    const options = Object.fromEntries(
-      pairs.map((pair): readonly [string, string] => {
-        const [name, value] = pair;
-        return isKernelVersion(pair) ? [CUSTOMIZABLE_KERNEL, value] : [name, value === IMAGE_DEFAULT ? '' : value];
-      }),
-    );
-    const impliesQemu =
-      options[CUSTOMIZABLE_KERNEL] !== undefined && (options['kernel'] ?? baseOptions.kernel) === undefined;
-    const impliesDpvs = options['dpvs'] !== undefined && (options['driver'] ?? baseOptions.driver) === undefined;
-    return {
-      number: i + 1,
-      label: pairs.map(([name, value]) => `${name}=${value}`).join(' '),
-      options: {
-        ...options,
-        ...(impliesQemu ? { kernel: CUSTOMIZABLE_KERNEL } : {}),
-        ...(impliesDpvs ? { driver: CUSTOM_BUILD_DRIVER } : {}),
-      },
-    };
+    const options: Record<string, string> = {};
+    for (const [name, value] of pairs)
+      options[isKernelVersion([name, value]) ? CUSTOMIZABLE_KERNEL : name] = value === IMAGE_DEFAULT ? '' : value;
+    if (CUSTOMIZABLE_KERNEL in options && baseOptions.kernel === undefined) options['kernel'] ??= CUSTOMIZABLE_KERNEL;
+    if ('dpvs' in options && baseOptions.driver === undefined) options['driver'] ??= CUSTOM_BUILD_DRIVER;
+    return { number: i + 1, label: pairs.map(([name, value]) => `${name}=${value}`).join(' '), options };
   });
 }
 

@@ -8,13 +8,6 @@ import { writeHtml } from '../../report/page/write.ts';
 import { findResultsFiles } from '../../report/read.ts';
 import { createSavedReport, finishSavedReport, setLastReport } from '../../report/saved-reports.ts';
 
-/** Where a run writes its report. */
-export interface ReportFolder {
-  readonly report: string;
-  /** True without `--report`: of a lab's repeated runs that pass, only the last is kept. */
-  readonly discardPassedRuns: boolean;
-}
-
 /**
  * Runs `work` with the `--report` folder, or else with a new one in the state folder, and records it for
  * `lab report open`. Problems with the state folder are reported as notes and do not fail the run.
@@ -22,7 +15,7 @@ export interface ReportFolder {
 export async function withReportFolder<T>(
   requested: string | undefined,
   emit: EventSink,
-  work: (folder: ReportFolder) => T | Promise<T>,
+  work: (folder: string) => T | Promise<T>,
 ): Promise<T> {
   const attempt = <R>(action: () => R): R | undefined => {
     try {
@@ -35,7 +28,7 @@ export async function withReportFolder<T>(
   const saved = requested === undefined ? attempt(createSavedReport) : undefined;
   const report = requested ?? saved ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
   try {
-    return await work({ report, discardPassedRuns: requested === undefined });
+    return await work(report);
   } catch (error) {
     throw toReportWriteError(error, report);
   } finally {

@@ -17,10 +17,11 @@ export interface TestTarget extends LabOptions {
   /** The label of its matrix cell. */
   readonly cell?: string;
   readonly timeout: number;
+  readonly grep?: RegExp | undefined;
 }
 
 /** Options that filter labs and steps. */
-export interface TestSelection {
+interface TestSelection {
   /** Select the bundled labs instead of the project's. */
   readonly bundled?: boolean;
   readonly grep?: RegExp;
@@ -76,7 +77,7 @@ export function selectTestTargets(
   if (selection.durations !== undefined && !shard && selection.on === undefined)
     throw commandError('--durations requires --shard', 'lab test --all --shard 1/4 --durations FOLDER');
   if (!grep && !shard && !failed) return { targets };
-  const candidates = targets.map((w) => ({ target: w, ...resolveTarget(w) }));
+  const candidates = targets.map((target) => ({ target, ...resolveTarget(target) }));
   const matching = candidates
     .filter(({ name }) => !failed || failed.some((run) => run.lab === name))
     .filter(({ lab }) => !grep || !lab || grepLab(lab, grep));

@@ -12,6 +12,8 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 export interface CommandSession {
   readonly engine: Engine;
   readonly emit: EventSink;
+  /** Emits a line of text. */
+  readonly note: (text: string) => void;
   readonly signal: AbortSignal;
 }
 
@@ -20,7 +22,7 @@ export interface CommandSession {
  * Later signals are ignored, because an incomplete cleanup is worse than a slow one.
  */
 export async function withSession<T>(
-  options: FormatOptions & { quiet?: boolean; stream?: OutputChannel },
+  options: FormatOptions & { quiet?: boolean | undefined; stream?: OutputChannel },
   work: (session: CommandSession) => Promise<T>,
 ): Promise<T> {
   const engine = createDockerEngine();
@@ -32,7 +34,8 @@ export async function withSession<T>(
   for (const s of signals) process.on(s, interrupt);
   try {
     for (const driver of Object.values(drivers)) await driver.inspectBuild?.(engine);
-    return await work({ engine, emit: display.emit, signal: controller.signal });
+    const { emit } = display;
+    return await work({ engine, emit, note: (text) => emit({ type: 'note', text }), signal: controller.signal });
   } catch (error) {
     // Report any error after an interrupt as "interrupted". An existing interruption error is kept: it lists what could
     // not be undone.

@@ -28,6 +28,11 @@ export function resolveCaptureStorage(target: string | undefined, job: string): 
   return store ? { store } : { volume: target };
 }
 
+/** Returns the variables that make a job's tasks save their captures in a volume, if there is one. */
+export function buildVolumeEnvironment(volume: string | undefined, job: string): Readonly<Record<string, string>> {
+  return volume === undefined ? {} : { LAB_CAPTURES: `${CAPTURES_MOUNT_PATH}/${job}`, LAB_VOLUME: volume };
+}
+
 /** Time allowed for saving all of a lab's captures. */
 const SAVE_TIMEOUT_MS = 300_000;
 
@@ -60,36 +65,25 @@ export function getCaptureDestination(taskEnv: EnvironmentVariables, machine: st
     };
   const volume = env['LAB_VOLUME'];
   return {
-    describe: (lab) => {
-      const path = join(target, lab);
-      return volume
-        ? `${relative(CAPTURES_MOUNT_PATH, path)} in volume ${volume} on ${machine}`
-        : `${path} on ${machine}`;
-    },
+    describe: (lab) =>
+      volume
+        ? `${relative(CAPTURES_MOUNT_PATH, join(target, lab))} in volume ${volume} on ${machine}`
+        : `${join(target, lab)} on ${machine}`,
     save: async (folder, name, lab) => {
       try {
         mkdirSync(join(target, lab), { recursive: true });
         copyRestricted(join(folder, name), join(target, lab, name));
       } catch (error) {
-        throw environmentError(
-          'captures-folder',
-          `cannot use the capture folder: ${(error as Error).message}`,
-          'check LAB_CAPTURES',
-        );
+        const { message } = error as Error;
+        throw environmentError('captures-folder', `cannot use the capture folder: ${message}`, 'check LAB_CAPTURES');
       }
     },
   };
 }
 
-/** The outcome of saving a lab's captures, with a message for the user. */
-export interface CaptureSaveResult {
-  readonly text: string;
-  readonly failed: boolean;
-}
-
 /**
- * Saves the captures found in a report folder, or returns undefined if there are none. A failure is reported but does
- * not affect the verdict.
+ * Saves the captures found in a report folder, and returns a message for the user, or undefined if there are none. A failure
+ * is reported but does not affect the verdict.
  */
 export async function saveFullCaptures(
   folder: string,
@@ -97,7 +91,7 @@ export async function saveFullCaptures(
   destination: CaptureDestination,
   signal: AbortSignal,
   timeoutMs = SAVE_TIMEOUT_MS,
-): Promise<CaptureSaveResult | undefined> {
+): Promise<{ readonly text: string; readonly failed: boolean } | undefined> {
   const names = readdirSync(folder).filter((name) => name.endsWith('.pcap'));
   if (names.length === 0) return undefined;
   const deadline = AbortSignal.any([signal, realClock.createTimeoutSignal(timeoutMs)]);
@@ -115,28 +109,18 @@ export async function saveFullCaptures(
 const MAX_PACKED_BYTES = 8 * 1024 * 1024;
 const SENT_SEPARATELY = ['results.json', 'junit.xml', 'events.ndjson'];
 
-/** A packed report file that a task sends to the collector. */
-export interface ReportAttachment {
-  readonly name: string;
-  readonly gz: string;
-}
-
 /**
  * Packs the report files of all attempts, and lists those that do not fit. Captures have the lowest priority: one that
  * does not fit is reduced to the frames that checks refer to, which is enough for the HTML report but not for a replay.
  */
-export function collectReportAttachments(
-  folder: string,
-  report: Report,
-  maxPackedBytes = MAX_PACKED_BYTES,
-): { readonly attachments: readonly ReportAttachment[]; readonly omitted: readonly string[] } {
+export function collectReportAttachments(folder: string, report: Report, maxPackedBytes = MAX_PACKED_BYTES) {
   const files = [report, ...(report.attempts ?? [])].flatMap((attempt, i) => {
     const prefix = i === 0 ? '' : `attempt-${i}/`;
     return readdirSync(join(folder, prefix), { withFileTypes: true })
       .filter((entry) => entry.isFile() && !SENT_SEPARATELY.includes(prefix + entry.name))
       .map(({ name }) => ({ attempt, name: prefix + name, isCapture: name.endsWith('.pcap') }));
   });
-  const attachments: ReportAttachment[] = [];
+  const attachments: { readonly name: string; readonly gz: string }[] = [];
   const omitted: string[] = [];
   let remainingBytes = maxPackedBytes;
   const tryAttach = (name: string, bytes: Buffer) => {
@@ -151,19 +135,11 @@ export function collectReportAttachments(
     const bytes = readFileSync(join(folder, name));
     if (tryAttach(name, bytes)) continue;
     omitted.push(name);
-    if (isCapture)
-      tryAttach(
-        toExcerptName(name),
-        filterCaptureByTime(bytes, getReferencedFrameTimesUs(attempt, basename(name, '.pcap'))),
-      );
+    if (!isCapture) continue;
+    const frames = attempt.results.flatMap((r) => r.frames ?? []).filter((f) => f.segment === basename(name, '.pcap'));
+    tryAttach(toExcerptName(name), filterCaptureByTime(bytes, new Set(frames.map(({ timeUs }) => timeUs))));
   }
   return { attachments, omitted };
-}
-
-/** Returns the timestamps of the frames on a segment that checks refer to. */
-function getReferencedFrameTimesUs(report: Report, segment: string): ReadonlySet<number> {
-  const refs = report.results.flatMap((r) => r.frames ?? []);
-  return new Set(refs.filter((ref) => ref.segment === segment).map((ref) => ref.timeUs));
 }
 
 /** Returns a pcap containing only the frames with these timestamps. */

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -54,7 +54,7 @@ export class KubernetesClient {
   readonly #folder = mkdtempSync(join(tmpdir(), 'lvslab-kubectl-'));
   readonly #socket = join(this.#folder, 'api.sock');
   readonly #removeTempFolder = () => rmSync(this.#folder, { recursive: true, force: true });
-  readonly #proxy: ChildProcess;
+  readonly #proxy: ChildProcessWithoutNullStreams;
   readonly #namespace: string;
 
   private constructor(namespace: string) {
@@ -116,8 +116,7 @@ export class KubernetesClient {
   /** Creates an object and returns its UID. */
   async create(kind: ResourceKind, object: object, options: { readonly dryRun?: boolean } = {}): Promise<string> {
     const path = `${this.#path(kind)}${options.dryRun ? '?dryRun=All' : ''}`;
-    return (await this.#requestJson<{ readonly metadata: { readonly uid: string } }>('POST', path, object)).metadata
-      .uid;
+    return (await this.#requestJson<{ metadata: { uid: string } }>('POST', path, object)).metadata.uid;
   }
 
   /** Deletes an object and its pods. A missing object is not an error. */
@@ -136,16 +135,15 @@ export class KubernetesClient {
   }
 
   close(): void {
-    this.#proxy.stdin?.end();
+    this.#proxy.stdin.end();
     process.off('exit', this.#removeTempFolder);
     this.#removeTempFolder();
   }
 
   async #waitForProxy(): Promise<void> {
     const { stdout, stderr } = this.#proxy;
-    if (!stdout || !stderr) throw new Error('kubectl was started without output pipes');
     const errorOutput = text(stderr);
-    const timer = setTimeout(() => this.#proxy.stdin?.end(), REQUEST_TIMEOUT_MS);
+    const timer = setTimeout(() => this.#proxy.stdin.end(), REQUEST_TIMEOUT_MS);
     try {
       for await (const line of createInterface({ input: stdout })) if (/^Starting to serve/.test(line)) return;
     } finally {
@@ -164,9 +162,8 @@ export class KubernetesClient {
    */
   async #requestJson<T>(method: string, path: string, body?: object): Promise<T> {
     try {
-      return JSON.parse(
-        await text(await this.#send(method, path, body, realClock.createTimeoutSignal(REQUEST_TIMEOUT_MS))),
-      ) as T;
+      const response = await this.#send(method, path, body, realClock.createTimeoutSignal(REQUEST_TIMEOUT_MS));
+      return JSON.parse(await text(response)) as T;
     } catch (error) {
       throw error instanceof KubernetesApiError ? error : new KubernetesApiError(0, (error as Error).message);
     }
@@ -180,9 +177,7 @@ export class KubernetesClient {
     const content = body === undefined ? '' : JSON.stringify(body);
     const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(content) };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const outgoing = request({ socketPath: this.#socket, method, path, headers, signal }, resolve);
-      outgoing.once('error', reject);
-      outgoing.end(content);
+      request({ socketPath: this.#socket, method, path, headers, signal }, resolve).once('error', reject).end(content);
     });
     const { statusCode = 0 } = response;
     if (statusCode < 300) return response;

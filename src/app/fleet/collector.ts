@@ -1,17 +1,13 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { createReadStream, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
 import type { Event } from '../../core/events.ts';
 import { toPrintableJson } from '../../core/text/escape.ts';
-import { REPORT_LAB_NAME, type StoredReport } from '../../report/read.ts';
+import { createPlaceholderReport, type MergedReports } from '../../report/merge.ts';
+import { createNoReportFailure, REPORT_LAB_NAME, type StoredReport } from '../../report/read.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { formatJunit } from '../../verify/results/report.ts';
-import {
-  type ReceivedTaskMessage,
-  type TaskAttemptId,
-  type TaskMessage,
-  TaskMessageReader,
-  unpackFile,
-} from './protocol.ts';
+import { parseEnvelope, type TaskAttemptId, type TaskMessage, TaskMessageReader, unpackFile } from './protocol.ts';
 
 /** Everything received so far from one attempt at a task. */
 interface Attempt {
@@ -22,7 +18,7 @@ interface Attempt {
 }
 
 /** A task that has produced a verdict. */
-export interface CompletedTask extends StoredReport {
+interface CompletedTask extends StoredReport {
   readonly task: number;
   readonly machine: string;
   readonly events: readonly Event[];
@@ -36,61 +32,57 @@ const SAFE_FILE_NAME = /^(attempt-\d{1,4}\/)?(?!attempt-)[A-Za-z0-9_][A-Za-z0-9.
  * twice, its first verdict is used.
  */
 export class TaskResultCollector {
+  /** The ID of the job being collected. By default, that of the first message. */
+  job: string | undefined;
+  /** The names of all tasks in the job, as reported by the tasks. */
+  names: readonly string[] = [];
+  /** The tasks that have a verdict, by number. */
+  readonly completed = new Map<number, CompletedTask>();
+  /** The latest error from each task that could not run. */
+  readonly errors = new Map<number, string>();
+  /** Messages about duplicate runs and captures that could not be saved. */
+  readonly notes: string[] = [];
   readonly #reader = new TaskMessageReader();
   readonly #folder: string;
   readonly #onCompleted: (completed: CompletedTask) => void;
   readonly #attempts = new Map<string, Attempt>();
-  readonly #completed = new Map<number, CompletedTask>();
-  readonly #notes: string[] = [];
-  readonly #errors = new Map<number, string>();
   readonly #rejections = new Map<number, { readonly attempt: Attempt; readonly report: Report }[]>();
-  #job: string | undefined;
-  #names: readonly string[] = [];
 
   /** `onCompleted` is called as each task produces its verdict. */
   constructor(folder: string, job?: string, onCompleted: (completed: CompletedTask) => void = () => undefined) {
     this.#folder = folder;
-    this.#job = job;
+    this.job = job;
     this.#onCompleted = onCompleted;
   }
 
   /** Processes an output line and returns the task it completes, if any. Lines from other jobs are ignored. */
   addLine(text: string): CompletedTask | undefined {
     const received = this.#reader.read(text);
-    if (!received) return undefined;
-    this.#job ??= received.sender.job;
-    return received.sender.job === this.#job ? this.#handleMessage(received) : undefined;
-  }
-
-  /** The ID of the job being collected. */
-  get job(): string | undefined {
-    return this.#job;
-  }
-
-  /** The names of all tasks in the job, as reported by the tasks. */
-  get names(): readonly string[] {
-    return this.#names;
+    this.job ??= received?.sender.job;
+    if (!received || received.sender.job !== this.job) return undefined;
+    const { sender, message } = received;
+    const key = `${sender.task} ${sender.attemptId}`;
+    const attempt = this.#attempts.get(key) ?? { sender, machine: '', events: [], files: new Map<string, string>() };
+    this.#attempts.set(key, attempt);
+    if (message.type === 'begin') {
+      attempt.machine = message.machine;
+      if (message.names.every((name) => REPORT_LAB_NAME.test(name))) this.names = message.names;
+    }
+    if (message.type === 'event') attempt.events.push(message);
+    if (message.type === 'file' && SAFE_FILE_NAME.test(message.name)) attempt.files.set(message.name, message.gz);
+    if (message.type === 'error') this.errors.set(sender.task, message.reason);
+    return message.type === 'end' ? this.#handleEnd(attempt, message) : undefined;
   }
 
   /** The indexes of all tasks that were listed or have produced output. */
   get tasks(): readonly number[] {
     const reported = [...this.#attempts.values()].map(({ sender }) => sender.task);
-    return [...new Set([...this.#names.keys(), ...reported])].sort((a, b) => a - b);
-  }
-
-  /** The tasks that have a verdict, by number. */
-  get completed(): ReadonlyMap<number, CompletedTask> {
-    return this.#completed;
-  }
-
-  /** The latest error from each task that could not run. */
-  get errors(): ReadonlyMap<number, string> {
-    return this.#errors;
+    return [...new Set([...this.names.keys(), ...reported])].sort((a, b) => a - b);
   }
 
   /** Maps each machine that cannot run a task to the reason. Empty once the task has a verdict. */
   getRejections(task: number): ReadonlyMap<string, string> {
-    const rejections = this.#completed.has(task) ? [] : (this.#rejections.get(task) ?? []);
+    const rejections = this.completed.has(task) ? [] : (this.#rejections.get(task) ?? []);
     return new Map(
       rejections.map(({ attempt, report }) => [attempt.machine, report.error ?? 'the lab cannot run on this machine']),
     );
@@ -99,71 +91,77 @@ export class TaskResultCollector {
   /** Marks a task that no machine can run as skipped, with each machine's reason. */
   skip(task: number): CompletedTask | undefined {
     const last = this.#rejections.get(task)?.at(-1);
-    if (!last || this.#completed.has(task)) return undefined;
+    if (!last || this.completed.has(task)) return undefined;
     const error = [...this.getRejections(task)].map(([machine, reason]) => `${machine}: ${reason}`).join('\n');
     return this.#complete(last.attempt, { ...last.report, error });
   }
 
-  /** Messages about duplicate runs and captures that could not be saved. */
-  get notes(): readonly string[] {
-    return this.#notes;
-  }
-
-  #handleMessage({ sender, message }: ReceivedTaskMessage): CompletedTask | undefined {
-    const key = `${sender.task} ${sender.attemptId}`;
-    const attempt = this.#attempts.get(key) ?? { sender, machine: '', events: [], files: new Map<string, string>() };
-    this.#attempts.set(key, attempt);
-    if (message.type === 'begin') {
-      attempt.machine = message.machine;
-      if (message.names.every((name) => REPORT_LAB_NAME.test(name))) this.#names = message.names;
-    }
-    if (message.type === 'event') attempt.events.push(message);
-    if (message.type === 'file' && SAFE_FILE_NAME.test(message.name)) attempt.files.set(message.name, message.gz);
-    if (message.type === 'error') this.#errors.set(sender.task, message.reason);
-    return message.type === 'end' ? this.#handleEnd(attempt, message) : undefined;
-  }
-
-  #handleEnd(
-    attempt: Attempt,
-    { report, unsupported, captureError }: Extract<TaskMessage, { type: 'end' }>,
-  ): CompletedTask | undefined {
+  #handleEnd(attempt: Attempt, { report, unsupported, captureError }: Extract<TaskMessage, { type: 'end' }>) {
     const { task } = attempt.sender;
     if (!REPORT_LAB_NAME.test(report.lab)) return undefined;
-    const previous = this.#completed.get(task);
+    const previous = this.completed.get(task);
     if (unsupported) {
       this.#rejections.set(task, [...(this.#rejections.get(task) ?? []), { attempt, report }]);
       return undefined;
     }
     if (previous) {
-      this.#notes.push(
+      this.notes.push(
         `${report.lab} was tested on ${previous.machine} and again on ${attempt.machine}; using the first verdict`,
       );
       return undefined;
     }
-    if (captureError !== undefined) this.#notes.push(captureError);
+    if (captureError !== undefined) this.notes.push(captureError);
     return this.#complete(attempt, report);
   }
 
-  #complete(attempt: Attempt, report: Report): CompletedTask {
+  /** Writes the folder of a report as `lab test --report` does, and records its verdict. */
+  #complete({ sender, machine, events, files }: Attempt, report: Report): CompletedTask {
     const folder = join(this.#folder, report.lab);
-    this.#writeReport(folder, attempt, report);
-    const { sender, machine, events } = attempt;
-    const completed = { task: sender.task, report, folder, machine, events: events.map(({ event }) => event) };
-    this.#completed.set(sender.task, completed);
-    this.#onCompleted(completed);
-    return completed;
-  }
-
-  /** Writes the folder of a report as `lab test --report` does. */
-  #writeReport(folder: string, attempt: Attempt, report: Report): void {
     mkdirSync(folder, { recursive: true });
-    for (const [name, gz] of attempt.files) {
+    for (const [name, gz] of files) {
       mkdirSync(dirname(join(folder, name)), { recursive: true });
       writeFileSync(join(folder, name), unpackFile(gz));
     }
-    const events = attempt.events.map(({ at, event }) => `${toPrintableJson({ at, ...event })}\n`);
-    writeFileSync(join(folder, 'events.ndjson'), events.join(''));
+    const eventLines = events.map(({ at, event }) => `${toPrintableJson({ at, ...event })}\n`);
+    writeFileSync(join(folder, 'events.ndjson'), eventLines.join(''));
     writeFileSync(join(folder, 'results.json'), toPrintableJson(report, 2));
     writeFileSync(join(folder, 'junit.xml'), formatJunit([report]));
+    const completed = { task: sender.task, report, folder, machine, events: events.map(({ event }) => event) };
+    this.completed.set(sender.task, completed);
+    this.#onCompleted(completed);
+    return completed;
   }
+}
+
+/**
+ * Reads a job's saved task output and writes the reports under `folder`. Files may be in any order and contain several
+ * tasks. Tasks without a verdict are returned in `missing`.
+ * @throws Failure if a file is unreadable or has no output from the job.
+ */
+export async function readTaskOutputs(files: readonly string[], folder: string): Promise<MergedReports> {
+  const collector = new TaskResultCollector(folder);
+  for (const file of files) {
+    let hasJobOutput = false;
+    try {
+      const lines = createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY });
+      for await (const line of lines) {
+        collector.addLine(line);
+        hasJobOutput ||= collector.job !== undefined && parseEnvelope(line)?.job === collector.job;
+      }
+    } catch (error) {
+      throw createNoReportFailure(file, (error as Error).message);
+    }
+    if (!hasJobOutput) {
+      const jobDescription = collector.job === undefined ? 'any job' : `job ${collector.job}`;
+      throw createNoReportFailure(file, `it contains no task output from ${jobDescription}`);
+    }
+  }
+  for (const task of collector.names.keys()) collector.skip(task);
+  const missing = collector.tasks
+    .filter((task) => !collector.completed.has(task))
+    .map((task) => {
+      const reason = collector.errors.get(task) ?? 'no output file contains a verdict for this task';
+      return createPlaceholderReport(collector.names[task] ?? `task-${task}`, reason);
+    });
+  return { stored: [...collector.completed.values()], missing, notes: collector.notes };
 }

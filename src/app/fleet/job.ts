@@ -1,15 +1,11 @@
-import { createReadStream } from 'node:fs';
-import { createInterface } from 'node:readline';
-import { gunzipSync, gzipSync } from 'node:zlib';
+import { readFileSync } from 'node:fs';
 import * as z from 'zod';
-import { commandError, type Failure } from '../../core/errors/failure.ts';
+import { commandError, Failure } from '../../core/errors/failure.ts';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
-import { createPlaceholderReport, type MergedReports } from '../../report/merge.ts';
-import { createNoReportFailure, REPORT_LAB_NAME } from '../../report/read.ts';
+import { REPORT_LAB_NAME } from '../../report/read.ts';
 import { findPushedImages, type PushedImage } from '../../runtime/images/registry.ts';
-import { TaskResultCollector } from './collector.ts';
-import { parseJobIdFromLine } from './protocol.ts';
+import { packFile, unpackFile } from './protocol.ts';
 
 const debianVersionSchema = z.union([z.literal(''), z.string().regex(PROGRAM_VERSION_PATTERN)]);
 
@@ -68,10 +64,7 @@ export function generateJobId(): string {
  * Sorts tasks by recorded duration, longest first. Tasks with no recorded duration go first, so that they cannot hold
  * up the end of the job.
  */
-export function sortTasksLongestFirst(
-  tasks: readonly FleetTask[],
-  durationsMs: ReadonlyMap<string, number>,
-): readonly FleetTask[] {
+export function sortTasksLongestFirst(tasks: readonly FleetTask[], durationsMs: ReadonlyMap<string, number>) {
   const durationMs = ({ name, argument }: FleetTask) =>
     durationsMs.get(name) ?? durationsMs.get(argument) ?? Number.POSITIVE_INFINITY;
   // Two unknown durations differ by NaN, which also counts as a tie.
@@ -92,7 +85,7 @@ const PACKED_PREFIX = 'gz:';
 
 /** Compresses a job to fit in an environment variable, which is limited to 128 kB. */
 export function packJob(value: FleetJob): string {
-  return PACKED_PREFIX + gzipSync(JSON.stringify(value)).toString('base64');
+  return PACKED_PREFIX + packFile(Buffer.from(JSON.stringify(value)));
 }
 
 /** Maximum size of a job after unpacking, in bytes. */
@@ -105,12 +98,8 @@ const MAX_JOB_BYTES = 8 * 1024 * 1024;
 export function parseJob(text: string): FleetJob {
   let value: unknown;
   try {
-    const json = text.startsWith(PACKED_PREFIX)
-      ? gunzipSync(Buffer.from(text.slice(PACKED_PREFIX.length), 'base64'), {
-          maxOutputLength: MAX_JOB_BYTES,
-        }).toString('utf8')
-      : text;
-    value = JSON.parse(json);
+    const isPacked = text.startsWith(PACKED_PREFIX);
+    value = JSON.parse(isPacked ? unpackFile(text.slice(PACKED_PREFIX.length), MAX_JOB_BYTES).toString() : text);
   } catch (error) {
     throw createInvalidJobFailure((error as Error).message);
   }
@@ -118,6 +107,20 @@ export function parseJob(text: string): FleetJob {
   if (parsed.success) return parsed.data;
   const [issue] = parsed.error.issues;
   throw createInvalidJobFailure(`${issue?.path.join('.') || 'its content'}: ${issue?.message ?? 'unknown'}`);
+}
+
+/**
+ * Reads the value of LAB_JOB, which is a job or the path to a file that contains one.
+ * @throws Failure if there is no valid job.
+ */
+export function readJob(value = ''): FleetJob {
+  if (value === '') throw createInvalidJobFailure('it is not set');
+  if (/^(gz:|\s*\{)/.test(value)) return parseJob(value);
+  try {
+    return parseJob(readFileSync(value, 'utf8'));
+  } catch (error) {
+    throw error instanceof Failure ? error : createInvalidJobFailure((error as Error).message);
+  }
 }
 
 /** Variables in which schedulers pass a zero-based task index, in order of precedence. */
@@ -130,11 +133,16 @@ const TASK_INDEX_VARIABLES = ['LAB_TASK', 'JOB_COMPLETION_INDEX', 'SLURM_ARRAY_T
  */
 export function getAssignedTasks(env: Readonly<Record<string, string | undefined>>, count: number): readonly number[] {
   const listed = env['LAB_TASKS'] ? env['LAB_TASKS'].split(',').map(Number) : [...Array(count).keys()];
-  const slot = env['LAB_SLOT'];
-  if (slot !== undefined)
-    return validateTaskIndex('LAB_SLOT', listed[/^\d+$/.test(slot) ? Number(slot) : 0], slot, count);
-  const name = TASK_INDEX_VARIABLES.find((n) => env[n]);
-  if (name !== undefined) return validateTaskIndex(name, listed[Number(env[name])], env[name] ?? '', count);
+  const name = env['LAB_SLOT'] === undefined ? TASK_INDEX_VARIABLES.find((n) => env[n]) : 'LAB_SLOT';
+  if (name !== undefined) {
+    const value = env[name] ?? '';
+    const task = listed[name === 'LAB_SLOT' && !/^\d+$/.test(value) ? 0 : Number(value)];
+    if (task !== undefined && Number.isInteger(task) && task >= 0 && task < count) return [task];
+    throw commandError(
+      `${name}=${value} is not a valid task index`,
+      `this job's task indexes range from 0 to ${count - 1}`,
+    );
+  }
   const index = Number(env['CI_NODE_INDEX']);
   const total = Number(env['CI_NODE_TOTAL']);
   if (!(index >= 1 && total >= index))
@@ -143,14 +151,6 @@ export function getAssignedTasks(env: Readonly<Record<string, string | undefined
       `the scheduler must set ${TASK_INDEX_VARIABLES.join(', ')} (from 0), or CI_NODE_INDEX and CI_NODE_TOTAL (from 1)`,
     );
   return listed.filter((_, i) => i % total === index - 1);
-}
-
-function validateTaskIndex(name: string, index: number | undefined, given: string, count: number): readonly number[] {
-  if (index !== undefined && Number.isInteger(index) && index >= 0 && index < count) return [index];
-  throw commandError(
-    `${name}=${given} is not a valid task index`,
-    `this job's task indexes range from 0 to ${count - 1}`,
-  );
 }
 
 const MAX_LAB_NAME_LENGTH = 41;
@@ -179,41 +179,8 @@ export function isOrphanedJobLab(lab: string, ageMs: number, activeJobs: readonl
   return jobId !== undefined && !activeJobs.includes(jobId) && ageMs > PREFLIGHT_TIMEOUT_MS;
 }
 
-/**
- * Reads a job's saved task output and writes the reports under `folder`. Files may be in any order and contain several
- * tasks. Tasks without a verdict are returned in `missing`.
- * @throws Failure if a file is unreadable or has no output from the job.
- */
-export async function readTaskOutputs(files: readonly string[], folder: string): Promise<MergedReports> {
-  const collector = new TaskResultCollector(folder);
-  for (const file of files) {
-    let hasJobOutput = false;
-    try {
-      const lines = createInterface({ input: createReadStream(file), crlfDelay: Number.POSITIVE_INFINITY });
-      for await (const line of lines) {
-        collector.addLine(line);
-        hasJobOutput ||= collector.job !== undefined && parseJobIdFromLine(line) === collector.job;
-      }
-    } catch (error) {
-      throw createNoReportFailure(file, (error as Error).message);
-    }
-    if (!hasJobOutput) {
-      const jobDescription = collector.job === undefined ? 'any job' : `job ${collector.job}`;
-      throw createNoReportFailure(file, `it contains no task output from ${jobDescription}`);
-    }
-  }
-  for (const task of collector.names.keys()) collector.skip(task);
-  const missing = collector.tasks
-    .filter((task) => !collector.completed.has(task))
-    .map((task) => {
-      const reason = collector.errors.get(task) ?? 'no output file contains a verdict for this task';
-      return createPlaceholderReport(collector.names[task] ?? `task-${task}`, reason);
-    });
-  return { stored: [...collector.completed.values()], missing, notes: collector.notes };
-}
-
 /** Creates the error for a LAB_JOB that cannot be used. */
-export function createInvalidJobFailure(reason: string): Failure {
+function createInvalidJobFailure(reason: string): Failure {
   return commandError(
     `LAB_JOB is not a valid job: ${reason}`,
     'set it to the output of `lab test --all --on array`, or to the path of a file with that output',

@@ -2,18 +2,16 @@ import type { IJob, IJobSpec } from 'kubernetes-models/batch/v1';
 import type { IContainer, IEnvVar, IPod, IPodSpec, ISecret } from 'kubernetes-models/v1';
 import { CAPTURES_MOUNT_PATH } from '../../runtime/engine/swarm.ts';
 import type { PushedImage } from '../../runtime/images/registry.ts';
-import type { CaptureStorageOptions } from './captures.ts';
-import { type FleetJob, packJob } from './job.ts';
+import { buildVolumeEnvironment, type CaptureStorageOptions } from './captures.ts';
+import { type FleetJob, packJob, parseJob } from './job.ts';
 import type { TaskReassignment, TaskResources } from './run.ts';
-
-/** Whether a task uses a privileged Docker sidecar or the node's Docker socket. */
-export type KubernetesEngineMode = 'sidecar' | 'socket';
 
 /** How a job runs on Kubernetes. */
 export interface KubernetesJobOptions {
   /** The CLI image. */
   readonly image: PushedImage;
-  readonly engine: KubernetesEngineMode;
+  /** Whether a task uses a privileged Docker sidecar or the node's Docker socket. */
+  readonly engine: 'sidecar' | 'socket';
   /** Resources reserved for each task. */
   readonly resources: TaskResources;
   /** Maximum number of concurrent tasks. */
@@ -39,6 +37,8 @@ export interface IndexedJob extends IJob {
     readonly parallelism: number;
     readonly template: { readonly metadata: Partial<ObjectIdentity>; readonly spec: PodSpec };
   };
+  /** Set by the cluster. */
+  readonly status?: { readonly failedIndexes?: string };
 }
 
 /** The label of everything that belongs to a job. */
@@ -57,7 +57,7 @@ const FINISHED_JOB_TTL_SECONDS = 86_400;
 const UNREACHABLE_TOLERATION_SECONDS = 30;
 
 /** Environment variables for the packed job and for the subset of tasks that an Indexed Job runs. */
-export const JOB_ENV_VAR = 'LAB_JOB';
+const JOB_ENV_VAR = 'LAB_JOB';
 const TASKS_ENV_VAR = 'LAB_TASKS';
 
 /**
@@ -68,7 +68,8 @@ export function buildIndexedJob(job: FleetJob, options: KubernetesJobOptions): I
   return buildJobManifest(
     `lvslab-${job.id}`,
     job.id,
-    { count: job.tasks.length, concurrency: options.concurrency },
+    job.tasks.length,
+    options.concurrency,
     buildPodSpec(job, options),
   );
 }
@@ -77,28 +78,17 @@ export function buildIndexedJob(job: FleetJob, options: KubernetesJobOptions): I
  * Builds a follow-up Indexed Job that avoids the machines which rejected its tasks. `sequence` makes the name unique.
  */
 export function buildReassignedJob(
-  initialJob: IndexedJob,
+  { metadata, spec }: IndexedJob,
   { tasks, excludedMachines }: TaskReassignment,
   sequence: number,
 ): IndexedJob {
-  const { spec } = initialJob.spec.template;
-  const id = initialJob.metadata.labels[KUBERNETES_JOB_LABEL] ?? '';
-  const matchFields = excludedMachines.map((name) => ({
-    key: 'metadata.name',
-    operator: 'NotIn' as const,
-    values: [name],
-  }));
-  return buildJobManifest(
-    `${initialJob.metadata.name}-${sequence}`,
-    id,
-    { count: tasks.length, concurrency: initialJob.spec.parallelism },
-    {
-      ...withEnv(spec, TASKS_ENV_VAR, tasks.join(',')),
-      affinity: {
-        nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchFields }] } },
-      },
-    },
-  );
+  const [task] = spec.template.spec.containers;
+  const env = [...task.env.filter((e) => e.name !== TASKS_ENV_VAR), { name: TASKS_ENV_VAR, value: tasks.join(',') }];
+  const matchFields = excludedMachines.map((m) => ({ key: 'metadata.name', operator: 'NotIn' as const, values: [m] }));
+  const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchFields }] } };
+  const pod: PodSpec = { ...spec.template.spec, containers: [{ ...task, env }], affinity: { nodeAffinity } };
+  const id = metadata.labels[KUBERNETES_JOB_LABEL] ?? '';
+  return buildJobManifest(`${metadata.name}-${sequence}`, id, tasks.length, spec.parallelism, pod);
 }
 
 /** Returns the name of the Secret that holds a job's object store settings. */
@@ -107,11 +97,7 @@ export function getStoreSecretName(job: string): string {
 }
 
 /** Builds the object store Secret. It is owned by the Indexed Job with this `uid` and deleted with it. */
-export function buildStoreSecret(
-  { metadata }: IndexedJob,
-  uid: string,
-  store: Readonly<Record<string, string>>,
-): ISecret {
+export function buildStoreSecret({ metadata }: IndexedJob, uid: string, store: Record<string, string>): ISecret {
   const { name, labels } = metadata;
   const ownerReferences = [{ apiVersion: 'batch/v1', kind: 'Job', name, uid }];
   return {
@@ -123,9 +109,18 @@ export function buildStoreSecret(
 }
 
 /** Maps an Indexed Job's indexes to task numbers. `count` is the total number of tasks. */
-export function getIndexedJobTasks({ spec }: IndexedJob, count: number): readonly number[] {
-  const listed = spec.template.spec.containers[0].env.find(({ name }) => name === TASKS_ENV_VAR)?.value;
+export function getIndexedJobTasks(job: IndexedJob, count: number): readonly number[] {
+  const listed = getTaskVariable(job, TASKS_ENV_VAR);
   return listed === undefined ? [...Array(count).keys()] : listed.split(',').map(Number);
+}
+
+/** @throws Failure if the Indexed Job does not carry a valid job. */
+export function getFleetJob(job: IndexedJob): FleetJob {
+  return parseJob(getTaskVariable(job, JOB_ENV_VAR) ?? '');
+}
+
+function getTaskVariable({ spec }: IndexedJob, name: string): string | undefined {
+  return spec.template.spec.containers[0].env.find((variable) => variable.name === name)?.value;
 }
 
 /** Returns whether labs run in the host's engine, where they outlive a killed task. */
@@ -136,17 +131,13 @@ export function usesHostEngine({ spec }: IndexedJob): boolean {
 /** Builds a pod that cleans up after a job's killed tasks on one machine. */
 export function buildCleanupPod({ metadata, spec }: IndexedJob, machine: string, sequence: number): IndexedPod {
   const { spec: pod } = spec.template;
-  const [task] = pod.containers;
+  // The Secret was deleted with the job, and a pod that refers to it would never start.
+  const task = { ...pod.containers[0], args: ['task', 'cleanup'], resources: {}, envFrom: [] };
   return {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name: `${metadata.name}-cleanup-${sequence}`, labels: metadata.labels },
-    // The Secret was deleted with the job, and a pod that refers to it would never start.
-    spec: {
-      ...pod,
-      nodeName: machine,
-      containers: [{ ...task, args: ['task', 'cleanup'], resources: {}, envFrom: [] }],
-    },
+    spec: { ...pod, nodeName: machine, containers: [task] },
   };
 }
 
@@ -160,12 +151,7 @@ interface IndexedPod extends IPod {
   readonly spec: PodSpec;
 }
 
-function buildJobManifest(
-  name: string,
-  id: string,
-  { count, concurrency }: { readonly count: number; readonly concurrency: number },
-  spec: PodSpec,
-): IndexedJob {
+function buildJobManifest(name: string, id: string, count: number, concurrency: number, spec: PodSpec): IndexedJob {
   const labels = { 'app.kubernetes.io/name': 'lvslab', [KUBERNETES_JOB_LABEL]: id };
   return {
     apiVersion: 'batch/v1',
@@ -180,11 +166,6 @@ function buildJobManifest(
       template: { metadata: { labels }, spec },
     },
   };
-}
-
-function withEnv(spec: PodSpec, name: string, value: string): PodSpec {
-  const [task] = spec.containers;
-  return { ...spec, containers: [{ ...task, env: [...task.env.filter((e) => e.name !== name), { name, value }] }] };
 }
 
 function buildPodSpec(
@@ -204,12 +185,7 @@ function buildPodSpec(
       { name: JOB_ENV_VAR, value: packJob(job) },
       { name: 'LAB_MACHINE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
       { name: 'DOCKER_HOST', value: 'unix:///engine/docker.sock' },
-      ...(volume === undefined
-        ? []
-        : [
-            { name: 'LAB_CAPTURES', value: `${CAPTURES_MOUNT_PATH}/${job.id}` },
-            { name: 'LAB_VOLUME', value: volume },
-          ]),
+      ...Object.entries(buildVolumeEnvironment(volume, job.id)).map(([name, value]) => ({ name, value })),
     ],
     ...(store ? { envFrom: [{ secretRef: { name: getStoreSecretName(job.id) } }] } : {}),
     resources: { requests: usesSidecar ? { cpu: '100m', memory: '256Mi' } : requests },
@@ -218,6 +194,10 @@ function buildPodSpec(
       ...(volume === undefined ? [] : [{ name: 'captures', mountPath: CAPTURES_MOUNT_PATH }]),
     ],
   };
+  const engineMounts = [
+    { name: 'engine', mountPath: '/engine' },
+    { name: 'data', mountPath: '/var/lib/docker' },
+  ];
   const engineContainer: IContainer = {
     name: 'engine',
     image: ENGINE_IMAGE,
@@ -231,10 +211,7 @@ function buildPodSpec(
       failureThreshold: 60,
     },
     resources: { requests },
-    volumeMounts: [
-      { name: 'engine', mountPath: '/engine' },
-      { name: 'data', mountPath: '/var/lib/docker' },
-    ],
+    volumeMounts: engineMounts,
   };
   return {
     restartPolicy: 'Never',
@@ -251,10 +228,7 @@ function buildPodSpec(
     containers: [task],
     volumes: [
       ...(usesSidecar
-        ? [
-            { name: 'engine', emptyDir: {} },
-            { name: 'data', emptyDir: {} },
-          ]
+        ? engineMounts.map(({ name }) => ({ name, emptyDir: {} }))
         : [{ name: 'engine', hostPath: { path: '/var/run', type: 'Directory' as const } }]),
       ...(volume === undefined ? [] : [{ name: 'captures', persistentVolumeClaim: { claimName: volume } }]),
     ],

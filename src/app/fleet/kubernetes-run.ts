@@ -2,21 +2,21 @@ import type { IPod } from 'kubernetes-models/v1';
 import { environmentError, Failure } from '../../core/errors/failure.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { KubernetesApiError, type KubernetesClient } from './cluster.ts';
-import { type FleetJob, parseJob } from './job.ts';
+import type { FleetJob } from './job.ts';
 import {
   buildCleanupPod,
   buildReassignedJob,
   buildSamplePod,
   buildStoreSecret,
+  getFleetJob,
   getIndexedJobTasks,
   type IndexedJob,
-  JOB_ENV_VAR,
   KUBERNETES_JOB_LABEL,
   type ObjectIdentity,
   TASK_CONTAINER,
   usesHostEngine,
 } from './kubernetes-manifests.ts';
-import { CANCEL_TIMEOUT_MS, FleetRun, type FollowContext, NO_VERDICT, planReassignments } from './run.ts';
+import { CANCEL_TIMEOUT_MS, FleetRun, type Logger, NO_VERDICT } from './run.ts';
 
 /** The fields of a Kubernetes Pod that are used here. */
 export interface Pod {
@@ -49,22 +49,6 @@ export function isPodStranded({ metadata: { deletionTimestamp: deadline }, statu
   return deadline !== undefined && (isEvicted || Date.parse(deadline) < nowMs);
 }
 
-/** Returns why a pod has ended, as far as the cluster knows. */
-function getPodTerminationReason({ metadata, status }: Pod): string | undefined {
-  return (
-    status.message ?? status.reason ?? (metadata.deletionTimestamp === undefined ? undefined : 'the pod was terminated')
-  );
-}
-
-/** Returns what a pending pod is waiting for: to be scheduled, or a dependency such as its image. */
-function getPodBlocker({ status }: Pod): { readonly scheduling: string } | { readonly dependency: string } | undefined {
-  const scheduled = status.conditions?.find((c) => c.type === 'PodScheduled');
-  if (scheduled?.status === 'False') return { scheduling: scheduled.message ?? 'no node is available' };
-  const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
-  const dependency = containers.map((c) => c.state?.waiting?.message).find((message) => message !== undefined);
-  return dependency === undefined ? undefined : { dependency };
-}
-
 /** Parses an Indexed Job's index list, such as `1,3-5`. */
 export function parseJobIndexes(listed = ''): ReadonlySet<number> {
   const indexes = listed.split(',').flatMap((part) => {
@@ -75,31 +59,23 @@ export function parseJobIndexes(listed = ''): ReadonlySet<number> {
 }
 
 /** Intervals and timeouts for following a job. */
-export interface KubernetesTimings {
-  readonly pollIntervalMs: number;
+const TIMINGS = {
+  pollIntervalMs: 1000,
   /** How long to wait for a finished pod's last output, and before reporting that a pod is blocked. */
-  readonly settleMs: number;
+  settleMs: 5000,
   /** How long a pod may wait for a dependency, such as its image. */
-  readonly startupTimeoutMs: number;
-}
-
-const DEFAULT_TIMINGS: KubernetesTimings = { pollIntervalMs: 1000, settleMs: 5000, startupTimeoutMs: 120_000 };
+  startupTimeoutMs: 120_000,
+};
 
 /** Prefix of the labels that give a pod's Job and index. */
 const BATCH_LABEL_PREFIX = 'batch.kubernetes.io';
-
-interface JobWithStatus extends IndexedJob {
-  readonly status?: { readonly failedIndexes?: string };
-}
 
 /** A job on a Kubernetes cluster. */
 export class KubernetesRun extends FleetRun {
   readonly #cluster: KubernetesClient;
   readonly #label: string;
-  readonly #timings: KubernetesTimings;
+  readonly #timings: typeof TIMINGS;
   readonly #initialJob: IndexedJob;
-  /** When each pod was first observed as finished or blocked. */
-  readonly #stateSinceMs = new Map<string, number>();
   /** Pods that will have no verdict. */
   readonly #failedPods = new Set<string>();
   /** Why a task's latest attempt failed, while the cluster may still retry it. */
@@ -110,13 +86,7 @@ export class KubernetesRun extends FleetRun {
   /** Whether a task ended without a verdict, and may have left its lab. */
   #hasLostTask = false;
 
-  constructor(
-    cluster: KubernetesClient,
-    job: FleetJob,
-    initialJob: IndexedJob,
-    log: (text: string) => void,
-    timings = DEFAULT_TIMINGS,
-  ) {
+  constructor(cluster: KubernetesClient, job: FleetJob, initialJob: IndexedJob, log: Logger, timings = TIMINGS) {
     super(job, log, timings.pollIntervalMs);
     this.#timings = timings;
     this.#cluster = cluster;
@@ -135,7 +105,12 @@ export class KubernetesRun extends FleetRun {
         if (!(error instanceof KubernetesApiError && /cannot create resource "pods"/.test(error.message))) throw error;
       });
       const uid = await this.#cluster.create('jobs', this.#initialJob);
-      if (store) await this.#createStoreSecret(uid, store);
+      // The pods need the Secret in order to start.
+      if (store)
+        await this.#cluster.create('secrets', buildStoreSecret(this.#initialJob, uid, store)).catch(async (error) => {
+          await this.#cluster.remove('jobs', this.#initialJob.metadata.name);
+          throw error;
+        });
     } catch (error) {
       if (error instanceof KubernetesApiError && error.status > 0)
         throw environmentError(
@@ -147,33 +122,15 @@ export class KubernetesRun extends FleetRun {
     }
   }
 
-  /** Creates the Secret that the pods need in order to start. */
-  async #createStoreSecret(uid: string, store: Readonly<Record<string, string>>): Promise<void> {
-    try {
-      await this.#cluster.create('secrets', buildStoreSecret(this.#initialJob, uid, store));
-    } catch (error) {
-      await this.#cluster.remove('jobs', this.#initialJob.metadata.name);
-      throw error;
-    }
-  }
-
   /** Attaches to a previously submitted job. Returns undefined if it does not exist. */
-  static async attach(
-    cluster: KubernetesClient,
-    id: string,
-    log: (text: string) => void,
-  ): Promise<KubernetesRun | undefined> {
+  static async attach(cluster: KubernetesClient, id: string, log: Logger): Promise<KubernetesRun | undefined> {
     const jobs = await cluster.list<IndexedJob>('jobs', `${KUBERNETES_JOB_LABEL}=${id}`);
     const initialJob = jobs.find(({ metadata }) => metadata.name === `lvslab-${id}`);
-    if (!initialJob) return undefined;
-    const job = parseJob(
-      initialJob.spec.template.spec.containers[0].env.find(({ name }) => name === JOB_ENV_VAR)?.value ?? '',
-    );
-    return new KubernetesRun(cluster, job, initialJob, log);
+    return initialJob && new KubernetesRun(cluster, getFleetJob(initialJob), initialJob, log);
   }
 
-  protected async poll(context: FollowContext): Promise<void> {
-    await this.tolerateOutage(this.#evaluateJobs(context), (error) => error instanceof Failure);
+  protected async poll(signal: AbortSignal): Promise<void> {
+    await this.tolerateOutage(this.#evaluateJobs(signal), (error) => error instanceof Failure);
   }
 
   #listPods(): Promise<readonly Pod[]> {
@@ -189,117 +146,99 @@ export class KubernetesRun extends FleetRun {
     return listTasks(job).map((task) => (moved.has(task) ? undefined : task));
   }
 
-  async #evaluateJobs(context: FollowContext): Promise<void> {
-    const { logReaders } = context;
-    const jobs = await this.#cluster.list<JobWithStatus>('jobs', this.#label);
+  async #evaluateJobs(signal: AbortSignal): Promise<void> {
+    const jobs = await this.#cluster.list<IndexedJob>('jobs', this.#label);
     if (jobs.length === 0)
       throw environmentError('job-gone', `job ${this.job.id} was removed from the cluster while it was running`);
     const pods = await this.#listPods();
     for (const pod of pods) {
       const { name } = pod.metadata;
-      if (hasTaskStarted(pod) && !logReaders.has(name)) logReaders.set(name, this.#readLogs(pod, context));
+      if (hasTaskStarted(pod) && !this.logReaders.has(name)) this.logReaders.set(name, this.#readLogs(pod, signal));
     }
     for (const job of jobs) {
       const tasks = this.#getCurrentTasks(job, jobs);
       const failed = parseJobIndexes(job.status?.failedIndexes);
       const jobPods = pods.filter((p) => p.metadata.labels[`${BATCH_LABEL_PREFIX}/job-name`] === job.metadata.name);
-      for (const pod of jobPods) {
-        const index = getCompletionIndex(pod);
-        this.#evaluatePod(pod, tasks[index], { isLast: failed.has(index) }, context);
-      }
-      for (const index of failed) {
-        const attempts = jobPods.filter((p) => getCompletionIndex(p) === index);
-        this.#giveUp(tasks[index], attempts, context);
-      }
+      const getIndex = (pod: Pod) => Number(pod.metadata.labels[`${BATCH_LABEL_PREFIX}/job-completion-index`]);
+      for (const pod of jobPods) this.#evaluatePod(pod, tasks[getIndex(pod)], { isLast: failed.has(getIndex(pod)) });
+      for (const index of failed)
+        if (jobPods.every((pod) => getIndex(pod) !== index || this.#failedPods.has(pod.metadata.name)))
+          this.#giveUp(tasks[index]);
     }
-    if (this.#rejectedTasks.size > 0) await this.#reassignRejected(jobs.length, context);
+    if (this.#rejectedTasks.size > 0) await this.#reassignRejected(jobs.length);
   }
 
   /** Detects a pod that will not produce a verdict. `isLast` means that the cluster will not retry its index. */
-  #evaluatePod(
-    pod: Pod,
-    task: number | undefined,
-    { isLast }: { readonly isLast: boolean },
-    context: FollowContext,
-  ): void {
+  #evaluatePod(pod: Pod, task: number | undefined, { isLast }: { readonly isLast: boolean }): void {
     const { name } = pod.metadata;
-    if (task === undefined || this.isDone(task, context) || this.#failedPods.has(name)) return;
-    const reason =
-      this.#findPodFailure(pod) ??
-      (this.#isDrained(pod) ? context.collector.errors.get(task) || NO_VERDICT : undefined);
+    if (task === undefined || this.isDone(task) || this.#failedPods.has(name)) return;
+    const reason = isPodFinished(pod) ? this.#explainExit(pod, task) : this.#explainBlockedStart(pod);
     if (reason === undefined) return;
     this.#failedPods.add(name);
     const willRetry = pod.status.phase !== 'Succeeded' && isPodFinished(pod) && !isLast;
-    if (context.collector.getRejections(task).has(getPodNodeName(pod))) this.#rejectedTasks.add(task);
-    else this.#recordFailedAttempt(task, `${getPodNodeName(pod)}: ${reason}`, { willRetry }, context);
+    if (this.collector.getRejections(task).has(getPodNodeName(pod))) this.#rejectedTasks.add(task);
+    else this.#recordFailedAttempt(task, `${getPodNodeName(pod)}: ${reason}`, { willRetry });
   }
 
   /** Reports an attempt without a verdict, and abandons the task unless it will be retried. */
-  #recordFailedAttempt(
-    task: number,
-    reason: string,
-    { willRetry }: { readonly willRetry: boolean },
-    { abandoned }: FollowContext,
-  ): void {
+  #recordFailedAttempt(task: number, reason: string, { willRetry }: { readonly willRetry: boolean }): void {
     const name = this.getTaskName(task);
     this.#hasLostTask = true;
     this.log(willRetry ? `retrying ${name}: ${reason}` : `${name} has no verdict: ${reason}`);
     if (willRetry) this.#retryReasons.set(task, reason);
-    else abandoned.set(task, reason);
+    else this.abandoned.set(task, reason);
   }
 
   /** Stops waiting for a retry. The cluster may mark an index as failed some time after its last pod finishes. */
-  #giveUp(task: number | undefined, pods: readonly Pod[], context: FollowContext): void {
-    if (task === undefined || this.isDone(task, context) || pods.some((p) => !this.#failedPods.has(p.metadata.name)))
-      return;
+  #giveUp(task: number | undefined): void {
+    if (task === undefined || this.isDone(task)) return;
     const reason = this.#retryReasons.get(task);
-    if (reason !== undefined) this.#recordFailedAttempt(task, reason, { willRetry: false }, context);
+    if (reason !== undefined) this.#recordFailedAttempt(task, reason, { willRetry: false });
   }
 
-  /** Returns why a pod was terminated or cannot start. Undefined while it may still produce a verdict. */
-  #findPodFailure(pod: Pod): string | undefined {
-    if (isPodFinished(pod)) return this.#isDrained(pod) ? getPodTerminationReason(pod) : undefined;
-    const blocker = getPodBlocker(pod);
-    if (blocker && 'scheduling' in blocker) this.#logOnce(`a task is pending: ${blocker.scheduling}`);
-    if (!blocker || 'scheduling' in blocker) {
-      this.#stateSinceMs.delete(pod.metadata.name);
+  /** Returns why a finished pod has no verdict. Undefined until its remaining output has had time to arrive. */
+  #explainExit({ metadata, status }: Pod, task: number): string | undefined {
+    if (this.getTimeInStateMs(metadata.name) <= this.#timings.settleMs) return undefined;
+    const deletion = metadata.deletionTimestamp === undefined ? undefined : 'the pod was terminated';
+    return status.message ?? status.reason ?? deletion ?? (this.collector.errors.get(task) || NO_VERDICT);
+  }
+
+  /** Returns why a pod cannot start, if it has waited too long for a dependency such as its image. */
+  #explainBlockedStart(pod: Pod): string | undefined {
+    const { conditions = [], initContainerStatuses = [], containerStatuses = [] } = pod.status;
+    const scheduled = conditions.find((c) => c.type === 'PodScheduled');
+    const isUnscheduled = scheduled?.status === 'False';
+    if (isUnscheduled) this.#logOnce(`a task is pending: ${scheduled.message ?? 'no node is available'}`);
+    const [dependency] = [...initContainerStatuses, ...containerStatuses].flatMap(
+      (c) => c.state?.waiting?.message ?? [],
+    );
+    if (isUnscheduled || dependency === undefined) {
+      this.stateSinceMs.delete(pod.metadata.name);
       return undefined;
     }
-    const waitedMs = this.#timeInStateMs(pod);
-    if (waitedMs > this.#timings.settleMs) this.#logOnce(`${getPodNodeName(pod)}: ${blocker.dependency}`);
-    return waitedMs > this.#timings.startupTimeoutMs ? blocker.dependency : undefined;
-  }
-
-  /** Returns whether a pod has finished and its remaining output has had time to arrive. */
-  #isDrained(pod: Pod): boolean {
-    return isPodFinished(pod) && this.#timeInStateMs(pod) > this.#timings.settleMs;
-  }
-
-  #timeInStateMs({ metadata: { name } }: Pod): number {
-    const sinceMs = this.#stateSinceMs.get(name) ?? performance.now();
-    this.#stateSinceMs.set(name, sinceMs);
-    return performance.now() - sinceMs;
+    const waitedMs = this.getTimeInStateMs(pod.metadata.name);
+    if (waitedMs > this.#timings.settleMs) this.#logOnce(`${getPodNodeName(pod)}: ${dependency}`);
+    return waitedMs > this.#timings.startupTimeoutMs ? dependency : undefined;
   }
 
   #logOnce(text: string): void {
-    if (this.#loggedMessages.has(text)) return;
+    if (!this.#loggedMessages.has(text)) this.log(text);
     this.#loggedMessages.add(text);
-    this.log(text);
   }
 
   /** Streams a pod's log, reconnecting on errors. The collector ignores repeated lines. */
-  async #readLogs(pod: Pod, { collector, signal, logReaders }: FollowContext): Promise<void> {
+  async #readLogs(pod: Pod, signal: AbortSignal): Promise<void> {
     const { name } = pod.metadata;
     let hasVerdict = false;
     const onLine = (line: string) => {
-      this.#stateSinceMs.delete(name); // more may follow
-      hasVerdict = collector.addLine(line) !== undefined || hasVerdict;
+      this.stateSinceMs.delete(name); // more may follow
+      hasVerdict = this.collector.addLine(line) !== undefined || hasVerdict;
     };
     while (!signal.aborted) {
       try {
         await this.#cluster.followLogs(name, TASK_CONTAINER, onLine, signal);
         // If the node drops the connection, the stream ends as if it were complete. Let the next poll reopen it.
-        if (!hasVerdict && !isPodFinished(pod)) logReaders.delete(name);
+        if (!hasVerdict && !isPodFinished(pod)) this.logReaders.delete(name);
         return;
       } catch (error) {
         if (error instanceof KubernetesApiError && error.status === 404) return; // the pod is gone
@@ -310,17 +249,17 @@ export class KubernetesRun extends FleetRun {
   }
 
   /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
-  async #reassignRejected(jobCount: number, { collector }: FollowContext): Promise<void> {
+  async #reassignRejected(jobCount: number): Promise<void> {
     const machines = await this.#cluster.listSchedulableNodes(this.#initialJob.spec.template.spec.nodeSelector);
-    const moved = planReassignments([...this.#rejectedTasks], collector, machines ?? []);
+    const moved = this.planReassignments(this.#rejectedTasks, machines ?? []);
     this.#rejectedTasks.clear();
     for (const [i, group] of moved.entries()) {
       try {
         await this.#cluster.create('jobs', buildReassignedJob(this.#initialJob, group, jobCount + 1 + i));
-        this.logReassignment(group.tasks, collector);
+        this.logReassignment(group.tasks);
       } catch (error) {
         this.log(`cannot reschedule on another machine: ${(error as Error).message}`);
-        for (const task of group.tasks) collector.skip(task);
+        for (const task of group.tasks) this.collector.skip(task);
       }
     }
   }
@@ -328,13 +267,11 @@ export class KubernetesRun extends FleetRun {
   async end({ aborted }: { readonly aborted: boolean }): Promise<readonly string[]> {
     const pods = await this.#listPods();
     const machines = [...new Set(pods.flatMap((p) => p.spec.nodeName ?? []))];
-    for (const { metadata } of await this.#cluster.list<JobWithStatus>('jobs', this.#label))
+    for (const { metadata } of await this.#cluster.list<IndexedJob>('jobs', this.#label))
       await this.#cluster.remove('jobs', metadata.name);
     const problems = await this.#waitForPodDeletion();
-    const mayHaveLeftovers = aborted || this.#hasLostTask;
-    return mayHaveLeftovers && usesHostEngine(this.#initialJob)
-      ? [...problems, ...(await this.#cleanUpMachines(machines))]
-      : problems;
+    const mayHaveLeftovers = (aborted || this.#hasLostTask) && usesHostEngine(this.#initialJob);
+    return mayHaveLeftovers ? [...problems, ...(await this.#cleanUpMachines(machines))] : problems;
   }
 
   /**
@@ -349,18 +286,14 @@ export class KubernetesRun extends FleetRun {
 
   /** Removes the job's leftover labs from each machine's engine and returns any problems. */
   async #cleanUpMachines(machines: readonly string[]): Promise<readonly string[]> {
-    const cleanups = machines.map((machine, i) => ({ machine, pod: buildCleanupPod(this.#initialJob, machine, i) }));
-    for (const { pod } of cleanups) await this.#cluster.create('pods', pod);
+    const cleanups = machines.map((machine, i) => buildCleanupPod(this.#initialJob, machine, i));
+    for (const pod of cleanups) await this.#cluster.create('pods', pod);
     await this.waitUntilNone(async () => (await this.#listPods()).filter((p) => !isPodFinished(p)));
     const failedPods = (await this.#listPods()).filter((p) => p.status.phase !== 'Succeeded');
-    for (const { pod } of cleanups) await this.#cluster.remove('pods', pod.metadata.name);
+    for (const pod of cleanups) await this.#cluster.remove('pods', pod.metadata.name);
     return [
       ...failedPods.map((p) => `${getPodNodeName(p)}: \`lab task cleanup\` failed, so labs from this job may remain`),
       ...(await this.#waitForPodDeletion()),
     ];
   }
-}
-
-function getCompletionIndex({ metadata }: Pod): number {
-  return Number(metadata.labels[`${BATCH_LABEL_PREFIX}/job-completion-index`]);
 }

@@ -47,11 +47,6 @@ export interface TaskAttemptId {
   readonly attemptId: string;
 }
 
-export interface ReceivedTaskMessage {
-  readonly sender: TaskAttemptId;
-  readonly message: TaskMessage;
-}
-
 /** Maximum number of chunks per message. */
 const MAX_PARTS = 20_000;
 
@@ -73,12 +68,9 @@ type Envelope = z.infer<typeof envelopeSchema>;
 const CHUNK_LENGTH = 5000;
 
 /** Returns a function that writes each message as one or more lines. */
-export function createTaskMessageWriter(
-  sender: TaskAttemptId,
-  write: (line: string) => void,
-): (message: TaskMessage) => void {
+export function createTaskMessageWriter(sender: TaskAttemptId, write: (line: string) => void) {
   let seq = 0;
-  return (message) => {
+  return (message: TaskMessage): void => {
     const text = toPrintableJson(message);
     const partCount = Math.max(1, Math.ceil(text.length / CHUNK_LENGTH));
     for (let part = 0; part < partCount; part++) {
@@ -99,7 +91,7 @@ export class TaskMessageReader {
   readonly #delivered = new Set<string>();
 
   /** Returns the message that a line completes, if it completes one. */
-  read(text: string): ReceivedTaskMessage | undefined {
+  read(text: string): { readonly sender: TaskAttemptId; readonly message: TaskMessage } | undefined {
     const line = parseEnvelope(text);
     if (!line) return undefined;
     const key = `${line.job} ${line.task} ${line.attemptId} ${line.seq}`;
@@ -116,12 +108,8 @@ export class TaskMessageReader {
   }
 }
 
-/** Returns the job ID of a protocol line, or undefined for any other line. */
-export function parseJobIdFromLine(text: string): string | undefined {
-  return parseEnvelope(text)?.job;
-}
-
-function parseEnvelope(text: string): Envelope | undefined {
+/** Returns undefined for a line that does not belong to the protocol. */
+export function parseEnvelope(text: string): Envelope | undefined {
   if (!text.includes('"lvslab":1')) return undefined;
   const line = parseJsonWithSchema(envelopeSchema, text.slice(text.indexOf('{')));
   return line && line.part < line.partCount ? line : undefined;
@@ -136,6 +124,6 @@ export function packFile(bytes: Buffer): string {
 export const MAX_ATTACHMENT_BYTES = 64 * 1024 * 1024;
 
 /** Returns the bytes of a file in a message. */
-export function unpackFile(gz: string): Buffer {
-  return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: MAX_ATTACHMENT_BYTES });
+export function unpackFile(gz: string, maxBytes = MAX_ATTACHMENT_BYTES): Buffer {
+  return gunzipSync(Buffer.from(gz, 'base64'), { maxOutputLength: maxBytes });
 }

@@ -10,25 +10,36 @@ export const CANCEL_TIMEOUT_MS = 120_000;
 
 export const NO_VERDICT = 'the task exited without a verdict';
 
-/** State shared while following a job. */
-export interface FollowContext {
-  readonly collector: TaskResultCollector;
-  /** Also aborts when the job is over. */
-  readonly signal: AbortSignal;
-  /** Tasks that will never have a verdict, with the reason. */
-  readonly abandoned: Map<number, string>;
-  /** Active and finished log readers, by pod or service. */
-  readonly logReaders: Map<string, Promise<void>>;
+export type Logger = (text: string) => void;
+
+/** Resources reserved for each task. */
+export interface TaskResources {
+  readonly cpus: number;
+  readonly memoryMb: number;
 }
 
-/** A job that has been submitted to a scheduler. */
+/** Tasks to resubmit, and the machines that cannot run them. */
+export interface TaskReassignment {
+  readonly excludedMachines: readonly string[];
+  readonly tasks: readonly number[];
+}
+
+/** A job that has been submitted to a scheduler. It can be followed once. */
 export abstract class FleetRun {
   readonly job: FleetJob;
-  protected readonly log: (text: string) => void;
+  protected readonly log: Logger;
+  /** Set by `follow`. */
+  protected collector!: TaskResultCollector;
+  /** Tasks that will never have a verdict, with the reason. */
+  protected readonly abandoned = new Map<number, string>();
+  /** Active and finished log readers, by pod or service. */
+  protected readonly logReaders = new Map<string, Promise<void>>();
+  /** When each attempt was first observed as finished or blocked, by its name in the scheduler. */
+  protected readonly stateSinceMs = new Map<string, number>();
   readonly #pollIntervalMs: number;
   #lastResponseMs = 0;
 
-  constructor(job: FleetJob, log: (text: string) => void, pollIntervalMs: number) {
+  constructor(job: FleetJob, log: Logger, pollIntervalMs: number) {
     this.job = job;
     this.log = log;
     this.#pollIntervalMs = pollIntervalMs;
@@ -37,8 +48,8 @@ export abstract class FleetRun {
   /** Removes the job and anything that aborted tasks left behind. Returns any problems. */
   abstract end(options: { readonly aborted: boolean }): Promise<readonly string[]>;
 
-  /** Starts log readers for new tasks, and handles tasks that ended without a verdict. */
-  protected abstract poll(context: FollowContext): Promise<void>;
+  /** Starts log readers for new tasks, and handles tasks that ended without a verdict. `signal` also aborts when the job is over. */
+  protected abstract poll(signal: AbortSignal): Promise<void>;
 
   /**
    * Follows the job until every task has a verdict or has run out of attempts. Returns the reason for each task without
@@ -48,25 +59,31 @@ export abstract class FleetRun {
   async follow(collector: TaskResultCollector, signal: AbortSignal): Promise<ReadonlyMap<number, string>> {
     const stop = new AbortController();
     const readerSignal = AbortSignal.any([signal, stop.signal]);
-    const context: FollowContext = { collector, signal: readerSignal, abandoned: new Map(), logReaders: new Map() };
+    this.collector = collector;
     this.#lastResponseMs = performance.now();
     try {
       signal.throwIfAborted();
-      while (!this.job.tasks.every((_, task) => this.isDone(task, context))) {
-        await this.poll(context);
+      while (!this.job.tasks.every((_, task) => this.isDone(task))) {
+        await this.poll(readerSignal);
         await this.pause(signal);
         signal.throwIfAborted();
       }
       // A verdict can arrive after its task was abandoned.
-      return new Map([...context.abandoned].filter(([task]) => !collector.completed.has(task)));
+      return new Map([...this.abandoned].filter(([task]) => !collector.completed.has(task)));
     } finally {
       stop.abort();
-      await Promise.all(context.logReaders.values());
+      await Promise.all(this.logReaders.values());
     }
   }
 
-  protected isDone(task: number, { collector, abandoned }: FollowContext): boolean {
-    return collector.completed.has(task) || abandoned.has(task);
+  protected isDone(task: number): boolean {
+    return this.collector.completed.has(task) || this.abandoned.has(task);
+  }
+
+  protected getTimeInStateMs(attempt: string): number {
+    const sinceMs = this.stateSinceMs.get(attempt) ?? performance.now();
+    this.stateSinceMs.set(attempt, sinceMs);
+    return performance.now() - sinceMs;
   }
 
   protected getTaskName(task: number): string {
@@ -82,10 +99,7 @@ export abstract class FleetRun {
    * Awaits a request to the scheduler. Returns undefined if it fails.
    * @throws Its error if that is fatal, or if the scheduler has not responded for too long.
    */
-  protected async tolerateOutage<T>(
-    request: Promise<T>,
-    isFatal?: (error: unknown) => boolean,
-  ): Promise<T | undefined> {
+  protected async tolerateOutage<T>(request: Promise<T>, isFatal?: (error: unknown) => boolean) {
     try {
       const response = await request;
       this.#lastResponseMs = performance.now();
@@ -103,41 +117,23 @@ export abstract class FleetRun {
     return (await realClock.pollUntil(isEmpty, options)) ? [] : list();
   }
 
+  /** Groups tasks by the machines that rejected them. Tasks rejected by all available `machines` are marked as skipped. */
+  protected planReassignments(rejected: Iterable<number>, machines: readonly string[]): readonly TaskReassignment[] {
+    const groups = new Map<string, TaskReassignment>();
+    for (const task of rejected) {
+      const excludedMachines = [...this.collector.getRejections(task).keys()].sort();
+      const key = excludedMachines.join(' ');
+      if (machines.every((name) => excludedMachines.includes(name))) this.collector.skip(task);
+      else groups.set(key, { excludedMachines, tasks: [...(groups.get(key)?.tasks ?? []), task] });
+    }
+    return [...groups.values()];
+  }
+
   /** Reports why tasks are moving to another machine. */
-  protected logReassignment(tasks: readonly number[], collector: TaskResultCollector): void {
+  protected logReassignment(tasks: readonly number[]): void {
     for (const task of tasks) {
-      const [machine, reason] = [...collector.getRejections(task)].at(-1) ?? [];
+      const [machine, reason] = [...this.collector.getRejections(task)].at(-1) ?? [];
       this.log(`moving ${this.getTaskName(task)} to another machine: ${machine}: ${reason}`);
     }
   }
-}
-
-/** Resources reserved for each task. */
-export interface TaskResources {
-  readonly cpus: number;
-  readonly memoryMb: number;
-}
-
-/** Tasks to resubmit, and the machines that cannot run them. */
-export interface TaskReassignment {
-  readonly excludedMachines: readonly string[];
-  readonly tasks: readonly number[];
-}
-
-/**
- * Groups tasks by the machines that rejected them. Tasks rejected by all available `machines` are marked as skipped.
- */
-export function planReassignments(
-  rejected: readonly number[],
-  collector: TaskResultCollector,
-  machines: readonly string[],
-): readonly TaskReassignment[] {
-  const groups = new Map<string, TaskReassignment>();
-  for (const task of rejected) {
-    const excludedMachines = [...collector.getRejections(task).keys()].sort();
-    const key = excludedMachines.join(' ');
-    if (machines.every((name) => excludedMachines.includes(name))) collector.skip(task);
-    else groups.set(key, { excludedMachines, tasks: [...(groups.get(key)?.tasks ?? []), task] });
-  }
-  return [...groups.values()];
 }

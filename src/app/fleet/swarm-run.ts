@@ -3,7 +3,6 @@ import { formatMs } from '../../core/net/duration.ts';
 import { realClock } from '../../core/util/clock.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
 import {
-  CAPTURES_MOUNT_PATH,
   type JobSpec,
   SECRET_MOUNT_PATH,
   type Swarm,
@@ -11,18 +10,10 @@ import {
   type SwarmSecret,
   type SwarmTask,
 } from '../../runtime/engine/swarm.ts';
-import type { CaptureStorageOptions } from './captures.ts';
-import type { TaskResultCollector } from './collector.ts';
+import { buildVolumeEnvironment, type CaptureStorageOptions } from './captures.ts';
 import { type FleetJob, findTaskImage, PREFLIGHT_TIMEOUT_MS, packJob, parseJob } from './job.ts';
 import { type TaskMessage, TaskMessageReader } from './protocol.ts';
-import {
-  CANCEL_TIMEOUT_MS,
-  FleetRun,
-  type FollowContext,
-  NO_VERDICT,
-  planReassignments,
-  type TaskResources,
-} from './run.ts';
+import { CANCEL_TIMEOUT_MS, FleetRun, type Logger, NO_VERDICT, type TaskResources } from './run.ts';
 
 /** Labels of a job's services. */
 const JOB_LABEL = 'lvslab.job';
@@ -34,8 +25,6 @@ const MAX_ATTEMPTS = 3;
 const POLL_MS = 500;
 /** How long to wait for a finished task's last output. */
 const DRAIN_MS = 5000;
-
-type Logger = (text: string) => void;
 
 /** Returns how many tasks the nodes can run concurrently. */
 export function countTaskSlots(
@@ -53,8 +42,7 @@ export class SwarmRun extends FleetRun {
   #secret: SwarmSecret | undefined;
   /** Maps each service, oldest first, to its tasks by slot. */
   readonly #services = new Map<string, readonly number[]>();
-  /** When each task was first observed to have finished without a verdict. */
-  readonly #finishedAtMs = new Map<string, number>();
+  /** The Swarm tasks that will have no verdict. */
   readonly #lost = new Set<string>();
   #concurrency = 1;
   #resources: TaskResources = { cpus: 1, memoryMb: 1024 };
@@ -70,24 +58,15 @@ export class SwarmRun extends FleetRun {
     return findTaskImage(this.job)?.image ?? getImageTag(CLI_IMAGE);
   }
 
-  #buildSpec(
-    action: string,
-    overrides: Pick<JobSpec, 'tasks' | 'reservations' | 'excludedNodeIds' | 'volume' | 'secret'> & {
-      env?: Record<string, string>;
-    },
-  ): JobSpec {
+  /** `suffix` makes the name of a further service for the same action unique. */
+  #buildSpec(action: string, env: Record<string, string>, suffix = ''): JobSpec {
     return {
-      name: `lvslab-${this.job.id}-${action}`,
+      name: `lvslab-${this.job.id}-${action}${suffix}`,
       image: this.#image,
-      command: ['task', action.replace(/-.*/, '')],
-      labels: { [JOB_LABEL]: this.job.id, [ACTION_LABEL]: action.replace(/-.*/, '') },
-      ...overrides,
-      env: {
-        LAB_JOB: packJob(this.job),
-        LAB_SLOT: '{{.Task.Slot}}',
-        LAB_MACHINE: '{{.Node.Hostname}}',
-        ...overrides.env,
-      },
+      command: ['task', action],
+      labels: { [JOB_LABEL]: this.job.id, [ACTION_LABEL]: action },
+      excludedNodeIds: [],
+      env: { LAB_JOB: packJob(this.job), LAB_SLOT: '{{.Task.Slot}}', LAB_MACHINE: '{{.Node.Hostname}}', ...env },
     };
   }
 
@@ -115,7 +94,7 @@ export class SwarmRun extends FleetRun {
     nodes: readonly SwarmNode[],
     signal: AbortSignal,
   ): Promise<readonly string[]> {
-    const service = await this.#swarm.create(this.#buildSpec(action, { excludedNodeIds: [], env }));
+    const service = await this.#swarm.create(this.#buildSpec(action, env));
     const responses = new Map<string, Extract<TaskMessage, { type: 'machine' | 'error' }>>();
     const reader = new TaskMessageReader();
     const stop = new AbortController();
@@ -125,18 +104,15 @@ export class SwarmRun extends FleetRun {
       if (received?.message.type === 'machine') responses.set(received.message.machine, received.message);
       if (received?.message.type === 'error') responses.set(received.sender.attemptId, received.message);
     });
+    const listTasksWhenDone = async () => {
+      signal.throwIfAborted();
+      const all = await this.#swarm.listTasks([service]);
+      return nodes.every(({ id, name }) => responses.has(name) || findFailedTask(all, id)) ? all : undefined;
+    };
     let tasks: readonly SwarmTask[] | undefined;
     let busy: readonly string[] = [];
     try {
-      tasks = await realClock.pollUntil(
-        async () => {
-          signal.throwIfAborted();
-          const all = await this.#swarm.listTasks([service]);
-          const done = nodes.every((n) => responses.has(n.name) || all.some((t) => t.node === n.id && hasFailed(t)));
-          return done ? all : undefined;
-        },
-        { timeoutMs: PREFLIGHT_TIMEOUT_MS, intervalMs: POLL_MS },
-      );
+      tasks = await realClock.pollUntil(listTasksWhenDone, { timeoutMs: PREFLIGHT_TIMEOUT_MS, intervalMs: POLL_MS });
     } finally {
       stop.abort();
       busy = await this.#remove([service]);
@@ -147,8 +123,7 @@ export class SwarmRun extends FleetRun {
       if (received?.type === 'machine')
         return received.missingImages.length > 0 ? [`${name} is missing ${received.missingImages.join(', ')}`] : [];
       if (received?.type === 'error') return [`${name}: ${received.reason}`];
-      const reason = tasks?.find((t) => t.node === id && hasFailed(t))?.reason;
-      return [`${name}: ${reason || 'the task produced no output'}`];
+      return [`${name}: ${findFailedTask(tasks ?? [], id)?.reason || 'the task produced no output'}`];
     });
     return [...problems, ...busy];
   }
@@ -168,23 +143,27 @@ export class SwarmRun extends FleetRun {
     await this.#submit([...this.job.tasks.keys()]);
   }
 
-  async #submit(tasks: readonly number[], excludedNodes: readonly string[] = []): Promise<void> {
-    const concurrency = this.#concurrency;
-    const resources = this.#resources;
+  async #submit(tasks: readonly number[], excludedNodeIds: readonly string[] = []): Promise<void> {
+    const { volume, store } = this.#captures;
+    const { id } = this.job;
     const sequence = this.#services.size + 1;
-    const { env, ...storage } = await this.#prepareCaptureStorage();
-    const spec = this.#buildSpec(sequence === 1 ? 'run' : `run-${sequence}`, {
-      tasks: { total: tasks.length, maxConcurrent: Math.max(1, Math.min(concurrency, tasks.length)) },
-      reservations: resources,
-      excludedNodeIds: excludedNodes,
-      ...storage,
-      env: {
-        ...env,
-        LAB_TASKS: tasks.join(','),
-        LAB_AT_ONCE: String(concurrency),
-        LAB_ROOM: `${resources.cpus} ${resources.memoryMb}`,
-      },
-    });
+    if (store)
+      this.#secret ??= await this.#swarm.createSecret(`lvslab-${id}`, JSON.stringify(store), { [JOB_LABEL]: id });
+    const env = {
+      ...buildVolumeEnvironment(volume, id),
+      ...(this.#secret && { LAB_STORE: SECRET_MOUNT_PATH }),
+      LAB_TASKS: tasks.join(','),
+      LAB_AT_ONCE: String(this.#concurrency),
+      LAB_ROOM: `${this.#resources.cpus} ${this.#resources.memoryMb}`,
+    };
+    const spec = {
+      ...this.#buildSpec('run', env, sequence === 1 ? '' : `-${sequence}`),
+      tasks: { total: tasks.length, maxConcurrent: Math.max(1, Math.min(this.#concurrency, tasks.length)) },
+      reservations: this.#resources,
+      excludedNodeIds,
+      volume,
+      secret: this.#secret,
+    };
     try {
       this.#services.set(await this.#swarm.create(spec), tasks);
     } catch (error) {
@@ -193,24 +172,13 @@ export class SwarmRun extends FleetRun {
     }
   }
 
-  /** Returns the volume or secret, and the environment, that tasks need to save captures. */
-  async #prepareCaptureStorage(): Promise<Pick<JobSpec, 'volume' | 'secret' | 'env'>> {
-    const { volume, store } = this.#captures;
-    const { id } = this.job;
-    if (volume !== undefined)
-      return { volume, env: { LAB_CAPTURES: `${CAPTURES_MOUNT_PATH}/${id}`, LAB_VOLUME: volume } };
-    if (store)
-      this.#secret ??= await this.#swarm.createSecret(`lvslab-${id}`, JSON.stringify(store), { [JOB_LABEL]: id });
-    return this.#secret ? { secret: this.#secret, env: { LAB_STORE: SECRET_MOUNT_PATH } } : { env: {} };
-  }
-
-  protected async poll(context: FollowContext): Promise<void> {
-    const { collector, signal, logReaders } = context;
+  protected async poll(signal: AbortSignal): Promise<void> {
     const services = [...this.#services.keys()];
-    const onLine = (line: string) => collector.addLine(line);
-    for (const id of services) if (!logReaders.has(id)) logReaders.set(id, this.#readLogs(id, signal, onLine));
+    const onLine = (line: string) => this.collector.addLine(line);
+    for (const id of services)
+      if (!this.logReaders.has(id)) this.logReaders.set(id, this.#readLogs(id, signal, onLine));
     const state = await this.tolerateOutage(Promise.all([this.#swarm.listTasks(services), this.#swarm.listNodes()]));
-    if (state) await this.#rescheduleFailed(...state, context);
+    if (state) await this.#rescheduleFailed(...state);
   }
 
   /** Returns the services that a task was submitted in, oldest first. Each is one attempt. */
@@ -219,40 +187,35 @@ export class SwarmRun extends FleetRun {
   }
 
   /** Retries tasks that ended without a verdict and reassigns those that a machine rejected. */
-  async #rescheduleFailed(
-    tasks: readonly SwarmTask[],
-    nodes: readonly SwarmNode[],
-    context: FollowContext,
-  ): Promise<void> {
-    const { collector, abandoned } = context;
+  async #rescheduleFailed(tasks: readonly SwarmTask[], nodes: readonly SwarmNode[]): Promise<void> {
+    const { collector } = this;
     const getNodeName = (id: string | undefined) => nodes.find((n) => n.id === id)?.name ?? 'a removed machine';
     const lost: { readonly task: number; readonly node: string | undefined; readonly reason: string }[] = [];
     const rejected: number[] = [];
     for (const t of tasks) {
       const task = this.#services.get(t.service)?.[t.slot];
-      if (task === undefined || this.isDone(task, context) || this.#lost.has(t.id)) continue;
+      if (task === undefined || this.isDone(task) || this.#lost.has(t.id)) continue;
       if (t.service !== this.#listServices(task).at(-1)) continue; // Already resubmitted by an earlier invocation.
       const down = t.node !== undefined && nodes.find((n) => n.id === t.node)?.down !== false;
       if (!down && !t.isFinished) continue;
-      if (collector.getRejections(task).has(getNodeName(t.node))) {
-        this.#lost.add(t.id);
-        rejected.push(task);
-        continue;
-      }
-      const sinceMs = this.#finishedAtMs.get(t.id) ?? performance.now();
-      this.#finishedAtMs.set(t.id, sinceMs);
-      if (!down && performance.now() - sinceMs < DRAIN_MS) continue; // Its last output may still arrive.
+      const isRejected = collector.getRejections(task).has(getNodeName(t.node));
+      if (!isRejected && this.getTimeInStateMs(t.id) < DRAIN_MS && !down) continue; // Its last output may still arrive.
       this.#lost.add(t.id);
       const reason = down ? 'the machine went down' : t.reason || collector.errors.get(task) || NO_VERDICT;
-      lost.push({ task, node: t.node, reason: `${getNodeName(t.node)}: ${reason}` });
+      if (isRejected) rejected.push(task);
+      else lost.push({ task, node: t.node, reason: `${getNodeName(t.node)}: ${reason}` });
     }
-    await this.#reassignRejected(rejected, collector, nodes);
-    if (lost.length === 0) return;
+    const ready = nodes.filter((n) => n.ready).map((n) => n.name);
+    for (const { tasks: moved, excludedMachines } of this.planReassignments(rejected, ready)) {
+      this.logReassignment(moved);
+      const excludedIds = nodes.filter((n) => excludedMachines.includes(n.name)).map((n) => n.id);
+      await this.#submit(moved, excludedIds);
+    }
     const retries: number[] = [];
     for (const { task, reason } of lost) {
       const name = this.getTaskName(task);
       if (this.#listServices(task).length >= MAX_ATTEMPTS) {
-        abandoned.set(task, reason);
+        this.abandoned.set(task, reason);
         this.log(`${name} has no verdict after ${MAX_ATTEMPTS} attempts: ${reason}`);
       } else {
         this.log(`retrying ${name}: ${reason}`);
@@ -263,20 +226,6 @@ export class SwarmRun extends FleetRun {
     const failedNodes = [...new Set(lost.flatMap(({ node }) => node ?? []))];
     const others = nodes.filter((n) => n.ready && !failedNodes.includes(n.id));
     if (retries.length > 0) await this.#submit(retries, others.length > 0 ? failedNodes : []);
-  }
-
-  /** Reassigns tasks to machines that have not rejected them, and skips those with no machine left. */
-  async #reassignRejected(
-    rejected: readonly number[],
-    collector: TaskResultCollector,
-    nodes: readonly SwarmNode[],
-  ): Promise<void> {
-    const ready = nodes.filter((n) => n.ready).map((n) => n.name);
-    for (const { tasks, excludedMachines } of planReassignments(rejected, collector, ready)) {
-      this.logReassignment(tasks, collector);
-      const excludedIds = nodes.filter((n) => excludedMachines.includes(n.name)).map((n) => n.id);
-      await this.#submit(tasks, excludedIds);
-    }
   }
 
   /** Attaches to a job started by another process. Returns undefined if it does not exist. */
@@ -300,10 +249,8 @@ export class SwarmRun extends FleetRun {
     const problems = await this.#remove([...this.#services.keys()]).finally(() => this.#removeSecret());
     if (!aborted && this.#lost.size === 0) return problems;
     const ready = (await this.#swarm.listNodes()).filter((n) => n.ready);
-    return [
-      ...problems,
-      ...(await this.#runOnEachNode('cleanup', {}, ready, realClock.createTimeoutSignal(PREFLIGHT_TIMEOUT_MS))),
-    ];
+    const signal = realClock.createTimeoutSignal(PREFLIGHT_TIMEOUT_MS);
+    return [...problems, ...(await this.#runOnEachNode('cleanup', {}, ready, signal))];
   }
 
   async #removeSecret(): Promise<void> {
@@ -327,6 +274,6 @@ export class SwarmRun extends FleetRun {
   }
 }
 
-function hasFailed({ state }: SwarmTask): boolean {
-  return state === 'failed' || state === 'rejected' || state === 'orphaned';
+function findFailedTask(tasks: readonly SwarmTask[], nodeId: string): SwarmTask | undefined {
+  return tasks.find(({ node, state }) => node === nodeId && ['failed', 'rejected', 'orphaned'].includes(state));
 }

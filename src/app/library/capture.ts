@@ -33,13 +33,6 @@ export async function waitForCaptureStart(tcpdump: ExecStream, interrupt: () => 
   return { pcap: tcpdump.stdout, stop, [Symbol.asyncDispose]: dispose };
 }
 
-/** Where to capture: the container, the device in it, and whether the device is in its guest kernel. */
-interface CapturePoint {
-  readonly container: string;
-  readonly device: string;
-  readonly inGuest: boolean;
-}
-
 /**
  * Returns the tcpdump command for a capture location, and the container to run it in.
  * @throws Failure if the location does not exist.
@@ -50,21 +43,15 @@ export async function buildTcpdumpCommand(
   filter: readonly string[],
   { pcap, count }: { readonly pcap: boolean; readonly count: number | undefined },
 ): Promise<{ readonly container: string; readonly argv: readonly string[] }> {
-  const point = await findCapturePoint(running, location);
-  const tcpdump = [
-    'tcpdump',
-    '-i',
-    point.device,
-    '-nn',
-    '--immediate-mode',
-    ...(count === undefined ? [] : ['-c', String(count)]),
-    ...(pcap ? ['-U', '-w', '-'] : ['-l']),
-    ...filter,
-  ];
-  return { container: point.container, argv: point.inGuest ? ['nodectl', 'exec', '--', ...tcpdump] : tcpdump };
+  const { container, device, inGuest } = await findCapturePoint(running, location);
+  const limit = count === undefined ? [] : ['-c', String(count)];
+  const output = pcap ? ['-U', '-w', '-'] : ['-l'];
+  const tcpdump = ['tcpdump', '-i', device, '-nn', '--immediate-mode', ...limit, ...output, ...filter];
+  return { container, argv: inGuest ? ['nodectl', 'exec', '--', ...tcpdump] : tcpdump };
 }
 
-async function findCapturePoint(running: RunningLab, location: string): Promise<CapturePoint> {
+/** Returns where to capture: the container, the device in it, and whether the device is in its guest kernel. */
+async function findCapturePoint(running: RunningLab, location: string) {
   const { lab, fabric } = running;
   const [name = '', device] = location.split(':');
   if (device === undefined && lab.segments.some((s) => s.name === name))

@@ -6,7 +6,7 @@ import { parseAddress } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 
 /** Where `lab port-forward` listens, and where it connects to. */
-export interface ForwardTarget {
+interface ForwardTarget {
   /** The service, or else the address and port. */
   readonly name: string;
   /** 0 for any free port. */
@@ -58,13 +58,6 @@ export function parseForwardTarget(lab: Lab, spec: string): ForwardTarget {
 function parseEndpoint(text: string): Service | undefined {
   const [, host = '', port] = /^\[?(.+?)\]?:([1-9]\d*)$/.exec(text) ?? [];
   const address = parseAddress(host);
-  return (
-    address && {
-      name: text,
-      vip: address.text,
-      port: Number(port),
-      protocol: 'tcp',
-      app: port === '443' ? 'https' : 'http',
-    }
-  );
+  const app = port === '443' ? 'https' : 'http';
+  return address && { name: text, vip: address.text, port: Number(port), protocol: 'tcp', app };
 }

@@ -34,8 +34,7 @@ import type {
   TestOptions,
   UpOptions,
 } from './options.ts';
-import { startLab } from './start-lab.ts';
-import { reloadRunningLab } from './update-lab.ts';
+import { reloadRunningLab, startLab } from './update-lab.ts';
 
 const DEFAULT_BOOT_TIMEOUT_MS = 60_000;
 
@@ -133,14 +132,10 @@ export class Lab implements AsyncDisposable {
   async fault(fault: string): Promise<Date> {
     const executor = await this.#createExecutor();
     const parsedFault = parseFaultOrThrow(executor.lab, fault);
-    const injectedAtUs = await injectPersistentFault(executor, parsedFault);
-    this.#context.events.send({
-      type: 'fault',
-      lab: this.name,
-      text: faultDefinitions[parsedFault.kind].describe(parsedFault)[0],
-      timeUs: injectedAtUs,
-    });
-    return new Date(injectedAtUs / 1000);
+    const timeUs = await injectPersistentFault(executor, parsedFault);
+    const [text] = faultDefinitions[parsedFault.kind].describe(parsedFault);
+    this.#context.events.send({ type: 'fault', lab: this.name, text, timeUs });
+    return new Date(timeUs / 1000);
   }
 
   /** Heals one fault, or all active faults and changes. Returns a description of each action. */
@@ -270,12 +265,8 @@ async function measureOutage(
   const step = buildMeasurementStep(lab, spec);
   const report = await test({ ...lab, scenario: [step] });
   const { measured, budgetMs, uncertaintyMs } = summarizeMeasurement(lab, step, report);
-  return {
-    report,
-    budgetMs,
-    uncertaintyMs,
-    metrics: Object.fromEntries(measured.map((m) => [m.name, m.distribution])),
-  };
+  const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));
+  return { report, budgetMs, uncertaintyMs, metrics };
 }
 
 /** @throws The error that ended the run early, if any. */

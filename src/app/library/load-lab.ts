@@ -6,6 +6,7 @@ import { findLabFile, readLabFile } from '../../config/read.ts';
 import type { LabSource } from '../../config/source.ts';
 import { type Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { requiredHugePagesMb } from '../../nodes/drivers/index.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
@@ -82,14 +83,9 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   if (kernel === undefined) return lab;
   // `--kernel` applies to nodes that need a kernel. It does not override a kernel set in the lab file, or one required
   // to pass NICs to a userspace program.
-  return {
-    ...lab,
-    nodes: lab.nodes.map((n) =>
-      n.kernel === 'auto' &&
-      requiredHugePagesMb(n) === undefined &&
-      (kernel === HOST_KERNEL || hasKernelRequirements(lab, n))
-        ? { ...n, kernel }
-        : n,
-    ),
-  };
+  const takesKernel = (node: LabNode) =>
+    node.kernel === 'auto' &&
+    requiredHugePagesMb(node) === undefined &&
+    (kernel === HOST_KERNEL || hasKernelRequirements(lab, node));
+  return { ...lab, nodes: lab.nodes.map((node) => (takesKernel(node) ? { ...node, kernel } : node)) };
 }

@@ -18,10 +18,8 @@ const SESSION_LABEL = 'org.testcontainers.session-id';
 /** Short, because the container's own wait strategy has already passed. */
 const LISTEN_TIMEOUT_SECONDS = '5';
 
-type NodeRole = 'realserver' | 'client';
-
 interface Attachment {
-  readonly kind: NodeRole;
+  readonly kind: 'realserver' | 'client';
   readonly container: StartedContainer;
   readonly node: string | undefined;
 }

@@ -14,18 +14,25 @@ import { describeJournalEntry, type JournalEntry, readJournal } from '../../depl
 import { applyEdit } from '../../deploy/edit/apply-edit.ts';
 import { describeNodeEdit, type EditPlan, listNodes, planEdit } from '../../deploy/edit/plan-edit.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
+import { healFault, listActiveFaults, reinjectFaults } from '../../deploy/faults/active.ts';
 import { acquireLabLock, acquireTestLock, type LockedLabState } from '../../deploy/lab-lock.ts';
-import type { LabDeployment, RunningLab } from '../../deploy/lab-state.ts';
-import { createTakenDownFailure, type DeployOptions, type LabUpResult, prepareLab } from '../../deploy/lifecycle.ts';
+import { isLabRunning, type LabDeployment, type RunningLab } from '../../deploy/lab-state.ts';
+import {
+  bringUp,
+  createTakenDownFailure,
+  type DeployOptions,
+  type LabUpResult,
+  prepareLab,
+} from '../../deploy/lifecycle.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { diffLabs } from '../../deploy/reconcile.ts';
+import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import { getFaultFiles } from '../../nodes/provision/files.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { prepareReloadConfirmation } from '../../verify/actions/confirm-reload.ts';
 import { observeScripts } from '../../verify/scripts/observe.ts';
 import { type LabOptions, loadLab } from './load-lab.ts';
-import { startLab } from './start-lab.ts';
 
 interface ReloadOptions {
   /** The name or path of the lab file. Defaults to the one that the lab was started with. */
@@ -99,7 +106,22 @@ function diffFaultFiles(running: Lab, desired: Lab): readonly string[] {
 
 type UpdateOptions = DeployOptions & { readonly signal: AbortSignal };
 
-export interface LabUpdateResult extends Pick<LabUpResult, 'running'> {
+/**
+ * Like `bringUp`, but also clears the faults that had killed a restarted node and re-injects its other active faults.
+ */
+export async function startLab(engine: Engine, lab: Lab, options: UpdateOptions): Promise<LabUpResult> {
+  const up = await bringUp(engine, await observeScripts(engine, lab, options), options);
+  if (up.outcome !== 'completed') return up;
+  const executor = new LabExecutor(engine, up.running, options.signal);
+  for (const fault of await listActiveFaults(executor)) {
+    if (faultDefinitions[fault.kind].getNodeEffect(fault) !== 'exited') continue;
+    await healFault(executor, fault, options.bootTimeoutMs);
+    await reinjectFaults(executor, fault.node);
+  }
+  return up;
+}
+
+interface LabUpdateResult extends Pick<LabUpResult, 'running'> {
   readonly outcome: LabUpResult['outcome'] | 'updated';
   /** Whether a VRRP election may be under way, so that a VIP can still move. */
   readonly hasElection: boolean;
@@ -109,11 +131,7 @@ export interface LabUpdateResult extends Pick<LabUpResult, 'running'> {
  * Loads a lab with the options that it is running with, such as `--driver`, so that omitting them is not an edit.
  * @param lab The lab as loaded without them.
  */
-export async function withRunningOverrides(
-  engine: Engine,
-  lab: Lab,
-  load: (overrides: LabOptions) => Lab,
-): Promise<Lab> {
+export async function withRunningOverrides(engine: Engine, lab: Lab, load: (overrides: LabOptions) => Lab) {
   const overrides = toEditableLab(await inspectDeployment(engine, lab.name))?.lab.origin?.overrides ?? {};
   return Object.keys(overrides).length > 0 ? load(overrides) : lab;
 }
@@ -125,9 +143,7 @@ export async function withRunningOverrides(
 export async function startOrUpdateLab(engine: Engine, loaded: Lab, options: UpdateOptions): Promise<LabUpdateResult> {
   const lab = await observeScripts(engine, loaded, options);
   const edit = await findEdit(engine, lab, options);
-  const updated =
-    edit &&
-    (await withLocks(engine, edit.running, options, (...state) => updateLab(engine, edit.plan, ...state, options)));
+  const updated = edit && (await updateWithLocks(engine, edit.running, edit.plan, options));
   if (updated) return updated;
   const up = await startLab(engine, lab, options);
   return { ...up, hasElection: up.outcome !== 'unchanged' };
@@ -153,17 +169,11 @@ export async function findEdit(engine: Engine, lab: Lab, options: DeployOptions)
 }
 
 function toEditableLab(deployment: LabDeployment): RunningLab | undefined {
-  const { lab, fabric, nodes } = deployment;
-  return lab && fabric?.running && nodes.size > 0 ? { ...deployment, lab, fabric } : undefined;
+  return isLabRunning(deployment) && deployment.nodes.size > 0 ? deployment : undefined;
 }
 
-/** Runs `work` while no other process tests or changes the lab. A test takes its own lock first too. */
-async function withLocks<T>(
-  engine: Engine,
-  running: RunningLab,
-  options: UpdateOptions,
-  work: (state: LockedLabState, journal: readonly JournalEntry[]) => Promise<T>,
-): Promise<T> {
+/** Applies an edit while no other process tests or changes the lab. A test takes its own lock first too. */
+async function updateWithLocks(engine: Engine, running: RunningLab, plan: EditPlan, options: UpdateOptions) {
   const releaseTestLock = await acquireTestLock(engine, running, options.emit, options.signal);
   if (!releaseTestLock) throw createTakenDownFailure(running.name, 'started');
   let state: LockedLabState | undefined;
@@ -171,7 +181,7 @@ async function withLocks<T>(
     const journal = readJournal(new LabExecutor(engine, running, options.signal));
     journal.catch(() => undefined); // thrown below, where the lock is released
     state = await acquireLabLock(engine, running.name, { ...options, timeoutMs: options.bootTimeoutMs });
-    return await work(state, await journal);
+    return await updateLab(engine, plan, state, await journal, options);
   } finally {
     state?.lock?.release();
     releaseTestLock();

@@ -1,5 +1,4 @@
 import type { EventSink } from '../../core/events.ts';
-import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
@@ -15,12 +14,13 @@ import { parseFault } from '../../nodes/faults/parse.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
-import { startLab } from '../library/start-lab.ts';
+import { loadLab } from '../library/load-lab.ts';
+import { startLab } from '../library/update-lab.ts';
 import type { LabFiles } from './lab-files.ts';
+import { BOOT_TIMEOUT_MS } from './lab-test.ts';
 import type { PageMessage, UiRequest } from './messages.ts';
 import type { LabWatcher } from './watcher.ts';
 
-const BOOT_TIMEOUT_MS = 60_000;
 const MAX_LOG_LINES = 300;
 
 export interface ActionContext {
@@ -28,11 +28,6 @@ export interface ActionContext {
   readonly signal: AbortSignal;
   /** The labs that the UI may start and edit. */
   readonly files: LabFiles;
-  /**
-   * Loads and validates a lab by name or path.
-   * @throws Failure listing its errors.
-   */
-  readonly load: (argument: string) => Lab;
   /** The watchers of the labs that are being viewed. */
   readonly watchers: ReadonlyMap<string, LabWatcher>;
   /** The labs that are not polled, because a partly started lab would appear broken. */
@@ -79,16 +74,10 @@ export const uiActions: ActionHandlers = {
     const running = getDirectors(executor.lab).filter((d) => executor.running.nodes.get(d.name)?.running);
     const updates = running.map((director) => {
       const admin = getDriver(director).createAdmin((command) => executor.run(director.name, command), director);
-      const description = `weight of ${node} in ${name} on ${director.name}`;
-      return {
-        director: director.name,
-        command: admin.setWeight(service, realServer, weight),
-        change: createCommandChange(
-          description,
-          director.name,
-          admin.restoreWeight(service, realServer, realServer.weight),
-        ),
-      };
+      const command = admin.setWeight(service, realServer, weight);
+      const undo = admin.restoreWeight(service, realServer, realServer.weight);
+      const change = createCommandChange(`weight of ${node} in ${name} on ${director.name}`, director.name, undo);
+      return { director: director.name, command, change };
     });
     const changes = updates.map((s) => s.change);
     if (weight === realServer.weight) await executor.changes.undo(changes);
@@ -100,8 +89,8 @@ export const uiActions: ActionHandlers = {
   },
 
   up: async ({ lab: name }, context) => {
-    const { engine, signal, files, load, send, startingLabs } = context;
-    const model = load(files.resolveArgument(name));
+    const { engine, signal, files, send, startingLabs } = context;
+    const model = loadLab(files.resolveArgument(name));
     const emit = createLogEmitter(model.name, context);
     if (model.name !== name) send({ type: 'navigate', lab: model.name });
     startingLabs.add(model.name);

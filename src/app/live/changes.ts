@@ -7,35 +7,31 @@ type Change = Pick<LogEntry, 'kind' | 'text'>;
 
 /** Describes the differences between two states of a lab, for the event log. */
 export function describeStateChanges(before: LiveState | undefined, after: LiveState): readonly Change[] {
-  const problemChanged = before?.problem !== after.problem;
   if (!before && after.status === 'gone') return [{ kind: 'lab', text: 'the lab is not running' }];
-  if (!before || before.status !== after.status || (problemChanged && after.status !== 'running'))
-    return [
-      { kind: 'lab', text: describeLabStatus(after) },
-      ...(after.status === 'running' ? describeInitialState(before, after) : []),
-    ];
-  return [
-    ...(problemChanged ? [{ kind: 'lab', text: describeLabStatus(after) } as const] : []),
-    ...after.nodes.flatMap((node): Change[] => {
-      const old = before.nodes.find((n) => n.name === node.name);
-      return old && old.state !== node.state
-        ? [{ kind: 'node', text: `${node.name} ${node.state === 'exited' ? 'has' : 'is'} ${node.state}` }]
-        : [];
-    }),
-    ...after.masters.flatMap(({ instance, nodes }): Change[] => {
-      const old = before.masters.find((m) => m.instance === instance);
-      return old && old.nodes.join() !== nodes.join()
-        ? [{ kind: 'master', text: describeInstanceMasters(instance, nodes) }]
-        : [];
-    }),
-    ...describeFaultChanges(before.activeChanges, after.activeChanges),
-    ...after.tables.flatMap(({ node, services }) =>
-      services.flatMap((service): Change[] => {
-        const old = before.tables.find((t) => t.node === node)?.services.find((s) => s.entry === service.entry);
-        return old ? describeRealServerChanges(node, old, service).map((text) => ({ kind: 'table', text })) : [];
-      }),
-    ),
-  ];
+  const changes: Change[] = [];
+  const add = (kind: Change['kind'], text: string) => changes.push({ kind, text });
+  const isNewStatus = before?.status !== after.status;
+  const isNewProblem = before?.problem !== after.problem;
+  if (isNewStatus || isNewProblem) add('lab', describeLabStatus(after));
+  if ((isNewStatus || isNewProblem) && after.status !== 'running') return changes;
+  // When a lab appears or reappears, report only its masters and the faults injected or healed in the meantime.
+  const previous = isNewStatus ? undefined : before;
+  for (const { name, state } of after.nodes) {
+    const old = previous?.nodes.find((n) => n.name === name);
+    if (old && old.state !== state) add('node', `${name} ${state === 'exited' ? 'has' : 'is'} ${state}`);
+  }
+  for (const { instance, nodes } of after.masters) {
+    const oldNodes = previous ? previous.masters.find((m) => m.instance === instance)?.nodes : [];
+    if (oldNodes && oldNodes.join() !== nodes.join()) add('master', describeInstanceMasters(instance, nodes));
+  }
+  for (const { kind, text } of listFaultChanges(before?.activeChanges ?? [], after.activeChanges))
+    add(kind, `${text} is ${kind === 'fault' ? 'active' : 'healed'}`);
+  for (const { node, services } of after.tables)
+    for (const service of services) {
+      const old = previous?.tables.find((t) => t.node === node)?.services.find((s) => s.entry === service.entry);
+      for (const text of old ? describeRealServerChanges(node, old, service) : []) add('table', text);
+    }
+  return changes;
 }
 
 function describeInstanceMasters(instance: string, nodes: readonly string[]): string {
@@ -46,31 +42,17 @@ function describeInstanceMasters(instance: string, nodes: readonly string[]): st
 }
 
 function describeLabStatus({ status, problem }: LiveState): string {
-  const description = {
-    running: 'the lab is running',
-    broken: 'the lab is broken',
-    gone: 'the lab was removed',
-    unknown: 'unknown',
-  }[status];
-  if (status === 'unknown') return problem ?? description;
-  if (problem === undefined) return description;
-  return status === 'running' ? problem : `${description}: ${problem}`;
+  if (status === 'running') return problem ?? 'the lab is running';
+  if (status === 'unknown') return problem ?? 'unknown';
+  const description = status === 'broken' ? 'the lab is broken' : 'the lab was removed';
+  return problem === undefined ? description : `${description}: ${problem}`;
 }
 
-/** When a lab appears or reappears, reports its masters and the faults injected or healed in the meantime. */
-function describeInitialState(before: LiveState | undefined, { masters, activeChanges }: LiveState): readonly Change[] {
+/** Compares two lists of active faults. Returns those that were injected, then those that were healed. */
+export function listFaultChanges(before: readonly string[], after: readonly string[]) {
   return [
-    ...masters
-      .filter((m) => m.nodes.length > 0)
-      .map((m): Change => ({ kind: 'master', text: describeInstanceMasters(m.instance, m.nodes) })),
-    ...describeFaultChanges(before?.activeChanges ?? [], activeChanges),
-  ];
-}
-
-function describeFaultChanges(before: readonly string[], after: readonly string[]): readonly Change[] {
-  return [
-    ...findAdded(before, after).map((text): Change => ({ kind: 'fault', text: `${text} is active` })),
-    ...findAdded(after, before).map((text): Change => ({ kind: 'heal', text: `${text} is healed` })),
+    ...after.filter((text) => !before.includes(text)).map((text) => ({ kind: 'fault' as const, text })),
+    ...before.filter((text) => !after.includes(text)).map((text) => ({ kind: 'heal' as const, text })),
   ];
 }
 
@@ -91,10 +73,6 @@ function describeRealServerChanges(director: string, before: ServiceView, after:
   ];
 }
 
-function findAdded(before: readonly string[], after: readonly string[]): readonly string[] {
-  return after.filter((text) => !before.includes(text));
-}
-
 /** The consecutive failures that start a gap, and the consecutive successes that end it. */
 const FAILURE_THRESHOLD = 2;
 const RECOVERY_THRESHOLD = 3;
@@ -107,10 +85,7 @@ export class GapDetector {
   #gap: { readonly startUs: number; lost: number; successesUs: number[] } | undefined;
 
   /** Processes a new-connection sample. Returns a log message if a gap started or ended. */
-  addSample(
-    client: string,
-    { at, ok }: Pick<ProbeSample, 'at' | 'ok'>,
-  ): { readonly timeUs: number; readonly text: string } | undefined {
+  addSample(client: string, { at, ok }: Pick<ProbeSample, 'at' | 'ok'>): { timeUs: number; text: string } | undefined {
     if (!ok) {
       this.#gap ??= { startUs: at, lost: 0, successesUs: [] };
       this.#gap.successesUs = [];

@@ -28,7 +28,7 @@ const LINGER_MS = 20_000;
 const UNLOGGED_REQUESTS: readonly UiRequest['type'][] = ['watch', 'logs', 'capture', 'stop-capture', 'edit', 'check'];
 
 /** The connection to a browser page. */
-export interface Viewer {
+interface Viewer {
   readonly send: (message: PageMessage) => void;
 }
 
@@ -39,7 +39,7 @@ interface ViewerState {
   capture?: LiveCapture;
 }
 
-export interface UiHubOptions extends Pick<ActionContext, 'engine' | 'signal' | 'files' | 'load'> {
+export interface UiHubOptions extends Pick<ActionContext, 'engine' | 'signal' | 'files'> {
   /** Whether to probe the labs that are being viewed. */
   readonly probe: boolean;
 }

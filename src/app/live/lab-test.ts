@@ -18,26 +18,23 @@ import { testLab } from '../../verify/scenario/test-lab.ts';
 import { reloadRunningLab } from '../library/update-lab.ts';
 import type { TestView } from './messages.ts';
 
-const BOOT_TIMEOUT_MS = 60_000;
+/** How long the nodes of a lab get to start. */
+export const BOOT_TIMEOUT_MS = 60_000;
 
 /** A scenario test started from the UI. Calls `onUpdate` whenever a check starts or finishes. */
 export class LabTest {
+  view: TestView = { isRunning: true, step: 'starting', checks: [] };
   readonly #abortController = new AbortController();
   readonly #onUpdate: (view: TestView) => void;
-  #view: TestView = { isRunning: true, step: 'starting', checks: [] };
   #folder: string | undefined;
 
   constructor(onUpdate: (view: TestView) => void) {
     this.#onUpdate = onUpdate;
   }
 
-  get view(): TestView {
-    return this.#view;
-  }
-
   /** Undefined until the report is complete. */
   get reportFolder(): string | undefined {
-    return this.#view.hasReport ? this.#folder : undefined;
+    return this.view.hasReport ? this.#folder : undefined;
   }
 
   removeReport(): void {
@@ -54,26 +51,13 @@ export class LabTest {
       const lab = reloadRunningLab(running.lab, (event) => event.type === 'note' && notes.push(event.text));
       const folder = mkdtempSync(join(tmpdir(), 'lvslab-ui-'));
       this.#folder = folder;
-      const run = {
-        report: folder,
-        lab,
-        argument: name,
-        alreadyRunning: true,
-        keep: true,
-        bail: false,
-        bootTimeoutMs: BOOT_TIMEOUT_MS,
-      };
-      const { report, failure } = await testLab(
-        engine,
-        run,
-        (event) => this.#handleEvent(event),
-        this.#abortController.signal,
-      );
-      this.#view = { ...this.#view, diagnoses: report.diagnoses };
+      const settings = { alreadyRunning: true, keep: true, bail: false, bootTimeoutMs: BOOT_TIMEOUT_MS };
+      const run = { ...settings, lab, argument: name, report: folder };
+      const { signal } = this.#abortController;
+      const { report, failure } = await testLab(engine, run, (event) => this.#handleEvent(event), signal);
+      this.view = { ...this.view, diagnoses: report.diagnoses };
       const counts = findUntestedFailure(report)?.message ?? formatCounts(report.counts);
-      const reason = this.#abortController.signal.aborted
-        ? ' by request'
-        : `: ${(failure as Error | undefined)?.message}`;
+      const reason = signal.aborted ? ' by request' : `: ${(failure as Error | undefined)?.message}`;
       if (failure !== undefined) notes.push(`ended early${reason}`);
       outcome = [counts, ...notes].join('; ');
       writeHtml(folder);
@@ -81,7 +65,7 @@ export class LabTest {
     } catch (error) {
       outcome = error instanceof Failure && error.hint ? `${error.message}; ${error.hint}` : (error as Error).message;
     }
-    this.#setView({ ...this.#view, isRunning: false, step: '', outcome, hasReport });
+    this.#update({ isRunning: false, step: '', outcome, hasReport });
     return outcome;
   }
 
@@ -91,37 +75,24 @@ export class LabTest {
   }
 
   #handleEvent(event: Event): void {
-    if (event.type === 'step') this.#setView({ ...this.#view, step: event.title });
-    if (event.type === 'checking') this.#setView({ ...this.#view, step: `${event.id} ${event.subject}` });
-    if (event.type === 'wait') this.#setView({ ...this.#view, step: event.text });
-    if (event.type === 'check')
-      this.#setView({
-        ...this.#view,
-        checks: [...this.#view.checks, toCheckPage(event.result, this.#view.checks.length)],
-      });
+    if (event.type === 'step') this.#update({ step: event.title });
+    if (event.type === 'checking') this.#update({ step: `${event.id} ${event.subject}` });
+    if (event.type === 'wait') this.#update({ step: event.text });
+    const { checks } = this.view;
+    if (event.type === 'check') this.#update({ checks: [...checks, toCheckPage(event.result, checks.length)] });
   }
 
-  #setView(view: TestView): void {
-    this.#view = view;
-    this.#onUpdate(view);
+  #update(changes: Partial<TestView>): void {
+    this.view = { ...this.view, ...changes };
+    this.#onUpdate(this.view);
   }
 }
 
 function toCheckPage(result: CheckResult, index: number): CheckViewModel {
-  const { id, subject, verdict, expected, actual, value, reproduce, metrics } = result;
-  return {
-    key: String(index),
-    id,
-    subject,
-    verdict,
-    expected,
-    actual,
-    value,
-    reproduce,
-    metrics: metrics ?? {},
-    evidence: result.evidence.map((name) => ({ name, detail: '' })),
-    frames: [],
-  };
+  const { id, subject, verdict, expected, actual, value, reproduce, metrics = {} } = result;
+  const evidence = result.evidence.map((name) => ({ name, detail: '' }));
+  const key = String(index);
+  return { key, id, subject, verdict, expected, actual, value, reproduce, metrics, evidence, frames: [] };
 }
 
 /** Streams a folder's files (not its subfolders) as a .tar.gz with the top-level folder `name`. */
@@ -131,10 +102,8 @@ export function createTarball(folder: string, name: string): Readable {
     for (const file of readdirSync(folder, { withFileTypes: true }).filter((e) => e.isFile())) {
       const path = join(folder, file.name);
       const { size, mtime, mode } = statSync(path);
-      await pipeline(
-        createReadStream(path),
-        tar.entry({ name: `${name}/${file.name}`, size, mtime, mode: getCopyMode(mode) }),
-      );
+      const header = { name: `${name}/${file.name}`, size, mtime, mode: getCopyMode(mode) };
+      await pipeline(createReadStream(path), tar.entry(header));
     }
     tar.finalize();
   };

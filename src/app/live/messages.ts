@@ -77,72 +77,49 @@ export interface FileView {
   readonly diagnostics: readonly EditorDiagnostic[];
 }
 
+type LabMessage<T extends string, Content = unknown> = Readonly<{ type: T; lab: string } & Content>;
+
 /** A message from the server to the page. */
 export type PageMessage =
-  | {
-      readonly type: 'labs';
-      readonly labs: readonly LabRow[];
-      readonly available: readonly AvailableLab[];
-      readonly problem?: string;
-    }
-  | { readonly type: 'lab-info'; readonly lab: string; readonly info: StaticLabInfo }
-  | { readonly type: 'state'; readonly lab: string; readonly state: LiveState }
-  | { readonly type: 'timeline'; readonly lab: string; readonly timeline: Timeline }
-  | { readonly type: 'log'; readonly lab: string; readonly entries: readonly LogEntry[] }
-  | { readonly type: 'test'; readonly lab: string; readonly test: TestView }
-  | { readonly type: 'output'; readonly lab: string; readonly node: string; readonly text: string }
+  | Readonly<{ type: 'labs'; labs: readonly LabRow[]; available: readonly AvailableLab[]; problem?: string }>
+  | LabMessage<'lab-info', { info: StaticLabInfo }>
+  | LabMessage<'state', { state: LiveState }>
+  | LabMessage<'timeline', { timeline: Timeline }>
+  | LabMessage<'log', { entries: readonly LogEntry[] }>
+  | LabMessage<'test', { test: TestView }>
+  | LabMessage<'output', { node: string; text: string }>
   /** New packets from the page's capture. `file` is the download path of the full pcap. */
-  | {
-      readonly type: 'packets';
-      readonly lab: string;
-      readonly frames: readonly FrameViewModel[];
-      readonly isRunning: boolean;
-      readonly file: string;
-    }
-  | { readonly type: 'file'; readonly lab: string; readonly file: FileView }
+  | LabMessage<'packets', { frames: readonly FrameViewModel[]; isRunning: boolean; file: string }>
+  | LabMessage<'file', { file: FileView }>
   /** Diagnostics for the editor text sent in request `requestId`. */
-  | {
-      readonly type: 'diagnostics';
-      readonly lab: string;
-      readonly requestId: number;
-      readonly diagnostics: readonly EditorDiagnostic[];
-    }
+  | LabMessage<'diagnostics', { requestId: number; diagnostics: readonly EditorDiagnostic[] }>
   /** Navigate to another lab, because the started lab's file gives it a different name. */
-  | { readonly type: 'navigate'; readonly lab: string }
+  | LabMessage<'navigate'>
   /** Shell output, or the reason the shell exited or failed to start. */
   | { readonly type: 'shell' | 'shell-exited'; readonly shell: number; readonly text: string }
   | { readonly type: 'done'; readonly id: number; readonly ok: boolean; readonly text: string };
 
 const NAME = z.string().min(1).max(80);
-const LAB_FIELDS = { id: z.int().nonnegative(), lab: NAME };
+
+function labRequest<T extends string, F extends z.ZodRawShape>(type: T, fields: F) {
+  return z.strictObject({ type: z.literal(type), id: z.int().nonnegative(), lab: NAME, ...fields });
+}
 
 const LAB_REQUEST = z.discriminatedUnion('type', [
-  z.strictObject({ type: z.literal('watch'), ...LAB_FIELDS }),
-  z.strictObject({ type: z.literal('fault'), ...LAB_FIELDS, fault: z.string().min(1).max(200) }),
-  z.strictObject({ type: z.literal('heal'), ...LAB_FIELDS, fault: z.string().max(200).optional() }),
-  z.strictObject({
-    type: z.literal('weight'),
-    ...LAB_FIELDS,
-    service: NAME,
-    real: NAME,
-    weight: z.int().nonnegative().max(MAX_WEIGHT),
-  }),
-  z.strictObject({ type: z.literal('test'), ...LAB_FIELDS }),
-  z.strictObject({ type: z.literal('stop-test'), ...LAB_FIELDS }),
-  z.strictObject({ type: z.literal('up'), ...LAB_FIELDS }),
-  z.strictObject({ type: z.literal('down'), ...LAB_FIELDS }),
-  z.strictObject({ type: z.literal('logs'), ...LAB_FIELDS, node: NAME }),
-  z.strictObject({ type: z.literal('capture'), ...LAB_FIELDS, segment: NAME, filter: z.string().max(200) }),
-  z.strictObject({ type: z.literal('stop-capture'), ...LAB_FIELDS }),
-  z.strictObject({ type: z.literal('edit'), ...LAB_FIELDS }),
-  z.strictObject({ type: z.literal('check'), ...LAB_FIELDS, text: z.string() }),
-  z.strictObject({
-    type: z.literal('save'),
-    ...LAB_FIELDS,
-    text: z.string(),
-    version: z.string().max(64),
-    start: z.boolean(),
-  }),
+  labRequest('watch', {}),
+  labRequest('fault', { fault: z.string().min(1).max(200) }),
+  labRequest('heal', { fault: z.string().max(200).optional() }),
+  labRequest('weight', { service: NAME, real: NAME, weight: z.int().nonnegative().max(MAX_WEIGHT) }),
+  labRequest('test', {}),
+  labRequest('stop-test', {}),
+  labRequest('up', {}),
+  labRequest('down', {}),
+  labRequest('logs', { node: NAME }),
+  labRequest('capture', { segment: NAME, filter: z.string().max(200) }),
+  labRequest('stop-capture', {}),
+  labRequest('edit', {}),
+  labRequest('check', { text: z.string() }),
+  labRequest('save', { text: z.string(), version: z.string().max(64), start: z.boolean() }),
 ]);
 
 const SHELL_FIELDS = { shell: z.int().nonnegative() };

@@ -218,16 +218,13 @@ export class LiveRecorder extends Recorder {
       ...recording.samples(startUs),
       ...faults.filter(({ timeUs }) => timeUs >= startUs - packetHistoryUs(lab)),
     ];
-    return buildTimeline(
-      { lab, entries, packets: recording.packets() },
-      tables.map(({ node, table, timeUs }) => ({
-        node,
-        services: toServiceViews(lab, table),
-        timeMs: (timeUs - nowUs) / 1000,
-      })),
-      { startUs, endUs: nowUs, originUs: nowUs },
-      MAX_SAMPLES,
-    );
+    const tableViews = tables.map(({ node, table, timeUs }) => ({
+      node,
+      services: toServiceViews(lab, table),
+      timeMs: (timeUs - nowUs) / 1000,
+    }));
+    const range = { startUs, endUs: nowUs, originUs: nowUs };
+    return buildTimeline({ lab, entries, packets: recording.packets() }, tableViews, range, MAX_SAMPLES);
   }
 
   /** Stops the collectors and the capture. Does not wait for them to exit, because the lab may be gone. */

@@ -1,13 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { createServer, type IncomingMessage } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { WebSocketServer } from 'ws';
 import { LAB_FILE_LIMITS } from '../../config/source.ts';
-import { environmentError } from '../../core/errors/failure.ts';
 import { checkRequestAccess, WEBSOCKET_PROTOCOL } from './guard.ts';
 import type { UiHub } from './hub.ts';
+import { listenOnLoopback } from './listen.ts';
 
 /** Large enough for a lab file as JSON, even if every character is an escaped quote. */
 const MAX_REQUEST_BYTES = 2 * LAB_FILE_LIMITS.bytes + 1024;
@@ -23,23 +22,14 @@ const HEADERS = {
   'Cross-Origin-Resource-Policy': 'same-origin',
 };
 
-export interface UiServer {
-  /** Includes the access token as the fragment. */
-  readonly url: string;
-  readonly port: number;
-  close(): Promise<void>;
-}
-
-/** Serves the UI and its WebSocket on the loopback address, protected by a token. Port 0 selects a free port. */
-export async function startUiServer(hub: UiHub, html: string, port: number): Promise<UiServer> {
+/**
+ * Serves the UI and its WebSocket on the loopback address, protected by a token, which is the fragment of the returned URL.
+ * Port 0 selects a free port.
+ */
+export async function startUiServer(hub: UiHub, html: string, port: number) {
   const token = randomBytes(24).toString('base64url');
-  let boundPort = port;
-  const check = (request: IncomingMessage, isWebSocket: boolean) =>
-    checkRequestAccess(
-      { method: request.method ?? '', path: request.url ?? '', headers: request.headers, isWebSocket },
-      boundPort,
-      token,
-    );
+  const check = ({ method = '', url: path = '', headers }: IncomingMessage, isWebSocket: boolean) =>
+    checkRequestAccess({ method, path, headers, isWebSocket }, boundPort, token);
   const server = createServer((request, response) => {
     const rejection = check(request, false);
     const path = request.url ?? '';
@@ -50,9 +40,8 @@ export async function startUiServer(hub: UiHub, html: string, port: number): Pro
       writeHead(200, 'application/octet-stream');
       pipeline(file, response).catch(() => response.destroy()); // the client disconnected or the file was removed
     } else if (rejection || path !== '/') {
-      writeHead(rejection?.status ?? 404, 'text/plain; charset=utf-8').end(
-        `${rejection?.reason ?? 'this file is no longer available'}\n`,
-      );
+      const { status, reason } = rejection ?? { status: 404, reason: 'this file is no longer available' };
+      writeHead(status, 'text/plain; charset=utf-8').end(`${reason}\n`);
     } else writeHead(200, 'text/html; charset=utf-8').end(html);
   });
   const sockets = new WebSocketServer({
@@ -87,23 +76,10 @@ export async function startUiServer(hub: UiHub, html: string, port: number): Pro
       hub.join(viewer);
     });
   });
-  await new Promise<void>((resolve, reject) => {
-    // The listener stays: a later error, such as a failed accept, affects only one connection.
-    server.on('error', (error: NodeJS.ErrnoException) =>
-      reject(
-        environmentError(
-          'no-port',
-          `cannot listen on port ${port} (${error.code ?? error.message})`,
-          'choose another --port, or omit it to use a free one',
-        ),
-      ),
-    );
-    server.listen(port, '127.0.0.1', resolve);
-  });
-  boundPort = (server.address() as AddressInfo).port;
+  server.on('error', () => undefined); // once it listens, an error such as a failed accept affects only one connection
+  const boundPort: number = await listenOnLoopback(server, port);
   return {
     url: `http://127.0.0.1:${boundPort}/#${token}`,
-    port: boundPort,
     close: async () => {
       for (const page of sockets.clients) page.terminate();
       server.closeAllConnections();

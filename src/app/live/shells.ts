@@ -37,19 +37,12 @@ export class ShellSessions {
     const shell = this.#shells.get(shellId);
     const run = await shell?.run.catch(() => undefined); // the startup error was already sent to the page
     if (!shell || !run) return;
-    switch (request.type) {
-      case 'shell-input':
-        run.stdin.write(request.text);
-        break;
-      case 'shell-resize':
-        await resize(run, request);
-        break;
-      case 'shell-ack':
-        shell.unrenderedChars -= request.length;
-        if (shell.unrenderedChars < MAX_UNRENDERED_CHARS) run.stdout.resume();
-        break;
-      case 'shell-close':
-        await hangUp(run);
+    if (request.type === 'shell-input') run.stdin.write(request.text);
+    if (request.type === 'shell-resize') await resize(run, request);
+    if (request.type === 'shell-close') await hangUp(run);
+    if (request.type === 'shell-ack') {
+      shell.unrenderedChars -= request.length;
+      if (shell.unrenderedChars < MAX_UNRENDERED_CHARS) run.stdout.resume();
     }
   }
 

@@ -1,5 +1,5 @@
 import { LABEL } from '../../core/model/docker-labels.ts';
-import type { LabDeployment, RunningLab } from '../../deploy/lab-state.ts';
+import { isLabRunning, type LabDeployment, type RunningLab } from '../../deploy/lab-state.ts';
 import { findDeploymentProblems, inspectDeployment } from '../../deploy/observe.ts';
 import { listAllFaults } from '../../nodes/faults/enumerate.ts';
 import type { TableView } from '../../report/page/data.ts';
@@ -7,7 +7,7 @@ import { buildDiagram } from '../../report/page/diagram.ts';
 import { mapVipsToInstances } from '../../report/page/trace.ts';
 import type { ContainerEvent, Engine } from '../../runtime/engine/engine.ts';
 import type { RecordingEntry } from '../../verify/recording/entries.ts';
-import { describeStateChanges, GapDetector } from './changes.ts';
+import { describeStateChanges, GapDetector, listFaultChanges } from './changes.ts';
 import { createSubscriber, Loop } from './loop.ts';
 import type { LiveState, LogEntry, PageMessage, StaticLabInfo } from './messages.ts';
 import { LiveRecorder, type RecorderCallbacks } from './recorder.ts';
@@ -133,7 +133,7 @@ export class LabWatcher {
     const knownExits = this.#exits;
     try {
       const deployment = await inspectDeployment(this.#engine, this.#name);
-      if (isRunningLab(deployment)) {
+      if (isLabRunning(deployment)) {
         const recorder = await this.#attach(deployment);
         await recorder.update(deployment, this.#options.explainDisabledProbe());
         this.#running = deployment;
@@ -253,14 +253,9 @@ export class LabWatcher {
       this.log(kind, text);
     const staleTables = this.#tables.filter((old) => !state.tables.some((t) => t.node === old.node));
     this.#tables = state.status === 'running' ? [...state.tables, ...staleTables] : [];
-    if (before?.status === 'running' && state.status === 'running') {
-      for (const text of state.activeChanges) if (!before.activeChanges.includes(text)) this.addMarker('fault', text);
-      for (const text of before.activeChanges) if (!state.activeChanges.includes(text)) this.addMarker('heal', text);
-    }
+    if (before?.status === 'running' && state.status === 'running')
+      for (const { kind, text } of listFaultChanges(before.activeChanges, state.activeChanges))
+        this.addMarker(kind, text);
     this.#options.send({ type: 'state', lab: this.#name, state });
   }
-}
-
-function isRunningLab(running: LabDeployment): running is RunningLab {
-  return running.lab !== undefined && running.fabric?.running === true;
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { classifyCommit, truncateScenario } from '../../../src/app/cli/commands/bisect.ts';
-import { GitRepository, parseBisectOutcome } from '../../../src/app/cli/git.ts';
+import { GitRepository } from '../../../src/app/cli/git.ts';
 import type { CheckResult, Verdict } from '../../../src/core/events.ts';
 import { usesCustomBuild } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
@@ -74,25 +74,25 @@ describe('Repository', () => {
       git('commit', '-q', '-m', `number ${i}`);
     }
     const repository = new GitRepository(folder);
-    let output = repository.start('HEAD~7', 'main');
+    let outcome = repository.start('HEAD~7', 'main');
     const tried: string[] = [];
-    for (let end = parseBisectOutcome(output); !end; end = parseBisectOutcome(output)) {
+    while (!outcome) {
       const number = Number(/number (\d)$/.exec(repository.describe('HEAD'))?.[1]);
       tried.push(String(number));
       writeFileSync(join(folder, 'number'), 'changed by the build\n');
       const verdict = number >= 6 ? 'bad' : 'good';
-      output = repository.mark(number === 4 ? 'skip' : verdict);
+      outcome = repository.mark(number === 4 ? 'skip' : verdict);
     }
-    expect(repository.describe(parseBisectOutcome(output)?.firstBad ?? '')).toMatch(/ number 6$/);
+    expect(repository.describe(outcome?.firstBad ?? '')).toMatch(/ number 6$/);
     expect(tried).toContain('4');
     repository.reset();
     expect(git('rev-parse', '--abbrev-ref', 'HEAD')).toBe('main\n');
   });
   it('finishes when only skipped commits remain', () => {
     const repository = new GitRepository(folder);
-    let output = repository.start('HEAD~3', 'main');
-    while (!parseBisectOutcome(output)) output = repository.mark('skip');
-    expect(parseBisectOutcome(output)).toEqual({ firstBad: undefined });
+    let outcome = repository.start('HEAD~3', 'main');
+    while (!outcome) outcome = repository.mark('skip');
+    expect(outcome).toEqual({ firstBad: undefined });
     repository.reset();
   });
   it('rejects an unknown revision, uncommitted changes and a missing repository', () => {

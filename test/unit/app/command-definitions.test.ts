@@ -4,7 +4,7 @@ import { cliCommands } from '../../../src/app/cli/commands.ts';
 const ALL_COMMANDS = await Promise.all(
   cliCommands
     .flatMap((entry) => ('load' in entry ? [entry] : entry.commands))
-    .map(async (entry) => ({ ...entry, ...(await entry.load()) })),
+    .map(async (entry) => ({ ...entry, ...('load' in entry ? await entry.load() : expect.fail('nested group')) })),
 );
 
 describe.each(ALL_COMMANDS)('command $name', (command) => {

@@ -1,17 +1,14 @@
 import { describe, expect, it } from 'vitest';
+import type { CommandEntry } from '../../../src/app/cli/commands.ts';
 import { cliCommands } from '../../../src/app/cli/commands.ts';
-import { findCompletionTarget } from '../../../src/app/cli/completion/complete-line.ts';
-import {
-  completeCaptureLocations,
-  completeFaults,
-  completeNodeCommand,
-  completeServices,
-} from '../../../src/app/cli/completion/complete-values.ts';
+import { findCompletionTarget } from '../../../src/app/cli/completion/complete.ts';
+import { completeValue } from '../../../src/app/cli/completion/complete-values.ts';
+import type { CliCommand } from '../../../src/app/cli/define-command.ts';
 import { faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
 import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { fnatLab, proxyPairLab } from '../../support/lab-fixtures.ts';
 
-const completionFor = (...argv: string[]) => findCompletionTarget(argv, cliCommands);
+const completionFor = (...argv: string[]) => findCompletionTarget(argv);
 const suggestionsFor = async (...argv: string[]) => {
   const completion = await completionFor(...argv);
   return completion.kind === 'static' ? completion.words.map((w) => w.word) : [];
@@ -24,11 +21,11 @@ describe('command-line completion', () => {
     expect(new Set(await suggestionsFor(''))).toHaveProperty('size', cliCommands.length);
   });
 
-  const leafCommands = cliCommands.flatMap((entry) =>
+  const listLeaves = (entry: CommandEntry, path: string[]): { path: string[]; load: () => Promise<CliCommand> }[] =>
     'load' in entry
-      ? [{ path: [entry.name], load: entry.load }]
-      : entry.commands.map(({ name, load }) => ({ path: [entry.name, name], load })),
-  );
+      ? [{ path, load: entry.load }]
+      : entry.commands.flatMap((child) => listLeaves(child, [...path, child.name]));
+  const leafCommands = cliCommands.flatMap((entry) => listLeaves(entry, [entry.name]));
   it.each(leafCommands)('suggests each declared flag of `lab $path` once', async ({ path, load }) => {
     const command = await load();
     const flags = Object.values(command.flags).map((f) => f.option.long);
@@ -68,31 +65,31 @@ describe('completions from a lab', () => {
   const lab = fnatLab();
 
   it('suggests all applicable fault kinds, and only faults that `lab fault` accepts', () => {
-    const kinds = completeFaults(lab, '').map((c) => c.word);
+    const kinds = completeValue('fault', lab, '').map((c) => c.word);
     expect(new Set(kinds).size).toBe(kinds.length);
     for (const kind of kinds) {
-      const suggestions = completeFaults(lab, kind).map((c) => c.word);
+      const suggestions = completeValue('fault', lab, kind).map((c) => c.word);
       expect(suggestions.length, kind).toBeGreaterThan(0);
       for (const text of suggestions) expect(parseFault(text, lab)).toMatchObject({ ok: true });
     }
     // No path can be suggested, and this lab does not announce its VIPs.
     expect(Object.keys(faultDefinitions).filter((kind) => !kinds.includes(`${kind}:`))).toEqual(['write', 'withdraw']);
-    expect(completeFaults(lab, 'ki').map((c) => c.word)).toEqual(['kill:']);
-    expect(completeFaults(lab, 'kill:').map((c) => c.word)).toContain('kill:lb1/keepalived');
+    expect(completeValue('fault', lab, 'ki').map((c) => c.word)).toEqual(['kill:']);
+    expect(completeValue('fault', lab, 'kill:').map((c) => c.word)).toContain('kill:lb1/keepalived');
   });
 
   it("suggests capture locations and a node's programs", () => {
-    const locations = completeCaptureLocations(lab).map((c) => c.word);
+    const locations = completeValue('capture-point', lab).map((c) => c.word);
     expect(locations).toEqual(expect.arrayContaining(['lan', 'lb1', 'lb1:eth0']));
     expect(new Set(locations).size).toBe(locations.length);
-    expect(completeNodeCommand(lab, 'rs1', ['svc', 'stop']).map((c) => c.word)).toContain('nginx');
-    expect(completeNodeCommand(lab, 'rs1', []).map((c) => c.word)).toEqual(['svc']);
-    expect(completeNodeCommand(lab, 'nope', [])).toEqual([]);
+    expect(completeValue('command', lab, '', ['rs1', 'svc', 'stop']).map((c) => c.word)).toContain('nginx');
+    expect(completeValue('command', lab, '', ['rs1']).map((c) => c.word)).toEqual(['svc']);
+    expect(completeValue('command', lab, '', ['nope'])).toEqual([]);
   });
 });
 
 it('completes services of every kind', () =>
-  expect([fnatLab(), proxyPairLab()].flatMap(completeServices).map(({ word }) => word)).toEqual([
+  expect([fnatLab(), proxyPairLab()].flatMap((lab) => completeValue('service', lab)).map(({ word }) => word)).toEqual([
     'web',
     '10.20.0.10:80',
     '10.20.0.10:443',

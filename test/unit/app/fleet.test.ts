@@ -5,7 +5,7 @@ import { Job as IndexedJob } from 'kubernetes-models/batch/v1';
 import { Pod, Secret } from 'kubernetes-models/v1';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { filterCaptureByTime, getCaptureDestination, resolveCaptureStorage } from '../../../src/app/fleet/captures.ts';
-import { TaskResultCollector } from '../../../src/app/fleet/collector.ts';
+import { readTaskOutputs, TaskResultCollector } from '../../../src/app/fleet/collector.ts';
 import {
   buildTaskLabName,
   type FleetJob,
@@ -13,7 +13,6 @@ import {
   packJob,
   parseJob,
   parseJobIdFromLabName,
-  readTaskOutputs,
   sortTasksLongestFirst,
 } from '../../../src/app/fleet/job.ts';
 import {

@@ -39,7 +39,7 @@ afterEach(() => {
 
 /** Runs work that writes a sparse report of the given size, and returns its folder. */
 function run({ requested, bytes = 0 }: { requested?: string; bytes?: number } = {}): Promise<string> {
-  return withReportFolder(requested, emit, ({ report }) => {
+  return withReportFolder(requested, emit, (report) => {
     mkdirSync(join(report, 'lab'), { recursive: true });
     writeFileSync(join(report, 'lab', 'results.json'), '');
     truncateSync(join(report, 'lab', 'results.json'), bytes);
@@ -56,7 +56,7 @@ function backdate(report: string, minutes: number): string {
 describe('the last report', () => {
   it('is that of the run that ended last, with or without --report', async () => {
     expect(findLastReport()).toBeUndefined();
-    const outer = await withReportFolder(undefined, emit, async ({ report }) => {
+    const outer = await withReportFolder(undefined, emit, async (report) => {
       const requested = join(folder, 'mine');
       await run({ requested });
       expect([findLastReport(), readdirSync(requested)]).toEqual([requested, ['lab']]);

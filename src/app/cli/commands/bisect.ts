@@ -11,31 +11,21 @@ import type { Report } from '../../../verify/results/history.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
 import { declareStepChecks } from '../../../verify/steps/plan.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
-import {
-  booleanFlag,
-  commonFlags,
-  defineCommand,
-  type FlagValues,
-  positional,
-  requiredFlag,
-  stringFlag,
-} from '../define-command.ts';
-import { GitRepository, parseBisectOutcome } from '../git.ts';
+import { commonFlags, defineCommand, flag, type ParsedValues, positional } from '../define-command.ts';
+import { GitRepository } from '../git.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { findLab } from './test-options.ts';
 
 const flags = {
-  check: requiredFlag('--check <id>', 'ID of the check to bisect, or `up` to test whether the lab starts'),
-  good: requiredFlag('--good <revision>', 'Commit at which the check passes'),
-  bad: requiredFlag('--bad <revision>', 'Later commit at which the check fails'),
-  repo: stringFlag('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
-  firstParent: booleanFlag('--first-parent', 'Follow only the first parent of merge commits'),
+  check: flag('--check <id>', 'ID of the check to bisect, or `up` to test whether the lab starts').required(),
+  good: flag('--good <revision>', 'Commit at which the check passes').required(),
+  bad: flag('--bad <revision>', 'Later commit at which the check fails').required(),
+  repo: flag('--repo <dir>', 'Git repository of the program (default: current folder)', 'folder'),
+  firstParent: flag('--first-parent', 'Follow only the first parent of merge commits'),
   ...commonFlags.lab(),
   allowOutside: commonFlags.allowOutside(),
   timeout: commonFlags.timeout(),
 };
-
-type BisectOptions = FlagValues<typeof flags>;
 
 /**
  * `lab bisect`: uses `git bisect` to find the first commit at which a check fails. Each commit is built with the user's
@@ -65,31 +55,9 @@ export const bisectCommand = defineCommand({
         'specify the build output with --keepalived, --frr, --dpvs or --qemu; it does not have to exist yet',
       );
     const repository = new GitRepository(resolve(options.repo ?? '.'));
-    const job = { argument, command, folder: repository.folder, options };
-    return withSession({ quiet: true }, async (session) => {
-      const images = new Set<string>();
-      const verdicts = new Map<string, CommitResult['verdict']>();
-      const testCurrentCommit = async () => {
-        const { verdict, reason } = await testCommit(session, job, images);
-        if (session.signal.aborted) throw INTERRUPTED;
-        verdicts.set(repository.resolveCommit('HEAD'), verdict);
-        print(`${verdict.padEnd(4)}  ${escapeToSingleLine(repository.describe('HEAD'))}: ${reason}`);
-        return verdict;
-      };
-      let gitOutput = repository.start(options.good, options.bad, options.firstParent);
-      try {
-        let outcome = parseBisectOutcome(gitOutput);
-        for (; !outcome; outcome = parseBisectOutcome(gitOutput)) {
-          if (session.signal.aborted) throw INTERRUPTED;
-          gitOutput = repository.mark(await testCurrentCommit());
-        }
-        return await reportFirstBadCommit(repository, outcome.firstBad, options, verdicts, testCurrentCommit);
-      } finally {
-        if (session.signal.aborted) print(formatResumeHint(verdicts, options));
-        repository.reset();
-        for (const tag of images) await session.engine.store.remove(tag);
-      }
-    });
+    return withSession({ quiet: true }, (session) =>
+      bisect({ session, repository, argument, command, options, images: new Set(), verdicts: new Map() }),
+    );
   },
 });
 
@@ -99,12 +67,17 @@ interface CommitResult {
   readonly reason: string;
 }
 
-/** The lab that tests each commit, and the user's build command with its repository. */
-interface BisectJob {
+/** The lab that tests each commit, the user's build command with its repository, and the progress so far. */
+interface Bisection {
+  readonly session: CommandSession;
+  readonly repository: GitRepository;
   readonly argument: string;
   readonly command: readonly string[];
-  readonly folder: string;
-  readonly options: BisectOptions;
+  readonly options: ParsedValues<typeof flags>;
+  /** The tags of the images that were built for its commits. */
+  readonly images: Set<string>;
+  /** By commit hash, in the order of testing. */
+  readonly verdicts: Map<string, CommitResult['verdict']>;
 }
 
 /** How often to rerun a lab when a stalled node makes the result inconclusive. */
@@ -129,51 +102,68 @@ export function truncateScenario(lab: Lab, check: string): Lab {
   );
 }
 
-/** Returns the options that resume an interrupted bisection. */
-function formatResumeHint(verdicts: ReadonlyMap<string, CommitResult['verdict']>, options: BisectOptions): string {
-  const last = (verdict: 'good' | 'bad') =>
-    [...verdicts].findLast(([, actual]) => actual === verdict)?.[0] ?? options[verdict];
-  return `to resume, use: --good ${last('good')} --bad ${last('bad')}`;
+/** Tests the commits that git selects. If interrupted, prints the options that resume the bisection. */
+async function bisect(bisection: Bisection): Promise<number> {
+  const { session, repository, options, images, verdicts } = bisection;
+  let outcome = repository.start(options.good, options.bad, options.firstParent);
+  try {
+    while (!outcome) {
+      if (session.signal.aborted) throw INTERRUPTED;
+      outcome = repository.mark(await testCurrentCommit(bisection));
+    }
+    return await reportFirstBadCommit(bisection, outcome.firstBad);
+  } finally {
+    const last = (verdict: 'good' | 'bad') =>
+      [...verdicts].findLast(([, actual]) => actual === verdict)?.[0] ?? options[verdict];
+    if (session.signal.aborted) print(`to resume, use: --good ${last('good')} --bad ${last('bad')}`);
+    repository.reset();
+    for (const tag of images) await session.engine.store.remove(tag);
+  }
 }
 
 /**
  * Prints the first bad commit. If the result depends on an untested `--good` or `--bad` revision, tests that revision
  * first.
  */
-async function reportFirstBadCommit(
-  repository: GitRepository,
-  firstBad: string | undefined,
-  { check, good, bad }: BisectOptions,
-  verdicts: ReadonlyMap<string, CommitResult['verdict']>,
-  testCurrentCommit: () => Promise<CommitResult['verdict']>,
-): Promise<number> {
+async function reportFirstBadCommit(bisection: Bisection, firstBad: string | undefined): Promise<number> {
+  const { repository, options, verdicts } = bisection;
+  const { check } = options;
   if (firstBad === undefined) {
     print(`the first commit that fails ${check} is one of the skipped commits`);
     return EXIT_CODES.environment;
   }
-  const untestedEndpoints = [
-    ...(verdicts.has(firstBad) ? [] : [['bad', bad] as const]),
-    ...([...verdicts.values()].includes('good') ? [] : [['good', good] as const]),
-  ];
-  for (const [expected, revision] of untestedEndpoints) {
-    repository.checkout(revision);
-    const actual = await testCurrentCommit();
+  const isTested = { bad: verdicts.has(firstBad), good: [...verdicts.values()].includes('good') };
+  for (const expected of (['bad', 'good'] as const).filter((end) => !isTested[end])) {
+    repository.checkout(options[expected]);
+    const actual = await testCurrentCommit(bisection);
     if (actual === expected) continue;
     const description = { good: 'passes', bad: 'fails', skip: 'cannot be evaluated' }[actual];
-    print(`no commit found: ${check} ${description} at --${expected} ${revision}`);
+    print(`no commit found: ${check} ${description} at --${expected} ${options[expected]}`);
     return EXIT_CODES.environment;
   }
   print(`first commit that fails ${check}: ${escapeToSingleLine(repository.describe(firstBad))}`);
   return EXIT_CODES.ok;
 }
 
-/** Builds and tests the current commit. Adds the tags of newly built images to `images`. */
-async function testCommit(
-  session: CommandSession,
-  { argument, command, folder, options }: BisectJob,
-  images: Set<string>,
-): Promise<CommitResult> {
-  const buildError = await build(folder, command, session.signal);
+/** Tests the current commit, and prints and records its verdict. */
+async function testCurrentCommit(bisection: Bisection): Promise<CommitResult['verdict']> {
+  const { session, repository, verdicts } = bisection;
+  const { verdict, reason } = await buildAndTest(bisection);
+  if (session.signal.aborted) throw INTERRUPTED;
+  verdicts.set(repository.resolveCommit('HEAD'), verdict);
+  print(`${verdict.padEnd(4)}  ${escapeToSingleLine(repository.describe('HEAD'))}: ${reason}`);
+  return verdict;
+}
+
+async function buildAndTest({
+  session,
+  repository,
+  argument,
+  command,
+  options,
+  images,
+}: Bisection): Promise<CommitResult> {
+  const buildError = await build(repository.folder, command, session.signal);
   if (buildError !== undefined) return { verdict: 'skip', reason: buildError };
   applyBuildOverrides(options);
   const { lab: wholeLab, alreadyRunning } = await findLab(session, argument, options);
@@ -212,20 +202,13 @@ export function classifyCommit(
   if (undecided)
     return { verdict: 'skip', reason: `${check} is ${undecided.verdict}: ${escapeToSingleLine(undecided.actual)}` };
   if (checkResults.length > 0) return { verdict: 'good', reason: `${check} passed` };
-  return {
-    verdict: 'skip',
-    reason: `the test did not reach ${check}${errorSummary === '' ? '' : `: ${errorSummary}`}`,
-  };
+  return { verdict: 'skip', reason: `the test did not reach ${check}${errorSummary && `: ${errorSummary}`}` };
 }
 
 /** Runs the user's build command with its output on stderr. Returns an error message if the build fails. */
-async function build(
-  folder: string,
-  [program = '', ...args]: readonly string[],
-  signal: AbortSignal,
-): Promise<string | undefined> {
-  const child = spawn(program, args, { cwd: folder, stdio: ['ignore', 2, 2], signal });
-  return new Promise((settle) => {
+function build(cwd: string, [program = '', ...args]: readonly string[], signal: AbortSignal) {
+  const child = spawn(program, args, { cwd, stdio: ['ignore', 2, 2], signal });
+  return new Promise<string | undefined>((settle) => {
     child.once('error', (error) => settle(`cannot run ${program}: ${error.message}`));
     child.once('close', (code, signalName) =>
       settle(code === 0 ? undefined : `build failed: ${program} exited with ${code ?? signalName}`),

@@ -1,12 +1,10 @@
 import { createWriteStream } from 'node:fs';
 import { createNoAccessFailure, openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
-import { requireRunningLab } from '../../../deploy/observe.ts';
 import { createSanitizedStream } from '../../../report/terminal/print.ts';
-import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import { buildTcpdumpCommand, createCaptureFailure } from '../../library/capture.ts';
-import { countFlag, defineCommand, positional, stringFlag } from '../define-command.ts';
-import { execAttached } from './exec.ts';
+import { commonArguments, defineCommand, flag, positional } from '../define-command.ts';
+import { execAttached, withRunningLab } from './exec.ts';
 
 /**
  * `lab capture`: captures packets on a node or segment, as text or pcap. Interfaces and segments are captured from the
@@ -14,7 +12,7 @@ import { execAttached } from './exec.ts';
  */
 export const captureCommand = defineCommand({
   arguments: {
-    lab: positional('<lab>', 'Name of a running lab', 'running lab'),
+    lab: commonArguments.requiredRunningLab,
     where: positional(
       '<where>',
       'Node, segment, or NODE:DEVICE (DEVICE is an interface, a segment, tunl0, bond1, ...)',
@@ -23,8 +21,8 @@ export const captureCommand = defineCommand({
     filter: positional('[filter...]', 'Filter expression in tcpdump syntax (default: all packets)'),
   },
   flags: {
-    write: stringFlag('-w, --write <file>', 'Write pcap to a file (- for stdout)', 'file'),
-    count: countFlag('-c, --count <n>', 'Stop after n packets'),
+    write: flag('-w, --write <file>', 'Write pcap to a file (- for stdout)', 'file'),
+    count: flag('-c, --count <n>', 'Stop after n packets').count(),
   },
   passThrough: true,
   examples: [
@@ -32,35 +30,29 @@ export const captureCommand = defineCommand({
     'lab capture -w - tun-one-arm lan | wireshark -k -i -',
     'lab capture -w rs1.pcap -c 100 tun-one-arm rs1:tunl0 tcp port 80',
   ],
-  async run({ lab, where, filter }, { write, count }) {
-    const engine = createDockerEngine();
-    try {
-      const running = await requireRunningLab(engine, lab);
-      const { container, argv } = await buildTcpdumpCommand(running, where, filter, {
-        pcap: write !== undefined,
-        count,
-      });
+  run: ({ lab, where, filter }, { write, count }) =>
+    withRunningLab(lab, async (engine, running) => {
+      const pcap = write !== undefined;
+      const { container, argv } = await buildTcpdumpCommand(running, where, filter, { pcap, count });
       if (filter.length > 0) await validateFilter(engine, container, argv);
       const file =
-        write === undefined || write === '-'
-          ? undefined
-          : createWriteStream(write, { fd: openRestricted(write, 'w', PRIVATE_MODES.file) });
+        pcap && write !== '-'
+          ? createWriteStream(write, { fd: openRestricted(write, 'w', PRIVATE_MODES.file) })
+          : undefined;
       const writeFailure = new Promise<never>((_, reject) => {
         file?.once('error', (error) => reject(createNoAccessFailure(write ?? '', error.message)));
       });
-      const stdout = write === undefined ? createSanitizedStream('stdout') : file;
-      const captured = execAttached(engine, container, argv, {
-        tty: false,
+      const streams = {
+        stdout: pcap ? file : createSanitizedStream('stdout'),
         stderr: createSanitizedStream('stderr'),
-        ...(stdout ? { stdout } : {}),
-      });
-      const code = await Promise.race([captured, writeFailure]);
+      };
+      const code = await Promise.race([
+        execAttached(engine, container, argv, { tty: false, ...streams }),
+        writeFailure,
+      ]);
       if (file) await new Promise((done) => file.end(done));
       return code;
-    } finally {
-      engine.close();
-    }
-  },
+    }),
 });
 
 /**

@@ -1,17 +1,10 @@
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
-import {
-  type Comparison,
-  compareReports,
-  type MetricChange,
-  SIGNIFICANCE_LEVEL,
-  type VerdictChange,
-} from '../../../report/compare.ts';
+import { type Comparison, compareReports, SIGNIFICANCE_LEVEL } from '../../../report/compare.ts';
 import { readReports } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { PROBE_INTERVAL_MS } from '../../../verify/recording/entries.ts';
-import type { Report } from '../../../verify/results/history.ts';
 import { commonFlags, defineCommand, positional } from '../define-command.ts';
 
 /**
@@ -30,32 +23,22 @@ export const compareCommand = defineCommand({
   flags: { json: commonFlags.json() },
   examples: ['lab compare ./before ./after', 'lab compare ./keepalived-2.2.7 ./keepalived-2.3.3 --json'],
   async run({ before, after }, options) {
-    const beforeReports = readReports(before);
-    const afterReports = readReports(after);
-    const comparison = compareReports(beforeReports, afterReports, PROBE_INTERVAL_MS);
-    if (options.json)
-      printJson({ before: getLabNames(beforeReports), after: getLabNames(afterReports), ...comparison });
-    else print(formatComparison([before, beforeReports], [after, afterReports], comparison));
+    const sides = { before: readSide(before), after: readSide(after) };
+    const comparison = compareReports(sides.before.reports, sides.after.reports, PROBE_INTERVAL_MS);
+    const header = Object.entries(sides).map(([side, { columns }]) => [side, ...columns]);
+    if (options.json) printJson({ before: sides.before.labs, after: sides.after.labs, ...comparison });
+    else print(`${formatColumns(header)}\n${formatComparison(comparison)}`);
     return comparison.changes.some((c) => c.direction === 'worse') ? EXIT_CODES.failed : EXIT_CODES.ok;
   },
 });
 
-type Side = readonly [path: string, reports: readonly Report[]];
-
-function getLabNames(reports: readonly Report[]): readonly string[] {
-  return [...new Set(reports.map((r) => r.lab))];
+function readSide(path: string) {
+  const reports = readReports(path);
+  const labs = [...new Set(reports.map((r) => r.lab))];
+  return { reports, labs, columns: [path, pluralize(reports.length, 'report'), labs.join(', ')] };
 }
 
-function formatComparison(
-  before: Side,
-  after: Side,
-  { changes, unchanged, metricsCompared, metricsSkipped, setup }: Comparison,
-): string {
-  const sideRow = ([path, reports]: Side) => [
-    path,
-    pluralize(reports.length, 'report'),
-    getLabNames(reports).join(', '),
-  ];
+function formatComparison({ changes, unchanged, metricsCompared, metricsSkipped, setup }: Comparison): string {
   const rows = changes.map((c) => [
     c.direction === 'other' ? 'changed' : c.direction,
     c.lab,
@@ -63,10 +46,6 @@ function formatComparison(
     describeChange(c),
   ]);
   return [
-    formatColumns([
-      ['before', ...sideRow(before)],
-      ['after', ...sideRow(after)],
-    ]),
     ...setup,
     ...(rows.length > 0 ? ['', formatColumns(rows)] : []),
     '',
@@ -82,15 +61,12 @@ function formatComparison(
 
 function describeChange(change: Comparison['changes'][number]): string {
   if (change.kind === 'lab') return `${change.before ?? 'tested'}, now ${change.after ?? 'tested'}`;
-  return change.kind === 'verdict' ? describeVerdictChange(change) : describeMetricChange(change);
-}
-
-function describeVerdictChange({ before, after, actual }: VerdictChange): string {
-  const transition = after === undefined ? `${before}, now absent` : `${before ?? 'absent'}, now ${after}`;
-  return after === undefined || after === 'passed' ? transition : `${transition}: ${actual}`;
-}
-
-function describeMetricChange({ metric, unit, before, after, runs, pValue, uncertainty }: MetricChange): string {
+  if (change.kind === 'verdict') {
+    const { before, after, actual } = change;
+    if (after === undefined) return `${before}, now absent`;
+    return `${before ?? 'absent'}, now ${after}${after === 'passed' ? '' : `: ${actual}`}`;
+  }
+  const { metric, unit, before, after, runs, pValue, uncertainty } = change;
   const formatValue = (n: number) => (unit === 'ms' ? formatLatencyMs(n) : String(n));
   const uncertaintyText = uncertainty > 0 ? `, each ± ${formatMs(uncertainty)}` : '';
   const pValueText = pValue < 1e-4 ? 'p < 0.0001' : `p = ${pValue.toFixed(4)}`;

@@ -1,10 +1,10 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
+import { commandError } from '../../../core/errors/failure.ts';
 import { print, printRaw } from '../../../report/terminal/print.ts';
 import { type CompletionShell, completionScripts, SHELLS } from '../completion/completion-scripts.ts';
-import { booleanFlag, type CliCommand, choiceFlag, defineCommand } from '../define-command.ts';
+import { type CliCommand, defineCommand, flag } from '../define-command.ts';
 
 /** `lab completion bash`, `zsh` and `fish`. */
 export function defineScriptCommand(shell: CompletionShell): CliCommand {
@@ -14,22 +14,16 @@ export function defineScriptCommand(shell: CompletionShell): CliCommand {
     fish: '~/.config/fish/completions/lab.fish',
   }[shell];
   return defineCommand({
-    arguments: {},
-    flags: {},
     examples: [`lab completion ${shell} > ${path}`],
-    run: async () => {
-      printRaw(completionScripts[shell]);
-      return EXIT_CODES.ok;
-    },
+    run: async () => printRaw(completionScripts[shell]),
   });
 }
 
 /** `lab completion install`: installs or removes shell completion and prints the affected files. Idempotent. */
 export const completionInstallCommand = defineCommand({
-  arguments: {},
   flags: {
-    shell: choiceFlag('--shell <shell>', 'Shell to install completion for (default: $SHELL)', SHELLS),
-    uninstall: booleanFlag('--uninstall', 'Remove the installed completion'),
+    shell: flag('--shell <shell>', 'Shell to install completion for (default: $SHELL)').choices(SHELLS),
+    uninstall: flag('--uninstall', 'Remove the installed completion'),
   },
   examples: ['lab completion install', 'lab completion install --shell zsh', 'lab completion install --uninstall'],
   async run(_, options) {
@@ -40,10 +34,9 @@ export const completionInstallCommand = defineCommand({
         loginShell === '' ? 'cannot detect the shell from $SHELL' : `completion is not available for ${loginShell}`,
         `use --shell with one of ${SHELLS.join(', ')}`,
       );
-    const { script, rcFile } = getInstallPaths(shell);
-    const lines = options.uninstall ? remove(script, rcFile) : add(shell, script, rcFile);
-    print(lines.join('\n'));
-    return EXIT_CODES.ok;
+    const paths = getInstallPaths(shell);
+    const rcText = paths.rcFile !== undefined && existsSync(paths.rcFile) ? readFileSync(paths.rcFile, 'utf8') : '';
+    print((options.uninstall ? uninstall(paths, rcText) : install(shell, paths, rcText)).join('\n'));
   },
 });
 
@@ -65,13 +58,14 @@ function getInstallPaths(shell: CompletionShell): InstallPaths {
   return { script: join(config, 'fish', 'completions', 'lab.fish') };
 }
 
-function add(shell: CompletionShell, script: string, rcFile: string | undefined): readonly string[] {
+function install(shell: CompletionShell, { script, rcFile }: InstallPaths, rcText: string): readonly string[] {
   mkdirSync(dirname(script), { recursive: true });
   writeFileSync(script, completionScripts[shell]);
-  const rcText = rcFile === undefined ? '' : readIfExists(rcFile);
   const isInstalled = rcText.includes(BEGIN_MARKER);
+  const separator = rcText === '' || rcText.endsWith('\n') ? '' : '\n';
+  const quotedScript = `'${script.replaceAll("'", `'\\''`)}'`;
   if (rcFile !== undefined && !isInstalled)
-    writeFileSync(rcFile, `${withTrailingNewline(rcText)}${BEGIN_MARKER}\n. ${shellQuote(script)}\n${END_MARKER}\n`);
+    writeFileSync(rcFile, `${rcText}${separator}${BEGIN_MARKER}\n. ${quotedScript}\n${END_MARKER}\n`);
   return [
     `installed ${shell} completion in ${script}`,
     ...(rcFile === undefined ? [] : [isInstalled ? `${rcFile} already loads it` : `updated ${rcFile} to load it`]),
@@ -79,24 +73,11 @@ function add(shell: CompletionShell, script: string, rcFile: string | undefined)
   ];
 }
 
-function remove(script: string, rcFile: string | undefined): readonly string[] {
-  const text = rcFile === undefined ? '' : readIfExists(rcFile);
-  const remaining = text.replace(new RegExp(`^${BEGIN_MARKER}\n(?:.*\n)*?${END_MARKER}\n?`, 'm'), '');
-  const wasInstalled = existsSync(script) || remaining !== text;
+function uninstall({ script, rcFile }: InstallPaths, rcText: string): readonly string[] {
+  const remaining = rcText.replace(new RegExp(`^${BEGIN_MARKER}\n(?:.*\n)*?${END_MARKER}\n?`, 'm'), '');
+  const wasInstalled = existsSync(script) || remaining !== rcText;
   rmSync(script, { force: true });
-  if (rcFile !== undefined && remaining !== text) writeFileSync(rcFile, remaining);
+  if (rcFile !== undefined && remaining !== rcText) writeFileSync(rcFile, remaining);
   if (!wasInstalled) return ['completion is not installed'];
-  return [`removed ${script}`, ...(remaining === text ? [] : [`removed the completion lines from ${rcFile}`])];
-}
-
-function readIfExists(path: string): string {
-  return existsSync(path) ? readFileSync(path, 'utf8') : '';
-}
-
-function withTrailingNewline(text: string): string {
-  return text === '' || text.endsWith('\n') ? text : `${text}\n`;
-}
-
-function shellQuote(path: string): string {
-  return `'${path.replaceAll("'", `'\\''`)}'`;
+  return [`removed ${script}`, ...(remaining === rcText ? [] : [`removed the completion lines from ${rcFile}`])];
 }

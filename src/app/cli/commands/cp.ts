@@ -3,23 +3,22 @@ import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
+import { commandError } from '../../../core/errors/failure.ts';
 import { createNoAccessFailure, openRestricted, PRIVATE_MODES } from '../../../core/util/safe-files.ts';
 import { shellCommand } from '../../../core/util/shell.ts';
 import { requireNodeContainer, requireRunningLab } from '../../../deploy/observe.ts';
-import type { Engine } from '../../../runtime/engine/engine.ts';
+import type { ExecStream } from '../../../runtime/engine/engine.ts';
 import { raceWithAbort } from '../../../runtime/engine/streams.ts';
-import { defineCommand, positional } from '../define-command.ts';
+import { commonArguments, defineCommand, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
 /** `lab cp`: copies one file into or out of a node, as its programs see it. Folders would let a node choose local paths. */
 export const cpCommand = defineCommand({
   arguments: {
-    lab: positional('<lab>', 'Name of a running lab', 'running lab'),
+    lab: commonArguments.requiredRunningLab,
     source: positional('<source>', 'File to copy: a local path, or NODE:PATH', 'file'),
     destination: positional('<destination>', 'File or existing folder: NODE:PATH, or a local path', 'file'),
   },
-  flags: {},
   notes: [
     'A file in a node lasts until the node is recreated; to keep it, list it under `files` in the lab file.',
     'Write a local path that contains a colon as ./NAME. Only you can read a file that is copied from a node.',
@@ -35,11 +34,13 @@ export const cpCommand = defineCommand({
       throw commandError(`cannot copy ${source}: not a file`);
     await withSession({ quiet: true }, async ({ engine, signal }) => {
       const { id } = await requireNodeContainer(await requireRunningLab(engine, lab), remote.node);
-      const node = { engine, container: id, signal };
-      const reason = await (to ? upload(node, source, to.path) : download(node, remote.path, destination));
-      if (reason !== undefined) throw commandError(`cannot copy ${source}: ${reason}`);
+      const run: NodeRunner = async (command, input = Readable.from([]), readOutput = text) => {
+        const child = await engine.execStream(id, ['nodectl', 'exec', '--', ...command], {});
+        const reason = await waitForTransfer(child, input, readOutput, signal);
+        if (reason !== undefined) throw commandError(`cannot copy ${source}: ${reason}`);
+      };
+      await (to ? upload(run, source, to.path) : download(run, remote.path, destination));
     });
-    return EXIT_CODES.ok;
   },
 });
 
@@ -48,43 +49,33 @@ function parseNodePath(argument: string): { readonly node: string; readonly path
   return node === undefined || path === undefined ? undefined : { node, path };
 }
 
-interface NodeConnection {
-  readonly engine: Engine;
-  readonly container: string;
-  readonly signal: AbortSignal;
-}
+type OutputReader = (stdout: Readable) => Promise<unknown>;
+/** Runs a command in the node, by default without input and output. Throws a Failure if it fails. */
+type NodeRunner = (command: readonly string[], input?: Readable, readOutput?: OutputReader) => Promise<void>;
 
-/** Writes a local file to a node, with its permissions. Returns an error message on failure. */
-function upload(node: NodeConnection, file: string, path: string): Promise<string | undefined> {
+/** Writes a local file to a node, with its permissions. */
+function upload(run: NodeRunner, file: string, path: string): Promise<void> {
   const script = 'file=$1; if [ -d "$1" ]; then file=$1/$2; fi; cat > "$file" && chmod "$3" -- "$file"';
   const mode = (statSync(file).mode & 0o777).toString(8);
-  return runInNode(node, shellCommand(script, path, basename(file), mode), createReadStream(file), text);
+  return run(shellCommand(script, path, basename(file), mode), createReadStream(file));
 }
 
-/** Writes a node's file to this machine. Returns an error message on failure. */
-async function download(node: NodeConnection, path: string, destination: string): Promise<string | undefined> {
+/** Writes a node's file to this machine. */
+async function download(run: NodeRunner, path: string, destination: string): Promise<void> {
   // A mistyped path must not empty the destination.
-  const check = '[ -f "$1" ] || { echo not a file >&2; exit 1; }';
-  const problem = await runInNode(node, shellCommand(check, path), Readable.from([]), text);
-  if (problem !== undefined) return problem;
+  await run(shellCommand('[ -f "$1" ] || { echo not a file >&2; exit 1; }', path));
   const isFolder = statSync(destination, { throwIfNoEntry: false })?.isDirectory();
   const file = isFolder ? join(destination, basename(path)) : destination;
   const output = createWriteStream(file, { fd: openRestricted(file, 'w', PRIVATE_MODES.file) });
-  return runInNode(node, ['cat', '--', path], Readable.from([]), (stdout) =>
+  await run(['cat', '--', path], Readable.from([]), (stdout) =>
     pipeline(stdout, output).catch((error: Error) => {
       throw createNoAccessFailure(file, error.message);
     }),
   );
 }
 
-/** Runs a command in a node. Returns an error message if it fails. */
-async function runInNode(
-  { engine, container, signal }: NodeConnection,
-  command: readonly string[],
-  input: Readable,
-  readOutput: (stdout: Readable) => Promise<unknown>,
-): Promise<string | undefined> {
-  const child = await engine.execStream(container, ['nodectl', 'exec', '--', ...command], {});
+/** Connects a command's streams and waits for it to exit. Returns an error message if it fails. */
+async function waitForTransfer(child: ExecStream, input: Readable, readOutput: OutputReader, signal: AbortSignal) {
   // A script that fails stops reading, and its exit code reports that.
   input.pipe(child.stdin.on('error', () => undefined));
   const inputFailure = new Promise<never>((_, reject) => input.once('error', reject));

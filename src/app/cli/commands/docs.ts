@@ -1,13 +1,13 @@
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
-import { createServer, type Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { createServer } from 'node:http';
 import { join } from 'node:path';
 import sirv from 'sirv';
-import { commandError, EXIT_CODES, environmentError } from '../../../core/errors/failure.ts';
+import { commandError } from '../../../core/errors/failure.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
 import { PACKAGE_ROOT } from '../../../core/util/folders.ts';
 import { isTerminal, print } from '../../../report/terminal/print.ts';
+import { listenOnLoopback } from '../../live/listen.ts';
 import { openBrowser } from '../browser.ts';
 import { commonFlags, defineCommand, positional } from '../define-command.ts';
 
@@ -16,16 +16,15 @@ export const docsCommand = defineCommand({
   arguments: {
     topic: positional('[topic]', 'Page, mode, scheduler, fault, check, command, lab or lint rule', 'none'),
   },
-  flags: {
-    ...commonFlags.server(),
-  },
+  flags: commonFlags.server(),
   notes: ['The manual works offline. It is served on the loopback address until you press Ctrl-C.'],
   examples: ['lab docs', 'lab docs dr', 'lab docs kill', 'lab docs failover.outage'],
   async run({ topic = 'index' }, { port = 0, open }) {
     const path = findTopic(topic);
-    const server = await serveSite(port);
+    // sirv lists the folder once, and serves nothing but those files.
+    const server = createServer(sirv(SITE_DIR));
+    const url = `http://127.0.0.1:${await listenOnLoopback(server, port)}${path}`;
     const interrupted = Promise.race(['SIGINT', 'SIGTERM'].map((signal) => once(process, signal)));
-    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
     print(url);
     if (isTerminal('stdout')) {
       print('Press Ctrl-C to stop.');
@@ -34,7 +33,6 @@ export const docsCommand = defineCommand({
     await interrupted;
     server.close();
     server.closeAllConnections();
-    return EXIT_CODES.ok;
   },
 });
 
@@ -57,17 +55,4 @@ function findTopic(word: string): string {
       'run `lab docs` to open and search the manual',
     );
   return path;
-}
-
-async function serveSite(port: number): Promise<Server> {
-  // sirv lists the folder once, and serves nothing but those files.
-  const server = createServer(sirv(SITE_DIR));
-  await once(server.listen(port, '127.0.0.1'), 'listening').catch((error: NodeJS.ErrnoException) => {
-    throw environmentError(
-      'no-port',
-      `cannot listen on port ${port} (${error.code ?? error.message})`,
-      'choose another --port, or omit it to use a free one',
-    );
-  });
-  return server;
 }

@@ -12,7 +12,7 @@ import {
 } from '../../../deploy/kernels/choose-kernels.ts';
 import type { Driver } from '../../../nodes/drivers/driver.ts';
 import { DEFAULT_DRIVER, drivers, listAvailableImages } from '../../../nodes/drivers/index.ts';
-import { getImageTag, type Image, NODE_IMAGE } from '../../../nodes/images/images.ts';
+import { getImageTag, NODE_IMAGE } from '../../../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../../../nodes/kernels/index.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
@@ -20,18 +20,16 @@ import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { getImageStates } from '../../../runtime/images/image-state.ts';
 import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
-import { booleanFlag, choiceFlag, commonFlags, defineCommand, positional } from '../define-command.ts';
+import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
 export const doctorCommand = defineCommand({
   arguments: { lab: positional('[lab]', 'Show which kernel each node of this lab would use, and why', 'lab') },
   flags: {
     json: commonFlags.json(),
-    refresh: booleanFlag('--refresh', 'Probe the kernels again instead of using cached results'),
+    refresh: flag('--refresh', 'Probe the kernels again instead of using cached results'),
     dpvs: commonFlags.dpvs(),
-    kernel: choiceFlag(
-      '--kernel <kernel>',
-      'With a lab: kernel for nodes that need features such as IPVS',
+    kernel: flag('--kernel <kernel>', 'With a lab: kernel for nodes that need features such as IPVS').choices(
       KERNEL_CHOICES,
     ),
   },
@@ -43,19 +41,17 @@ export const doctorCommand = defineCommand({
 const SETTINGS = ['LAB_REGISTRY', 'LAB_PUSHED', 'LAB_DPVS', 'LAB_KEEPALIVED', 'LAB_QEMU', 'LAB_FRR'];
 
 /** `lab doctor LAB`: shows which kernel each node would use on this engine, and why. Builds missing images. */
-async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<number> {
+async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<void> {
   const lab = loadLab(argument, options);
-  const rows = await withSession({}, async ({ engine, emit }) => {
-    const ensure = (images: readonly Image[]) => ensureImages(engine, images, (text) => emit({ type: 'note', text }));
-    await ensure(getLabImages(lab));
+  const rows = await withSession({}, async ({ engine, note }) => {
+    await ensureImages(engine, getLabImages(lab), note);
     const engineError = await probeContainerCreation(engine);
     if (engineError) throw engineError;
-    const chosen = await explainKernels(engine, lab, (image) => ensure([image]));
+    const chosen = await explainKernels(engine, lab, (image) => ensureImages(engine, [image], note));
     return [...chosen].map(([node, { kernel, reason }]) => ({ node, kernel, reason }));
   });
   if (options.json) printJson(rows);
   else print(formatColumns([['NODE', 'KERNEL', 'REASON'], ...rows.map((r) => [r.node, r.kernel, r.reason])]));
-  return EXIT_CODES.ok;
 }
 
 /**
@@ -64,73 +60,65 @@ async function runLabDoctor(argument: string, options: LabOptions & { json?: boo
  */
 async function runDoctor(options: { json?: boolean; refresh?: boolean; dpvs?: string }): Promise<number> {
   applyBuildOverrides(options);
-  const diagnosis = await withSession({ quiet: true }, async ({ engine }) => {
-    const info = await engine.info();
-    const images = await getImageStates(engine, listAvailableImages());
-    const engineError = await probeContainerCreation(engine);
-    const names = engineError ? [] : (Object.keys(kernels) as KernelName[]);
-    const choices = [];
-    for (const [driver, name] of Object.values(drivers).flatMap((d) => names.map((n) => [d, n] as const))) {
-      if (kernels[name].isGuest && !driver.supportsGuestKernels) continue;
-      const support = await checkKernelSupport(engine, name, driver, { skipCache: options.refresh ?? false });
-      choices.push({ name, driver: driver.name, ...support });
-    }
-    const disk = statfsSync(tmpdir());
-    return {
-      engineError,
-      engine: info,
-      images,
-      umlPackage: (await engine.inspectImage(getImageTag(NODE_IMAGE)))?.labels[LABEL.uml],
-      kernels: choices,
-      builds: Object.values(drivers).flatMap((d) =>
-        d.describeBuild ? [{ driver: d.name, from: d.describeBuild(), missing: d.checkBuild() }] : [],
-      ),
-      auto: choices.find((k) => k.usable && k.driver === DEFAULT_DRIVER)?.name,
-      settings: SETTINGS.flatMap((name) => (process.env[name] ? [{ name, value: process.env[name] }] : [])),
-      disk: { path: tmpdir(), freeGb: Math.round((disk.bavail * disk.bsize) / 1e8) / 10 },
-    };
-  });
-  const { engineError, ...output } = diagnosis;
+  const host = await withSession({ quiet: true }, ({ engine }) => inspectHost(engine, options.refresh ?? false));
+  const { engineError, ...output } = host;
   if (options.json) printJson(output);
-  else {
-    const { engine } = diagnosis;
-    /** If a driver has no build, its kernels are omitted and the build row gives the reason. */
-    const hasDriverBuild = (k: { driver: string }) =>
-      !diagnosis.builds.some((b) => b.driver === k.driver && b.missing !== undefined);
-    const noKernel =
-      diagnosis.umlPackage === undefined
-        ? 'unknown until the images are built'
-        : 'no available kernel can run a director';
-    print(
-      formatColumns([
-        ['engine', `${engine.name} ${engine.version}, API ${engine.apiVersion}, at ${engine.address}`],
-        [
-          'machine',
-          `${engine.os}, kernel ${engine.kernel}, ${engine.arch}, ${engine.cpus} CPUs, ${Math.round(engine.memory / 2 ** 30)} GiB`,
-        ],
-        ...diagnosis.kernels
-          .filter(hasDriverBuild)
-          .map((k) => [
-            `kernel ${k.name}${k.driver === DEFAULT_DRIVER ? '' : ` with ${k.driver}`}`,
-            `${describeUsability(k.usable)}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.reason}`,
-          ]),
-        ...diagnosis.builds.map((b) => [`${b.driver} build`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
-        [
-          'User-Mode Linux',
-          diagnosis.umlPackage === undefined ? 'unknown: the image is missing' : `package ${diagnosis.umlPackage}`,
-        ],
-        ...(engineError ? [] : [['kernel auto', diagnosis.auto ?? noKernel]]),
-        ...diagnosis.images.map((i) => [
-          `image ${i.name}`,
-          i.present ? `${i.tag}, ${Math.round(i.bytes / 1e6)} MB` : `${i.tag} is missing`,
-        ]),
-        ...diagnosis.settings.map((s) => [s.name, s.value ?? '']),
-        ['disk', `${diagnosis.disk.freeGb} GB free at ${diagnosis.disk.path}`],
-      ]),
-    );
-  }
+  else print(formatHost(host));
   if (engineError) throw engineError;
-  return diagnosis.auto === undefined ? EXIT_CODES.environment : EXIT_CODES.ok;
+  return host.auto === undefined ? EXIT_CODES.environment : EXIT_CODES.ok;
+}
+
+async function inspectHost(engine: Engine, skipCache: boolean) {
+  const info = await engine.info();
+  const images = await getImageStates(engine, listAvailableImages());
+  const engineError = await probeContainerCreation(engine);
+  const choices = [];
+  for (const driver of engineError ? [] : Object.values(drivers))
+    for (const name of Object.keys(kernels) as KernelName[])
+      if (!kernels[name].isGuest || driver.supportsGuestKernels)
+        choices.push({ name, driver: driver.name, ...(await checkKernelSupport(engine, name, driver, skipCache)) });
+  const disk = statfsSync(tmpdir());
+  return {
+    engineError,
+    engine: info,
+    images,
+    umlPackage: (await engine.inspectImage(getImageTag(NODE_IMAGE)))?.labels[LABEL.uml],
+    kernels: choices,
+    builds: Object.values(drivers).flatMap((d) =>
+      d.describeBuild ? [{ driver: d.name, from: d.describeBuild(), missing: d.checkBuild() }] : [],
+    ),
+    auto: choices.find((k) => k.usable && k.driver === DEFAULT_DRIVER)?.name,
+    settings: SETTINGS.flatMap((name) => (process.env[name] ? [{ name, value: process.env[name] }] : [])),
+    disk: { path: tmpdir(), freeGb: Math.round((disk.bavail * disk.bsize) / 1e8) / 10 },
+  };
+}
+
+function formatHost(host: Awaited<ReturnType<typeof inspectHost>>): string {
+  const { engine, builds, umlPackage, disk } = host;
+  const memoryGib = Math.round(engine.memory / 2 ** 30);
+  // If a driver has no build, its kernels are omitted and the build row gives the reason.
+  const shownKernels = host.kernels.filter(
+    (k) => !builds.some((b) => b.driver === k.driver && b.missing !== undefined),
+  );
+  const noKernel =
+    umlPackage === undefined ? 'unknown until the images are built' : 'no available kernel can run a director';
+  return formatColumns([
+    ['engine', `${engine.name} ${engine.version}, API ${engine.apiVersion}, at ${engine.address}`],
+    ['machine', `${engine.os}, kernel ${engine.kernel}, ${engine.arch}, ${engine.cpus} CPUs, ${memoryGib} GiB`],
+    ...shownKernels.map((k) => [
+      `kernel ${k.name}${k.driver === DEFAULT_DRIVER ? '' : ` with ${k.driver}`}`,
+      `${describeUsability(k.usable)}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.reason}`,
+    ]),
+    ...builds.map((b) => [`${b.driver} build`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
+    ['User-Mode Linux', umlPackage === undefined ? 'unknown: the image is missing' : `package ${umlPackage}`],
+    ...(host.engineError ? [] : [['kernel auto', host.auto ?? noKernel]]),
+    ...host.images.map((i) => [
+      `image ${i.name}`,
+      i.present ? `${i.tag}, ${Math.round(i.bytes / 1e6)} MB` : `${i.tag} is missing`,
+    ]),
+    ...host.settings.map((s) => [s.name, s.value ?? '']),
+    ['disk', `${disk.freeGb} GB free at ${disk.path}`],
+  ]);
 }
 
 function describeUsability(usable: boolean | undefined): string {
@@ -139,12 +127,7 @@ function describeUsability(usable: boolean | undefined): string {
 }
 
 /** Probes a kernel with a driver, unless a required build or image is missing. Without the image, `usable` is undefined. */
-async function checkKernelSupport(
-  engine: Engine,
-  name: KernelName,
-  driver: Driver,
-  options: { readonly skipCache: boolean },
-) {
+async function checkKernelSupport(engine: Engine, name: KernelName, driver: Driver, skipCache: boolean) {
   const buildProblem = driver.checkBuild() ?? kernels[name].validateCustomBuild?.();
   if (buildProblem !== undefined) return { usable: false, version: '', reason: buildProblem };
   const tag = getImageTag(getImageWithKernel(name, driver));
@@ -152,7 +135,7 @@ async function checkKernelSupport(
     const flag = listAvailableImages().map(getImageTag).includes(tag) ? '' : ' --all';
     return { usable: undefined, version: '', reason: `its image is missing; run \`lab images build${flag}\`` };
   }
-  return probeKernel(engine, name, driver, options);
+  return probeKernel(engine, name, driver, { skipCache });
 }
 
 /**

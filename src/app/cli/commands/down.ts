@@ -1,7 +1,7 @@
 import { didYouMean } from '../../../core/text/suggest.ts';
 import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
-import { booleanFlag, defineCommand, positional } from '../define-command.ts';
+import { defineCommand, flag, positional } from '../define-command.ts';
 import { readLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
@@ -10,21 +10,20 @@ export const downCommand = defineCommand({
   arguments: {
     labs: positional('[labs...]', 'Names or folders of running labs (default: that of ./lab.yaml)', 'running lab'),
   },
-  flags: { all: booleanFlag('--all', 'Remove all labs on this engine') },
+  flags: { all: flag('--all', 'Remove all labs on this engine') },
   examples: ['lab down fnat-keepalived', 'lab down --all'],
   async run({ labs }, options) {
     const names = labs.length > 0 || options.all ? labs : [readLabName()];
-    await withSession({}, async ({ engine, emit }) => {
+    await withSession({}, async ({ engine, emit, note }) => {
       const running = (await listDeployments(engine)).map((r) => r.name);
       const targets = options.all ? running : names;
       await Promise.all(
         targets.map(async (name) => {
           const removed = await takeDown(engine, name, emit);
-          if (removed === 0) emit({ type: 'note', text: `${name} is not running${didYouMean(name, running)}` });
+          if (removed === 0) note(`${name} is not running${didYouMean(name, running)}`);
         }),
       );
-      if (targets.length === 0) emit({ type: 'note', text: 'no lab is running' });
+      if (targets.length === 0) note('no lab is running');
     });
-    return 0;
   },
 });

@@ -1,22 +1,22 @@
 import type { Readable, Writable } from 'node:stream';
+import type { RunningLab } from '../../../deploy/lab-state.ts';
 import { requireRunningLab, requireRunningNode } from '../../../deploy/observe.ts';
 import { exitOnClosedStdout } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import type { Engine, ExecStream } from '../../../runtime/engine/engine.ts';
 import { type SignalableExec, startSignalableExec } from '../../../runtime/engine/exec-runner.ts';
-import { defineCommand, positional } from '../define-command.ts';
+import { commonArguments, defineCommand, positional } from '../define-command.ts';
 
 const UNFILTERED_NOTE =
   "It runs in the node's guest kernel, if there is one. Control characters in its output are not filtered.";
 
 const nodeArguments = {
-  lab: positional('<lab>', 'Name of a running lab', 'running lab'),
+  lab: commonArguments.requiredRunningLab,
   node: positional('<node>', 'Node name', 'node'),
 };
 
 export const execCommand = defineCommand({
   arguments: { ...nodeArguments, command: positional('<command...>', 'Command to run (after --)', 'command') },
-  flags: {},
   passThrough: true,
   notes: [UNFILTERED_NOTE],
   examples: [
@@ -29,7 +29,6 @@ export const execCommand = defineCommand({
 
 export const interactiveShellCommand = defineCommand({
   arguments: nodeArguments,
-  flags: {},
   notes: [UNFILTERED_NOTE],
   examples: ['lab shell fnat-keepalived lb1'],
   run: (args) => runExec(args.lab, args.node, ['bash', '-i']),
@@ -41,13 +40,20 @@ const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 
  * `lab exec`: runs a command in a node (in its guest kernel, if any), passing streams and signals through. Returns the
  * command's exit code.
  */
-async function runExec(name: string, node: string, command: readonly string[]): Promise<number> {
-  const engine = createDockerEngine();
-  try {
-    const container = await requireRunningNode(await requireRunningLab(engine, name), node);
+function runExec(name: string, node: string, command: readonly string[]): Promise<number> {
+  return withRunningLab(name, async (engine, running) => {
+    const container = await requireRunningNode(running, node);
     const tty = process.stdin.isTTY === true && process.stdout.isTTY === true;
     const argv = command[0] === '--' ? command.slice(1) : command;
-    return await execAttached(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });
+    return execAttached(engine, container.id, ['nodectl', 'exec', '--', ...argv], { tty });
+  });
+}
+
+/** Connects to a running lab. Unlike a session, this leaves signals to the command that `work` attaches to. */
+export async function withRunningLab<T>(name: string, work: (engine: Engine, running: RunningLab) => Promise<T>) {
+  const engine = createDockerEngine();
+  try {
+    return await work(engine, await requireRunningLab(engine, name));
   } finally {
     engine.close();
   }
@@ -61,19 +67,16 @@ export async function execAttached(
   engine: Engine,
   container: string,
   argv: readonly string[],
-  options: { tty: boolean; stdout?: Writable; stderr?: Writable },
+  { tty, stdout, stderr }: { tty: boolean; stdout?: Writable | undefined; stderr?: Writable },
 ): Promise<number> {
   exitOnClosedStdout();
-  const child = await startSignalableExec(engine, container, argv, {
-    tty: options.tty,
-    term: process.env['TERM'] ?? 'xterm',
-  });
-  const detach = options.tty ? attachTerminal(child) : forwardSignals(child);
+  const child = await startSignalableExec(engine, container, argv, { tty, term: process.env['TERM'] ?? 'xterm' });
+  const detach = tty ? attachTerminal(child) : forwardSignals(child);
   try {
     process.stdin.pipe(child.stdin);
     await Promise.all([
-      forward(child.stdout, options.stdout ?? process.stdout),
-      forward(child.stderr, options.stderr ?? process.stderr),
+      forward(child.stdout, stdout ?? process.stdout),
+      forward(child.stderr, stderr ?? process.stderr),
     ]);
     return await child.exit;
   } finally {

@@ -1,4 +1,4 @@
-import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
+import { commandError } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { listServices } from '../../../core/model/lookup.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
@@ -29,7 +29,6 @@ export const explainCommand = defineCommand({
     const walkthroughs = selectWalkthroughs(await findLabDefinition(lab, options), service);
     if (options.json) printJson(walkthroughs);
     else print(walkthroughs.map(renderWalkthrough).join('\n'));
-    return EXIT_CODES.ok;
   },
 });
 

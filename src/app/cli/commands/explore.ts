@@ -18,16 +18,7 @@ import { type Exploration, explore } from '../../../verify/scenario/explore.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import { observeScripts } from '../../../verify/scripts/observe.ts';
 import { loadLab } from '../../library/load-lab.ts';
-import {
-  choiceFlag,
-  commonArguments,
-  commonFlags,
-  countFlag,
-  defineCommand,
-  durationFlag,
-  negatedFlag,
-  stringFlag,
-} from '../define-command.ts';
+import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
 import { importSingleLab } from './import.ts';
@@ -37,38 +28,34 @@ import { getRunSettings } from './test-options.ts';
 export const exploreCommand = defineCommand({
   arguments: { lab: commonArguments.labOrFiles },
   flags: {
-    budget: durationFlag('--budget <time>', 'How long to try pairs of faults, after the single ones').withDefault(
-      60_000,
-      '60s',
-    ),
-    pairs: negatedFlag('--no-pairs', 'Try only single faults'),
-    clock: choiceFlag(
+    budget: flag('--budget <time>', 'How long to try pairs of faults, after the single ones')
+      .duration()
+      .withDefault(60_000, '60s'),
+    pairs: flag('--no-pairs', 'Try only single faults'),
+    clock: flag(
       '--clock <clock>',
       'The clock of every run; `auto` is virtual time if the lab supports it and gains from it (default: auto)',
-      CLOCK_CHOICES,
-    ),
-    seed: countFlag('--seed <n>', 'Repeat the exploration that reported this seed', 2 ** 32),
+    ).choices(CLOCK_CHOICES),
+    seed: flag('--seed <n>', 'Repeat the exploration that reported this seed').count(2 ** 32),
     jobs: commonFlags.jobs('faults to try'),
     ...commonFlags.lab(),
     allowOutside: commonFlags.allowOutside(),
     json: commonFlags.json(),
     timeout: commonFlags.timeout(),
-    report: stringFlag('--report <dir>', 'Save report.html and the evidence of every run to this folder', 'folder'),
+    report: flag('--report <dir>', 'Save report.html and the evidence of every run to this folder', 'folder'),
   },
   examples: ['lab explore fnat-keepalived --no-pairs', 'lab explore ./lab.yaml --budget 10m --report out'],
   async run({ lab: args }, options) {
     const argument = importSingleLab(args, options);
     const loaded = loadLab(argument, options);
     const seed = options.seed ?? createSeed();
-    return withSession(options.json ? { quiet: true } : {}, async ({ engine, emit, signal }) => {
-      const lab = {
-        ...(await observeScripts(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout })),
-        scenario: [],
-      };
+    return withSession({ quiet: options.json }, async ({ engine, emit, note, signal }) => {
+      const observed = await observeScripts(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout });
+      const lab = { ...observed, scenario: [] };
       await ensureLabImages(engine, lab, emit);
       const capacity = await measureCapacity(engine, options.jobs);
       const clock = options.clock ?? lab.clock ?? 'auto';
-      const exploration = await withReportFolder(options.report, emit, async ({ report: root }) => {
+      const exploration = await withReportFolder(options.report, emit, async (root) => {
         let hasStartedWell = false;
         const runStep = async (step: Step, index: number) => {
           const copy = { ...lab, name: `${lab.name}-${index}`, scenario: [step] };
@@ -98,7 +85,7 @@ export const exploreCommand = defineCommand({
           emit,
         });
         writeSummaryFile(root, TRIALS_FILE, toPrintableJson(result.trials, 2));
-        if (tryWriteHtmlReport(options.report, emit)) emit({ type: 'note', text: `report: ${root}` });
+        if (tryWriteHtmlReport(options.report, emit)) note(`report: ${root}`);
         return result;
       });
       if (options.json) printJson({ lab: lab.name, seed, ...exploration });
@@ -127,26 +114,19 @@ function formatExploration(lab: Lab, seed: number, { trials, untriedPairs }: Exp
   const isSingle = ({ faults }: Trial) => faults.length === 1;
   const failed = trials.filter(({ verdict }) => verdict === 'failed');
   const pointsOfFailure = trials.filter((trial) => isSingle(trial) && trial.outage === 'until-healed');
+  const shorten = (text: string) => (text.length > MAX_FINDING_CHARS ? `${text.slice(0, MAX_FINDING_CHARS)}…` : text);
   const rows = trials.map((trial) => [
     trial.faults.join(' + '),
     describeImpact(trial),
     trial.verdict,
-    escapeUnprintable(
-      trial.finding.length > MAX_FINDING_CHARS ? `${trial.finding.slice(0, MAX_FINDING_CHARS)}…` : trial.finding,
-    ),
+    escapeUnprintable(shorten(trial.finding)),
   ]);
+  const steps = failed.map(({ step }) => `  ${step}`);
   const singleCount = trials.filter(isSingle).length;
   return [
     formatColumns([['FAULT', 'OUTAGE', 'VERDICT', 'FINDING'], ...rows]),
     '',
-    ...(failed[0]
-      ? [
-          'To repeat the failures, add these steps to the lab file:',
-          'scenario:',
-          ...failed.map(({ step }) => `  ${step}`),
-          '',
-        ]
-      : []),
+    ...(failed[0] ? ['To repeat the failures, add these steps to the lab file:', 'scenario:', ...steps, ''] : []),
     `${lab.name}: ${pluralize(singleCount, 'single fault')} and ${trials.length - singleCount} of ${pluralize(trials.length - singleCount + untriedPairs, 'pair')}, seed ${seed}`,
     `${failed.length} failed; ${pluralize(pointsOfFailure.length, 'single fault')} caused a lasting outage`,
   ].join('\n');

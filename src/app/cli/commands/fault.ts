@@ -1,3 +1,4 @@
+import type { Fault } from '../../../core/model/step.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
 import { LabExecutor } from '../../../deploy/executor.ts';
@@ -12,6 +13,7 @@ import { commonArguments, commonFlags, defineCommand, positional } from '../defi
 import { readLabName } from '../select.ts';
 import { withSession } from '../session.ts';
 
+/** `lab fault`: injects a fault in a running lab, which stays active until `lab heal`. Without a fault, lists the active ones. */
 export const faultCommand = defineCommand({
   arguments: {
     lab: positional(
@@ -21,16 +23,27 @@ export const faultCommand = defineCommand({
     ),
     fault: positional('[fault]', 'Fault to inject, such as kill:lb1 (omit to list active faults)', 'fault'),
   },
-  flags: {},
   examples: [
     'lab fault',
     'lab fault fnat-keepalived kill:lb1',
     'lab fault fnat-keepalived cut:lb1@lan',
     'lab fault fnat-keepalived',
   ],
-  run: ({ lab, fault }) => (lab === undefined ? listFaultKinds() : runFault(...assignArguments(lab, fault))),
+  async run({ lab, fault: text }) {
+    if (lab === undefined)
+      return print(formatColumns(FAULT_KINDS.map((kind) => [formatFaultSyntax(kind), faultDefinitions[kind].summary])));
+    await withLabAndFault(lab, text, async (executor, fault) => {
+      if (fault) {
+        const injectedAtUs = await injectPersistentFault(executor, fault);
+        return print(`${formatTime(injectedAtUs)} ${faultDefinitions[fault.kind].describe(fault)[0]}`);
+      }
+      const active = await readJournal(executor);
+      print(active.length === 0 ? 'no active faults' : active.map(describeJournalEntry).join('\n'));
+    });
+  },
 });
 
+/** `lab heal`: heals a fault, or everything that is active in the lab: see healAll. */
 export const healCommand = defineCommand({
   arguments: {
     lab: commonArguments.runningLab,
@@ -38,45 +51,27 @@ export const healCommand = defineCommand({
   },
   flags: { timeout: commonFlags.timeout() },
   examples: ['lab heal fnat-keepalived', 'lab heal fnat-keepalived kill:lb1'],
-  run: ({ lab = readLabName(), fault }, { timeout }) => runHeal(...assignArguments(lab, fault), timeout),
+  run: ({ lab = readLabName(), fault: text }, { timeout }) =>
+    withLabAndFault(lab, text, (executor, fault) =>
+      healAll(executor, fault, timeout, (healed) =>
+        print(healed.timeUs === undefined ? healed.text : `${formatTime(healed.timeUs)} ${healed.text}`),
+      ),
+    ),
 });
 
-/** Returns the lab and the fault. A single argument is a fault if it has a colon, which no lab name has. */
-function assignArguments(first: string, second: string | undefined): [lab: string, fault: string | undefined] {
-  return second === undefined && first.includes(':') ? [readLabName(), first] : [first, second];
-}
-
-/** `lab fault` without arguments: lists all faults with their syntax. */
-async function listFaultKinds(): Promise<number> {
-  print(formatColumns(FAULT_KINDS.map((kind) => [formatFaultSyntax(kind), faultDefinitions[kind].summary])));
-  return 0;
-}
-
-/** `lab fault`: injects a fault in a running lab, which stays active until `lab heal`. Without a fault, lists the active ones. */
-async function runFault(name: string, text: string | undefined): Promise<number> {
-  return withSession({ quiet: true }, async ({ engine, signal }) => {
+/** Finds the lab and parses the fault. A single argument is a fault if it has a colon, which no lab name has. */
+async function withLabAndFault(
+  first: string,
+  second: string | undefined,
+  work: (executor: LabExecutor, fault: Fault | undefined) => Promise<unknown>,
+): Promise<void> {
+  const [name, text] = second === undefined && first.includes(':') ? [readLabName(), first] : [first, second];
+  await withSession({ quiet: true }, async ({ engine, signal }) => {
     const executor = new LabExecutor(engine, await requireRunningLab(engine, name), signal);
-    if (text === undefined) {
-      const active = await readJournal(executor);
-      print(active.length === 0 ? 'no active faults' : active.map(describeJournalEntry).join('\n'));
-      return 0;
-    }
-    const fault = parseFaultOrThrow(executor.lab, text);
-    const injectedAtUs = await injectPersistentFault(executor, fault);
-    print(`${new Date(injectedAtUs / 1000).toISOString()} ${faultDefinitions[fault.kind].describe(fault)[0]}`);
-    return 0;
+    await work(executor, text === undefined ? undefined : parseFaultOrThrow(executor.lab, text));
   });
 }
 
-/** `lab heal`: heals a fault, or everything that is active in the lab: see healAll. */
-async function runHeal(name: string, text: string | undefined, bootTimeoutMs: number): Promise<number> {
-  return withSession({ quiet: true }, async ({ engine, signal }) => {
-    const executor = new LabExecutor(engine, await requireRunningLab(engine, name), signal);
-    const fault = text === undefined ? undefined : parseFaultOrThrow(executor.lab, text);
-    await healAll(executor, fault, bootTimeoutMs, (healed) => {
-      const timestamp = healed.timeUs === undefined ? '' : `${new Date(healed.timeUs / 1000).toISOString()} `;
-      print(`${timestamp}${healed.text}`);
-    });
-    return 0;
-  });
+function formatTime(timeUs: number): string {
+  return new Date(timeUs / 1000).toISOString();
 }

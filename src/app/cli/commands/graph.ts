@@ -7,17 +7,15 @@ import { renderGraphMermaid, renderGraphText } from '../../../report/graph/text.
 import { print } from '../../../report/terminal/print.ts';
 import { createDockerEngine } from '../../../runtime/engine/docker.ts';
 import { type LabOptions, loadLab } from '../../library/load-lab.ts';
-import { booleanFlag, commonArguments, commonFlags, defineCommand } from '../define-command.ts';
+import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 
 /** `lab graph`: draws a lab from its file, or the running lab if no file has that name. */
 export const graphCommand = defineCommand({
-  arguments: {
-    lab: commonArguments.lab,
-  },
+  arguments: { lab: commonArguments.lab },
   flags: {
-    svg: booleanFlag('--svg', 'Output SVG'),
-    mermaid: booleanFlag('--mermaid', 'Output a Mermaid flowchart'),
+    svg: flag('--svg', 'Output SVG'),
+    mermaid: flag('--mermaid', 'Output a Mermaid flowchart'),
     ...commonFlags.driver(),
     allowOutside: commonFlags.allowOutside(),
   },
@@ -28,7 +26,6 @@ export const graphCommand = defineCommand({
     if (options.svg) print(renderGraphSvg(graph));
     else if (options.mermaid) print(renderGraphMermaid(graph));
     else print(renderGraphText(graph));
-    return 0;
   },
 });
 

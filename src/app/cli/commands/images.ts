@@ -1,4 +1,4 @@
-import { commandError, EXIT_CODES, environmentError } from '../../../core/errors/failure.ts';
+import { commandError, environmentError } from '../../../core/errors/failure.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
 import { listAvailableImages, listCurrentImages, listProjectImages } from '../../../nodes/drivers/index.ts';
 import { BASE_TAG, getImageTag, type Image, isCustomImage } from '../../../nodes/images/images.ts';
@@ -14,45 +14,36 @@ import {
   pushImage,
   resolveRegistry,
 } from '../../../runtime/images/registry.ts';
-import { booleanFlag, commonFlags, defineCommand, positional, stringFlag } from '../define-command.ts';
+import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
 const registryFlag = () =>
-  stringFlag('--registry <registry>', 'Image registry, as HOST[:PORT][/FOLDER] (default: $LAB_REGISTRY)');
+  flag('--registry <registry>', 'Image registry, as HOST[:PORT][/FOLDER] (default: $LAB_REGISTRY)');
 
 /** `lab images list`: lists the images and whether the engine has their current version. */
 export const imagesListCommand = defineCommand({
-  arguments: {},
   flags: { json: commonFlags.json() },
   examples: ['lab images list'],
   async run(_, options) {
     const customTags = new Set(listAllImages().filter(isCustomImage).map(getImageTag));
     const states = await withSession({ quiet: true }, async ({ engine }) => getImageStates(engine, listAllImages()));
     const rows = states.map((s) => ({ ...s, custom: customTags.has(s.tag) }));
-    if (options.json) printJson(rows);
-    else
-      print(
-        formatColumns([
-          ['IMAGE', 'TAG', 'STATE', 'SIZE', 'PROGRAMS'],
-          ...rows.map((s) => [
-            s.name,
-            s.tag,
-            s.present ? 'present' : 'missing',
-            s.present ? formatMegabytes(s.bytes) : '',
-            s.custom ? 'custom (never pushed or saved)' : '',
-          ]),
-        ]),
-      );
-    return EXIT_CODES.ok;
+    if (options.json) return printJson(rows);
+    const cells = rows.map((s) => [
+      s.name,
+      s.tag,
+      ...(s.present ? ['present', formatMegabytes(s.bytes)] : ['missing', '']),
+      s.custom ? 'custom (never pushed or saved)' : '',
+    ]);
+    print(formatColumns([['IMAGE', 'TAG', 'STATE', 'SIZE', 'PROGRAMS'], ...cells]));
   },
 });
 
 /** `lab images build`: pulls or builds missing images: the commonly used ones, or all with `--all`. */
 export const imagesBuildCommand = defineCommand({
-  arguments: {},
   flags: {
-    all: booleanFlag('--all', 'Include rarely used images: MariaDB, a stock kernel and the DPVS dependencies'),
-    verbose: booleanFlag('--verbose', 'Show the full build output'),
+    all: flag('--all', 'Include rarely used images: MariaDB, a stock kernel and the DPVS dependencies'),
+    verbose: flag('--verbose', 'Show the full build output'),
     registry: registryFlag(),
   },
   notes: [
@@ -63,21 +54,19 @@ export const imagesBuildCommand = defineCommand({
     'lab images build --all --verbose',
     'lab images build --registry registry.example.org/lab',
   ],
-  async run(_, options) {
-    return runTimed(async (engine, log) => {
+  run: (_, options) =>
+    runTimed(async (engine, log) => {
       await ensureImages(engine, options.all ? listAllImages() : listAvailableImages(), log, {
         registry: options.registry,
         ...(options.verbose ? { logDetail: log } : {}),
       });
       for (const line of describeDeferredImages(await getImageStates(engine, listAllImages()))) log(line);
       return 'images are ready';
-    });
-  },
+    }),
 });
 
 /** `lab images push`: pushes the local images, except those with custom programs. */
 export const imagesPushCommand = defineCommand({
-  arguments: {},
   flags: { registry: registryFlag() },
   notes: ['Images with custom programs or kernels are not pushed. Missing images are reported and skipped.'],
   examples: ['lab images push --registry 127.0.0.1:5000'],
@@ -93,7 +82,6 @@ export const imagesPushCommand = defineCommand({
 
 /** `lab images pull`: pulls all missing shareable images. Exits with 3 if a pull fails. */
 export const imagesPullCommand = defineCommand({
-  arguments: {},
   flags: { registry: registryFlag() },
   notes: [
     'Pulled images are verified against the digests recorded at push time in images/pushed.json (override with $LAB_PUSHED).',
@@ -125,45 +113,39 @@ export const imagesPullCommand = defineCommand({
 /** `lab images save FILE`: saves the local images, except those with custom programs. */
 export const imagesSaveCommand = defineCommand({
   arguments: { file: positional('<file>', 'Archive to create, in `docker save` format', 'file') },
-  flags: {},
   notes: ['Images with custom programs or kernels are not saved.'],
   examples: ['lab images save images.tar'],
-  async run({ file }) {
-    return runTimed(async (engine, log) => {
+  run: ({ file }) =>
+    runTimed(async (engine, log) => {
       const tags = await findExportableTags(engine, log);
       await saveImages(engine, tags, file);
       return `${pluralize(tags.length, 'image')} saved to ${file}: ${tags.join(', ')}`;
-    });
-  },
+    }),
 });
 
 /** `lab images load FILE`: loads an archive created by `lab images save`. */
 export const imagesLoadCommand = defineCommand({
   arguments: { file: positional('<file>', 'Archive to load', 'file') },
-  flags: {},
   notes: [
     'Archives with unrelated images or from another version are rejected. Load only archives you trust: their contents run in the nodes.',
   ],
   examples: ['lab images load images.tar'],
-  async run({ file }) {
-    return runTimed(async (engine) => {
+  run: ({ file }) =>
+    runTimed(async (engine) => {
       const tags = await loadImages(engine, listShareableTags(), file);
       return `${pluralize(tags.length, 'image')} loaded: ${tags.join(', ')}`;
-    });
-  },
+    }),
 });
 
 /** `lab images prune`: removes unused images from other lvslab versions. */
 export const imagesPruneCommand = defineCommand({
-  arguments: {},
-  flags: {},
   notes: [
     'Removes only images created by `lab` (identified by name and label) and stages left over from killed builds.',
     'Do not run this during a build: the build would lose its intermediate stages.',
   ],
   examples: ['lab images prune'],
-  async run() {
-    return runTimed(async (engine, log) => {
+  run: () =>
+    runTimed(async (engine, log) => {
       const tags = [BASE_TAG, ...listCurrentImages().map(getImageTag)];
       const { removed, retained } = await pruneImages(engine, tags);
       const stageBytes = await pruneStages(engine);
@@ -172,8 +154,7 @@ export const imagesPruneCommand = defineCommand({
       if (stageBytes > 0) log(`intermediate build stages removed, ${formatMegabytes(stageBytes)}`);
       const bytes = removed.reduce((sum, image) => sum + image.bytes, stageBytes);
       return `${pluralize(removed.length, 'image')} removed, ${formatMegabytes(bytes)} including shared layers`;
-    });
-  },
+    }),
 });
 
 /** Returns the project's images plus the configured custom ones. */
@@ -187,14 +168,12 @@ function listShareableTags(): readonly string[] {
 }
 
 /** Runs `work`, then prints its summary with the elapsed time. */
-async function runTimed(work: (engine: Engine, log: (text: string) => void) => Promise<string>): Promise<number> {
-  await withSession({}, async ({ engine, emit }) => {
-    const log = (text: string) => emit({ type: 'note', text });
+function runTimed(work: (engine: Engine, log: (text: string) => void) => Promise<string>): Promise<void> {
+  return withSession({}, async ({ engine, note }) => {
     const startMs = performance.now();
-    const summary = await work(engine, log);
-    log(`${summary} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
+    const summary = await work(engine, note);
+    note(`${summary} (${((performance.now() - startMs) / 1000).toFixed(1)} s)`);
   });
-  return EXIT_CODES.ok;
 }
 
 /** @throws Failure if no registry is configured. */

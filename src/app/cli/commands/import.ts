@@ -16,11 +16,12 @@ import { listCaveats } from '../../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
 import { getStateFolder } from '../../../core/util/folders.ts';
+import { uniqueBy } from '../../../core/util/lists.ts';
 import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
 import { createInvalidLabFailure } from '../../library/load-lab.ts';
-import { commonFlags, defineCommand, positional, repeatableFlag, stringFlag } from '../define-command.ts';
+import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 
 /** `lab import`: writes a lab file that refers to existing configuration files, and lists its assumptions. */
@@ -33,16 +34,14 @@ export const importCommand = defineCommand({
     ),
   },
   flags: {
-    dir: stringFlag('--dir <dir>', 'Output folder, which must not contain a lab.yaml', 'folder').withDefault('.'),
-    role: stringFlag('--role <confs>', 'Comma-separated config files in role order, such as master.conf,backup.conf'),
-    facts: stringFlag(
+    dir: flag('--dir <dir>', 'Output folder, which must not contain a lab.yaml', 'folder').withDefault('.'),
+    role: flag('--role <confs>', 'Comma-separated config files in role order, such as master.conf,backup.conf'),
+    facts: flag(
       '--facts <dir>',
       'Folder with the output of ip addr, ip route and iptables-save from each host',
       'folder',
     ),
-    env: repeatableFlag(
-      '--env <[conf:]name=value>',
-      'Value of an environment variable that a config file reads',
+    env: flag('--env <[conf:]name=value>', 'Value of an environment variable that a config file reads').repeatable(
       (input) => {
         const [, file, name, value] = /^(?:([^=]+):)?(\w+)=(.*)$/.exec(input) ?? [];
         return name === undefined || value === undefined
@@ -80,12 +79,10 @@ export const importCommand = defineCommand({
     const own = warnings.flatMap((warning) =>
       known.some((text) => text?.endsWith(warning.text)) ? [] : formatImportWarning(warning),
     );
+    const findings = (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`);
     const lists = [
       ...listCaveats(lab.caveats ?? {}),
-      {
-        heading: 'Fails or cannot be tested',
-        texts: (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`),
-      },
+      { heading: 'Fails or cannot be tested', texts: findings },
       { heading: 'Notes', texts: [...remarks, ...own] },
     ];
     for (const { heading, texts } of lists)
@@ -122,9 +119,8 @@ function writeLab(
   if (!imported.ok) throw createInvalidLabFailure(imported.error, formatList(confs));
   const modes = getDerivedModes(imported.value.inputs, folder);
   ensureFolder(folder, modes.folder);
-  writeFileSync(file, (isMovable ? formatSchemaComment(folder) : '') + imported.value.yaml, {
-    mode: modes.file & 0o644,
-  });
+  const header = isMovable ? formatSchemaComment(folder) : '';
+  writeFileSync(file, header + imported.value.yaml, { mode: modes.file & 0o644 });
   recordImport(file, files);
   return imported.value.warnings;
 }
@@ -167,11 +163,8 @@ function isConfigFile(argument: string): boolean {
 /** Puts the files listed in `--role` first and removes duplicates. */
 function sortByRole(confs: readonly string[], role: string | undefined): readonly string[] {
   const roleFiles = (role ?? '').split(',').filter((file) => file !== '');
-  const all = [
-    ...roleFiles.map((n) => confs.find((c) => resolve(c) === resolve(n) || basename(c) === n) ?? n),
-    ...confs,
-  ];
-  return all.filter((file, i) => all.findIndex((other) => resolve(other) === resolve(file)) === i);
+  const first = roleFiles.map((n) => confs.find((c) => resolve(c) === resolve(n) || basename(c) === n) ?? n);
+  return uniqueBy([...first, ...confs], (file) => resolve(file));
 }
 
 /** Derives a lab name (lower-case letters, digits and hyphens) from a folder name. */

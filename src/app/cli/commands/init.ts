@@ -21,30 +21,29 @@ import { DRIVERS } from '../../../core/model/keywords.ts';
 import { createFileExistsFailure, ensureFolder } from '../../../core/util/safe-files.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { validateLabName } from '../../library/load-lab.ts';
-import { booleanFlag, choiceFlag, defineCommand, negatedFlag, positional, stringFlag } from '../define-command.ts';
+import { defineCommand, flag, positional } from '../define-command.ts';
 
 export const initCommand = defineCommand({
   arguments: { name: positional('<name>', 'Name of the new lab') },
   flags: {
-    proxy: booleanFlag('--proxy', 'Create a pair of HAProxy servers with VRRP instead of LVS directors'),
-    mode: choiceFlag('--mode <mode>', 'Forwarding mode', TEMPLATE_MODES).withDefault(DEFAULT_TEMPLATE.mode),
-    arm: choiceFlag(
-      '--arm <arm>',
-      'Topology: one-arm (a single segment) or two-arm (director between two segments)',
-      TEMPLATE_ARMS,
-    ).withDefault(DEFAULT_TEMPLATE.arm),
-    family: choiceFlag('--family <family>', 'IP version', TEMPLATE_FAMILIES).withDefault(DEFAULT_TEMPLATE.family),
-    protocol: choiceFlag('--protocol <protocol>', 'Transport protocol of the services', TEMPLATE_PROTOCOLS).withDefault(
-      DEFAULT_TEMPLATE.protocol,
-    ),
-    ha: choiceFlag(
+    proxy: flag('--proxy', 'Create a pair of HAProxy servers with VRRP instead of LVS directors'),
+    mode: flag('--mode <mode>', 'Forwarding mode').choices(TEMPLATE_MODES).withDefault(DEFAULT_TEMPLATE.mode),
+    arm: flag('--arm <arm>', 'Topology: one-arm (a single segment) or two-arm (director between two segments)')
+      .choices(TEMPLATE_ARMS)
+      .withDefault(DEFAULT_TEMPLATE.arm),
+    family: flag('--family <family>', 'IP version').choices(TEMPLATE_FAMILIES).withDefault(DEFAULT_TEMPLATE.family),
+    protocol: flag('--protocol <protocol>', 'Transport protocol of the services')
+      .choices(TEMPLATE_PROTOCOLS)
+      .withDefault(DEFAULT_TEMPLATE.protocol),
+    ha: flag(
       '--ha <ha>',
       'High availability: a single director, a VRRP pair, or directors that announce the VIP by OSPF',
-      TEMPLATE_HA,
-    ).withDefault(DEFAULT_TEMPLATE.ha),
-    health: negatedFlag('--no-health', "Omit the health check of a VRRP pair's TCP service"),
-    driver: choiceFlag('--driver <driver>', 'Load balancer (default: kernel LVS)', DRIVERS),
-    dir: stringFlag('--dir <dir>', 'Output folder (default: labs/NAME)', 'folder'),
+    )
+      .choices(TEMPLATE_HA)
+      .withDefault(DEFAULT_TEMPLATE.ha),
+    health: flag('--no-health', "Omit the health check of a VRRP pair's TCP service"),
+    driver: flag('--driver <driver>', 'Load balancer (default: kernel LVS)').choices(DRIVERS),
+    dir: flag('--dir <dir>', 'Output folder (default: labs/NAME)', 'folder'),
   },
   examples: [
     'lab init mine',
@@ -73,7 +72,7 @@ function renderProxyFiles(name: string, choices: Omit<LabTemplate, 'name'>): Lab
 }
 
 /** `lab init`: writes the files of a ready-to-run lab, unless one of them exists. */
-async function runInit(name: string, dir: string | undefined, files: LabFiles): Promise<number> {
+async function runInit(name: string, dir: string | undefined, files: LabFiles): Promise<void> {
   validateLabName(name);
   const folder = dir ?? join('labs', name);
   const file = join(folder, 'lab.yaml');
@@ -89,5 +88,4 @@ async function runInit(name: string, dir: string | undefined, files: LabFiles): 
   print(
     `wrote ${paths.join(' and ')}\n  lab up ${labArgument}     start the lab\n  lab test ${labArgument}   test the lab`,
   );
-  return 0;
 }

@@ -6,42 +6,32 @@ import { formatColumns } from '../../../core/text/format.ts';
 import { findLoadProblem } from '../../../nodes/apps/load.ts';
 import type { Report } from '../../../verify/results/history.ts';
 import { buildMeasurementStep, selectService } from '../../library/measurement.ts';
-import {
-  commonArguments,
-  commonFlags,
-  defineCommand,
-  durationFlag,
-  type FlagValues,
-  positiveIntegerFlag,
-  stringFlag,
-} from '../define-command.ts';
+import { commonArguments, commonFlags, defineCommand, flag, type ParsedValues } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 import { measurementFlags, runMeasurement } from './measure.ts';
 
 const flags = {
-  service: stringFlag('--service <service>', 'Service or VIP to send requests to (default: the first)', 'service'),
-  rate: positiveIntegerFlag('--rate <n>', 'Requests per second').withDefault(DEFAULT_LOAD.requestsPerSecond),
-  connections: positiveIntegerFlag(
+  service: flag('--service <service>', 'Service or VIP to send requests to (default: the first)', 'service'),
+  rate: flag('--rate <n>', 'Requests per second').positiveInteger().withDefault(DEFAULT_LOAD.requestsPerSecond),
+  connections: flag(
     '--connections <n>',
     `Connections that share them (default: ${DEFAULT_LOAD.connections})`,
-  ),
-  duration: durationFlag(
+  ).positiveInteger(),
+  duration: flag(
     '--duration <time>',
     `How long to send requests, without --fault (default: ${DEFAULT_LOAD_DURATION_MS / 1000}s)`,
-  ),
-  fault: stringFlag('--fault <fault>', 'Fault to inject and heal under load, such as kill:lb1', 'fault'),
-  runs: positiveIntegerFlag('--runs <n>', 'Number of runs').withDefault(1),
+  ).duration(),
+  fault: flag('--fault <fault>', 'Fault to inject and heal under load, such as kill:lb1', 'fault'),
+  runs: flag('--runs <n>', 'Number of runs').positiveInteger().withDefault(1),
   ...commonFlags.lab(),
   ...measurementFlags(),
 };
 
-type LoadOptions = FlagValues<typeof flags>;
+type LoadOptions = ParsedValues<typeof flags>;
 
 /** `lab load`: sends HTTP load through a VIP, alone or during a fault. */
 export const loadCommand = defineCommand({
-  arguments: {
-    lab: commonArguments.lab,
-  },
+  arguments: { lab: commonArguments.lab },
   flags,
   notes: [`Note: ${LOAD_DISCLAIMER}.`],
   examples: [

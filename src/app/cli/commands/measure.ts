@@ -1,5 +1,4 @@
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
-import type { VirtualTime } from '../../../core/events.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
@@ -13,19 +12,11 @@ import { discoverServices } from '../../../verify/actions/discover-services.ts';
 import { findDetectionTimer } from '../../../verify/actions/outage.ts';
 import { PROBE_INTERVAL_MS } from '../../../verify/recording/entries.ts';
 import { getRunVerdict, type Report } from '../../../verify/results/history.ts';
-import { buildHistogram, type Distribution, type MetricDistribution } from '../../../verify/results/statistics.ts';
+import { buildHistogram, type Distribution } from '../../../verify/results/statistics.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, type LabOptions } from '../../library/load-lab.ts';
 import { buildMeasurementStep, summarizeMeasurement, validateMeasurement } from '../../library/measurement.ts';
-import {
-  commonArguments,
-  commonFlags,
-  countFlag,
-  defineCommand,
-  requiredFlag,
-  stringFlag,
-  stringListFlag,
-} from '../define-command.ts';
+import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { isReportFolderFull, tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { getCurrentLab } from '../select.ts';
 import { withSession } from '../session.ts';
@@ -36,7 +27,7 @@ export const measurementFlags = () => ({
   allowOutside: commonFlags.allowOutside(),
   json: commonFlags.json(),
   timeout: commonFlags.timeout(),
-  report: stringFlag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
+  report: flag('--report <dir>', 'Save results, captures, samples and logs to this folder', 'folder'),
   keep: commonFlags.keep(),
 });
 
@@ -53,7 +44,7 @@ export async function runMeasurement(
   plan: (lab: Lab) => Measurement,
 ): Promise<number> {
   applyBuildOverrides(options);
-  return withSession(options.json ? { quiet: true } : {}, async (session) => {
+  return withSession({ quiet: options.json }, async (session) => {
     const { engine, emit, signal } = session;
     const { lab: declared, alreadyRunning } = await findLab(session, argument, options);
     const running = alreadyRunning && (await requireRunningLab(engine, declared.name));
@@ -61,7 +52,7 @@ export async function runMeasurement(
     const { scenario, summarize } = plan(lab);
     const run = { lab: { ...lab, scenario }, argument, alreadyRunning, ...getRunSettings(options) };
     const { report, failure } = await withReportFolder(options.report, emit, (folder) =>
-      testLab(engine, { ...run, report: folder.report }, emit, signal),
+      testLab(engine, { ...run, report: folder }, emit, signal),
     );
     if (isReportFolderFull(failure)) throw failure;
     const isWritten = tryWriteHtmlReport(options.report, emit);
@@ -78,15 +69,13 @@ export async function runMeasurement(
 
 /** `lab measure`: repeatedly injects and heals a fault, and reports the distribution of its impact on clients. */
 export const measureCommand = defineCommand({
-  arguments: {
-    lab: commonArguments.lab,
-  },
+  arguments: { lab: commonArguments.lab },
   flags: {
-    fault: requiredFlag('--fault <fault>', 'Fault to inject, such as kill:lb1 (see `lab fault`)', 'fault'),
-    runs: countFlag('--runs <n>', 'Number of runs').withDefault(20),
-    service: stringFlag('--service <service>', 'Service or VIP to measure (default: the first)', 'service'),
-    clients: stringListFlag('--clients <client...>', 'Clients that probe the service (default: the first)', 'client'),
-    flows: countFlag('--flows <n>', 'Number of connections each client keeps open').withDefault(1),
+    fault: flag('--fault <fault>', 'Fault to inject, such as kill:lb1 (see `lab fault`)', 'fault').required(),
+    runs: flag('--runs <n>', 'Number of runs').count().withDefault(20),
+    service: flag('--service <service>', 'Service or VIP to measure (default: the first)', 'service'),
+    clients: flag('--clients <client...>', 'Clients that probe the service (default: the first)', 'client'),
+    flows: flag('--flows <n>', 'Number of connections each client keeps open').count().withDefault(1),
     ...commonFlags.lab(),
     ...commonFlags.clock(),
     ...measurementFlags(),
@@ -100,17 +89,7 @@ export const measureCommand = defineCommand({
     validateMeasurement(options);
     return runMeasurement(argument, options, (lab) => {
       const step = buildMeasurementStep(lab, options);
-      const summarize = (report: Report) => {
-        const { measured, ...rest } = summarizeMeasurement(lab, step, report);
-        const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));
-        const timer = findDetectionTimer(lab, step);
-        const sweep = timer && { timer: timer.name, intervalMs: timer.intervalMs };
-        const { counts, virtualTime } = report;
-        const subject = { lab: lab.name, fault: step.faults[0].text, service: step.services[0], clients: step.clients };
-        const json = { ...subject, ...rest, sweep, virtualTime, counts, metrics };
-        return { json, text: formatMeasurement(json, measured) };
-      };
-      return { scenario: [step], summarize };
+      return { scenario: [step], summarize: (report) => summarizeRuns(lab, step, report) };
     });
   },
 });
@@ -118,53 +97,44 @@ export const measureCommand = defineCommand({
 const HISTOGRAM_BINS = 10;
 const BAR_WIDTH = 40;
 
-function formatMeasurement(
-  summary: {
-    lab: string;
-    fault: string;
-    service: string;
-    clients: readonly string[];
-    budgetMs: number | undefined;
-    uncertaintyMs: number;
-    unrecovered: number;
-    sweep: { timer: string; intervalMs: number } | undefined;
-    virtualTime: VirtualTime | undefined;
-  },
-  measured: readonly MetricDistribution[],
-): string {
-  const rows = measured.map(({ name, unit, distribution }) => [
+function summarizeRuns(lab: Lab, step: ReturnType<typeof buildMeasurementStep>, report: Report) {
+  const { measured, ...statistics } = summarizeMeasurement(lab, step, report);
+  const { budgetMs, uncertaintyMs, unrecovered } = statistics;
+  const { counts, virtualTime } = report;
+  const { faults, services, clients } = step;
+  const timer = findDetectionTimer(lab, step);
+  const sweep = timer && { timer: timer.name, intervalMs: timer.intervalMs };
+  const subject = { lab: lab.name, fault: faults[0].text, service: services[0], clients };
+  const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));
+
+  const rows = measured.map(({ name, unit, distribution: { min, median, p95, max } }) => [
     name,
-    ...[distribution.min, distribution.median, distribution.p95, distribution.max].map((v) =>
-      unit === 'ms' ? formatLatencyMs(v) : `${Math.round(v)} %`,
-    ),
-    name === 'outage' && summary.budgetMs !== undefined ? formatMs(summary.budgetMs) : '',
+    ...[min, median, p95, max].map((v) => (unit === 'ms' ? formatLatencyMs(v) : `${Math.round(v)} %`)),
+    name === 'outage' && budgetMs !== undefined ? formatMs(budgetMs) : '',
   ]);
   const outage = measured.find((m) => m.name === 'outage');
-  const observations = (outage?.distribution.runs ?? 0) + summary.unrecovered;
+  const observations = (outage?.distribution.runs ?? 0) + unrecovered;
   const plotted = (outage?.distribution.max ? undefined : measured.find((m) => m.name === 'latency p95')) ?? outage;
   // Each client reports each run.
-  const runs = observations / summary.clients.length;
-  const observers = summary.clients.length > 1 ? `${summary.clients.join(' and ')}, clients` : 'clients';
-  return [
-    `${summary.lab}, ${summary.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${summary.service}`,
+  const runs = observations / clients.length;
+  const observers = clients.length > 1 ? `${clients.join(' and ')}, clients` : 'clients';
+  const lines = [
+    `${lab.name}, ${subject.fault}, ${pluralize(runs, 'run')}, as observed by ${observers} of ${subject.service}`,
     formatColumns([['over all runs', 'min', 'median', 'p95', 'max', 'budget'], ...rows]),
-    ...(summary.unrecovered > 0
-      ? [
-          `the service did not recover in ${summary.unrecovered} of ${observations} measurements, which the outage statistics exclude`,
-        ]
-      : []),
+    unrecovered > 0 &&
+      `the service did not recover in ${unrecovered} of ${observations} measurements, which the outage statistics exclude`,
     // In real time, a fault can come too late for its moment.
-    ...(summary.sweep && summary.virtualTime && outage && runs > 1
-      ? [
-          `best case ${formatMs(outage.distribution.min)}, worst case ${formatMs(outage.distribution.max)}, with the fault swept across the ${summary.sweep.timer} of ${formatMs(summary.sweep.intervalMs)}`,
-        ]
-      : []),
-    `accuracy ± ${formatMs(summary.uncertaintyMs)} (${PROBE_INTERVAL_MS} ms probe interval plus the probe's longest delay)`,
-    ...(plotted ? ['', plotted.name, ...formatHistogram(plotted.distribution)] : []),
-  ].join('\n');
+    sweep && virtualTime && outage && runs > 1
+      ? `best case ${formatMs(outage.distribution.min)}, worst case ${formatMs(outage.distribution.max)}, with the fault swept across the ${sweep.timer} of ${formatMs(sweep.intervalMs)}`
+      : undefined,
+    `accuracy ± ${formatMs(uncertaintyMs)} (${PROBE_INTERVAL_MS} ms probe interval plus the probe's longest delay)`,
+    plotted && `\n${plotted.name}\n${formatHistogram(plotted.distribution)}`,
+  ];
+  const json = { ...subject, ...statistics, sweep, virtualTime, counts, metrics };
+  return { json, text: lines.filter(Boolean).join('\n') };
 }
 
-function formatHistogram(d: Distribution): string[] {
+function formatHistogram(d: Distribution): string {
   const isFlat = formatLatencyMs(d.min) === formatLatencyMs(d.max);
   const bins = buildHistogram(d, isFlat ? 1 : HISTOGRAM_BINS);
   const maxCount = Math.max(...bins.map((b) => b.count));
@@ -174,5 +144,5 @@ function formatHistogram(d: Distribution): string[] {
       String(b.count),
       '█'.repeat(Math.round((b.count / maxCount) * BAR_WIDTH)),
     ]),
-  ).split('\n');
+  );
 }

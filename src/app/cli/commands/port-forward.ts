@@ -24,7 +24,6 @@ export const portForwardCommand = defineCommand({
       'service',
     ),
   },
-  flags: {},
   notes: ["Connections reach the VIP from the lab's client, also with a remote engine. Press Ctrl-C to stop."],
   examples: [
     'lab port-forward fnat-keepalived',
@@ -43,10 +42,8 @@ export const portForwardCommand = defineCommand({
       try {
         for (const target of targets) {
           const server = await listen(target.localPort, (socket) => {
-            relays.set(
-              socket,
-              relay(session, name, target.name, socket).finally(() => relays.delete(socket)),
-            );
+            const done = relay(session, name, target.name, socket).finally(() => relays.delete(socket));
+            relays.set(socket, done);
           });
           servers.push(server);
           const { port } = server.address() as AddressInfo;
@@ -84,7 +81,7 @@ async function listen(port: number, onConnection: (socket: Socket) => void): Pro
 }
 
 /** Relays one connection. If that fails, reports why and resets it. */
-async function relay({ engine, emit }: CommandSession, lab: string, name: string, socket: Socket) {
+async function relay({ engine, note }: CommandSession, lab: string, name: string, socket: Socket) {
   socket.on('error', () => undefined); // the local client is gone, which `close` handles
   try {
     // An edit may have moved the service or recreated the client since the last connection.
@@ -106,7 +103,7 @@ async function relay({ engine, emit }: CommandSession, lab: string, name: string
     socket.end().resume().unref();
   } catch (error) {
     if (socket.destroyed) return;
-    emit({ type: 'note', text: `connection to ${name} failed: ${(error as Error).message}` });
+    note(`connection to ${name} failed: ${(error as Error).message}`);
     socket.resetAndDestroy();
   }
 }

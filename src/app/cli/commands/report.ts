@@ -1,5 +1,6 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { EventSink } from '../../../core/events.ts';
 import { withTemporaryFolder } from '../../../core/util/folders.ts';
@@ -10,13 +11,13 @@ import { replayReports } from '../../../report/replay.ts';
 import { findLastReport } from '../../../report/saved-reports.ts';
 import { openDisplay } from '../../../report/terminal/display.ts';
 import { formatBatchSummary, formatRunSummary } from '../../../report/terminal/format.ts';
-import { print, printJson } from '../../../report/terminal/print.ts';
+import { isTerminal, print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { describeRunError, type Report } from '../../../verify/results/history.ts';
-import { readTaskOutputs } from '../../fleet/job.ts';
-import { openPage } from '../browser.ts';
+import { readTaskOutputs } from '../../fleet/collector.ts';
+import { openBrowser } from '../browser.ts';
 import { appendSummary } from '../ci.ts';
-import { commonFlags, defineCommand, positional, requiredFlag } from '../define-command.ts';
+import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 
 /**
  * `lab report merge`: merges report folders or task outputs into one report. Returns the same exit code as a single run
@@ -31,7 +32,7 @@ export const reportMergeCommand = defineCommand({
     ),
   },
   flags: {
-    out: requiredFlag('--out <dir>', 'Output folder (must be empty or not exist)', 'folder'),
+    out: flag('--out <dir>', 'Output folder (must be empty or not exist)', 'folder').required(),
     summary: commonFlags.summary(),
   },
   notes: [
@@ -64,7 +65,6 @@ export const reportMergeCommand = defineCommand({
  */
 export const reportOpenCommand = defineCommand({
   arguments: { folder: positional('[folder]', 'Report folder (default: that of the last run)', 'folder') },
-  flags: {},
   notes: [
     'Without --report, `lab test`, `lab measure` and `lab checklist` save their report in $XDG_STATE_HOME/lvslab/reports',
     '(default: ~/.local/state). The oldest are removed when there are more than 20, or more than 200 MB.',
@@ -80,17 +80,16 @@ export const reportOpenCommand = defineCommand({
       throw createNoReportFailure(folder, 'no such folder');
     const page = resolve(folder, PAGE_FILE);
     if (!statSync(page, { throwIfNoEntry: false })?.isFile()) writeHtml(folder);
-    return openPage(page);
+    const url = pathToFileURL(page).href;
+    print(url);
+    if (isTerminal('stdout')) await openBrowser(url);
   },
 });
 
 /** `lab report replay`: evaluates saved recordings again, and returns the exit code that `lab test` would. */
 export const reportReplayCommand = defineCommand({
   arguments: { folder: positional('<folder>', 'Report folder of one or several labs', 'folder') },
-  flags: {
-    json: commonFlags.json(),
-    verbose: commonFlags.verbose(),
-  },
+  flags: { json: commonFlags.json(), verbose: commonFlags.verbose() },
   notes: [
     'Lists every verdict that differs from the saved one. The folder is not modified.',
     'Exit codes: as for `lab test`; 2 also if a recording or a capture is missing or incomplete.',
@@ -99,10 +98,7 @@ export const reportReplayCommand = defineCommand({
   async run({ folder }, { json, verbose }) {
     const replayed = replayReports(folder);
     const reports = replayed.map(({ report }) => report);
-    const display = openDisplay(json ? 'stderr' : 'stdout', {
-      verbose,
-      omitsSummary: reports.length === 1,
-    });
+    const display = openDisplay(json ? 'stderr' : 'stdout', { verbose, omitsSummary: reports.length === 1 });
     for (const { report, differences } of replayed) {
       if (!json) emitReport(report, display.emit);
       for (const difference of differences)
@@ -112,12 +108,8 @@ export const reportReplayCommand = defineCommand({
     const [only] = reports.length === 1 ? reports : [];
     const exitCode = getReportsExitCode(reports);
     if (json) printJson(only ?? reports);
-    else
-      printVerdict(
-        reports,
-        only ? formatRunSummary(only) : formatBatchSummary(reports, getReportsSpanMs(reports)),
-        exitCode,
-      );
+    else if (only) printVerdict(reports, formatRunSummary(only), exitCode);
+    else printVerdict(reports, formatBatchSummary(reports, getReportsSpanMs(reports)), exitCode);
     return exitCode;
   },
 });

@@ -6,46 +6,37 @@ import { pluralize } from '../../../core/text/format.ts';
 import { withTemporaryFolder } from '../../../core/util/folders.ts';
 import { estimateLabMemoryMb } from '../../../deploy/pool.ts';
 import { CLI_IMAGE, getImageTag } from '../../../nodes/images/images.ts';
-import {
-  assertEmptyFolder,
-  createPlaceholderReport,
-  type MergedReports,
-  writeMergedFolder,
-} from '../../../report/merge.ts';
+import { assertEmptyFolder, createPlaceholderReport, writeMergedFolder } from '../../../report/merge.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { formatBatchSummary } from '../../../report/terminal/format.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { readPushedDigests, resolveRegistry } from '../../../runtime/images/registry.ts';
-import { type CaptureStorageOptions, resolveCaptureStorage } from '../../fleet/captures.ts';
+import { resolveCaptureStorage } from '../../fleet/captures.ts';
 import { KubernetesClient, toClusterFailure } from '../../fleet/cluster.ts';
 import { TaskResultCollector } from '../../fleet/collector.ts';
 import { type FleetJob, type FleetTask, findTaskImage, generateJobId, sortTasksLongestFirst } from '../../fleet/job.ts';
-import { buildIndexedJob, getStoreSecretName } from '../../fleet/kubernetes-manifests.ts';
+import { buildIndexedJob, getStoreSecretName, type KubernetesJobOptions } from '../../fleet/kubernetes-manifests.ts';
 import { KubernetesRun } from '../../fleet/kubernetes-run.ts';
-import type { FleetRun, TaskResources } from '../../fleet/run.ts';
+import type { FleetRun } from '../../fleet/run.ts';
 import { countTaskSlots, SwarmRun } from '../../fleet/swarm-run.ts';
 import { loadLab } from '../../library/load-lab.ts';
-import { createAnnotator } from '../ci.ts';
+import { createPublisher } from '../ci.ts';
 import { expandMatrix } from '../matrix.ts';
 import { withReportFolder } from '../report-folder.ts';
 import { loadLabDurations, runsInLabImage, type TestTarget } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
-import { createBriefEmitter, publishReports } from './test-many.ts';
-import { type RemoteTarget, skipsAbsentDrivers, type TestCommandOptions, toFlagName } from './test-options.ts';
+import { createBriefEmitter } from './test-batch.ts';
+import { skipsAbsentDrivers, type TestCommandOptions, toFlagName } from './test-options.ts';
 
 /** CPU reservation per task. Labs spend most of their time waiting. */
 const CPUS_PER_TASK = 0.6;
 
 /** `lab test --on`: distributes labs across several machines. Returns the same exit code as a local run. */
-export async function testRemotely(
-  target: RemoteTarget,
-  labs: readonly TestTarget[],
-  options: TestCommandOptions,
-): Promise<number> {
+export async function testRemotely(labs: readonly TestTarget[], options: TestCommandOptions): Promise<number> {
   const job = buildJob(labs, options);
-  if (target === 'array') {
+  if (options.on === 'array') {
     printJson(job);
     printError(
       `${pluralize(job.tasks.length, 'task')}, numbered 0 to ${job.tasks.length - 1}: run \`lab task\` for each, with LAB_JOB set to this file and LAB_TASK to the task number;\nthen create the report from their output with \`lab report merge OUTPUT... --out DIR\``,
@@ -54,9 +45,11 @@ export async function testRemotely(
   }
   assertEmptyFolder(options.report);
   const captures = resolveCaptureStorage(options.captures, job.id);
-  const resources = getTaskResources(job);
-  if (target === 'kubernetes') return testOnKubernetes(job, { resources, captures }, options);
-  return followJob(options, async ({ engine, signal }, note) => {
+  // All tasks of a job get the same reservation, sized for the largest lab.
+  const memoryNeedsMb = job.tasks.map(({ name: _, ...task }) => estimateLabMemoryMb(loadLab(task.argument, task)));
+  const resources = { cpus: CPUS_PER_TASK, memoryMb: Math.max(...memoryNeedsMb) };
+  if (options.on === 'kubernetes') return testOnKubernetes(job, { resources, captures }, options);
+  return followJob(options, async ({ engine, signal, note }) => {
     const { swarm } = engine;
     await swarm.assertManager();
     await ensureImages(engine, [CLI_IMAGE], note);
@@ -77,16 +70,10 @@ export async function testRemotely(
   });
 }
 
-/** All tasks of a job get the same reservation, sized for the largest lab. */
-function getTaskResources(job: FleetJob): TaskResources {
-  const memoryNeedsMb = job.tasks.map(({ name: _, ...task }) => estimateLabMemoryMb(loadLab(task.argument, task)));
-  return { cpus: CPUS_PER_TASK, memoryMb: Math.max(...memoryNeedsMb) };
-}
-
 /** Runs a job on the current `kubectl` cluster and follows it. With `--dry-run`, only prints the Indexed Job. */
 async function testOnKubernetes(
   job: FleetJob,
-  { resources, captures }: { readonly resources: TaskResources; readonly captures: CaptureStorageOptions },
+  { resources, captures }: Pick<Required<KubernetesJobOptions>, 'resources' | 'captures'>,
   options: TestCommandOptions,
 ): Promise<number> {
   const { registry } = job;
@@ -102,13 +89,8 @@ async function testOnKubernetes(
       'run `lab images build --all`, then `lab images push`',
     );
   const parallelism = options.jobs || job.tasks.length;
-  const manifest = buildIndexedJob(job, {
-    image,
-    engine: options.engine ?? 'sidecar',
-    resources,
-    concurrency: parallelism,
-    captures,
-  });
+  const { engine = 'sidecar' } = options;
+  const manifest = buildIndexedJob(job, { image, engine, resources, concurrency: parallelism, captures });
   const attachHint = `attach with \`lab test --on kubernetes --attach ${job.id}\``;
   const count = pluralize(job.tasks.length, 'task');
   if (options.dryRun) {
@@ -119,20 +101,22 @@ async function testOnKubernetes(
     printError(`job ${job.id} (${count}): start it with \`kubectl create -f FILE\`, then ${attachHint}${secret}`);
     return EXIT_CODES.ok;
   }
-  return withCluster((cluster) =>
-    followJob(options, async (_, note) => {
-      const run = new KubernetesRun(cluster, job, manifest, note);
-      await run.start(captures.store);
-      note(`job ${job.id}: ${count}, ${parallelism} in parallel; ${attachHint}`);
-      return run;
-    }),
-  );
+  return followKubernetesJob(options, async (cluster, { note }) => {
+    const run = new KubernetesRun(cluster, job, manifest, note);
+    await run.start(captures.store);
+    note(`job ${job.id}: ${count}, ${parallelism} in parallel; ${attachHint}`);
+    return run;
+  });
 }
 
-async function withCluster(work: (cluster: KubernetesClient) => Promise<number>): Promise<number> {
+/** Like `followJob`, with a connection to the cluster. */
+async function followKubernetesJob(
+  options: TestCommandOptions,
+  start: (cluster: KubernetesClient, session: CommandSession) => Promise<FleetRun | undefined>,
+): Promise<number> {
   const cluster = await KubernetesClient.open();
   try {
-    return await work(cluster);
+    return await followJob(options, (session) => start(cluster, session));
   } catch (error) {
     throw toClusterFailure(error);
   } finally {
@@ -143,45 +127,40 @@ async function withCluster(work: (cluster: KubernetesClient) => Promise<number>)
 /** `lab test --attach`: follows an existing job until it finishes. */
 export async function attachToJob(id: string, options: TestCommandOptions): Promise<number> {
   assertEmptyFolder(options.report);
-  const requireJob = <T>(run: T | undefined): T => {
-    if (run === undefined)
-      throw commandError(
-        `the ${options.on ?? 'swarm'} has no job ${id}`,
-        'a job is removed once its results have been reported or it is cancelled',
-      );
-    return run;
-  };
   if (options.on === 'kubernetes')
-    return withCluster((cluster) =>
-      followJob(options, async (_, note) => requireJob(await KubernetesRun.attach(cluster, id, note))),
-    );
-  return followJob(options, async ({ engine: { swarm } }, note) => {
+    return followKubernetesJob(options, (cluster, { note }) => KubernetesRun.attach(cluster, id, note));
+  return followJob(options, async ({ engine: { swarm }, note }) => {
     await swarm.assertManager();
-    return requireJob(await SwarmRun.attach(swarm, id, note));
+    return SwarmRun.attach(swarm, id, note);
   });
 }
 
-/** Starts a job, prints each lab's result as it finishes, and writes a combined report. Ctrl-C cancels the job. */
+/**
+ * Starts a job, prints each lab's result as it finishes, and writes a combined report. Ctrl-C cancels the job.
+ * @param start Returns undefined if the job to attach to does not exist.
+ */
 async function followJob(
   options: TestCommandOptions,
-  start: (session: CommandSession, note: (text: string) => void) => Promise<FleetRun>,
+  start: (session: CommandSession) => Promise<FleetRun | undefined>,
 ): Promise<number> {
-  const github = createAnnotator(options);
-  const displayOptions = options.json ? { quiet: true } : ({ stream: 'stdout', verbose: options.verbose } as const);
+  const publish = createPublisher(options);
   return withTemporaryFolder('job', (folder) =>
-    withSession(displayOptions, async (session) => {
-      const { emit, signal } = session;
+    withSession({ quiet: options.json, stream: 'stdout', verbose: options.verbose }, async (session) => {
+      const { emit, note, signal } = session;
       const startMs = performance.now();
-      const note = (text: string) => emit({ type: 'note', text });
-      const run = await start(session, note);
+      const run = await start(session);
+      if (!run)
+        throw commandError(
+          `the ${options.on ?? 'swarm'} has no job ${options.attach}`,
+          'a job is removed once its results have been reported or it is cancelled',
+        );
       const merged = await collectResults(run, folder, session);
       const elapsedMs = performance.now() - startMs;
-      const reports = await withReportFolder(options.report, emit, ({ report }) => writeMergedFolder(report, merged));
+      const reports = await withReportFolder(options.report, emit, (report) => writeMergedFolder(report, merged));
       for (const text of merged.notes) note(text);
       if (options.json) printJson(reports);
       const isMatrix = run.job.tasks.some((t) => t.cell !== undefined);
-      const output = { pageFolder: options.report, summary: options.summary, isMatrix, github };
-      const publishExitCode = publishReports(reports, output, emit);
+      const publishExitCode = publish(session, reports, { pageFolder: options.report, isMatrix });
       const exitCode = signal.aborted ? EXIT_CODES.interrupted : getReportsExitCode(reports) || publishExitCode;
       if (!options.json) printVerdict(reports, formatBatchSummary(reports, elapsedMs), exitCode);
       if (signal.aborted) throw INTERRUPTED;
@@ -191,18 +170,18 @@ async function followJob(
 }
 
 /** Follows a job to its end, saves its reports in `folder`, and removes it. */
-async function collectResults(run: FleetRun, folder: string, { emit, signal }: CommandSession): Promise<MergedReports> {
+async function collectResults(run: FleetRun, folder: string, { emit, note, signal }: CommandSession) {
   const { id, tasks } = run.job;
   const removeJob = async (aborted: boolean) => {
     // The results must survive an unreachable scheduler.
     const problems = await run
       .end({ aborted })
       .catch((error: Error) => [`cannot remove job ${id} (reattach with --attach ${id}): ${error.message}`]);
-    for (const text of problems) emit({ type: 'note', text });
+    for (const text of problems) note(text);
   };
   const collector = new TaskResultCollector(folder, id, ({ events }) => events.forEach(createBriefEmitter(emit)));
   const missingReasons = await run.follow(collector, signal).catch(async (error: unknown) => {
-    emit({ type: 'note', text: `job ${id} is cancelled; its tasks are removing their labs` });
+    note(`job ${id} is cancelled; its tasks are removing their labs`);
     await removeJob(true);
     throw error;
   });
@@ -218,10 +197,7 @@ function buildJob(labs: readonly TestTarget[], options: TestCommandOptions): Fle
   const cells = options.matrix ? expandMatrix(options.matrix, options) : [undefined];
   const tasks = cells.flatMap((cell) =>
     labs.map(({ argument, name, kernel, driver, qemu, keepalived, frr }): FleetTask => {
-      const overrides = {
-        ...omitUndefined({ kernel, driver, qemu, keepalived, frr }),
-        ...omitUndefined(cell?.options ?? {}),
-      };
+      const overrides = { ...omitUndefined({ kernel, driver, qemu, keepalived, frr }), ...cell?.options };
       const lab = name ?? loadLab(argument, overrides).name;
       const identity = cell ? { name: `${lab}-${cell.number}`, cell: cell.label } : { name: lab };
       return { argument, ...identity, ...overrides };
@@ -250,23 +226,18 @@ function omitUndefined<T extends object>(values: T): DefinedProperties<T> {
 /** Flags that depend on the local machine or on coordination between tasks. */
 const LOCAL_ONLY_FLAGS = ['keep', 'repeat', 'untilFailure', 'failFast', 'shard', 'name', 'dpvs'] as const;
 
-/** For each flag or matrix axis, tests whether a value is a local path, which other machines would not have. */
-const isLocalPath: Readonly<Record<string, (value: string) => boolean>> = {
-  qemu: (value) => value.includes('/') || value === '.',
-  keepalived: isProgramPath,
-  frr: isProgramPath,
-};
-
-function isProgramPath(value: string): boolean {
-  return value !== '' && value !== 'image' && !PROGRAM_VERSION_PATTERN.test(value);
+/** Returns whether the value of a flag or matrix axis is a local path, which other machines would not have. */
+function isLocalPath(name: string, value = ''): boolean {
+  if (name === 'qemu') return value.includes('/') || value === '.';
+  const isProgram = name === 'keepalived' || name === 'frr';
+  return isProgram && value !== '' && value !== 'image' && !PROGRAM_VERSION_PATTERN.test(value);
 }
 
 function assertCanRunRemotely(labs: readonly TestTarget[], options: TestCommandOptions): void {
-  const flags = LOCAL_ONLY_FLAGS.filter((flag) => options[flag] !== undefined);
-  const pathFlags = (['qemu', 'keepalived', 'frr'] as const).filter((flag) => isLocalPath[flag]?.(options[flag] ?? ''));
-  const axes = (options.matrix ?? []).filter(({ name, values }) => values.some((v) => isLocalPath[name]?.(v)));
+  const pathFlags = (['qemu', 'keepalived', 'frr'] as const).filter((flag) => isLocalPath(flag, options[flag]));
+  const axes = (options.matrix ?? []).filter(({ name, values }) => values.some((value) => isLocalPath(name, value)));
   const unsupported = [
-    ...flags.map(toFlagName),
+    ...LOCAL_ONLY_FLAGS.filter((flag) => options[flag] !== undefined).map(toFlagName),
     ...pathFlags.map((flag) => `--${flag} FILE`),
     ...axes.map(({ name }) => `--matrix ${name}=FILE`),
   ];

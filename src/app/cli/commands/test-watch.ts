@@ -30,14 +30,14 @@ export async function watchLab(
   { timeout, keep }: TestCommandOptions,
   test: (session: CommandSession) => Promise<unknown>,
 ): Promise<never> {
-  const { engine, emit, signal } = session;
+  const { engine, emit, note, signal } = session;
   const { argument } = target;
   const labFile = resolve(findLabFile(argument));
   /** The name of each lab that this command created, by the ID of its fabric. */
   const created = new Map<string, string>();
   const report = (error: unknown) => {
     if (!(error instanceof Failure) || signal.aborted) throw error;
-    if (error.kind !== 'interrupted') emit({ type: 'note', text: [error.message, error.hint ?? []].flat().join('\n') });
+    if (error.kind !== 'interrupted') note([error.message, error.hint ?? []].flat().join('\n'));
     return undefined;
   };
   const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...target });
@@ -47,7 +47,7 @@ export async function watchLab(
     if (up.outcome === 'created') created.set(up.running.fabric.id, lab.name);
     try {
       if (up.hasElection) await waitForFirstResponses(engine, up.running, () => undefined, saved);
-      await test({ engine, emit, signal: saved });
+      await test({ ...session, signal: saved });
     } catch (error) {
       throw saved.aborted && !(error instanceof Failure) ? INTERRUPTED : error;
     }
@@ -65,8 +65,7 @@ export async function watchLab(
       const times = new Map([...readChangeTimes(paths)].map(([path, ms]) => [path, timesBeforeLoad.get(path) ?? ms]));
       const saved = watchFiles(times, AbortSignal.any([signal, stopped.signal]));
       if (lab) await applyAndTest(lab, saved.signal).catch(report);
-      if (!saved.signal.aborted)
-        emit({ type: 'note', text: `watching ${labFile} and its files; press Ctrl-C to stop` });
+      if (!saved.signal.aborted) note(`watching ${labFile} and its files; press Ctrl-C to stop`);
       await saved.done;
       signal.throwIfAborted();
     }

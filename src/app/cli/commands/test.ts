@@ -12,26 +12,17 @@ import { print, printJson } from '../../../report/terminal/print.ts';
 import { printVerdict } from '../../../report/terminal/verdict.ts';
 import { findUntestedFailure, type Report } from '../../../verify/results/history.ts';
 import { formatJunit } from '../../../verify/results/report.ts';
-import { isRepeated, testRepeatedly } from '../../../verify/scenario/repeat.ts';
+import { isRepeated } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome } from '../../../verify/scenario/test-lab.ts';
 import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
-import { createAnnotator } from '../ci.ts';
+import { createPublisher } from '../ci.ts';
 import { defineCommand, positional } from '../define-command.ts';
 import { isReportFolderFull, withReportFolder } from '../report-folder.ts';
 import { findPreviousFailures, getCurrentLab, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { importArguments } from './import.ts';
-import { publishReports, testMultipleLabs } from './test-many.ts';
-import {
-  createStopCondition,
-  getRepeatPolicy,
-  getRunSettings,
-  MODES_BY_FLAG,
-  resolveLabToTest,
-  type TestCommandOptions,
-  testFlags,
-  toFlagName,
-} from './test-options.ts';
+import { TestBatch } from './test-batch.ts';
+import { getRepeatPolicy, type TestCommandOptions, testFlags, toFlagName } from './test-options.ts';
 import { watchLab } from './test-watch.ts';
 
 export const testCommand = defineCommand({
@@ -88,9 +79,7 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
     throw commandError('--name can only be used with a single lab', 'several labs cannot share one name');
   const { driver, ...rest } = options;
   const requested = labArguments.flatMap((argument) =>
-    driver === 'both'
-      ? expandDrivers(argument, rest)
-      : [{ ...rest, argument, ...(driver === undefined ? {} : { driver }) }],
+    driver === 'both' ? expandDrivers(argument, rest) : [{ ...rest, argument, ...(driver && { driver }) }],
   );
   const { targets, sharding } = selectTestTargets(requested, options, failed);
   if (options.watch && (targets.length !== 1 || all || sharding || options.on || options.matrix || options.json))
@@ -98,52 +87,68 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
       '--watch tests a single lab on this engine',
       'name one lab, without --on, --matrix, --shard, --json or --driver both',
     );
-  if (options.on && targets.length > 0)
-    return (await import('./test-remote.ts')).testRemotely(options.on, targets, options);
+  if (options.on && targets.length > 0) return (await import('./test-remote.ts')).testRemotely(targets, options);
   if (sharding && options.report !== undefined) writeShardManifest(options.report, sharding);
-  if (targets.length === 0) return reportNothingToTest(options, sharding);
   const [firstTarget] = targets;
+  if (!firstTarget) return reportNothingToTest(options, sharding);
   applyBuildOverrides(options);
-  const github = createAnnotator(options);
-  const isSingleLab =
-    firstTarget && labArguments.length === 1 && !all && driver !== 'both' && !sharding && !options.matrix;
+  const publish = createPublisher(options);
+  const { matrix, json, verbose } = options;
+  const isSingleLab = labArguments.length === 1 && !all && driver !== 'both' && !sharding && !matrix;
   const isSingleRun = isSingleLab && !isRepeated(getRepeatPolicy(options));
-  const displayOptions = options.json
-    ? { quiet: true }
-    : ({ stream: 'stdout', verbose: options.verbose, omitsSummary: isSingleRun } as const);
+  const testSelected = (batch: TestBatch) => {
+    if (isSingleLab) return batch.testSingle(firstTarget);
+    return matrix ? batch.testMatrix(targets, matrix) : batch.testInParallel(targets);
+  };
   const formatSummary = (reports: readonly Report[], elapsedMs: number) => {
     if (isSingleRun && reports[0]) return formatRunSummary(reports[0]);
     return isSingleLab ? formatRunHistory(reports) : formatBatchSummary(reports, elapsedMs);
   };
   const testTargets = async (session: CommandSession) => {
     const startMs = performance.now();
-    const results = await withReportFolder(options.report, session.emit, (folder) =>
-      isSingleLab
-        ? testSingleLab(session, firstTarget, { ...options, ...folder })
-        : testMultipleLabs(session, targets, { ...options, ...folder }, sharding),
-    );
-    const reports = results.map((t) => t.report);
+    const { results, reports } = await withReportFolder(options.report, session.emit, async (folder) => {
+      const batch = new TestBatch(session, options, folder);
+      const results = await testSelected(batch);
+      const reports = results.map((t) => t.report);
+      if (!isSingleRun) writeSummaryFile(folder, 'junit.xml', formatJunit(reports));
+      if (json) printJson(isSingleRun ? reports[0] : reports);
+      else if (batch.untested.length > 0) print(`not tested: ${batch.untested.join(', ')}`);
+      return { results, reports };
+    });
     const folderFull = results.map(({ failure }) => failure).find(isReportFolderFull);
     const pageFolder = reports.length > 0 && !folderFull ? options.report : undefined;
-    const output = { pageFolder, summary: options.summary, isMatrix: options.matrix !== undefined, github };
-    const publishExitCode = publishReports(reports, output, session.emit);
+    const publishExitCode = publish(session, reports, { pageFolder, isMatrix: matrix !== undefined });
     const testExitCode = getTestExitCode(results) || publishExitCode;
     const failure = [
       isSingleRun ? results[0]?.failure : undefined,
       session.signal.aborted ? INTERRUPTED : undefined,
       ...[folderFull, ...reports.map(findUntestedFailure)].filter((error) => error?.exitCode === testExitCode),
     ].find((error) => error !== undefined);
-    if (!options.json) {
+    if (!json) {
       const summary = formatSummary(reports, performance.now() - startMs);
       printVerdict(reports, summary, failure instanceof Failure ? failure.exitCode : testExitCode);
     }
     if (failure) throw failure;
     return testExitCode;
   };
-  return withSession(displayOptions, (session) =>
-    options.watch && firstTarget ? watchLab(session, firstTarget, options, testTargets) : testTargets(session),
+  return withSession({ quiet: json, stream: 'stdout', verbose, omitsSummary: isSingleRun }, (session) =>
+    options.watch ? watchLab(session, firstTarget, options, testTargets) : testTargets(session),
   );
 }
+
+const ATTACHED_MODES = ['--on swarm', '--on kubernetes', '--attach'] as const;
+
+/** The modes in which each `lab test` flag is valid. The empty string is a local run. */
+const MODES_BY_FLAG = {
+  engine: ['--on kubernetes'],
+  dryRun: ['--on kubernetes'],
+  captures: ['--on swarm', '--on kubernetes'],
+  strict: ['', '--on swarm', '--on kubernetes', '--on array'],
+  jobs: ['', '--on swarm', '--on kubernetes'],
+  report: ['', ...ATTACHED_MODES],
+  json: ['', ...ATTACHED_MODES],
+  summary: ['', ...ATTACHED_MODES],
+} as const;
 
 /** @throws Failure if a flag would have no effect in this mode. */
 function validateFlagsForMode(options: TestCommandOptions): void {
@@ -191,33 +196,6 @@ function expandDrivers(argument: string, options: Omit<TestCommandOptions, 'driv
   }
   if (targets.length === 0) throw firstError;
   return targets;
-}
-
-/** Tests one lab with full output. */
-async function testSingleLab(
-  session: CommandSession,
-  target: TestTarget,
-  options: TestCommandOptions,
-): Promise<readonly TestOutcome[]> {
-  const { engine, emit, signal } = session;
-  const results = await testRepeatedly(
-    engine,
-    {
-      ...(await resolveLabToTest(session, target, options)),
-      argument: target.argument,
-      report: options.report,
-      ...getRunSettings(options),
-    },
-    getRepeatPolicy(options),
-    emit,
-    { signal, ...createStopCondition(options) },
-  );
-  const reports = results.map((t) => t.report);
-  const [first] = reports;
-  const several = isRepeated(getRepeatPolicy(options));
-  if (several && options.report !== undefined) writeSummaryFile(options.report, 'junit.xml', formatJunit(reports));
-  if (options.json) printJson(several ? reports : first);
-  return results;
 }
 
 /** Also accounts for errors that occurred after a report was written. */

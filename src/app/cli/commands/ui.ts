@@ -1,14 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { PACKAGE_ROOT } from '../../../core/util/folders.ts';
 import { isTerminal, print } from '../../../report/terminal/print.ts';
-import { loadLab } from '../../library/load-lab.ts';
 import { UiHub } from '../../live/hub.ts';
 import { LabFiles } from '../../live/lab-files.ts';
 import { startUiServer } from '../../live/server.ts';
 import { openSecretUrl } from '../browser.ts';
-import { commonFlags, defineCommand, negatedFlag, positional } from '../define-command.ts';
+import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { withSession } from '../session.ts';
 
 /** `lab ui`: serves the live UI until interrupted. */
@@ -16,7 +14,7 @@ export const uiCommand = defineCommand({
   arguments: { labs: positional('[lab...]', 'Labs outside labs/ that the UI may start and edit', 'lab') },
   flags: {
     ...commonFlags.server(),
-    probe: negatedFlag('--no-probe', 'Do not send probe requests to the lab being viewed'),
+    probe: flag('--no-probe', 'Do not send probe requests to the lab being viewed'),
   },
   notes: [
     'The UI listens on the loopback address. The part of the URL after # is an access token, required for every request',
@@ -26,7 +24,7 @@ export const uiCommand = defineCommand({
   async run({ labs }, { port = 0, open, probe }) {
     const files = new LabFiles(labs);
     return withSession({ quiet: true }, async ({ engine, signal }) => {
-      const hub = new UiHub({ engine, signal, probe, files, load: loadLab });
+      const hub = new UiHub({ engine, signal, probe, files });
       try {
         const server = await startUiServer(hub, readFileSync(join(PACKAGE_ROOT, 'dist', 'live.html'), 'utf8'), port);
         print(server.url);
@@ -36,7 +34,6 @@ export const uiCommand = defineCommand({
       } finally {
         await hub.close();
       }
-      return EXIT_CODES.ok;
     });
   },
 });

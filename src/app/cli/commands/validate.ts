@@ -8,7 +8,7 @@ import { pluralize } from '../../../core/text/format.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError, printJson } from '../../../report/terminal/print.ts';
 import type { LabOptions } from '../../library/load-lab.ts';
-import { booleanFlag, commonFlags, defineCommand, positional } from '../define-command.ts';
+import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
 import { importArguments } from './import.ts';
 
@@ -30,7 +30,7 @@ export const lintCommand = defineCommand({
     files: positional('[files...]', 'The configuration files of one cluster, or labs (default: ./lab.yaml)', 'file'),
   },
   flags: {
-    strict: booleanFlag('--strict', 'Exit with 1 if there is a warning'),
+    strict: flag('--strict', 'Exit with 1 if there is a warning'),
     allowOutside: commonFlags.allowOutside(),
     json: commonFlags.json(),
   },
@@ -46,34 +46,19 @@ async function runValidate(
   const results = importArguments(names[0] ? names : [getCurrentLab()], options).map((name) => {
     const file = findLabFile(name);
     const result = readLabFile(file, options);
-    const lab = result.ok ? result.value.lab : undefined;
-    return {
-      file,
-      ok: result.ok,
-      errors: result.ok ? [] : result.error,
-      warnings: result.ok ? lintLab(result.value) : [],
-      notes: result.ok
-        ? [...(lab?.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`), ...result.value.remarks]
-        : [],
-      summary: lab ? `${pluralize(lab.nodes.length, 'node')}, ${pluralize(listServices(lab).length, 'service')}` : '',
-    };
+    if (!result.ok) return { file, ok: false, errors: result.error, warnings: [], notes: [], summary: '' };
+    const { lab, remarks } = result.value;
+    const notes = [...(lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`), ...remarks];
+    const summary = `${pluralize(lab.nodes.length, 'node')}, ${pluralize(listServices(lab).length, 'service')}`;
+    return { file, ok: true, errors: [], warnings: lintLab(result.value), notes, summary };
   });
   if (options.json) printJson(results);
-  else {
-    for (const result of results) {
-      if (result.ok)
-        print(
-          [
-            `${result.file}: valid (${result.summary})`,
-            ...result.notes.map(escapeToSingleLine),
-            formatLintWarnings(result.warnings),
-          ]
-            .filter((t) => t !== '')
-            .join('\n'),
-        );
-      else printError(result.errors.map(formatDiagnostic).join('\n'));
+  else
+    for (const { file, ok, errors, warnings, notes, summary } of results) {
+      const lines = [`${file}: valid (${summary})`, ...notes.map(escapeToSingleLine), formatLintWarnings(warnings)];
+      if (ok) print(lines.filter((line) => line !== '').join('\n'));
+      else printError(errors.map(formatDiagnostic).join('\n'));
     }
-  }
   if (!results.every((r) => r.ok)) return EXIT_CODES.usage;
   return options.strict && results.some((r) => r.warnings[0] ?? r.notes[0]) ? EXIT_CODES.failed : EXIT_CODES.ok;
 }

@@ -1,0 +1,163 @@
+import { join } from 'node:path';
+import { commandError, Failure } from '../../../core/errors/failure.ts';
+import type { Event, EventSink } from '../../../core/events.ts';
+import { pluralize } from '../../../core/text/format.ts';
+import { prepareOutputPath } from '../../../core/util/safe-files.ts';
+import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
+import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
+import { describeAbsentDriver } from '../../../nodes/drivers/index.ts';
+import { ensureImages } from '../../../runtime/images/ensure-images.ts';
+import { hasRunFailed, testRepeatedly } from '../../../verify/scenario/repeat.ts';
+import type { TestOutcome, TestRun } from '../../../verify/scenario/test-lab.ts';
+import { applyBuildOverrides, loadLab } from '../../library/load-lab.ts';
+import { expandMatrix, type MatrixAxis } from '../matrix.ts';
+import type { TestTarget } from '../select.ts';
+import type { CommandSession } from '../session.ts';
+import {
+  getRepeatPolicy,
+  getRunSettings,
+  resolveLabToTest,
+  skipsAbsentDrivers,
+  type TestCommandOptions,
+} from './test-options.ts';
+
+/** Tests labs on this engine with the options of one command, and writes their reports to one folder. */
+export class TestBatch {
+  /** The names of labs that did not run because testing stopped early. */
+  readonly untested: string[] = [];
+  readonly #session: CommandSession;
+  readonly #options: TestCommandOptions;
+  readonly #folder: string;
+  #hasFailed = false;
+
+  constructor(session: CommandSession, options: TestCommandOptions, folder: string) {
+    this.#session = session;
+    this.#options = options;
+    this.#folder = folder;
+  }
+
+  /** Tests one lab with full output. */
+  async testSingle(target: TestTarget): Promise<readonly TestOutcome[]> {
+    const found = await resolveLabToTest(this.#session, target);
+    return this.#testRepeatedly({ ...found, argument: target.argument, report: this.#folder }, this.#session.emit);
+  }
+
+  /**
+   * Tests the labs with each matrix cell. Cells run sequentially because custom builds are selected through process-wide
+   * environment variables. Instance names end in the cell number.
+   */
+  async testMatrix(targets: readonly TestTarget[], matrix: readonly MatrixAxis[]) {
+    const cells = expandMatrix(matrix, this.#options);
+    const originalQemu = process.env['LAB_QEMU'];
+    const outcomes: TestOutcome[] = [];
+    for (const { number, label, options } of cells) {
+      const copies = targets.map((target) => {
+        return { ...target, ...options, cell: label, name: `${loadLab(target.argument, target).name}-${number}` };
+      });
+      if (this.#session.signal.aborted || this.#shouldStop()) {
+        this.untested.push(...copies.map(({ name }) => name));
+        continue;
+      }
+      this.#session.note(`${number} of ${cells.length}: ${label}`);
+      // Reset it, because not every cell sets a kernel version.
+      if (originalQemu === undefined) delete process.env['LAB_QEMU'];
+      else process.env['LAB_QEMU'] = originalQemu;
+      applyBuildOverrides(options);
+      outcomes.push(...(await this.testInParallel(copies)));
+    }
+    return outcomes;
+  }
+
+  /** Tests several labs in parallel, as CPUs and memory allow. Prints only failures and each lab's summary. */
+  async testInParallel(targets: readonly TestTarget[]): Promise<readonly TestOutcome[]> {
+    const { engine, emit, note, signal } = this.#session;
+    const runs = await Promise.all(targets.map((target) => this.#planRun(target)));
+    const names = runs.map(({ lab }) => lab.name);
+    const duplicate = names.find((name, i) => names.indexOf(name) !== i);
+    if (duplicate !== undefined) throw commandError(`lab "${duplicate}" is specified twice`);
+    for (const run of runs) run.cellFailure ??= await this.#prepareImages(run);
+    const { jobs, shard } = this.#options;
+    const capacity = await measureCapacity(engine, jobs);
+    const prefix = shard ? `shard ${shard.index} of ${shard.of}: ` : '';
+    note(`${prefix}${pluralize(runs.length, 'lab')}, ${capacity.description}`);
+    const getSize = ({ lab }: LabRun) => lab.scenario.length + lab.services.length;
+    const test = (run: LabRun, waitUntilAlone: () => Promise<void>) => {
+      const report = prepareOutputPath(join(this.#folder, run.lab.name));
+      // The final summary lists skipped labs.
+      const emitBriefly = run.skipReason === undefined ? createBriefEmitter(emit) : () => undefined;
+      return this.#testRepeatedly({ ...run, waitUntilAlone, compressEvidence: true, report }, emitBriefly);
+    };
+    const largestFirst = runs.toSorted((a, b) => getSize(b) - getSize(a));
+    const getDemand = ({ lab }: LabRun) => estimateResourceDemand(lab);
+    const outcomes = (await runWithinCapacity(largestFirst, getDemand, capacity, test, signal)).flat();
+    this.untested.push(...names.filter((name) => !outcomes.some(({ report }) => report.lab === name)));
+    return outcomes;
+  }
+
+  #testRepeatedly(run: LabRun, emit: EventSink): Promise<readonly TestOutcome[]> {
+    const { engine, signal } = this.#session;
+    const onRunEnd = (outcome: TestOutcome) => {
+      this.#hasFailed ||= hasRunFailed(outcome);
+    };
+    const stop = { signal, onRunEnd, shouldStop: this.#shouldStop };
+    return testRepeatedly(
+      engine,
+      { ...run, ...getRunSettings(this.#options) },
+      getRepeatPolicy(this.#options),
+      emit,
+      stop,
+    );
+  }
+
+  /** Implements `--fail-fast`. */
+  readonly #shouldStop = (): boolean => this.#hasFailed && this.#options.failFast === true;
+
+  /** Resolves a target. If the lab is invalid only with its matrix cell, returns the error instead of throwing it. */
+  async #planRun(target: TestTarget) {
+    const { argument, cell } = target;
+    let cellFailure: Failure | undefined;
+    const { lab, alreadyRunning } = await resolveLabToTest(this.#session, target).catch((error: unknown) => {
+      if (cell === undefined || !(error instanceof Failure) || error.reason !== 'invalid-lab-file') throw error;
+      cellFailure = error;
+      const { kernel: _, driver: __, ...baseTarget } = target;
+      return resolveLabToTest(this.#session, baseTarget);
+    });
+    const skipReason = skipsAbsentDrivers(this.#options) && !alreadyRunning ? describeAbsentDriver(lab) : undefined;
+    return { argument, ...(cell !== undefined && { cell }), lab, alreadyRunning, cellFailure, skipReason };
+  }
+
+  /**
+   * Pulls or builds a lab's node images (not kernel images). Returns the error if a build fails for a matrix cell. A
+   * missing custom program is reported later, when the lab starts.
+   */
+  async #prepareImages({ lab, cell }: LabRun): Promise<Failure | undefined> {
+    try {
+      await ensureImages(this.#session.engine, getLabImages(lab), this.#session.note);
+      return undefined;
+    } catch (error) {
+      if (error instanceof UnsupportedLabError) return undefined;
+      if (cell === undefined || !(error instanceof Failure) || error.reason !== 'image-not-built') throw error;
+      return error;
+    }
+  }
+}
+
+/** What differs between the labs of a batch. */
+type LabRun = Omit<TestRun, keyof ReturnType<typeof getRunSettings>>;
+
+/** Filters a lab's events for multi-lab output. Failures are buffered and emitted after the lab's summary. */
+export function createBriefEmitter(emit: EventSink): EventSink {
+  const buffered: Event[] = [];
+  let step: Event | undefined;
+  return (event) => {
+    if (event.type === 'retry' || event.type === 'cleanup-failed' || event.type === 'run') emit(event);
+    if (event.type === 'step') step = event;
+    if (event.type === 'check' && (event.result.verdict === 'failed' || event.result.verdict === 'inconclusive')) {
+      if (step && !buffered.includes(step)) buffered.push(step);
+      buffered.push(event);
+    }
+    if (event.type !== 'summary') return;
+    emit(event);
+    for (const bufferedEvent of buffered.splice(0)) emit(bufferedEvent);
+  };
+}
