@@ -445,10 +445,11 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     ),
     ...(resolved.blackBoxServices && {
       blackBoxServices: resolved.blackBoxServices.map((service) => {
-        const { reachesStandIns, alternateServers } = entries.find((e) => e.name === service.name) ?? {};
+        const { reachesStandIns, backends, alternateServers } = entries.find((e) => e.name === service.name) ?? {};
         return {
           ...service,
           ...(reachesStandIns && { reachesStandIns }),
+          ...(backends && { backends }),
           ...(alternateServers && { alternateServers }),
         };
       }),

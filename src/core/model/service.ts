@@ -131,6 +131,8 @@ export interface BlackBoxService extends Service {
   readonly needsDetection?: true;
   /** Set if a proxy should pass the request to the lab's web servers, whose responses name them. */
   readonly reachesStandIns?: true;
+  /** The nodes to which the proxies' files send its requests. A director may be one of them. */
+  readonly backends?: readonly string[];
   /** The nodes of which any may respond: each director prefers another one, or clients stay with the one that took over. */
   readonly alternateServers?: readonly string[];
 }
@@ -212,7 +214,7 @@ export interface TunnelOptions {
   readonly checksum: boolean;
 }
 
-export interface Persistence {
+interface Persistence {
   /** How long a client stays with the same real server. */
   readonly timeoutMs: number;
   /** Prefix length. Clients in the same prefix are treated as one client. */

@@ -13,7 +13,7 @@ import {
   getServiceVrrpInstances,
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
-import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type AllowedOutage, type Fault, type FaultStep, getServiceOutage, isSelected } from '../../core/model/step.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import {
@@ -224,7 +224,8 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
   }
   if (budgets[0]) return budgets.reduce(getLongerBudget);
   const isMasterless = instances.some((vrrp) => findMasterlessInstances(lab, fault).includes(vrrp));
-  const isIdle = instances.length > 0 && instances.every((vrrp) => isBackup(vrrp, fault.node));
+  const isBackend = fault.program !== KEEPALIVED && (service as BlackBoxService).backends?.includes(fault.node);
+  const isIdle = !isBackend && instances.length > 0 && instances.every((vrrp) => isBackup(vrrp, fault.node));
   return isIdle && isHarmlessOnBackup && !isMasterless ? createZeroBudget('a backup carries no traffic') : undefined;
 }
 

@@ -9,6 +9,7 @@ import { getNode } from '../../../../src/core/model/lookup.ts';
 import { kernels } from '../../../../src/nodes/kernels/index.ts';
 import { buildNodeFiles } from '../../../../src/nodes/provision/files.ts';
 import { buildFindingCheck, buildKeepalivedChecks } from '../../../../src/verify/checks/configuration/configuration.ts';
+import { predictDamage } from '../../../../src/verify/prediction/damage.ts';
 import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 import {
   renderInstance,
@@ -16,6 +17,7 @@ import {
   renderTrackingPair,
   renderVirtualServer,
 } from '../../../support/keepalived-configs.ts';
+import { getPhases } from '../../../support/phases.ts';
 import { buildRecording, logEntry } from '../../../support/recording.ts';
 
 const SERVICE = renderVirtualServer('lb_algo wrr').replace('TCP_CHECK', 'weight 2\n    TCP_CHECK');
@@ -407,6 +409,17 @@ describe("a backup's own haproxy.cfg", () => {
       'lb1 stop:rs1/nginx',
       'lb2 stop:rs1/nginx',
     ]));
+});
+
+it('lets a backup that is also a backend lose requests, unless only its keepalived stops', () => {
+  const unicast = (own: number) => `unicast_src_ip 10.40.0.${own}\n  unicast_peer {\n    10.40.0.${23 - own}\n  }`;
+  const proxy = 'global\nlisten web\n  bind :80\n  server a 10.40.0.11:81 check\n  server b 10.40.0.12:81 check\n';
+  const { lab } = importFixture({
+    ...renderPair((p) => renderInstance(p, unicast(p === 150 ? 11 : 12))),
+    'haproxy.cfg': proxy,
+  });
+  const getBudgetMs = (fault: string) => getPhases(lab, fault).flatMap(predictDamage)[0]?.budget?.ms;
+  expect(['stop:lb2/backend', 'stop:lb2/keepalived'].map(getBudgetMs)).toEqual([undefined, 0]);
 });
 
 it('tests the sorry server of a service whose health check uses another port', () => {
