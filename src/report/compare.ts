@@ -90,7 +90,7 @@ interface Change<Kind, Value> {
 }
 
 /** A check whose verdict changed. A side is undefined if the check is absent from it. */
-export interface VerdictChange extends Change<'verdict', Verdict | undefined> {
+interface VerdictChange extends Change<'verdict', Verdict | undefined> {
   readonly check: string;
   /** The actual result of the first check with the new verdict, or with the old one if the check is now absent. */
   readonly actual: string;
@@ -103,7 +103,7 @@ export interface VerdictChange extends Change<'verdict', Verdict | undefined> {
 type LabChange = Change<'lab', string | undefined>;
 
 /** The medians of a metric on both sides. */
-export interface MetricChange extends Change<'metric', number> {
+interface MetricChange extends Change<'metric', number> {
   readonly check: string;
   readonly metric: string;
   readonly unit: 'ms' | '';

@@ -15,7 +15,7 @@ import type { CommandSession } from './session.ts';
 
 /**
  * Returns a function that records a test for `--last-failed`, and writes its page (if there is a `pageFolder`), its GitHub
- * Actions annotations and its summary. That returns 3 if a file cannot be written.
+ * Actions annotations and its summary. The function returns 3 if a file cannot be written.
  *
  * In GitHub Actions without `--json`, this disables workflow commands until the process exits, so that node output cannot
  * inject any; only the annotations are emitted as such.

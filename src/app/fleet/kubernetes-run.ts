@@ -161,9 +161,10 @@ export class KubernetesRun extends FleetRun {
       const jobPods = pods.filter((p) => p.metadata.labels[`${BATCH_LABEL_PREFIX}/job-name`] === job.metadata.name);
       const getIndex = (pod: Pod) => Number(pod.metadata.labels[`${BATCH_LABEL_PREFIX}/job-completion-index`]);
       for (const pod of jobPods) this.#evaluatePod(pod, tasks[getIndex(pod)], { isLast: failed.has(getIndex(pod)) });
-      for (const index of failed)
-        if (jobPods.every((pod) => getIndex(pod) !== index || this.#failedPods.has(pod.metadata.name)))
-          this.#giveUp(tasks[index]);
+      for (const index of failed) {
+        const attempts = jobPods.filter((pod) => getIndex(pod) === index);
+        if (attempts.every((pod) => this.#failedPods.has(pod.metadata.name))) this.#giveUp(tasks[index]);
+      }
     }
     if (this.#rejectedTasks.size > 0) await this.#reassignRejected(jobs.length);
   }
@@ -198,7 +199,7 @@ export class KubernetesRun extends FleetRun {
 
   /** Returns why a finished pod has no verdict. Undefined until its remaining output has had time to arrive. */
   #explainExit({ metadata, status }: Pod, task: number): string | undefined {
-    if (this.getTimeInStateMs(metadata.name) <= this.#timings.settleMs) return undefined;
+    if (this.trackTimeInStateMs(metadata.name) <= this.#timings.settleMs) return undefined;
     const deletion = metadata.deletionTimestamp === undefined ? undefined : 'the pod was terminated';
     return status.message ?? status.reason ?? deletion ?? (this.collector.errors.get(task) || NO_VERDICT);
   }
@@ -216,7 +217,7 @@ export class KubernetesRun extends FleetRun {
       this.stateSinceMs.delete(pod.metadata.name);
       return undefined;
     }
-    const waitedMs = this.getTimeInStateMs(pod.metadata.name);
+    const waitedMs = this.trackTimeInStateMs(pod.metadata.name);
     if (waitedMs > this.#timings.settleMs) this.#logOnce(`${getPodNodeName(pod)}: ${dependency}`);
     return waitedMs > this.#timings.startupTimeoutMs ? dependency : undefined;
   }

@@ -80,7 +80,8 @@ export abstract class FleetRun {
     return this.collector.completed.has(task) || this.abandoned.has(task);
   }
 
-  protected getTimeInStateMs(attempt: string): number {
+  /** Returns how long ago an attempt was first seen finished or blocked. The first call starts the clock. */
+  protected trackTimeInStateMs(attempt: string): number {
     const sinceMs = this.stateSinceMs.get(attempt) ?? performance.now();
     this.stateSinceMs.set(attempt, sinceMs);
     return performance.now() - sinceMs;

@@ -199,7 +199,7 @@ export class SwarmRun extends FleetRun {
       const down = t.node !== undefined && nodes.find((n) => n.id === t.node)?.down !== false;
       if (!down && !t.isFinished) continue;
       const isRejected = collector.getRejections(task).has(getNodeName(t.node));
-      if (!isRejected && this.getTimeInStateMs(t.id) < DRAIN_MS && !down) continue; // Its last output may still arrive.
+      if (!isRejected && this.trackTimeInStateMs(t.id) < DRAIN_MS && !down) continue; // Its last output may still arrive.
       this.#lost.add(t.id);
       const reason = down ? 'the machine went down' : t.reason || collector.errors.get(task) || NO_VERDICT;
       if (isRejected) rejected.push(task);

@@ -21,6 +21,7 @@ export function describeStateChanges(before: LiveState | undefined, after: LiveS
     if (old && old.state !== state) add('node', `${name} ${state === 'exited' ? 'has' : 'is'} ${state}`);
   }
   for (const { instance, nodes } of after.masters) {
+    // A lab that has just appeared had no masters. A new instance in a known lab is not reported.
     const oldNodes = previous ? previous.masters.find((m) => m.instance === instance)?.nodes : [];
     if (oldNodes && oldNodes.join() !== nodes.join()) add('master', describeInstanceMasters(instance, nodes));
   }

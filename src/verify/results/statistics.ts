@@ -83,7 +83,7 @@ const METRICS: readonly MetricDefinition[] = [
   },
 ];
 /** One metric across all runs. */
-export interface MetricDistribution {
+interface MetricDistribution {
   readonly name: string;
   readonly unit: 'ms' | '%';
   readonly distribution: Distribution;

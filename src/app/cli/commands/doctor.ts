@@ -131,8 +131,8 @@ async function checkKernelSupport(engine: Engine, name: KernelName, driver: Driv
   if (buildProblem !== undefined) return { usable: false, version: '', reason: buildProblem };
   const tag = getImageTag(getImageWithKernel(name, driver));
   if (!(await engine.hasImage(tag))) {
-    const flag = listAvailableImages().map(getImageTag).includes(tag) ? '' : ' --all';
-    return { usable: undefined, version: '', reason: `its image is missing; run \`lab images build${flag}\`` };
+    const allFlag = listAvailableImages().map(getImageTag).includes(tag) ? '' : ' --all';
+    return { usable: undefined, version: '', reason: `its image is missing; run \`lab images build${allFlag}\`` };
   }
   return probeKernel(engine, name, driver, { skipCache });
 }

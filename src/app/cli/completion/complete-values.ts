@@ -39,11 +39,11 @@ function completeFaults(lab: Lab, typed: string): readonly CompletionCandidate[]
 }
 
 /** Completes `svc ACTION PROGRAM` for `lab exec`. */
-function completeNodeCommand(lab: Lab, [name, program, action]: readonly string[]): readonly CompletionCandidate[] {
+function completeNodeCommand(lab: Lab, [name, command, action]: readonly string[]): readonly CompletionCandidate[] {
   const node = lab.nodes.find((n) => n.name === name);
   if (!node) return [];
-  if (program === undefined) return [{ word: 'svc', help: 'Manage the programs on the node' }];
-  if (program !== 'svc' || action === 'status') return [];
+  if (command === undefined) return [{ word: 'svc', help: 'Manage the programs on the node' }];
+  if (command !== 'svc' || action === 'status') return [];
   if (action === undefined) return ['status', 'start', 'stop'].map((word) => ({ word, help: '' }));
   return listNodePrograms(lab, node).map((word) => ({ word, help: 'program' }));
 }
