@@ -58,6 +58,7 @@ const SUDO_SCRIPT = String.raw`#!/bin/bash
 while getopts :g:u: option; do :; done
 shift $((OPTIND - 1))
 [ $EUID != 0 ] || exec "$@"
+umask 077 # keepalived's 0177 would make the folder unusable
 request=$(mktemp -d) && mkfifo $request/code && printf '%s\0' "$@" > $request/argv || exit
 echo $$ $request > ${SUDO_REQUESTS}
 read -r code < $request/code
