@@ -182,9 +182,14 @@ export function findFailingTrackScripts(log: string): readonly string[] {
   return findOpenFailures(log, SCRIPT_FAILED, SCRIPT_SUCCEEDED);
 }
 
-/** Returns the track script whose run a log line reports as skipped (vrrp_script_thread in vrrp/vrrp_scheduler.c). */
-export function findSkippedTrackScript(line: string): string | undefined {
-  return /Track script (.+) is (?:already running|being timed out), expect idle - skipping run/.exec(line)?.[1];
+/** Logged when a run is due while the previous one hangs (vrrp_script_thread in vrrp/vrrp_scheduler.c). */
+const SCRIPT_SKIPPED = /^Track script (.+) is .*, expect idle - skipping run$/;
+const SCRIPT_TIMED_OUT = /^VRRP_Script\((.+)\) timed_out$/;
+
+/** Returns the track script that a log line reports as failing or hanging. */
+export function findTroubledScript(line: string): string | undefined {
+  const message = readMessage(line);
+  return (SCRIPT_FAILED.exec(message) ?? SCRIPT_SKIPPED.exec(message) ?? SCRIPT_TIMED_OUT.exec(message))?.[1];
 }
 
 /** Logged with the reason for FAULT: a tracked item, or the instance's interface or address (vrrp/vrrp_track.c). */

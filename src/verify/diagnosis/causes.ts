@@ -19,7 +19,6 @@ export const USUAL_FIXES = {
   'foreign-vrrp': 'Give each cluster on a segment its own virtual_router_id.',
   lint: '',
   script: 'Correct the script.',
-  'script-timeout': "Give each command in the script a timeout that is shorter than the script's, as `curl -m 1` does.",
   'hung-program':
     'Track a request with a timeout, such as `curl -fsm 1 URL`. A check for the process or its port passes while it hangs.',
   'rp-filter': 'Set rp_filter to 0 for both `all` and the interface; the higher value applies.',

@@ -2,6 +2,7 @@ import { findEgressLink, getForwardingMode, getNode, hasAddress } from '../../co
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getDriver } from '../../nodes/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
@@ -11,8 +12,8 @@ import {
   findFailingTrackScripts,
   findFaultStateMessages,
   findServerRemovalMessage,
-  findSkippedTrackScript,
   findTrackerWarnings,
+  findTroubledScript,
   findUnexecutableScripts,
 } from '../../nodes/keepalived/log.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
@@ -220,12 +221,11 @@ export function explainMissingResignation(incident: Incident): readonly Suspect[
   });
 }
 
-/** Explains a late failover by the tracked scripts that did not end when keepalived terminated them. */
-export function explainOverrunningScripts({ recording, fault, faultChangeUs }: Incident): readonly Suspect[] {
-  if (!fault) return [];
-  return recording.logs(fault.node, faultChangeUs).flatMap(({ text: line }): Suspect[] => {
-    const script = findSkippedTrackScript(line);
-    const text = `the tracked script ${script} runs past its timeout, so keepalived skips runs and notices ${fault.text} late`;
-    return script === undefined ? [] : [{ cause: 'script-timeout', node: fault.node, text }];
-  });
+/** Explains a late failover by a tracked script that kept succeeding for longer than its timers would have needed. */
+export function explainLateScript({ recording, fault, faultChangeUs, instances }: Incident): readonly Suspect[] {
+  const first = fault && recording.logs(fault.node, faultChangeUs).find(({ text }) => findTroubledScript(text));
+  const delayMs = first ? (first.timeUs - faultChangeUs) / 1000 : 0;
+  if (!first || instances.every(({ trackerDelayMs = Infinity }) => delayMs <= trackerDelayMs)) return [];
+  const text = `the tracked script ${findTroubledScript(first.text)} noticed ${fault.text} only after ${formatMs(delayMs)}`;
+  return [{ cause: fault.kind === 'hang' ? 'hung-program' : 'script', node: fault.node, text }];
 }

@@ -12,8 +12,8 @@ import type { Cause, Suspect, Symptom } from './causes.ts';
 import {
   explainElection,
   explainHealthCheck,
+  explainLateScript,
   explainMissingResignation,
-  explainOverrunningScripts,
   explainSlowRemoval,
   explainTable,
 } from './director.ts';
@@ -85,7 +85,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^tun\.mtu/, onDirectors('path-mtu')],
   [/^traffic\.errors/, explainNetworkErrors],
   [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall'), explainLostIcmp],
-  [/^(fault|failover)\.(outage|impact|master)/, explainUnnoticedProgram, explainOverrunningScripts],
+  [/^(fault|failover)\.(outage|impact|master)/, explainUnnoticedProgram, explainLateScript],
   [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],

@@ -352,15 +352,21 @@ describe('an outage', () => {
   });
 
   it.each([
-    ['lb1', [], 'hung-program'],
-    ['lb2', ['Track script alive is already running, expect idle - skipping run'], 'script-timeout'],
-    ['lb2', [], 'unknown'],
-  ])('of a hung program, after which %s is master and the log has %j, has the cause %s', (master, lines, cause) => {
+    ['lb1', 100, /^On lb1, no track_script/],
+    ['lb2', 1200, /^On lb1, the tracked script alive noticed hang:lb1.nginx only after 1.20 s/],
+    ['lb2', 900, /^No request/],
+  ])('of a hung program is explained if %s is master and a script first hung at %d ms', (master, timeMs, summary) => {
+    const plain = createLab('fault: "hang:lb1/nginx"');
+    const lab = { ...plain, vrrp: plain.vrrp.map((vrrp) => ({ ...vrrp, trackerDelayMs: 1000 })) };
     const packets = [vrrpPacket(1500, { srcMac: getMac(master), priority: master === 'lb1' ? 100 : 90 })];
-    const entries = lines.map((line) => ({ ...logEntry('lb1', line), timeUs: 1000 }));
-    expect(diagnose({ ...outage, lab: createLab('fault: "hang:lb1/nginx"'), packets, entries })).toMatchObject([
-      { cause },
-    ]);
+    const entries = [
+      logEntry(
+        'lb1',
+        'keepalived: Wed Dec 30 06:47:46 2026: Track script alive is already running, expect idle - skipping run',
+        timeMs,
+      ),
+    ];
+    expect(summarize({ ...outage, lab, packets, entries })).toEqual([expect.stringMatching(summary)]);
   });
 
   it('is explained by a stale neighbour entry', () => {
