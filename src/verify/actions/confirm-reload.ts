@@ -21,7 +21,7 @@ const APPLY_TIMEOUT_MS = 3000;
 /** The directors on which a reload was not enough. */
 interface ReloadOutcome {
   readonly restarted: readonly string[];
-  /** Those that must be recreated, because their table has old entries. DPVS keeps them when keepalived stops. */
+  /** Those that must be recreated, because their table has old entries. DPVS's keepalived removes only those that it knows. */
   readonly stale: readonly string[];
 }
 

@@ -312,6 +312,8 @@ describe('lab up on a running lab', () => {
       const conf = await runIn('lb', 'cat /etc/keepalived/keepalived.conf');
       const own = { keepalived: 'own.conf' };
       await up(withPort(80, own, { 'own.conf': conf }));
+      // After a reload, the old service stays only in some runs. A keepalived that could not clean up always leaves it.
+      await runIn('lb', 'kill -s STOP $(pidof keepalived); kill -s KILL $(pidof keepalived)');
       const output = await up(withPort(81, own, { 'own.conf': conf.replaceAll(/ 80\b/g, ' 81') }));
       expect(output).toContain('lb: recreate, because after a restart of keepalived');
       expect(await runIn('lb', 'ipvsadm -ln')).not.toContain(':80 ');
