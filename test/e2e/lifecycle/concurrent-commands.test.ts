@@ -98,12 +98,14 @@ describe('concurrent lab up commands', () => {
     await runLabOk(['down', NAME]);
   });
 
-  it('start one lab and reject the other if their files differ', async () => {
+  it('start one lab if their files differ, and the other is rejected or applied as an edit', async () => {
     const otherPath = writeLab(`${folder}/other`, { ...FILE, nodes: buildNodes('client'), scenario: [] } as never);
     const outcomes = await Promise.all([runLab(UP), runLab(['up', otherPath, '--timeout', '300s'])]);
-    expect(outcomes.map((o) => o.code).sort()).toEqual([0, 2]);
-    expect(outcomes.find((o) => o.code === 2)?.stderr).toContain(
-      'has changed since the lab was started: node b has changed',
+    const [first, second] = outcomes.toSorted((a, b) => Number(hasMessage(b, 'up:')) - Number(hasMessage(a, 'up:')));
+    expect(first).toMatchObject({ code: 0, stderr: expect.stringContaining(`${NAME} up:`) });
+    // It is an edit if the slower command finds a node of the lab when it begins.
+    expect(`${second?.code} ${second?.stderr}`).toMatch(
+      /^2 .*has changed since the lab was started: node b has changed|^0 .* updated: node b has changed/s,
     );
     await expectLabIntact();
     await runLabOk(['down', NAME]);
