@@ -23,7 +23,7 @@ const SUBFOLDER_ORDER = {
   nodes: ['images', 'base|frr', 'apps', 'kernels', 'drivers|keepalived', 'provision', 'faults', 'paths'],
   config: ['keepalived', 'schema', 'resolve', 'lint'],
   runtime: ['engine|images', 'fabric'],
-  verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'scenario'],
+  verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'scripts', 'scenario'],
   report: ['graph', 'terminal', 'page'],
   app: ['library', 'live', 'fleet', 'cli'],
 };

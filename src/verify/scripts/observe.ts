@@ -44,6 +44,8 @@ type ObserveOptions = Pick<DeployOptions, 'emit' | 'signal' | 'bootTimeoutMs'>;
 interface Effect {
   readonly fault: string;
   readonly label: string;
+  /** Set if it is a port, which may be that of a stand-in. */
+  readonly port?: { readonly isStandIn: boolean };
   readonly outcome: 'fails' | 'ignored' | 'none';
 }
 
@@ -162,8 +164,9 @@ function listFaults({ lab, supplies }: Rehearsal, { script, run }: ScriptResult)
     const server = address === undefined ? node : script.role === 'check' && findNodeByAddress(lab, address);
     const program = server && findListeningProgram(lab, server, port);
     if (!server || !program) return [];
-    if (server === node) return { fault: `disable:NODE/${program}`, label: `port ${port}` };
-    return { fault: `disable:${server.name}/${program}`, label: `port ${port} of ${server.name}` };
+    const [target, label] =
+      server === node ? ['NODE', `port ${port}`] : [server.name, `port ${port} of ${server.name}`];
+    return { fault: `disable:${target}/${program}`, label, port: { isStandIn: program === getPortProgram(port) } };
   });
   const faults = [
     ...network,
@@ -226,24 +229,21 @@ function isNeeded({ lab, needed }: Rehearsal, supply: Supply, notified: readonly
     .some((lookup) => getStandInFault(lookup) === fault);
 }
 
-function compareRuns(before: ScriptRun, after: ScriptRun, { label }: Pick<Effect, 'label'>): Effect['outcome'] {
+function compareRuns(before: ScriptRun, after: ScriptRun, { port }: Pick<Effect, 'port'>): Effect['outcome'] {
   if (!after.succeeded) return 'fails';
   // It has fallen back to another host.
   if (after.contacts.some((contact) => !before.contacts.some((other) => isDeepStrictEqual(other, contact))))
     return 'none';
   const wasSuccessful = (argv: readonly string[]) =>
     before.commands.some((c) => c.exitCode === 0 && isDeepStrictEqual(c.argv, argv));
-  const hasNoticed =
-    label.startsWith('port ') || after.commands.some(({ argv, exitCode }) => exitCode && wasSuccessful(argv));
+  const hasNoticed = port || after.commands.some(({ argv, exitCode }) => exitCode && wasSuccessful(argv));
   return hasNoticed ? 'ignored' : 'none';
 }
 
 /** A script that fails without a stand-in's port need not also fail without a process: in reality, that process may have the port. */
 function selectDependencies(effects: readonly Effect[]): readonly Effect[] {
-  const testsPort = effects.some(({ fault, outcome }) => outcome === 'fails' && fault.includes('/port-'));
-  return effects.filter(
-    ({ outcome, label }) => outcome === 'fails' || (outcome === 'ignored' && (!testsPort || label.startsWith('port '))),
-  );
+  const testsPort = effects.some(({ port, outcome }) => outcome === 'fails' && port?.isStandIn);
+  return effects.filter(({ outcome, port }) => outcome === 'fails' || (outcome === 'ignored' && (!testsPort || port)));
 }
 
 /** Describes the command that made a run fail, and the key of the lab file that can supply what it lacks. */
