@@ -107,7 +107,9 @@ describe('concurrent lab up commands', () => {
     expect(`${second?.code} ${second?.stderr}`).toMatch(
       /^2 .*has changed since the lab was started: node b has changed|^0 .* updated: node b has changed/s,
     );
-    await expectLabIntact();
+    // After an edit, one more container holds the new definition.
+    expect(await listLabContainerNames(NAME)).toHaveLength(ALL_CONTAINERS.length + Number(second?.code === 0));
+    await runLabOk(['exec', NAME, 'a', '--', 'ping', '-c', '1', '-W', '5', '10.0.0.2']);
     await runLabOk(['down', NAME]);
   });
 
