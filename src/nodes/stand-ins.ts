@@ -60,6 +60,7 @@ shift $((OPTIND - 1))
 [ $EUID != 0 ] || exec "$@"
 umask 077 # keepalived's 0177 would make the folder unusable
 request=$(mktemp -d) && mkfifo $request/code && printf '%s\0' "$@" > $request/argv || exit
+exec 7<&0 8>&1 9>&2 # the next two lines redirect the standard streams while the server opens them
 echo $$ $request > ${SUDO_REQUESTS}
 read -r code < $request/code
 rm -r $request
@@ -70,7 +71,7 @@ const SUDO_SERVER: UserProgram = {
   name: 'sudod',
   command: `[ -p ${SUDO_REQUESTS} ] || mkfifo -m 622 ${SUDO_REQUESTS}
 while read -r pid request; do
-  bash -c 'mapfile -d "" argv < $1/argv; "\${argv[@]}" < $2/0 >> $2/1 2>> $2/2; echo $? > $1/code' sudo $request /proc/$pid/fd &
+  bash -c 'mapfile -d "" argv < $1/argv; "\${argv[@]}" < $2/7 >> $2/8 2>> $2/9; echo $? > $1/code' sudo $request /proc/$pid/fd &
 done <> ${SUDO_REQUESTS}`,
   ready: [SUDO_REQUESTS],
 };
