@@ -197,7 +197,9 @@ async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly Script
     const haveSucceeded = own.every(({ run }) => run.succeeded);
     const used = own.flatMap(({ faults }) => faults.map(({ fault }) => fault));
     // What only a failing run looked for is an alternative to something else.
-    const unused = haveSucceeded ? standIns.filter((fault) => !used.includes(fault)) : [];
+    const unused = listNodePrograms(executor.lab, getNode(executor.lab, node))
+      .map((program) => `disable:NODE/${program}`)
+      .filter((fault) => haveSucceeded && standIns.includes(fault) && !used.includes(fault));
     const heal = (fault: Fault) => faultInjectors[fault.kind].heal(executor, fault, [], bootTimeoutMs);
     const absent: Fault[] = [];
     for (const text of new Set([...unused, ...used])) {
