@@ -45,7 +45,7 @@ export function renderConfigBlocks(items: readonly ConfigItem[], indent = ''): s
 
 /** What differs between the keepalived of each driver: its syntax, what it manages, and how it is started. */
 export interface KeepalivedDialect {
-  /** Returns the command line, which keeps keepalived in the foreground and makes it log to the console. */
+  /** Returns the command line, which keeps keepalived in the foreground and makes it log to stderr. */
   buildCommand(node: LabNode): readonly string[];
   /** The programs that must be ready before keepalived starts. */
   readonly after: readonly string[];

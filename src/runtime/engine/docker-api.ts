@@ -18,7 +18,7 @@ export class DockerApi {
   readonly #owners = new Map<string, ContainerOwner>();
   readonly #closing = new AbortController();
   /** Aborts running commands on close. The engine does not always terminate the execs of a removed container. */
-  readonly closing = this.#closing.signal;
+  readonly closing: AbortSignal = this.#closing.signal;
   readonly address: string;
   /** Decodes the streams of the API. */
   readonly modem: Docker['modem'];
