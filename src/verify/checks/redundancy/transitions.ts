@@ -1,13 +1,7 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { getAddressFamily, getNode, getVrrpMember, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import {
-  JITTER_MS,
-  masterDownIntervalMs,
-  skewTimeMs,
-  VRRP_OWNER_PRIORITY,
-  type VrrpInstance,
-} from '../../../core/model/vrrp.ts';
+import { masterDownIntervalMs, skewTimeMs, VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
@@ -157,14 +151,11 @@ function buildTakeoverChecks(phase: Phase, failover: VrrpFailover): readonly Che
     if (!last) throw new ObservationError(`${from.name} sent no adverts before the fault`);
     const silentUs = Math.max(...syncGroup.map((instance) => findLastAdvert(instance, injection.endUs)?.timeUs ?? 0));
     const backupWaitMs = last.priority === 0 ? skewTimeMs : masterDownIntervalMs;
-    // A request for a dead peer's address does not show which instance's advert is waiting for it.
-    const isShared = first?.kind !== 'vrrp' && phase.failovers.some((f) => f.vrrp !== vrrp && f.vrrp.unicast);
-    const minDelayMs = period ? backupWaitMs(vrrp, getPriority(vrrp, period)) - (isShared ? JITTER_MS : 0) : 0;
     return evaluateTakeover(recording, vrrp, successors, first, {
       // A master that ignores the fault must not postpone the deadline.
       startUs: Math.min(silentUs, injection.endUs + 1000 * detectionMs),
       budgetMs: budget.ms,
-      minDelay: { ms: minDelayMs, sinceUs: last.timeUs },
+      minDelay: { ms: period ? backupWaitMs(vrrp, getPriority(vrrp, period)) : 0, sinceUs: last.timeUs },
     });
   };
   const expected = `${formatAlternatives(successors)} becomes the only master ${formatMs(budget.ms)} after the last advert from ${from.name} (${budget.description})`;
