@@ -1,7 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { parse, stringify } from 'yaml';
+import type { CheckResult } from '../../src/core/events.ts';
 import type { Report } from '../../src/verify/results/history.ts';
 
 export interface CliResult {
@@ -12,6 +13,8 @@ export interface CliResult {
 }
 
 export interface CliRunOptions {
+  /** The path of another copy of bin/lab. */
+  readonly program?: string;
   readonly cwd?: string;
   readonly input?: string | Buffer;
   readonly env?: Readonly<Record<string, string>>;
@@ -27,7 +30,7 @@ export function spawnLab(
   options: CliRunOptions = {},
 ): { child: ChildProcess; done: Promise<CliResult> } {
   if (!existsSync('dist/main.js')) throw new Error('dist/ is missing: npm run build');
-  const child = spawn(process.execPath, [CLI_PATH, ...args], {
+  const child = spawn(process.execPath, [options.program ?? CLI_PATH, ...args], {
     cwd: options.cwd ?? process.cwd(),
     env: { ...process.env, NO_COLOR: '1', ...options.env },
     stdio: ['pipe', 'pipe', 'pipe'],
@@ -120,6 +123,12 @@ export type TestedLab = Pick<Report, 'lab' | 'error' | 'results' | 'caveats'>;
 /** The clock of labs whose subject is not real time. LAB_TEST_CLOCK overrides it, to compare the clocks. */
 export const CLOCK_FLAGS = ['--clock', process.env['LAB_TEST_CLOCK'] ?? 'auto'];
 
+/** For labs whose subject is containers or real time. */
+export const REAL_TIME = ['--clock', 'real'];
+
+/** For several labs in one command, in a test file that runs beside others. */
+export const ONE_AT_A_TIME = ['--jobs', '1'];
+
 /** Runs `lab test` with these labs and options. The reports are saved in a new subfolder of `folder`. */
 export async function testLabFiles(args: readonly string[], folder: string): Promise<readonly TestedLab[]> {
   const report = mkdtempSync(join(folder, 'report-'));
@@ -130,17 +139,40 @@ export async function testLabFiles(args: readonly string[], folder: string): Pro
 }
 
 /** Lists why a lab did not pass. */
-export function listProblems(report: TestedLab | undefined): readonly string[] {
+export function listProblems(report: Pick<Report, 'error' | 'results'> | undefined): readonly string[] {
   if (!report?.results.some(({ verdict }) => verdict === 'passed')) return [report?.error ?? 'no check passed'];
   const problems = report.results.filter(({ verdict }) => verdict !== 'passed' && verdict !== 'measured');
   return [...(report.error ? [report.error] : []), ...problems.map((r) => `${r.id} ${r.subject}: ${r.actual}`)];
 }
 
 /** With LAB_RECORD=DIR, copies a report to DIR/`name`. */
-export function keepReport(report: string, name: string, expected?: object): void {
+export function keepReport(report: string, name: string): void {
   const recordFolder = process.env['LAB_RECORD'];
   if (!recordFolder || !existsSync(report)) return;
   rmSync(join(recordFolder, name), { recursive: true, force: true });
   cpSync(report, join(recordFolder, name), { recursive: true });
-  if (expected) writeFileSync(join(recordFolder, name, 'expected.json'), JSON.stringify(expected));
+}
+
+/** Number of log lines to show per node when a test fails. */
+const LOG_TAIL_LINES = 60;
+
+/** Returns stderr, a line `VERDICT ID SUBJECT: ACTUAL` for each result, and the last lines of each log in a report. */
+export function formatOutput(results: readonly CheckResult[], stderr = '', report = ''): string {
+  const logs = existsSync(report) ? readdirSync(report).filter((file) => file.startsWith('log-')) : [];
+  const readTail = (file: string) =>
+    readFileSync(join(report, file), 'utf8').trimEnd().split('\n').slice(-LOG_TAIL_LINES);
+  const lines = results.map(({ verdict, id, subject, actual }) => `${verdict} ${id} ${subject}: ${actual}`);
+  return [stderr, ...lines, ...logs.flatMap((file) => [file, ...readTail(file)])].join('\n');
+}
+
+/**
+ * Copies a bundled lab to `folder`/labs with a prefix before its name, so that a running lab of the developer is not
+ * tested in its place. Returns the folder of the copy.
+ */
+export function copyBundledLab(name: string, folder: string, prefix: string): string {
+  const copy = join(folder, 'labs', prefix + name);
+  cpSync(join('labs', name), copy, { recursive: true });
+  const file = join(copy, 'lab.yaml');
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/^lab: /m, `$&${prefix}`));
+  return copy;
 }

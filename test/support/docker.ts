@@ -3,9 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import Docker from 'dockerode';
-import { afterAll, beforeAll, expect, type RunnerTask } from 'vitest';
+import { afterAll, expect, inject, type RunnerTask } from 'vitest';
 import { LABEL } from '../../src/core/model/docker-labels.ts';
-import { runLabOk } from './cli.ts';
 
 export const docker = new Docker();
 
@@ -36,30 +35,23 @@ function hasFailed(task: Readonly<RunnerTask>): boolean {
 }
 
 /**
- * Creates a temporary folder for a test file and asserts afterwards that its labs left no containers behind. Labs left
- * over from an aborted run are removed first.
+ * Creates a temporary folder for a test file and asserts afterwards that its labs left no containers behind.
  *
  * `ownsLab` identifies the file's labs. Test files run concurrently, so each must use its own lab names; host-state.ts
  * checks the host as a whole at the end. If a test fails, the folder is retained with its reports and captures (see
  * temp-dir.ts).
+ * @throws Error if one of the names was taken before the tests, so that no test or hook touches a developer's lab.
  */
-export function setUpLabSuite(name: string, ownsLab: (lab: string, isRunning: boolean) => boolean): string {
+export function setUpLabSuite(name: string, ownsLab: (lab: string) => boolean): string {
+  const taken = inject('existingLabs')
+    .filter((lab) => ownsLab(lab))
+    .join(' ');
+  if (taken) throw new Error(`these tests need the name of an existing lab; to free it, run \`lab down ${taken}\``);
   const folder = mkdtempSync(join(tmpdir(), `lvslab-${name}-`));
-  const listOwnContainers = async () =>
-    (await listLabContainerNames()).filter((c) => ownsLab(c.split('.')[1] ?? '', false));
-  let containersBefore: readonly string[];
-  beforeAll(async () => {
-    const containers = await docker.listContainers({ all: true, filters: { label: [LABEL.lab] } });
-    const names = [...new Set(containers.map((c) => c.Labels[LABEL.lab] ?? ''))];
-    const isRunning = (lab: string) => containers.some((c) => c.Labels[LABEL.lab] === lab && c.State === 'running');
-    const leftovers = names.filter((lab) => ownsLab(lab, isRunning(lab)));
-    if (leftovers.length > 0) await runLabOk(['down', ...leftovers]);
-    containersBefore = await listOwnContainers();
-  });
   // biome-ignore lint/correctness/noEmptyPattern: vitest parses this pattern to find fixtures, and none are needed
   afterAll(async ({}, file) => {
     if (!hasFailed(file)) rmSync(folder, { recursive: true, force: true });
-    expect(await listOwnContainers()).toEqual(containersBefore);
+    expect((await listLabContainerNames()).filter((c) => ownsLab(c.split('.')[1] ?? ''))).toEqual([]);
   });
   return folder;
 }

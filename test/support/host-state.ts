@@ -1,6 +1,15 @@
 import { deepEqual } from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import type { TestProject } from 'vitest/node';
+import { LABEL } from '../../src/core/model/docker-labels.ts';
 import { docker } from './docker.ts';
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    /** The labs that the engine had before the tests. */
+    existingLabs: string[];
+  }
+}
 
 /** Captures what the tests must leave unchanged: containers, volumes, links and the host's network sysctls. */
 async function snapshotHostState(): Promise<object> {
@@ -15,20 +24,19 @@ async function snapshotHostState(): Promise<object> {
   return { containers, volumes, links, sysctls };
 }
 
-/**
- * Lists images with a custom keepalived. Several test files build these concurrently, so they are removed only at the
- * end.
- */
-async function listCustomKeepalivedImages(): Promise<readonly string[]> {
-  return (await docker.listImages({ filters: { reference: ['lvslab/keepalived'] } })).map((i) => i.Id);
+/** Lists images with custom programs. Test files may share these, so those that tests build are removed at the end. */
+async function listCustomImages(): Promise<readonly string[]> {
+  return (await docker.listImages({ filters: { reference: ['lvslab/keepalived', 'lvslab/frr'] } })).map((i) => i.Id);
 }
 
 /** Global setup for tests that use the engine. The returned teardown throws if the tests changed the host. */
-export default async function guardHostState(): Promise<() => Promise<void>> {
+export default async function guardHostState(project: TestProject): Promise<() => Promise<void>> {
+  const containers = await docker.listContainers({ all: true, filters: { label: [LABEL.lab] } });
+  project.provide('existingLabs', [...new Set(containers.map(({ Labels }) => Labels[LABEL.lab] ?? ''))]);
   const before = await snapshotHostState();
-  const images = await listCustomKeepalivedImages();
+  const images = await listCustomImages();
   return async () => {
-    for (const id of await listCustomKeepalivedImages())
+    for (const id of await listCustomImages())
       if (!images.includes(id)) await docker.getImage(id).remove({ force: true });
     deepEqual(await snapshotHostState(), before, 'the tests changed the state of the host');
   };

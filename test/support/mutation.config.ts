@@ -57,7 +57,7 @@ class ReusedWorker extends ThreadsPoolWorker {
 
 function createPoolWorker(options: PoolOptions): ThreadsPoolWorker {
   // The initial run and static mutants, which take effect during import, need a new thread.
-  const context: { mutantActivation?: string } = options.project.getProvidedContext();
+  const context = options.project.getProvidedContext() as { mutantActivation?: string };
   if (context.mutantActivation !== 'runtime') return new ThreadsPoolWorker(options);
   const [worker = new ReusedWorker(options)] = idleWorkers;
   idleWorkers.delete(worker);

@@ -1,14 +1,20 @@
 import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, inject, it } from 'vitest';
 import { setUpLabSuite } from '../../support/docker.ts';
 
-const folder = setUpLabSuite('tutorial', (name) => name === 'first');
+/** Stands in for the tutorial's lab, which the developer may have. */
+const LAB = 'tutorial-first';
+/** The first block starts and removes this lab, so it cannot run if the developer has it. */
+const EXAMPLE_LAB = 'dr-keepalived';
+const runsFirstBlock = !inject('existingLabs').includes(EXAMPLE_LAB);
+
+const folder = setUpLabSuite('tutorial', (name) => name === LAB);
 
 /** Output that someone following the tutorial must see, in order. */
 const EXPECTED_OUTPUT = [
-  'dr-keepalived up',
+  ...(runsFirstBlock ? [`${EXAMPLE_LAB} up`] : []),
   'VIP 192.168.100.100',
   'verified by vip.arp',
   'first up: 5 nodes',
@@ -34,7 +40,11 @@ const STALL_TOLERANT_WRAPPER = `lab() {
 
 it('all tutorial commands work when run in order', { timeout: 600_000 }, async () => {
   const text = readFileSync('docs/tutorial.md', 'utf8');
-  const commands = [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)].map(([, block]) => block).join('');
+  const blocks = [...text.matchAll(/^```sh\n([\s\S]*?)^```/gm)].map(([, block]) => block);
+  const commands = blocks
+    .slice(runsFirstBlock ? 0 : 1)
+    .join('')
+    .replaceAll(/\bfirst\b/g, LAB);
   const home = join(folder, 'home');
   mkdirSync(home);
   const child = spawn('bash', ['-exc', STALL_TOLERANT_WRAPPER + commands], {

@@ -1,10 +1,10 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
-import { docker, setUpLabSuite } from '../../support/docker.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
 
 const folder = setUpLabSuite('custom-frr', (name) => name.startsWith('custom-frr'));
 const writeTestLab = (overrides: Partial<LabFile> = {}) =>
@@ -29,12 +29,6 @@ beforeAll(async () => {
   programs.set('vtysh', read('/usr/bin/vtysh'));
   await runLabOk(['down', 'custom-frr']);
 });
-afterAll(async () => {
-  // Every custom build creates an image, even if it only serves as the base of a kernel image.
-  const images = await docker.listImages({ filters: { reference: ['lvslab/frr'] } });
-  for (const { Id } of images) await docker.getImage(Id).remove({ force: true });
-});
-
 /** Writes a custom FRR build, applying `change` to each program. */
 function writeCustomBuild(name: string, change: (program: Buffer, name: string) => Buffer): string {
   const buildDir = join(folder, name);

@@ -13,17 +13,18 @@ const file = writeLab(folder, {
   lab: NAME,
   kernel: 'qemu',
 });
-let imagesBefore: readonly string[];
 
 const listQemuImages = async () =>
   (await docker.listImages({ filters: { reference: ['lvslab/qemu'] } })).map((i) => i.Id);
+/** Unset until the stock kernel's image exists, which must stay. */
+let imagesBefore: readonly string[] | undefined;
 const execOnDirector = (...command: string[]) =>
   execFileSync(process.execPath, ['bin/lab', 'exec', NAME, 'lb', '--', ...command], { maxBuffer: 512 * 1024 * 1024 });
 
 afterAll(async () => {
   await runLab(['down', NAME]);
   for (const id of await listQemuImages())
-    if (!imagesBefore.includes(id)) await docker.getImage(id).remove({ force: true });
+    if (imagesBefore?.includes(id) === false) await docker.getImage(id).remove({ force: true });
 });
 
 it('boots a custom kernel from a build folder and reports its version', async () => {

@@ -1,25 +1,35 @@
 /**
  * Tests loading images from a registry or a file. The registry is Debian's docker-registry on loopback, which the
- * engine must be able to reach. The node image gets an extra layer so that there is something to pull.
+ * engine must be able to reach. A copy of the package with another tag for its node image keeps the tests away from the
+ * developer's. That image gets an extra layer so that there is something to pull.
  */
 import { randomBytes } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pack } from 'tar-stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
-import { BASE_TAG, getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
+import { BASE_TAG, CLI_IMAGE, getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { pruneImages } from '../../../src/runtime/images/ensure-images.ts';
 import { removeStages } from '../../../src/runtime/images/image-build.ts';
-import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import * as cli from '../../support/cli.ts';
 import { docker, setUpLabSuite } from '../../support/docker.ts';
 import { registrySkipReason, startRegistry } from '../../support/registry.ts';
 
 const folder = setUpLabSuite('registry', (name) => name.startsWith('registry-test'));
-const TAG = getImageTag(NODE_IMAGE);
+const copy = join(folder, 'package');
+for (const path of CLI_IMAGE.projectFiles ?? []) cpSync(path, join(copy, path), { recursive: true });
+writeFileSync(join(copy, 'images/node/registry-test'), '');
+const program = join(copy, 'bin/lab');
+const runLab: typeof cli.runLab = (args, options) => cli.runLab(args, { ...options, program });
+const runLabOk: typeof cli.runLabOk = (args, options) => cli.runLabOk(args, { ...options, program });
+
+const images = JSON.parse((await runLabOk(['images', 'list', '--json'])).stdout) as { name: string; tag: string }[];
+const TAG = images.find(({ name }) => name === NODE_IMAGE.name)?.tag ?? '';
+if (TAG === getImageTag(NODE_IMAGE)) throw new Error("the copy uses the developer's node image");
 /** The node image's tag in a registry. */
 const REMOTE_TAG = `${TAG}-${{ x64: 'amd64' }[process.arch as string] ?? process.arch}`;
 const OTHER_TAG = 'lvslab-test/other:1';
@@ -73,19 +83,21 @@ describe.skipIf(registrySkipReason !== undefined)(
   `registry images${registrySkipReason ? ` (${registrySkipReason})` : ''}`,
   () => {
     beforeAll(async () => {
-      await runLabOk(['images', 'build']);
+      await cli.runLabOk(['images', 'build']);
       imagesBefore = await listImageTags();
+      const files = { Dockerfile: `FROM ${getImageTag(NODE_IMAGE)}\nLABEL is=registry-test\n` };
+      await engine.store.build(
+        packFiles(files),
+        { tag: TAG, labels: { [LABEL.digest]: TAG }, arguments: {} },
+        () => undefined,
+      );
       originalId = (await docker.getImage(TAG).inspect()).Id;
       await engine.store.tag(originalId, BACKUP_TAG);
       registry = await startRegistry(folder);
       env = { LAB_REGISTRY: registry.name, LAB_PUSHED: digestsFile, LAB_DPVS: join(folder, 'none') };
     }, 600_000);
     afterAll(async () => {
-      if (originalId !== '' && (await docker.getImage(TAG).inspect()).Id !== originalId) {
-        await engine.store.remove(TAG);
-        await engine.store.tag(originalId, TAG);
-      }
-      for (const tag of [BACKUP_TAG, OTHER_TAG]) await engine.store.remove(tag);
+      for (const tag of [TAG, BACKUP_TAG, OTHER_TAG]) await engine.store.remove(tag);
       engine.close();
       await registry?.stop();
       expect(await listImageTags()).toEqual(imagesBefore);
@@ -134,8 +146,8 @@ describe.skipIf(registrySkipReason !== undefined)(
 
       await docker.getImage(TAG).remove();
       expect(await engine.hasImage(id)).toBe(false);
-      const file = writeLab(folder, {
-        ...(parse(readFileSync('labs/dr-one-arm/lab.yaml', 'utf8')) as LabFile),
+      const file = cli.writeLab(folder, {
+        ...(parse(readFileSync('labs/dr-one-arm/lab.yaml', 'utf8')) as cli.LabFile),
         lab: 'registry-test',
       });
       const up = await runLabOk(['up', file, '--timeout', '5m'], { env });
