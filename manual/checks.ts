@@ -28,11 +28,11 @@ function collectCheckUsage(): ReadonlyMap<string, CheckUsage> {
 
 /** Returns the defects that negative tests introduce, keyed by the check that must detect them. */
 function findNegativeTests(): ReadonlyMap<string, readonly string[]> {
-  const folder = 'test/e2e';
+  const folder = 'test/variants';
   const defectsById = new Map<string, string[]>();
-  for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.test.ts')))
+  for (const file of readdirSync(folder).filter((f) => f.endsWith('.ts')))
     for (const [, defect = '', id = ''] of readFileSync(join(folder, file), 'utf8').matchAll(
-      /broken: '([^'\n]+)',\s*caughtBy: '([^'\n]+)'/g,
+      /broken: '([^'\n]+)',\n(?: {4}.*\n)*? {4}caughtBy: '([^'\n]+)'/g,
     ))
       defectsById.set(id, [...(defectsById.get(id) ?? []), defect]);
   return defectsById;

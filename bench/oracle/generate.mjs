@@ -51,7 +51,7 @@ const getClientAddress = ({ client = 'client' }) => CLIENTS[client];
 const toHex = (address) => address.replace(/(\d+)\.?/g, (_, n) => Number(n).toString(16).padStart(2, '0'));
 
 /**
- * The kinds of defect that test/e2e/negative applies to the master and the first real server, each with the nodes that can
+ * The kinds of defect that test/variants applies to the master and the first real server, each with the nodes that can
  * have it and its setup script for a scope. Some are harmless in some labs: only the witness decides what is broken.
  */
 const DEFECTS = {

@@ -1,19 +1,16 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect } from 'vitest';
 import { parse } from 'yaml';
 import { readLab } from '../../src/config/read.ts';
-import type { Diagnosis } from '../../src/core/events.ts';
 import { getNode } from '../../src/core/model/lookup.ts';
 import { IPVS_DIALECT } from '../../src/nodes/drivers/ipvs/dialect.ts';
 import { renderKeepalivedConf } from '../../src/nodes/keepalived/conf.ts';
-import { diagnoseRun } from '../../src/verify/diagnosis/diagnose-run.ts';
-import { loadSavedRun } from '../../src/verify/recording/saved-run.ts';
-import { replayRun } from '../../src/verify/scenario/replay.ts';
-import { CLOCK_FLAGS, keepReport, type LabFile, runLab, writeLab } from './cli.ts';
+import { CLOCK_FLAGS, formatOutput, type LabFile, runLab, writeLab } from './cli.ts';
+import type { Outcome, Variant } from './variant.ts';
 
 /** What a test of a broken lab must report. */
-export interface ExpectedFailure {
+export interface ExpectedFailure extends Pick<Variant, 'live'> {
   readonly broken: string;
   /** The first diagnosis: its node, by default the broken ones, and a pattern for the setting in its summary. */
   readonly diagnosis: { readonly node?: string; readonly setting: RegExp };
@@ -25,7 +22,7 @@ export interface ExpectedFailure {
   readonly alsoFails?: readonly string[];
 }
 
-export type NegativeTest = BrokenLab & ExpectedFailure;
+export type NegativeTest = BrokenLab & ExpectedFailure & { readonly clock?: 'real' };
 
 /** A way to break a catalogue lab using ordinary lab-file settings. */
 interface BrokenLab {
@@ -44,17 +41,8 @@ interface BrokenLab {
   readonly scenario?: readonly unknown[];
 }
 
-/** A check result as it appears in the JSON report. */
-export interface ReportedCheck {
-  id: string;
-  subject: string;
-  verdict: string;
-  actual: string;
-  stalled?: true;
-}
-
 /** Writes a modified copy of a catalogue lab and its supporting files. Returns the path of the lab file. */
-export function writeBrokenLab(folder: string, testCase: BrokenLab, name: string): string {
+export function writeBrokenLab(folder: string, testCase: BrokenLab, name = 'broken'): string {
   const file = parse(readFileSync(`labs/${testCase.lab}/lab.yaml`, 'utf8')) as LabFile;
   file.lab = name;
   file.scenario = [...(testCase.scenario ?? [{ contract: 'web' }])];
@@ -86,17 +74,9 @@ export function writeBrokenLab(folder: string, testCase: BrokenLab, name: string
 
 export const NEGATIVE_TEST_TIMEOUT_MS = 300_000;
 
-/** Number of log lines to show per node when a negative test fails. */
-const LOG_TAIL_LINES = 60;
-
-export interface LabTestOutput {
-  readonly code: number | null;
-  readonly results: readonly ReportedCheck[];
-  readonly diagnoses: readonly Diagnosis[];
+export interface LabTestOutput extends Omit<Outcome, 'stdout'> {
   /** The report folder. */
   readonly report: string;
-  /** Stderr, results and node logs, for use in assertion messages. */
-  readonly output: string;
 }
 
 /** Tests a lab once. */
@@ -107,62 +87,31 @@ export async function runAndCollectChecks(
 ): Promise<LabTestOutput> {
   const { code, stdout, stderr } = await runLab(['test', path, ...clockFlags, '--json', '--report', report]);
   const { results = [], diagnoses = [] } = JSON.parse(stdout || '{}') as Partial<LabTestOutput>;
-  const lines = results.map(({ verdict, id, subject, actual }) => `${verdict} ${id} ${subject}: ${actual}`);
-  return { code, results, diagnoses, report, output: [stderr, ...lines, readLogTails(report)].join('\n') };
+  return { code, results, diagnoses, report, output: formatOutput(results, stderr, report) };
 }
 
-/** Returns the last lines of each node's log. */
-function readLogTails(report: string): string {
-  const files = existsSync(report) ? readdirSync(report).filter((f) => f.startsWith('log-')) : [];
-  return files
-    .map((f) => [f, ...readFileSync(join(report, f), 'utf8').trimEnd().split('\n').slice(-LOG_TAIL_LINES)].join('\n'))
-    .join('\n');
-}
-
-/** Asserts the verdicts and the diagnosis, live and in a replay. Keeps the report as `name`. */
-export function expectFailure(
-  outcome: LabTestOutput,
-  testCase: ExpectedFailure & Pick<BrokenLab, 'node'>,
-  name: string,
-): void {
-  const { results, diagnoses, report, output } = outcome;
-  const { broken, caughtBy, actual, alsoFails = [], diagnosis } = testCase;
+/** Returns the parts of a variant that assert a failed check, its message and its diagnosis. */
+export function expectFailure(testCase: ExpectedFailure & Pick<BrokenLab, 'node'>): Omit<Variant, 'write'> {
+  const { broken, caughtBy, actual, alsoFails = [], diagnosis, live } = testCase;
   const nodes = [diagnosis.node ?? testCase.node ?? []].flat();
-  keepReport(report, name, {
-    broken,
-    caughtBy,
-    actual: actual.source,
-    alsoFails,
-    nodes,
-    setting: diagnosis.setting.source,
-  });
-
-  const failed = results.filter((r) => r.verdict === 'failed');
-  expect(
-    failed.map((r) => r.id),
-    output,
-  ).toEqual(expect.arrayContaining([caughtBy, ...alsoFails]));
-  expect(failed.flatMap((r) => (r.id === caughtBy ? r.actual : [])).join('\n'), output).toMatch(actual);
-  expect(outcome.code).toBe(1);
-
-  const run = loadSavedRun(report);
-  const replayed = replayRun(run);
-  const toVerdict = ({ id, subject, verdict }: ReportedCheck) => `${verdict} ${id} ${subject}`;
-  expect(replayed.map(toVerdict)).toEqual(results.map(toVerdict));
-  for (const [first] of [diagnoses, diagnoseRun(run, replayed)])
-    expect(first, output).toMatchObject({ nodes, summary: expect.stringMatching(diagnosis.setting) });
+  return {
+    title: `${caughtBy} fails when ${broken}`,
+    live,
+    fails: [caughtBy, ...alsoFails],
+    verify({ code, results, diagnoses, output }) {
+      const messages = results.flatMap((r) => (r.id === caughtBy && r.verdict === 'failed' ? r.actual : []));
+      expect(messages.join('\n'), output).toMatch(actual);
+      expect(code, output).toBe(1);
+      expect(diagnoses[0], output).toMatchObject({ nodes, summary: expect.stringMatching(diagnosis.setting) });
+    },
+  };
 }
 
-/**
- * Defines a test for each case: the named check must fail and report the cause. Lab names start with `prefix`.
- */
-export function defineNegativeTests(folder: string, prefix: string, testCases: readonly NegativeTest[]): void {
-  it.concurrent.each(testCases.map((c, i) => ({ ...c, name: `${prefix}${i}-${c.lab}` })))(
-    '$lab: $caughtBy fails when $broken',
-    async (testCase) => {
-      const path = writeBrokenLab(folder, testCase, testCase.name);
-      expectFailure(await runAndCollectChecks(path), testCase, testCase.name);
-    },
-    NEGATIVE_TEST_TIMEOUT_MS,
-  );
+export function toVariant(testCase: NegativeTest): Variant {
+  const expectation = expectFailure(testCase);
+  return {
+    ...expectation,
+    title: `${testCase.lab}: ${expectation.title}`,
+    write: (folder) => [writeBrokenLab(folder, testCase), ...(testCase.clock ? ['--clock', testCase.clock] : [])],
+  };
 }

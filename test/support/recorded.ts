@@ -22,6 +22,8 @@ export const RESULTS_FILE = 'results.snap';
 /** Smaller amounts of unneeded data stay, since ignoring them is part of what a check must do. */
 const MIN_REMOVED_PACKETS = 200;
 const MIN_REMOVED_ENTRY_BYTES = 20_000;
+/** Each try replays the whole run. */
+const MAX_TRIED_GROUPS = 12;
 /** What a recording costs apart from its packets, in packets. */
 const BASE_COST = 500;
 
@@ -134,19 +136,56 @@ function trimRun({ folder, stepUs }: Candidate, wanted: readonly string[]): Save
     removeByHalves(part.slice(part.length >> 1));
   };
 
-  for (const group of groupBy(
-    packets,
-    (p) => `${p.segment} ${p.kind} ${p.kind === 'tcp' && [p.syn, p.payload.length > 0]}`,
-  ))
-    removeByHalves(group);
+  for (const group of groupBy(packets, getPacketGroup)) removeByHalves(group);
   const optional = entries.filter(({ kind }) => kind !== 'step');
   for (const group of groupBy(optional, (e) => (e.timeUs < stepUs ? e.kind : `${e.kind} ${'name' in e && e.name}`)))
     if (JSON.stringify(group).length >= MIN_REMOVED_ENTRY_BYTES) tryRemove(group);
   return buildRun(checks.filter((check) => isReproduced([check])));
 }
 
-/** Writes a trimmed run, with the frames of the report in `source`. Returns the results of replaying the files. */
-function writeRecording(folder: string, source: string, { lab, entries, capture }: SavedRun): readonly CheckResult[] {
+/** Returns a run without those of its largest groups of packets that `isEquivalent` allows to remove. */
+export function removeUnneededPackets(run: SavedRun, isEquivalent: (trimmed: SavedRun) => boolean): SavedRun {
+  let trimmed = run;
+  // Most packets belong to the probe, whose samples are recorded too, and checks read them only in a few periods.
+  const boundariesUs = run.entries.flatMap(({ kind, timeUs }) =>
+    ['checkpoint', 'fault'].includes(kind) ? timeUs : [],
+  );
+  const getPeriod = ({ kind, timeUs }: Packet) => `${kind} ${boundariesUs.findIndex((endUs) => timeUs <= endUs)}`;
+  for (const getGroup of [getPeriod, getPacketGroup]) {
+    const groups = groupBy(trimmed.capture.packetsSince(0), getGroup).filter(
+      ({ length }) => length >= MIN_REMOVED_PACKETS,
+    );
+    for (const group of groups.sort((a, b) => b.length - a.length).slice(0, MAX_TRIED_GROUPS)) {
+      const removed = new Set(group);
+      const capture = new PacketStore();
+      for (const packet of trimmed.capture.packetsSince(0)) if (!removed.has(packet)) capture.add(packet);
+      if (isEquivalent({ ...run, capture })) trimmed = { ...run, capture };
+    }
+  }
+  return trimmed;
+}
+
+function getPacketGroup(packet: Packet): string {
+  return `${packet.segment} ${packet.kind} ${packet.kind === 'tcp' && [packet.syn, packet.payload.length > 0]}`;
+}
+
+/** Writes a trimmed run and its results, which it returns as a replay of the files gives them. */
+function writeRecording(folder: string, source: string, run: SavedRun): readonly CheckResult[] {
+  writeRun(folder, source, run, (text) =>
+    text.replaceAll(`${process.cwd()}/`, '').replaceAll(new RegExp(`${tmpdir()}(/lvslab-[\\w-]+)+/`, 'g'), ''),
+  );
+  const results = replayRun(loadSavedRun(folder));
+  writeFileSync(join(folder, RESULTS_FILE), formatResults(results));
+  return results;
+}
+
+/** Replaces a folder with the compressed files of a trimmed run. The frames come from the report in `source`. */
+export function writeRun(
+  folder: string,
+  source: string,
+  { lab, entries, capture }: SavedRun,
+  removePaths: (text: string) => string,
+): void {
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
   const write = (name: string, content: string | Buffer) =>
@@ -158,16 +197,11 @@ function writeRecording(folder: string, source: string, { lab, entries, capture 
     write(`${name}.pcap`, encodePcap(all.filter((_, i) => numbers.has(i + 1))));
     frames[name] = numbers.size;
   }
-  const end: RecordingEntry = { kind: 'end', timeUs: entries.at(-1)?.timeUs ?? 0, entries: entries.length, frames };
-  const toLine = (value: unknown) =>
-    `${JSON.stringify(value)}\n`
-      .replaceAll(`${process.cwd()}/`, '')
-      .replaceAll(new RegExp(`${tmpdir()}(/lvslab-[\\w-]+)+/`, 'g'), '');
+  const kept = entries.filter(({ kind }) => kind !== 'end');
+  const end: RecordingEntry = { kind: 'end', timeUs: entries.at(-1)?.timeUs ?? 0, entries: kept.length, frames };
+  const toLine = (value: unknown) => removePaths(`${JSON.stringify(value)}\n`);
   write(SAVED_LAB_FILE, toLine(lab));
-  write(RECORDING_FILE, [...entries, end].map(toLine).join(''));
-  const results = replayRun(loadSavedRun(folder));
-  writeFileSync(join(folder, RESULTS_FILE), formatResults(results));
-  return results;
+  write(RECORDING_FILE, [...kept, end].map(toLine).join(''));
 }
 
 function groupBy<T>(items: readonly T[], getKey: (item: T) => unknown): T[][] {

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
-import { readFnatLabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import { readFnatLabFile, runLab, runLabOk, testLabFiles, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 const PASSING = 'last-passing';
@@ -40,4 +40,14 @@ it("tests only the project's labs with --all, and opens the report of each last 
 
   await runLabOk(['test', PASSING, '--report', 'mine'], options);
   expect((await openLastReport()).report).toBe(join(folder, 'mine'));
+});
+
+it('stops after the first step with a failed check, with --bail', async () => {
+  const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'client', command } }));
+  const nodes = { client: { kind: 'client', lan: '10.0.0.1' } };
+  const path = writeLab(folder, { lab: FAILING, segments: { lan: '10.0.0.0/24' }, nodes, scenario } as never);
+  const getVerdicts = async (...flags: string[]) =>
+    (await testLabFiles([path, ...flags], folder))[0]?.results.map((r) => r.verdict);
+  expect(await getVerdicts()).toEqual(['passed', 'failed', 'passed']);
+  expect(await getVerdicts('--bail')).toEqual(['passed', 'failed']);
 });

@@ -1,7 +1,7 @@
 /**
  * Linux can drop a DATA chunk that arrives during accept(2). Here the real server drops every DATA chunk that follows
  * the handshake, so clients only succeed if they bundle their request with COOKIE ECHO. Such a lab still fails
- * `service.integrity`: see ../negative/forwarding.test.ts.
+ * `service.integrity`: see test/variants/forwarding.ts.
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

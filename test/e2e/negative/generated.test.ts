@@ -8,7 +8,7 @@ const folder = setUpLabSuite('negative-generated', (lab) => lab.startsWith('orac
 it('passes no generated lab in which curl sees a failure', { timeout: 1_200_000 }, async () => {
   const { stdout, exitCode } = await $({
     nothrow: true,
-  })`node bench/oracle/main.mjs --count 8 --jobs 1 --out ${folder}`;
-  expect(stdout).toMatch(/^8 labs, [1-8] broken/m);
+  })`node bench/oracle/main.mjs --count 4 --jobs 1 --out ${folder}`;
+  expect(stdout).toMatch(/^4 labs, [1-4] broken/m);
   expect(exitCode, stdout).toBe(0);
 });

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import type { CheckResult } from '../../../src/core/events.ts';
 import { runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks, writeBrokenLab } from '../../support/negative.ts';
+import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks } from '../../support/negative.ts';
 
 const folder = setUpLabSuite('verdicts-traffic', (lab) => lab.startsWith('curl-'));
 const options = { timeout: NEGATIVE_TEST_TIMEOUT_MS };
@@ -50,17 +50,4 @@ it('fails on a truncated body, with a curl command that reproduces it', options,
   expect(responds?.actual).toMatch(/^0 of 3 requests succeeded, incomplete response ×3; curl: \(18\)/);
   expect(results.find((r) => r.id === 'service.integrity')?.verdict).toBe('blocked');
   expect(() => execSync(`bin/${responds?.reproduce}`, { stdio: 'pipe' })).toThrow('curl: (18)');
-});
-
-it('reports a health check on the wrong port once, and blocks what depends on it', options, async () => {
-  const broken = {
-    lab: 'fnat-keepalived',
-    node: ['lb1', 'lb2'],
-    conf: [/connect_port 80/g, 'connect_port 8080'],
-    scenario: [{ contract: 'web' }, { fault: 'kill:lb1' }],
-  } as const;
-  const { results, output } = await runAndCollectChecks(writeBrokenLab(folder, broken, 'curl-port'));
-  const idsWith = (verdict: string) => results.filter((r) => r.verdict === verdict).map((r) => r.id);
-  expect([idsWith('failed'), idsWith('inconclusive')], output).toEqual([['health.result'], []]);
-  expect(idsWith('blocked')).toEqual(expect.arrayContaining(['table.servers', 'service.responds', 'failover.outage']));
 });

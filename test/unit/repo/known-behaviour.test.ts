@@ -21,7 +21,7 @@ function isValidLink(text: string, target: string): boolean {
     return target === `../generated/lint.md#${text}` && LINT_RULE_IDS.some((id) => id === text);
   const path = join('docs/reference', target);
   if (!existsSync(path)) return false;
-  if (path.endsWith('.test.ts')) return readFileSync(path, 'utf8').includes(`'${text}'`);
+  if (/^test\/.*\.ts$/.test(path)) return readFileSync(path, 'utf8').includes(`'${text}'`);
   if (!path.endsWith('.yaml')) return true;
   // A resolved lab would omit the steps of other drivers.
   const { scenario } = parse(readFileSync(path, 'utf8')) as { scenario: { covers?: string }[] };

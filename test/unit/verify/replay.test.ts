@@ -1,12 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { listLabNames } from '../../../src/config/discovery.ts';
-import type { CheckResult } from '../../../src/core/events.ts';
 import { loadSavedRun } from '../../../src/verify/recording/saved-run.ts';
 import { replayRun } from '../../../src/verify/scenario/replay.ts';
-import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
-import { getCatalogueLab, getSavedRun } from '../../support/loaded-once.ts';
+import { listCheckIds, readRecordedResults } from '../../support/check-ids.ts';
+import { getSavedRun } from '../../support/loaded-once.ts';
 import { formatResults, getWorstVerdict, RECORDINGS_FOLDER, RESULTS_FILE, toExample } from '../../support/recorded.ts';
 
 const folders = readdirSync(RECORDINGS_FOLDER).map((name) => join(RECORDINGS_FOLDER, name));
@@ -30,18 +28,10 @@ describe('recordings of real runs', () => {
     ));
 
   it('have a pass and a failure for every check ID', () => {
-    const results = folders
-      .flatMap((folder) => readFileSync(join(folder, RESULTS_FILE), 'utf8').match(/.+/g) ?? [])
-      .map((line) => JSON.parse(line) as CheckResult);
-    const declared = listLabNames()
-      .map(getCatalogueLab)
-      .flatMap((lab) => lab.scenario.flatMap((step) => declareStepChecks(lab, step)));
-    const examples = new Set(results.map(toExample));
+    const examples = new Set(readRecordedResults().map(toExample));
     // This check has no limit, so its best result is a measurement.
     if (examples.has('fault.impact measured')) examples.add('fault.impact passed');
-    const required = new Set(
-      [...declared, ...results].flatMap(({ id }) => [`${id} passed`, `${id} ${getWorstVerdict(id)}`]),
-    );
-    expect([...required].filter((example) => !examples.has(example)).sort()).toEqual([]);
+    const required = listCheckIds().flatMap((id) => [`${id} passed`, `${id} ${getWorstVerdict(id)}`]);
+    expect(required.filter((example) => !examples.has(example))).toEqual([]);
   });
 });

@@ -1,6 +1,4 @@
-import { describe, vi } from 'vitest';
-import { setUpLabSuite } from '../../support/docker.ts';
-import { defineNegativeTests, type NegativeTest } from '../../support/negative.ts';
+import { type NegativeTest, toVariant } from '../support/negative.ts';
 
 /** Returns a setup script line that edits ospfd.conf before the daemon starts. */
 const editOspfdConf = (expression: string) => `sed -i '${expression}' /etc/frr/ospfd.conf`;
@@ -41,6 +39,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb',
     setup: onReload(`ipvsadm -d ${SERVER_ARGS}; sleep 1.5; ipvsadm -a ${SERVER_ARGS} -g -w 1`),
     scenario: [{ fault: { inject: 'reload:lb/keepalived', with: './new.conf' } }],
+    live: true,
   },
   {
     lab: 'reload',
@@ -110,6 +109,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /every 2\.00 s/,
     node: ['lb1', 'lb2'],
     conf: [/advert_int 1/, 'advert_int 2'],
+    live: true,
   },
   {
     lab: 'dr-keepalived-persistent',
@@ -195,6 +195,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
       { run: { on: 'lb1', command: 'touch /tmp/down' } },
       { check: { master: 'lb2', instance: 'SCRIPT' } },
     ],
+    live: true,
   },
   {
     lab: 'vrrp',
@@ -291,6 +292,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb',
     conf: [/connect_port 443/g, 'connect_port 444'],
     scenario: [{ check: { weight: 1, real: 'rs1', service: 'tls', for: '5s' } }],
+    live: true,
   },
   {
     lab: 'health-checks',
@@ -340,6 +342,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
       { run: { on: 'rs2', command: 'svc stop nginx' }, probe: false },
       { check: { responds: 'quorate', by: 'sorry', within: '6s' } },
     ],
+    live: true,
   },
   {
     lab: 'dr-keepalived',
@@ -362,6 +365,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     // The kill can come a whole interval after the last BFD packet, so one interval must outlast the check.
     setup: "sed -i 's/receive-interval 600/receive-interval 3600/' /etc/frr/*.conf",
     scenario: [{ fault: 'kill:lb1' }],
+    live: true,
   },
   // OSPF
   {
@@ -372,6 +376,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /123\.1\.2\.3 to lb1, lb3/,
     node: 'lb2',
     setup: editOspfdConf('s/area 0.0.0.0/area 0.0.0.1/'),
+    live: true,
   },
   {
     lab: 'fnat-ospf-bfd',
@@ -417,6 +422,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /^lb\d ×\d+$/,
     node: 'switch',
     sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 },
+    live: true,
   },
   {
     lab: 'dr-bgp',
@@ -426,6 +432,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /^lb\d ×\d+$/,
     node: 'switch',
     sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 },
+    live: true,
   },
   {
     lab: 'vrrp',
@@ -436,6 +443,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb1',
     conf: [/lvs_sync_daemon .*/, ''],
     scenario: [{ fault: { inject: 'kill:lb1', service: 'sticky', sticky: true } }],
+    live: true,
   },
   {
     lab: 'long-connections',
@@ -454,6 +462,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     caughtBy: 'fault.impact',
     actual: /4 of 8 held connections survived/,
     scenario: [{ fault: { inject: 'kill:rs1', outage: 'partial', flows: 8, flow: 'survives' } }],
+    live: true,
   },
   {
     lab: 'dr-ospf',
@@ -477,9 +486,4 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   },
 ];
 
-// These labs have up to four guest kernels and fast BFD timers. Two of them beside another file starve a small machine.
-vi.setConfig({ maxConcurrency: 1 });
-
-const PREFIX = 'ha-';
-const folder = setUpLabSuite('negative-ha', (lab) => lab.startsWith(PREFIX));
-describe('a broken lab', () => defineNegativeTests(folder, PREFIX, NEGATIVE_TESTS));
+export const HIGH_AVAILABILITY_VARIANTS = NEGATIVE_TESTS.map(toVariant);

@@ -1,10 +1,7 @@
-import { expect, it } from 'vitest';
-import { type LabFile, writeLab } from '../../support/cli.ts';
-import { setUpLabSuite } from '../../support/docker.ts';
-import { runAndCollectChecks } from '../../support/negative.ts';
+import { expect } from 'vitest';
+import { type LabFile, writeLab } from '../support/cli.ts';
+import type { Variant } from '../support/variant.ts';
 
-const PREFIX = 'verdict-outage-';
-const folder = setUpLabSuite('verdict-outage', (lab) => lab.startsWith(PREFIX));
 const VIP = '10.30.0.100';
 
 interface Case {
@@ -94,7 +91,7 @@ const CASES: Record<string, Case> = {
   },
 };
 
-it.each(Object.entries(CASES))('gives the right verdict for %s', async (name, { scenario, confs, advert, result }) => {
+function writePair(folder: string, { scenario, confs, advert }: Case): string {
   const probesVip = JSON.stringify(scenario).includes(VIP);
   const buildDirector = (n: number) => ({
     kind: 'director',
@@ -107,7 +104,7 @@ it.each(Object.entries(CASES))('gives the right verdict for %s', async (name, { 
   const web = { vip: VIP, port: 80, mode: 'dr', scheduler: 'wrr', reals: { rs1: 1, rs2: 19 } };
   const instance = { on: 'lan', id: 7, version: 3, advert: advert ?? '250ms', priorities: { lb1: 150, lb2: 100 } };
   const lab = {
-    lab: `${PREFIX}${name}`,
+    lab: 'pair',
     segments: { lan: '10.30.0.0/24' },
     nodes: {
       client: { kind: 'client', lan: '10.30.0.48' },
@@ -119,12 +116,25 @@ it.each(Object.entries(CASES))('gives the right verdict for %s', async (name, { 
     vrrp: { VI: { ...instance, addresses: [probesVip ? `${VIP}/32` : 'web'] } },
     scenario,
   };
-  const path = writeLab(folder, lab as LabFile, confs ? { 'lb1.conf': confs[0], 'lb2.conf': confs[1] } : {});
-  const { code, results, output } = await runAndCollectChecks(path);
-  const [id, verdict, actual] = result;
-  expect(
-    results.find((r) => r.id === id && r.verdict !== 'passed') ?? results.find((r) => r.id === id),
-    output,
-  ).toMatchObject({ verdict, actual: expect.stringMatching(actual) });
-  expect(code, output).toBe(EXIT_CODES[verdict]);
+  return writeLab(folder, lab as LabFile, confs ? { 'lb1.conf': confs[0], 'lb2.conf': confs[1] } : {});
+}
+
+/** The last two test how a broken probe is noticed, which no replay repeats. */
+const LIVE = ['between-steps', 'probe-ends', 'probe-hangs'];
+
+export const OUTAGE_VARIANTS = Object.entries(CASES).map(([name, testCase]): Variant => {
+  const [id, verdict, actual] = testCase.result;
+  return {
+    title: name,
+    live: LIVE.includes(name),
+    fails: verdict === 'failed' ? [id] : [],
+    write: (folder) => [writePair(folder, testCase)],
+    verify({ code, results, output }) {
+      expect(
+        results.find((r) => r.id === id && r.verdict !== 'passed') ?? results.find((r) => r.id === id),
+        output,
+      ).toMatchObject({ verdict, actual: expect.stringMatching(actual) });
+      expect(code, output).toBe(EXIT_CODES[verdict]);
+    },
+  };
 });

@@ -1,10 +1,7 @@
-import { expect, it } from 'vitest';
-import { type LabFile, writeLab } from '../../support/cli.ts';
-import { setUpLabSuite } from '../../support/docker.ts';
-import { runAndCollectChecks } from '../../support/negative.ts';
+import { expect } from 'vitest';
+import { type LabFile, writeLab } from '../support/cli.ts';
+import type { Variant } from '../support/variant.ts';
 
-const PREFIX = 'verdict-unwatched-';
-const folder = setUpLabSuite('verdict-unwatched', (lab) => lab.startsWith(PREFIX));
 const web = { vip: '10.30.0.100', port: 80, mode: 'dr', reals: { rs1: 1, rs2: 1 } };
 const api = { ...web, vip: '10.30.0.101' };
 const DROP_API = `ip rule add pref 1 to ${api.vip} blackhole; ip rule add pref 2 lookup local; ip rule del pref 0\n`;
@@ -43,7 +40,7 @@ const renderConfig = (id: number, vips: readonly string[]) => `vrrp_instance VI 
 ${vips.map(renderVirtualServer).join('')}`;
 const failover = { fault: 'stop:lb1/keepalived' };
 
-it.each([
+const CASES = [
   {
     name: 'never-responds',
     services: { web, api },
@@ -106,7 +103,9 @@ it.each([
     step: { fault: 'loss:rs1=99%' },
     failure: 'fault.impact web',
   },
-])('fails $failure for $name', async ({ name, services, broken, setup = DROP_API, step, failure }) => {
+];
+
+function writePair(folder: string, { services, broken, setup = DROP_API, step }: (typeof CASES)[number]): string {
   const buildDirector = (n: number) => ({
     kind: 'director',
     lan: `10.30.0.1${n}`,
@@ -114,7 +113,7 @@ it.each([
   });
   const instance = { on: 'lan', id: 7, version: 3, advert: '500ms', priorities: { lb1: 150, lb2: 100 } };
   const lab = {
-    lab: `${PREFIX}${name}`,
+    lab: 'pair',
     segments: { lan: '10.30.0.0/24' },
     nodes: {
       client: { kind: 'client', lan: '10.30.0.48' },
@@ -132,7 +131,16 @@ it.each([
     'one-vip.conf': renderConfig(7, [web.vip, api.vip]),
     'other-id.conf': renderConfig(8, [web.vip]),
   };
-  const { results, output } = await runAndCollectChecks(writeLab(folder, lab as LabFile, files));
-  const first = results.find((r) => r.verdict === 'failed');
-  expect(`${first?.id} ${first?.subject}`, output).toBe(failure);
-});
+  return writeLab(folder, lab as LabFile, files);
+}
+
+export const UNWATCHED_VARIANTS = CASES.map(
+  (testCase): Variant => ({
+    title: testCase.name,
+    write: (folder) => [writePair(folder, testCase)],
+    verify({ results, output }) {
+      const first = results.find((r) => r.verdict === 'failed');
+      expect(`${first?.id} ${first?.subject}`, output).toBe(testCase.failure);
+    },
+  }),
+);

@@ -1,14 +1,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { expect, it } from 'vitest';
-import { keepReport } from '../../support/cli.ts';
-import { setUpLabSuite } from '../../support/docker.ts';
-import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks, writeBrokenLab } from '../../support/negative.ts';
+import { expect } from 'vitest';
+import { writeBrokenLab } from '../support/negative.ts';
+import type { Variant } from '../support/variant.ts';
 
-const PREFIX = 'routing-';
-const folder = setUpLabSuite('negative-routing', (lab) => lab.startsWith(PREFIX));
-
-interface RoutingCase {
+interface RoutingCase extends Pick<Variant, 'live' | 'fails'> {
   readonly broken: string;
   readonly lab: Parameters<typeof writeBrokenLab>[1];
   /** A file of the lab, a pattern and its replacement. */
@@ -52,12 +48,14 @@ const CASES: readonly RoutingCase[] = [
     lab: STANDBY,
     edits: [['lb2.conf', /router-id/, 'routerid']],
     output: /line 14: % Unknown command.*bgp routerid/,
+    live: true,
   },
   {
     broken: 'bgpd rejects a well-formed statement',
     lab: STANDBY,
     edits: [['lb2.conf', /timers 1 3/, '$&\n neighbor 172.20.0.9 timers 1 3']],
     output: /line 17: .*neighbor 172.20.0.9 timers/,
+    live: true,
   },
   {
     broken: 'the switch is no helper for graceful restart',
@@ -78,11 +76,15 @@ const CASES: readonly RoutingCase[] = [
     broken: 'a static route lacks a gateway',
     lab: { lab: 'dr-static', node: 'switch', setup: 'ip route replace 198.51.100.7 via 172.20.0.2' },
     output: /^failed static.nexthops .* to lb1$/m,
+    live: true,
+    fails: ['static.nexthops'],
   },
   {
     broken: 'the switch hashes on the destination address only',
     lab: { lab: 'dr-static', node: 'switch', sysctls: { 'net.ipv4.fib_multipath_hash_fields': 2 } },
     output: /^failed static.spread /m,
+    live: true,
+    fails: ['static.spread'],
   },
   {
     broken: 'the switch has slower BFD timers',
@@ -92,6 +94,8 @@ const CASES: readonly RoutingCase[] = [
       setup: "sed -i 's/receive-interval 600/receive-interval 900/' /etc/frr/frr.conf",
     },
     output: /^failed static.bfd .*interval 900 ms/m,
+    live: true,
+    fails: ['static.bfd'],
   },
   {
     broken: 'the health check of BIRD never withdraws the VIP',
@@ -101,18 +105,21 @@ const CASES: readonly RoutingCase[] = [
   },
 ];
 
-it.each(CASES.map((testCase, i) => ({ ...testCase, name: `${PREFIX}${i}` })))(
-  'the test fails when $broken',
-  async ({ lab, edits = [], output, name }) => {
-    const path = writeBrokenLab(folder, lab, name);
-    for (const [file, pattern, replacement] of edits) {
-      const target = join(dirname(path), file);
-      writeFileSync(target, readFileSync(target, 'utf8').replace(pattern, replacement));
-    }
-    const outcome = await runAndCollectChecks(path);
-    keepReport(outcome.report, name);
-    expect(outcome.output).toMatch(output);
-    expect(outcome.code).toBe(1);
-  },
-  NEGATIVE_TEST_TIMEOUT_MS,
+export const ROUTING_VARIANTS = CASES.map(
+  ({ broken, lab, edits = [], output: expected, ...rest }): Variant => ({
+    ...rest,
+    title: broken,
+    write(folder) {
+      const path = writeBrokenLab(folder, lab);
+      for (const [file, pattern, replacement] of edits) {
+        const target = join(dirname(path), file);
+        writeFileSync(target, readFileSync(target, 'utf8').replace(pattern, replacement));
+      }
+      return [path];
+    },
+    verify({ code, output }) {
+      expect(output).toMatch(expected);
+      expect(code, output).toBe(1);
+    },
+  }),
 );

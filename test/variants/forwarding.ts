@@ -1,20 +1,13 @@
 import { readFileSync } from 'node:fs';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { expect } from 'vitest';
 import { parse } from 'yaml';
-import { readLab } from '../../../src/config/read.ts';
-import { getNode } from '../../../src/core/model/lookup.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
-import { keepReport, type LabFile, runLab, writeLab } from '../../support/cli.ts';
-import { setUpLabSuite } from '../../support/docker.ts';
-import {
-  defineNegativeTests,
-  NEGATIVE_TEST_TIMEOUT_MS,
-  type NegativeTest,
-  type ReportedCheck,
-  runAndCollectChecks,
-  writeBrokenLab,
-} from '../../support/negative.ts';
+import { getNode } from '../../src/core/model/lookup.ts';
+import { IPVS_DIALECT } from '../../src/nodes/drivers/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../src/nodes/keepalived/conf.ts';
+import { type LabFile, writeLab } from '../support/cli.ts';
+import { getCatalogueLab } from '../support/loaded-once.ts';
+import { type NegativeTest, toVariant, writeBrokenLab } from '../support/negative.ts';
+import type { Variant } from '../support/variant.ts';
 
 const NEGATIVE_TESTS: readonly NegativeTest[] = [
   // Multi-port services and per-server forwarding modes
@@ -27,6 +20,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb',
     setup: 'true',
     scenario: [{ contract: 'site80' }],
+    live: true,
   },
   {
     lab: 'fwmark',
@@ -38,6 +32,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     conf: [/ *persistence_timeout 60\n/, ''],
     alsoFails: ['table.persistence'],
     scenario: [{ contract: 'site80' }],
+    live: true,
   },
   {
     lab: 'fwmark',
@@ -59,6 +54,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     conf: [/virtual_server 10\.20\.0\.100 0/, 'virtual_server 10.20.0.100 8080'],
     alsoFails: ['service.responds'],
     scenario: [{ contract: 'all' }],
+    live: true,
   },
   {
     lab: 'all-ports',
@@ -70,6 +66,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     conf: [/ *ops\n/, ''],
     alsoFails: ['table.flags'],
     scenario: [{ contract: 'log' }],
+    live: true,
   },
   {
     lab: 'hybrid',
@@ -80,6 +77,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     node: 'lb',
     conf: [/lvs_method DR/, 'lvs_method TUN'],
     alsoFails: ['table.forward'],
+    live: true,
   },
   {
     lab: 'hybrid',
@@ -89,6 +87,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
     actual: /^no replies|from gw/,
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
+    live: true,
   },
   // NAT
   {
@@ -120,6 +119,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
 tc qdisc add dev eth0 clsact
 tc filter add dev eth0 egress protocol ip flower ip_proto tcp dst_ip 10.140.18.32/30 dst_port 80 ct_state -trk action ct commit nat src addr 10.140.31.49 pipe action ok
 tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.49 src_port 80 ct_state -trk action ct nat pipe action ok`,
+    live: true,
   },
   {
     lab: 'nat-one-arm',
@@ -139,6 +139,7 @@ tc filter add dev eth0 ingress protocol ip flower ip_proto tcp dst_ip 10.140.31.
     node: 'rs1',
     setup: `nft 'add table inet long; add chain inet long out { type filter hook output priority 0; }
 add rule inet long out meta length > 1000 drop'`,
+    live: true,
   },
   {
     lab: 'dr-keepalived-persistent',
@@ -187,6 +188,7 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
     actual: /^no replies/,
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
+    live: true,
   },
   {
     lab: 'fnat-two-arm',
@@ -197,6 +199,7 @@ add rule inet long in meta length > 1000 numgen inc mod 40 0 drop'`,
     node: 'lb',
     setup: `tc filter del dev eth1 egress prio 2
 tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80 ct_state -trk action ct commit nat src addr 192.168.100.200 port 2000-2002 pipe action ok`,
+    live: true,
   },
   {
     lab: 'fnat-ipv6',
@@ -206,6 +209,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /2407::201: no reply/,
     node: 'lb',
     setup: 'ip addr del 2407::201/128 dev eth1',
+    live: true,
   },
   {
     lab: 'dr-ospf',
@@ -216,6 +220,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'two',
     routes: {},
     scenario: [{ contract: 'mh' }],
+    live: true,
   },
   // Comparison with documented output
   {
@@ -237,6 +242,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
         },
       },
     ],
+    live: true,
   },
   {
     lab: 'dr-host-route',
@@ -257,6 +263,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /rs1 received requests but did not reply/,
     node: 'rs1',
     setup: 'ip addr del 192.168.100.254/32 dev lo',
+    live: true,
   },
   {
     lab: 'dr-one-arm',
@@ -275,6 +282,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /lb does not forward replies from rs[12]/,
     node: 'lb',
     sysctls: { 'net.ipv4.conf.eth1.accept_local': 0 },
+    live: true,
   },
   {
     lab: 'dr-gateway',
@@ -293,6 +301,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /forwarded again: .* lb1 to lb2, then lb2 to lb1/,
     node: 'lb2',
     conf: [/ *notify ".*"\n/, ''],
+    live: true,
   },
   {
     lab: 'dr-gateway',
@@ -302,6 +311,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /via rs2/,
     node: 'rs1',
     setup: 'ip route replace default via 10.30.0.3',
+    live: true,
   },
   {
     lab: 'dr-one-arm',
@@ -357,9 +367,11 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     diagnosis: { setting: /lb_kind/ },
     caughtBy: 'tun.source',
     actual: /inside gre fd20::1/,
+    alsoFails: ['tun.reply'],
     node: 'lb',
     conf: [/type gre csum/, 'type gre'],
     scenario: [{ contract: 'gre6' }],
+    live: true,
   },
   {
     lab: 'tun-one-arm',
@@ -396,6 +408,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /no path MTU reported to the client/,
     node: 'lb',
     sysctls: { 'net.ipv4.vs.pmtu_disc': 0 },
+    live: true,
   },
   {
     lab: 'tun-one-arm',
@@ -414,6 +427,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /no outer header/,
     node: 'lb',
     conf: [/lb_kind TUN/, 'lb_kind DR'],
+    live: true,
   },
   {
     lab: 'tun-one-arm',
@@ -434,6 +448,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     sysctls: { 'net.ipv4.ip_forward': 0 },
     scenario: [{ contract: 'out1' }],
+    live: true,
   },
   {
     lab: 'snat',
@@ -454,6 +469,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     setup: 'tc qdisc del dev eth0 clsact; grep -v icmp /lab/tc.batch | tc -batch -',
     scenario: [{ contract: 'out1' }],
+    live: true,
   },
   {
     lab: 'snat',
@@ -464,6 +480,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     setup: 'tc qdisc del dev eth0 clsact; grep -v "ip_proto udp" /lab/tc.batch | tc -batch -',
     scenario: [{ contract: 'out1' }],
+    live: true,
   },
   {
     lab: 'snat',
@@ -474,6 +491,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     setup: 'tc filter del dev eth0 ingress',
     scenario: [{ contract: 'out1' }],
+    live: true,
   },
   {
     lab: 'snat',
@@ -484,6 +502,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'www',
     setup: 'iptables -A INPUT -p tcp -j DROP',
     scenario: [{ contract: 'out1' }],
+    live: true,
   },
   // Reachability of every real server
   {
@@ -521,6 +540,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /ICMP redirect from lb \(10\.140\.[\d.]+\) to /,
     node: 'lb',
     sysctls: { 'net.ipv4.conf.all.send_redirects': 1, 'net.ipv4.conf.eth0.send_redirects': 1 },
+    live: true,
   },
   {
     lab: 'dr-two-arm',
@@ -548,6 +568,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     setup:
       'modprobe -q -a sch_ingress cls_u32 act_gact || true\ntc qdisc replace dev eth0 clsact\ntc filter add dev eth0 ingress protocol ip u32 match ip protocol 1 0xff action drop',
+    live: true,
   },
   {
     lab: 'pmtu',
@@ -558,6 +579,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'rs1',
     setup: 'ip link set eth0 mtu 1500',
     scenario: [{ run: { on: 'near', command: 'ping -M do -c 1 -W 1 -s 8972 10.20.0.2' } }],
+    live: true,
   },
   {
     lab: 'dr-one-arm',
@@ -568,6 +590,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'rs1',
     setup:
       'nft "add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in tcp flags syn numgen inc mod 4 0 drop"',
+    live: true,
   },
   // SCTP
   {
@@ -643,6 +666,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
       /virtual_server /,
       'vrrp_script no {\n    script "/etc/hostname"\n    interval 1\n}\nvrrp_instance NO {\n    interface eth0\n    virtual_router_id 9\n    priority 9\n    track_script {\n        no\n    }\n    virtual_ipaddress {\n        192.168.100.9/32\n    }\n}\nvirtual_server ',
     ],
+    live: true,
   },
   // Health check requests
   {
@@ -684,6 +708,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /lb has tcp 192\.168\.100\.254:8080, which is not in the lab file/,
     node: 'lb',
     conf: [/(virtual_server 192\.168\.100\.254) 80 ([\s\S]*)/, '$1 80 $2\n$1 8080 $2'],
+    live: true,
   },
   {
     lab: 'dr-one-arm',
@@ -731,6 +756,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /10\.140\.18\.33:80 upper 9, lower 3\/4 of upper/,
     node: 'lb',
     conf: [/weight 1\n/, 'weight 1\n        uthreshold 9\n'],
+    live: true,
   },
   {
     lab: 'applications',
@@ -761,6 +787,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     node: 'lb',
     conf: [/ *sh-fallback\n/, ''],
     scenario: [{ contract: 'sticky' }],
+    live: true,
   },
   {
     lab: 'nat-one-arm',
@@ -770,6 +797,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
     actual: /^tcp 60 s, tcpfin 120 s, udp 300 s on lb/,
     node: 'lb',
     conf: [/global_defs {/, 'global_defs {\n    lvs_timeouts tcp 60'],
+    live: true,
   },
   {
     lab: 'nat-one-arm',
@@ -806,6 +834,7 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     setup: 'ip link set eth1 nomaster',
     scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0'], expect: 'responds' } }],
+    live: true,
   },
   {
     lab: 'fnat-bond',
@@ -824,6 +853,7 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     setup: `(while ! grep -A1 'Slave Interface: eth0' /proc/net/bonding/bond1 | grep -q 'MII Status: down'; do sleep 0.05; done; ipvsadm -C) > /dev/null 2>&1 &`,
     scenario: [{ cut: { service: 'web', node: 'lb', links: ['dpdk0', 'dpdk1'], expect: 'unreachable' } }],
+    live: true,
   },
   {
     lab: 'arp-problem',
@@ -834,6 +864,7 @@ ip link set dpdk0.100 up`,
     node: 'pc',
     sysctls: { 'net.ipv4.conf.all.arp_ignore': 1 },
     scenario: [{ arp: { address: '192.168.18.1', from: 'client', replies: 3 } }],
+    live: true,
   },
   {
     lab: 'arp-problem',
@@ -863,6 +894,7 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     conf: [/persistence_timeout 3\n/, ''],
     scenario: [{ persistence: 'alone' }],
+    live: true,
   },
   {
     lab: 'persistence',
@@ -873,6 +905,7 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     conf: [/ *persistence_granularity.*\n/, ''],
     scenario: [{ persistence: 'grouped' }],
+    live: true,
   },
   {
     lab: 'persistence',
@@ -883,6 +916,7 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     conf: [/persistence_timeout 3\n/, 'persistence_timeout 30\n'],
     scenario: [{ persistence: 'alone' }],
+    live: true,
   },
   {
     lab: 'persistence',
@@ -893,185 +927,150 @@ ip link set dpdk0.100 up`,
     node: 'lb',
     conf: [/real_server 192\.168\.100\.3 80 \{[^}]*\}\n/, ''],
     scenario: [{ persistence: 'alone' }],
+    live: true,
   },
 ];
 
-const PREFIX = 'no-';
-const folder = setUpLabSuite('negative-forwarding', (lab) => lab.startsWith(PREFIX));
+/**
+ * With a single client, sh always picks the same server and rr rotates. Each replacement violates the behaviour expected
+ * of the original scheduler.
+ */
+const REPLACEMENTS: Readonly<Record<string, string>> = {
+  rr: 'sh',
+  wrr: 'sh',
+  lc: 'sh',
+  wlc: 'sh',
+  lblc: 'sh',
+  lblcr: 'sh',
+  dh: 'rr',
+  sh: 'rr',
+  sed: 'sh',
+  nq: 'sh',
+  fo: 'rr',
+  ovf: 'rr',
+  mh: 'rr',
+};
 
-describe('a broken lab', () => defineNegativeTests(folder, PREFIX, NEGATIVE_TESTS));
+/** These schedulers never send a single client to some servers, because they choose by source, destination or load. */
+const STICKY_SCHEDULERS = ['sh', 'dh', 'mh', 'fo', 'ovf', 'sed', 'nq', 'lblc', 'lblcr'];
 
-describe('a misconfigured scheduler', () => {
-  // With a single client, sh always picks the same server and rr rotates. Each replacement violates the behaviour
-  // expected of the original scheduler.
-  const replacements: Readonly<Record<string, string>> = {
-    rr: 'sh',
-    wrr: 'sh',
-    lc: 'sh',
-    wlc: 'sh',
-    lblc: 'sh',
-    lblcr: 'sh',
-    dh: 'rr',
-    sh: 'rr',
-    sed: 'sh',
-    nq: 'sh',
-    fo: 'rr',
-    ovf: 'rr',
-    mh: 'rr',
-  };
-  let checks: readonly ReportedCheck[] = [];
-  beforeAll(async () => {
-    const loaded = readLab('labs/schedulers/lab.yaml');
-    if (!loaded.ok) throw new Error('labs/schedulers is invalid');
-    const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
-    file.lab = 'no-schedulers';
-    (file.nodes['lb'] as Record<string, unknown>)['keepalived'] = './keepalived.conf';
-    const conf = renderKeepalivedConf(loaded.value, getNode(loaded.value, 'lb'), IPVS_DIALECT).replace(
-      /lb_algo (\w+)/g,
-      (_, name: string) => `lb_algo ${replacements[name]}`,
-    );
-    const { results, report } = await runAndCollectChecks(writeLab(folder, file, { 'keepalived.conf': conf }));
-    keepReport(report, file.lab);
-    checks = results;
-  });
-
-  it.each(Object.entries(replacements))(
-    'replacing %s with %s fails both the scheduler check and the table check',
-    (name, replacement) => {
-      const findResult = (id: string) => checks.findLast((r) => r.id === id && r.subject === name);
-      expect(findResult('table.scheduler')).toMatchObject({
-        verdict: 'failed',
-        actual: expect.stringContaining(replacement),
-      });
-      expect(findResult(`scheduler.${name}`)?.verdict).toBe('failed');
-    },
-  );
-});
-
-describe('service.servers', () => {
-  // These schedulers never send a single client to some servers, because they choose by source, destination or load.
-  const stickySchedulers = ['sh', 'dh', 'mh', 'fo', 'ovf', 'sed', 'nq', 'lblc', 'lblcr'];
-  let checks: readonly ReportedCheck[] = [];
-  beforeAll(async () => {
-    const loaded = readLab('labs/schedulers/lab.yaml');
-    if (!loaded.ok) throw new Error('labs/schedulers is invalid');
-    const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
-    file.lab = 'no-answer';
-    const stop = { run: { on: 'rs3', command: 'svc stop nginx' } };
-    file.scenario = [stop, ...[...stickySchedulers, 'wrr'].map((contract) => ({ contract }))];
-    Object.assign(file.nodes['lb'] as object, { keepalived: './keepalived.conf' });
-    const services = file['services'] as Record<string, { reals: { rs1: { weight: number } } }>;
-    Object.assign(services['wrr']?.reals.rs1 ?? {}, { weight: 0 });
-    const extraFiles = {
-      'keepalived.conf': renderKeepalivedConf(loaded.value, getNode(loaded.value, 'lb'), IPVS_DIALECT),
-    };
-    const { results, report } = await runAndCollectChecks(writeLab(folder, file, extraFiles));
-    keepReport(report, file.lab);
-    checks = results;
-  }, NEGATIVE_TEST_TIMEOUT_MS);
-
-  it.each(stickySchedulers)('detects an unresponsive server with the %s scheduler', (name) => {
-    const findResult = (id: string) => checks.findLast((r) => r.id === id && r.subject === name);
-    expect(findResult('service.servers')).toMatchObject({
-      verdict: 'failed',
-      actual: expect.stringContaining('no response'),
-    });
-  });
-  it('detects traffic to a server that should have weight 0', () => {
-    const reach = checks.find((r) => r.id === 'service.servers' && r.subject === 'wrr');
-    expect(reach).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('rs1 received connections') });
-  });
-});
-
-describe('lab test --bail', () => {
-  it(
-    'stops after the first step with a failed check',
-    async () => {
-      const scenario = ['true', 'false', 'true'].map((command) => ({ run: { on: 'pc', command } }));
-      const testCase = { lab: 'arp-problem', scenario };
-      const path = writeBrokenLab(folder, testCase, 'no-bail');
-      const getVerdicts = async (...extraArgs: string[]) => {
-        const { stdout } = await runLab(['test', path, '--json', ...extraArgs]);
-        return (JSON.parse(stdout) as { results: ReportedCheck[] }).results.map((r) => r.verdict);
-      };
-      expect(await getVerdicts()).toEqual(['passed', 'failed', 'passed']);
-      expect(await getVerdicts('--bail')).toEqual(['passed', 'failed']);
-    },
-    NEGATIVE_TEST_TIMEOUT_MS,
-  );
-});
-
-/** Starts a catalogue lab, runs commands in its nodes, tests it and returns the results of the checks in `ids`. */
-async function testAfterChanges(
-  name: string,
-  baseLab: string,
-  ids: readonly string[],
-  commands: readonly (readonly [node: string, ...command: string[]])[],
-): Promise<readonly (ReportedCheck | undefined)[]> {
-  const path = writeBrokenLab(folder, { lab: baseLab }, name);
-  expect((await runLab(['up', path])).code).toBe(0);
-  for (const [node, ...command] of commands)
-    expect((await runLab(['exec', name, node, '--', ...command])).code).toBe(0);
-  const { results: checks, report } = await runAndCollectChecks(path);
-  keepReport(report, name);
-  expect((await runLab(['down', name])).code).toBe(0);
-  return ids.map((id) => checks.find((r) => r.id === id));
+/** Returns labs/schedulers with its generated keepalived.conf as a file of its own. */
+function readSchedulersLab(): { readonly file: LabFile; readonly conf: string } {
+  const lab = getCatalogueLab('schedulers');
+  const file = parse(readFileSync('labs/schedulers/lab.yaml', 'utf8')) as LabFile;
+  Object.assign(file.nodes['lb'] as object, { keepalived: './keepalived.conf' });
+  return { file, conf: renderKeepalivedConf(lab, getNode(lab, 'lb'), IPVS_DIALECT) };
 }
 
-describe('manual changes to a node', () => {
-  it(
-    'are all reported by nodes.config',
-    async () => {
-      const changes = [
-        ['rs1', 'sysctl -w net.ipv4.conf.all.arp_announce=0', 'rs1: net.ipv4.conf.all.arp_announce is 0, expected 2'],
-        ['rs2', 'ip route del default', 'rs2: no route to default via 192.168.100.254'],
-        ['client', 'ip link set eth0 mtu 600', 'client: eth0 has MTU 600'],
-        ['gw', 'ip link set eth1 address 02:00:00:00:be:ef', 'gw: eth1 has MAC address 02:00:00:00:be:ef'],
-        ['lb', 'ip addr del 10.0.0.1/16 dev eth0', 'lb: eth0 is missing 10.0.0.1/16'],
-        ['lb', 'ip link set eth1 down', 'lb: eth1 is down'],
-        ['rs2', 'sed -i s/keepalive/#keepalive/ /etc/nginx/nginx.conf', 'rs2: /etc/nginx/nginx.conf has changed'],
-        ['gw', 'ip addr add 10.0.0.100/32 dev lo', 'gw: lo has 10.0.0.100, which belongs to another node'],
-        ['lb', 'killall -KILL keepalived', 'lb: keepalived exited with code 137'],
-        ['rs1', 'killall -STOP nginx', 'rs1: nginx is paused'],
-      ] as const;
-      const commands = changes.map(([node, command]) => [node, ...command.split(' ')] as const);
-      const [nodeCheck] = await testAfterChanges('no-manual', 'dr-two-arm', ['nodes.config'], commands);
-      expect(nodeCheck?.verdict).toBe('failed');
-      for (const [, , message] of changes) expect(nodeCheck?.actual).toContain(message);
+const SCHEDULER_VARIANTS: readonly Variant[] = [
+  {
+    title: 'a replaced scheduler fails its own check and the table check',
+    live: true,
+    fails: ['table.scheduler', ...Object.keys(REPLACEMENTS).map((name) => `scheduler.${name}`)],
+    write(folder) {
+      const { file, conf } = readSchedulersLab();
+      const replaced = conf.replace(/lb_algo (\w+)/g, (_, name: string) => `lb_algo ${REPLACEMENTS[name]}`);
+      return [writeLab(folder, file, { 'keepalived.conf': replaced })];
     },
-    NEGATIVE_TEST_TIMEOUT_MS,
-  );
+    verify({ results }) {
+      for (const [name, replacement] of Object.entries(REPLACEMENTS)) {
+        const findResult = (id: string) => results.findLast((r) => r.id === id && r.subject === name);
+        expect(findResult('table.scheduler'), name).toMatchObject({
+          verdict: 'failed',
+          actual: expect.stringContaining(replacement),
+        });
+        expect(findResult(`scheduler.${name}`)?.verdict, name).toBe('failed');
+      }
+    },
+  },
+  {
+    title: 'service.servers finds an unresponsive server, and traffic to one with weight 0',
+    live: true,
+    fails: ['service.servers'],
+    write(folder) {
+      const { file, conf } = readSchedulersLab();
+      const stop = { run: { on: 'rs3', command: 'svc stop nginx' } };
+      file.scenario = [stop, ...[...STICKY_SCHEDULERS, 'wrr'].map((contract) => ({ contract }))];
+      const services = file['services'] as Record<string, { reals: { rs1: { weight: number } } }>;
+      Object.assign(services['wrr']?.reals.rs1 ?? {}, { weight: 0 });
+      return [writeLab(folder, file, { 'keepalived.conf': conf })];
+    },
+    verify({ results }) {
+      const checks = results.filter(({ id }) => id === 'service.servers');
+      for (const name of STICKY_SCHEDULERS)
+        expect(
+          checks.findLast(({ subject }) => subject === name),
+          name,
+        ).toMatchObject({ verdict: 'failed', actual: expect.stringContaining('no response') });
+      expect(checks.find(({ subject }) => subject === 'wrr')).toMatchObject({
+        verdict: 'failed',
+        actual: expect.stringContaining('rs1 received connections'),
+      });
+    },
+  },
+];
 
-  it(
-    'are reported by the timer checks if made only in running routing daemons',
-    async () => {
-      const buildVtyshCommand = (node: string, ...lines: readonly string[]) =>
-        [node, 'vtysh', ...['conf t', ...lines].flatMap((line) => ['-c', line])] as const;
-      const bgp = await testAfterChanges(
-        'no-bgp-timers',
-        'dr-bgp',
-        ['bgp.bfd', 'bgp.pace'],
-        [
-          buildVtyshCommand('lb1', 'bfd', 'profile wan', 'detect-multiplier 50'),
-          buildVtyshCommand('lb2', 'router bgp 64512', 'neighbor 172.20.0.5 advertisement-interval 30'),
-        ],
-      );
-      const ospf = await testAfterChanges(
-        'no-ospf-timers',
-        'fnat-ospf-bfd',
-        ['ospf.pace', 'ospf.bfd'],
-        [
-          buildVtyshCommand('switch', 'router ospf', 'timers throttle spf 3000 5000 5000'),
-          buildVtyshCommand('lb1', 'bfd', 'profile wan', 'detect-multiplier 50'),
-        ],
-      );
-      expect([...bgp, ...ospf].map((check) => [check?.verdict, check?.actual])).toEqual([
-        ['failed', expect.stringContaining('lb1: interval 600 ms, multiplier 50')],
-        ['failed', expect.stringContaining('lb2: 30.00 s')],
-        ['failed', expect.stringContaining('switch: 5.00 s')],
-        ['failed', expect.stringContaining('lb1: interval 300 ms, multiplier 50')],
-      ]);
+const MANUAL_CHANGES = [
+  ['rs1', 'sysctl -w net.ipv4.conf.all.arp_announce=0', 'rs1: net.ipv4.conf.all.arp_announce is 0, expected 2'],
+  ['rs2', 'ip route del default', 'rs2: no route to default via 192.168.100.254'],
+  ['client', 'ip link set eth0 mtu 600', 'client: eth0 has MTU 600'],
+  ['gw', 'ip link set eth1 address 02:00:00:00:be:ef', 'gw: eth1 has MAC address 02:00:00:00:be:ef'],
+  ['lb', 'ip addr del 10.0.0.1/16 dev eth0', 'lb: eth0 is missing 10.0.0.1/16'],
+  ['lb', 'ip link set eth1 down', 'lb: eth1 is down'],
+  ['rs2', 'sed -i s/keepalive/#keepalive/ /etc/nginx/nginx.conf', 'rs2: /etc/nginx/nginx.conf has changed'],
+  ['gw', 'ip addr add 10.0.0.100/32 dev lo', 'gw: lo has 10.0.0.100, which belongs to another node'],
+  ['lb', 'killall -KILL keepalived', 'lb: keepalived exited with code 137'],
+  ['rs1', 'killall -STOP nginx', 'rs1: nginx is paused'],
+] as const;
+
+/** Returns a variant in which commands change a running lab. `messages` has a part of each failed check's message. */
+function changeByHand(
+  lab: string,
+  changes: NonNullable<Variant['changes']>,
+  messages: Readonly<Record<string, readonly string[]>>,
+): Variant {
+  return {
+    title: `${lab}: ${Object.keys(messages).join(' and ')} report manual changes`,
+    live: true,
+    fails: Object.keys(messages),
+    write: (folder) => [writeBrokenLab(folder, { lab })],
+    changes,
+    verify({ results }) {
+      for (const [id, parts] of Object.entries(messages))
+        for (const part of parts)
+          expect(results.find((r) => r.id === id)).toMatchObject({
+            verdict: 'failed',
+            actual: expect.stringContaining(part),
+          });
     },
-    NEGATIVE_TEST_TIMEOUT_MS,
-  );
-});
+  };
+}
+
+const configureFrr = (node: string, ...lines: readonly string[]) =>
+  [node, 'vtysh', ...['conf t', ...lines].flatMap((line) => ['-c', line])] as const;
+
+export const FORWARDING_VARIANTS: readonly Variant[] = [
+  ...SCHEDULER_VARIANTS,
+  changeByHand(
+    'dr-two-arm',
+    MANUAL_CHANGES.map(([node, command]) => [node, ...command.split(' ')] as const),
+    { 'nodes.config': MANUAL_CHANGES.map(([, , message]) => message) },
+  ),
+  changeByHand(
+    'dr-bgp',
+    [
+      configureFrr('lb1', 'bfd', 'profile wan', 'detect-multiplier 50'),
+      configureFrr('lb2', 'router bgp 64512', 'neighbor 172.20.0.5 advertisement-interval 30'),
+    ],
+    { 'bgp.bfd': ['lb1: interval 600 ms, multiplier 50'], 'bgp.pace': ['lb2: 30.00 s'] },
+  ),
+  changeByHand(
+    'fnat-ospf-bfd',
+    [
+      configureFrr('switch', 'router ospf', 'timers throttle spf 3000 5000 5000'),
+      configureFrr('lb1', 'bfd', 'profile wan', 'detect-multiplier 50'),
+    ],
+    { 'ospf.pace': ['switch: 5.00 s'], 'ospf.bfd': ['lb1: interval 300 ms, multiplier 50'] },
+  ),
+  ...NEGATIVE_TESTS.map(toVariant),
+];

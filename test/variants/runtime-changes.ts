@@ -1,7 +1,4 @@
-import { describe } from 'vitest';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
-import { setUpLabSuite } from '../../support/docker.ts';
-import { defineNegativeTests, type NegativeTest } from '../../support/negative.ts';
+import { type NegativeTest, toVariant } from '../support/negative.ts';
 
 const runOn = (on: string, command: string) => ({ run: { on, command } });
 
@@ -17,6 +14,7 @@ const IPVS_TESTS: readonly NegativeTest[] = [
     actual: /198\.51\.100\.7 to lb2/,
     alsoFails: ['bgp.nexthops'],
     scenario: [{ fault: { inject: 'withdraw:lb1', during: [runOn('lb1', DROP_BGP)] } }, { contract: 'web' }],
+    live: true,
   },
   {
     lab: 'reload',
@@ -34,6 +32,7 @@ const IPVS_TESTS: readonly NegativeTest[] = [
         },
       },
     ],
+    live: true,
   },
   {
     lab: 'fnat-keepalived',
@@ -63,6 +62,7 @@ const DPVS_TESTS: readonly NegativeTest[] = [
     caughtBy: 'scheduler.conhash',
     actual: /128 changed servers/,
     scenario: [runOn('lb', 'ipvsadm -E -t 10.0.0.100:8004 -s rr'), { contract: 'conhash' }],
+    live: true,
   },
   {
     lab: 'udp-uoa',
@@ -74,14 +74,11 @@ const DPVS_TESTS: readonly NegativeTest[] = [
       runOn('lb', 'rs1="-u 10.0.0.100:6001 -r 192.168.100.2:6001"; ipvsadm -d $rs1 && ipvsadm -a $rs1 -m -w 1'),
       { contract: 'aware' },
     ],
+    live: true,
   },
 ];
 
-const PREFIX = 'changed-';
-const folder = setUpLabSuite('negative-changes', (lab) => lab.startsWith(PREFIX));
-
-describe('a lab that breaks while it runs', () => defineNegativeTests(folder, PREFIX, IPVS_TESTS));
-
-describe.skipIf(drivers.dpvs.checkBuild() !== undefined)('a DPVS lab that breaks while it runs', () =>
-  defineNegativeTests(folder, PREFIX, DPVS_TESTS),
-);
+export const RUNTIME_CHANGE_VARIANTS = [
+  ...IPVS_TESTS.map(toVariant),
+  ...DPVS_TESTS.map((test) => ({ ...toVariant(test), needsDpvs: true })),
+];

@@ -1,10 +1,8 @@
 // Clusters that are broken where a planned fault does not look, and sound ones that differ from the built-in servers.
-import { readdirSync } from 'node:fs';
+import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
-import { keepReport } from '../../support/cli.ts';
-import { setUpLabSuite } from '../../support/docker.ts';
-import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks } from '../../support/negative.ts';
+import { expect } from 'vitest';
+import type { Variant } from '../support/variant.ts';
 
 const FIXTURES = 'test/fixtures/verdicts';
 
@@ -64,17 +62,31 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'vip-without-vrrp': [1, /^failed fault.outage 10.52.0.100:80/m, /without a gratuitous ARP/],
 };
 
-const folder = setUpLabSuite('verdict-cluster', (lab) => lab in EXPECTED);
+/** The labs that run live, each with the check that needs it. */
+const LIVE: Readonly<Record<string, readonly string[]>> = {
+  'backup-fails-later': ['cluster.stable'],
+  'backup-in-fault': ['vrrp.standby'],
+  'backup-wrong-certificate': ['service.certificate'],
+  'fault-without-effect': ['fault.effect'],
+  'fault-without-service': ['fault.ready'],
+  'idle-connection': ['service.idle'],
+  'sync-group-missing': ['vrrp.sync'],
+};
 
-it.concurrent.each(readdirSync(FIXTURES))(
-  'gives the right verdict for %s',
-  async (name) => {
-    const [exitCode, result = /./, diagnosis] = EXPECTED[name] ?? [];
-    const { code, output, diagnoses, report } = await runAndCollectChecks(join(FIXTURES, name), join(folder, name));
-    keepReport(report, name);
-    expect(output).toMatch(result);
-    expect(code, output).toBe(exitCode);
-    if (diagnosis) expect(diagnoses[0]?.summary).toMatch(diagnosis);
-  },
-  NEGATIVE_TEST_TIMEOUT_MS,
+export const CLUSTER_VARIANTS = readdirSync(FIXTURES).map(
+  (name): Variant => ({
+    title: name,
+    live: name in LIVE,
+    fails: LIVE[name],
+    write(folder) {
+      cpSync(join(FIXTURES, name), folder, { recursive: true });
+      return [folder];
+    },
+    verify({ code, output, diagnoses }) {
+      const [exitCode, result = /./, diagnosis] = EXPECTED[name] ?? [];
+      expect(output).toMatch(result);
+      expect(code, output).toBe(exitCode);
+      if (diagnosis) expect(diagnoses[0]?.summary).toMatch(diagnosis);
+    },
+  }),
 );

@@ -1,9 +1,5 @@
 /** Imports configurations and tests them without edits. */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { expect, it } from 'vitest';
-import { runLab, runLabOk } from '../../support/cli.ts';
-import { setUpLabSuite } from '../../support/docker.ts';
+import { expect } from 'vitest';
 import {
   renderDatabaseDirector,
   renderDmzRouterPair,
@@ -14,22 +10,11 @@ import {
   renderTrackingPair,
   renderVirtualServer,
   TRACK_SCRIPT,
-} from '../../support/keepalived-configs.ts';
+} from '../support/keepalived-configs.ts';
+import { type Files, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
+import type { Variant } from '../support/variant.ts';
 
-const folder = setUpLabSuite('import', (lab) => lab.startsWith('imported-'));
-
-async function importAndTest(name: string, files: Readonly<Record<string, string>>) {
-  const source = join(folder, name);
-  mkdirSync(source);
-  for (const [file, text] of Object.entries(files))
-    writeFileSync(join(source, file), text, {
-      mode: file.endsWith('.sh') && file !== 'unexecutable.sh' ? 0o755 : 0o644,
-    });
-  const confs = Object.keys(files).flatMap((file) => (file.endsWith('.conf') ? join(source, file) : []));
-  const lab = join(folder, `imported-${name}`);
-  await runLabOk(['import', ...confs, '--dir', lab]);
-  return runLab(['test', lab, '--bail', '--verbose', '--report', join(source, 'report')]);
-}
+type Case = readonly [name: string, files: Files, stdout: RegExp];
 
 const UNICAST = 'unicast_peer {\n    10.40.0.12/24\n  }\n  notify_master /opt/notify.sh\n  notify_stop /usr/bin/true';
 const renderMail = (server: string) =>
@@ -48,7 +33,7 @@ const renderIpv6Pair = (mode: string) =>
       renderVirtualServer(`lb_kind ${mode}`, 'fd00:40::100', ['fd00:40::21', 'fd00:40::22']),
   );
 
-it.concurrent.for([
+const WORKING: readonly Case[] = [
   ['namespace', renderPair((p) => `net_namespace front\n${renderInstance(p)}`), /the network namespace front, by/],
   ['namespace-lvs', { 'a.conf': `net_namespace front\n${renderVirtualServer()}` }, /pass health\.result/],
   ['ipv6-nat', renderIpv6Pair('NAT'), /pass health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
@@ -179,12 +164,10 @@ it.concurrent.for([
     },
     /Assumed in[\s\S]*lb2 is a backup[\s\S]*Replaced by[\s\S]*the mail server mail\.example\.org[\s\S]*Not tested in/,
   ],
-] as const)('passes the working configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
-  const { code, stdout } = await importAndTest(name, files);
-  expect([code, stdout], stdout).toEqual([0, expect.stringMatching(expected)]);
-});
+  ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, /pass scheduler\.twos/],
+];
 
-it.concurrent.for([
+const BROKEN: readonly Case[] = [
   ['ids', { 'a.conf': renderInstance(150), 'b.conf': renderInstance(100, 'virtual_router_id 41') }, /FAIL vrrp\.id/],
   [
     'weight',
@@ -250,25 +233,24 @@ it.concurrent.for([
     renderRouterPair(renderVirtualServer('lb_kind NAT', '10.40.0.100', ['10.41.0.21'])),
     /On lb1, INSIDE has not failed over with FRONT[\s\S]*vrrp_sync_group/,
   ],
-] as const)('fails the broken configuration %s', { timeout: 300_000 }, async ([name, files, expected]) => {
-  const { code, stdout } = await importAndTest(name, files);
-  expect([code, stdout], stdout).toEqual([1, expect.stringMatching(expected)]);
-});
-
-// These may need QEMU, whose emulation would stall a lab beside it.
-it.for([
-  ['twos', { 'a.conf': renderVirtualServer('lb_algo twos') }, 0, /pass scheduler\.twos/],
   [
     'strict',
     renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`),
-    1,
     /FAIL service\.\w+ vip1[\s\S]*because of vrrp_strict/,
   ],
-] as const)(
-  'chooses a kernel for the configuration %s',
-  { timeout: 600_000 },
-  async ([name, files, status, expected]) => {
-    const { code, stdout } = await importAndTest(name, files);
-    expect([code, stdout], stdout).toEqual([status, expect.stringMatching(expected)]);
-  },
-);
+];
+
+/** A sample of the stand-ins, and two that need a particular kernel. */
+const LIVE = ['namespace-lvs', 'script', 'sudo', 'single', 'twos', 'strict'];
+
+function toVariant([name, files, expected]: Case, expectedCode: number): Variant {
+  return {
+    title: `${name} ${expectedCode === 0 ? 'passes' : 'fails'}`,
+    live: LIVE.includes(name),
+    write: async (folder) => [await importOwnFiles(folder, writeOwnFiles(folder, files)), '--bail'],
+    verify: ({ code, stdout }) =>
+      expect([code, stdout], stdout).toEqual([expectedCode, expect.stringMatching(expected)]),
+  };
+}
+
+export const IMPORTED_VARIANTS = [...WORKING.map((c) => toVariant(c, 0)), ...BROKEN.map((c) => toVariant(c, 1))];

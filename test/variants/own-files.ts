@@ -1,0 +1,243 @@
+/** Tests the user's files directly, with their real proxies and scripts. */
+import { expect } from 'vitest';
+import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
+import { type Files, HAPROXY_CFG, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
+import type { Variant } from '../support/variant.ts';
+
+interface Case extends Pick<Variant, 'title' | 'live'> {
+  readonly files: Files;
+  /** A pattern for the steps to run after the first, which has the findings about the files. */
+  readonly steps?: string;
+  readonly flags?: readonly string[];
+  readonly code: number;
+  readonly stdout?: RegExp | string;
+}
+
+const trackScript = (text: string): Files => ({
+  ...renderTrackingPair('/etc/keepalived/check.sh'),
+  'check.sh': `#!/bin/sh\n${text}\n`,
+});
+
+/** Scripts are observed in the nodes, which a replay does not repeat. So those that are only observed run live. */
+const SCRIPT_CASES: readonly Case[] = [
+  {
+    title: 'a script gets the process and the host that it looks for, and the VIP follows each',
+    live: true,
+    files: trackScript('pgrep -x varnishd > /dev/null || exit 2\nping -c 1 -W 1 10.40.0.1 > /dev/null'),
+    steps: 'loses|cannot restart',
+    code: 0,
+    stdout: /fails without 10\.40\.0\.1 and varnishd[\s\S]*lb1 loses 10\.40\.0\.1[\s\S]*varnishd on lb1 is killed/,
+  },
+  {
+    title: 'a script runs under a wrapper, and gets the client certificate that it presents',
+    live: true,
+    files: {
+      ...trackScript(
+        'curl -sm 2 --cacert /etc/app/ca.pem --cert /etc/app/client.crt --key /etc/app/client.key https://localhost:6443/',
+      ),
+      ...renderTrackingPair('/usr/bin/timeout 5 /etc/keepalived/check.sh'),
+    },
+    steps: 'cannot restart',
+    code: 0,
+    stdout: /fails without port 6443[\s\S]*client\.key, by a test certificate/,
+  },
+  {
+    title: 'a script may accept either of two hosts',
+    live: true,
+    files: trackScript('ping -c 1 -W 1 10.40.0.1 || ping -c 1 -W 1 10.40.0.2'),
+    code: 0,
+    stdout: /fails without 10\.40\.0\.1\n/,
+  },
+  {
+    title: 'a script may accept either of two processes, and give up by stopping keepalived',
+    files: trackScript('pidof envoy || pidof traefik || systemctl start envoy || systemctl stop keepalived'),
+    steps: 'cannot restart',
+    code: 0,
+    stdout: /fails without envoy\n/,
+  },
+  {
+    title: 'a script works if it looks for a port that is not there',
+    live: true,
+    files: trackScript('[ -e /run/healthy ] || curl -fsm 1 localhost:9000'),
+    code: 0,
+    stdout: 'fails without /run/healthy\n',
+  },
+  {
+    title: 'a script works if it looks for a command line that is not there',
+    live: true,
+    files: renderTrackingPair('/usr/bin/pgrep -f varnishd'),
+    code: 0,
+    stdout: 'fails without varnishd\n',
+  },
+  ...(
+    [
+      ['ignores a process', 'pidof varnishd && test -n $(pidof hitch)', 'looks for hitch, but still succeeds without'],
+      ['accepts either unit', 'systemctl is-active -q varnishd hitch', 'but still succeeds without'],
+      ['is inverted', '! nc -z 127.0.0.1 9000', 'fails once that exists'],
+      ['finds its own grep', 'ps -ef | grep varnishd', 'succeeds with and without varnishd'],
+    ] as const
+  ).map(([defect, script, stdout]) => ({
+    title: `a script fails if it ${defect}`,
+    live: true,
+    files: trackScript(script),
+    code: 1,
+    stdout,
+  })),
+  {
+    title: 'a script is inconclusive if the lab cannot make it succeed',
+    live: true,
+    files: trackScript('varnishadm ping'),
+    code: 3,
+    stdout: /varnishadm does not exist.*`packages`.*untested/,
+  },
+  {
+    title: 'a script gets the text that it searches for, as a health check',
+    files: {
+      'a.conf': renderVirtualServer().replaceAll(
+        /(real_server (\S+) 80 \{)[^}]*/g,
+        '$1\n    MISC_CHECK {\n      misc_path "/opt/page.sh $2"\n      misc_timeout 2\n    ',
+      ),
+      'page.sh': '#!/bin/sh\ncurl -sm 1 "http://$1/" | grep -q "Our catalogue"\n',
+    },
+    steps: 'rs1 is killed',
+    code: 0,
+  },
+];
+
+const NGINX_CONF = `user www;
+events {}
+http {
+  upstream app { server app1.example.org:8080; server 10.40.0.22:8080; }
+  server {
+    listen 10.40.0.100:443 ssl;
+    server_name shop.example.org;
+    ssl_certificate /etc/pki/shop.crt;
+    ssl_certificate_key /etc/pki/shop.key;
+    access_log /var/log/shop/access.log;
+    location /api/ { proxy_pass http://app; }
+  }
+}
+`;
+
+const HAPROXY_PAIR = renderTrackingPair('/usr/bin/pidof haproxy');
+const NOPREEMPT_PAIR = renderTrackingPair('/usr/bin/pidof haproxy', '', 'nopreempt');
+const renderSecondServer = (options: string) => `global\n${HAPROXY_CFG}  server b 10.40.0.22:80 ${options}\n`;
+const renderListener = (port: number, lines: string) =>
+  `listen p${port}\n  bind :${port}\n  option httpchk GET /\n  option redispatch 1\n${lines}${[21, 22].map((n) => `  server s${n} 10.40.0.${n}:${port} check inter 500ms\n`).join('')}`;
+
+const PROXY_CASES: readonly Case[] = [
+  {
+    title: 'a proxy fails if its tracker does not notice that it hangs',
+    live: true,
+    files: { ...renderTrackingPair('/usr/bin/killall -0 haproxy'), 'haproxy.cfg': HAPROXY_CFG },
+    steps: 'hangs',
+    code: 1,
+    stdout: /haproxy on lb1 hangs[\s\S]*FAIL fault\.[\s\S]*On lb1, no track_script.*Track a request/s,
+  },
+  {
+    title: 'a proxy fails if only the backup has a weight, without preemption',
+    files: {
+      ...NOPREEMPT_PAIR,
+      'b.conf': NOPREEMPT_PAIR['b.conf']?.replace('interval 1', 'interval 1\n  weight -60') ?? '',
+      'haproxy.cfg': HAPROXY_CFG,
+    },
+    steps: 'cannot restart',
+    code: 1,
+    stdout: /haproxy on lb2 is killed[\s\S]*FAIL fault\./,
+  },
+  ...(
+    [
+      ['checks', 'check inter 1s', 0],
+      ['does not check', '', 1],
+    ] as const
+  ).map(([verb, check, code]) => ({
+    title: `a proxy is tested behind a backup that ${verb} a server`,
+    files: { ...HAPROXY_PAIR, 'a.cfg': renderSecondServer('check'), 'b.cfg': renderSecondServer(check) },
+    steps: 'keepalived on lb1 is stopped.*rs2',
+    code,
+    stdout: /keepalived on lb1 is stopped.*rs2/,
+  })),
+  {
+    title: 'a tracker may ask as another user, through sudo, which process has a port',
+    files: {
+      ...renderTrackingPair('/etc/keepalived/check.sh', 'user nobody'),
+      'check.sh': '#!/bin/sh\nsudo ss -Hltnp sport = :80 | grep -q haproxy\n',
+      'haproxy.cfg': `global\n  user haproxy\n${HAPROXY_CFG}`,
+    },
+    steps: 'haproxy on lb1 is killed',
+    code: 0,
+  },
+  {
+    title: 'a proxy gets a health check page for each port, and may stay with the server that took over',
+    files: {
+      ...HAPROXY_PAIR,
+      'haproxy.cfg':
+        HAPROXY_CFG.split('listen')[0] +
+        renderListener(81, '  stick-table type ip size 1\n  stick on dst\n') +
+        renderListener(82, '  http-check expect status 401\n'),
+    },
+    steps: 'on rs1 is stopped',
+    code: 0,
+  },
+  {
+    title: 'an unchanged nginx.conf runs',
+    live: true,
+    files: { ...renderTrackingPair('/usr/bin/pidof nginx'), 'nginx.conf': NGINX_CONF },
+    steps: 'on rs1 is stopped|nginx on lb1 is',
+    code: 0,
+    stdout: 'connections reach rs2 and rs1',
+  },
+];
+
+const OBSOLETE = renderPair((p) => `global_defs {\n  lvs_id old\n  vrrp_garp_interval 0\n}\n${renderInstance(p)}`);
+const renderBfd = (timers = '') => `bfd_instance UPLINK {\n  neighbor_ip 10.40.0.1\n${timers}}\n`;
+const PAGE_SERVICE = renderVirtualServer().replaceAll(
+  'TCP_CHECK {',
+  'HTTP_GET {\n      url {\n        path /state\n        regex "healthy [0-9]+"\n      }',
+);
+
+const KEEPALIVED_CASES: readonly Case[] = [
+  { title: 'statements without effect pass', files: OBSOLETE, code: 0, stdout: 'lvs_id' },
+  {
+    title: 'statements without effect fail with --strict',
+    live: true,
+    files: OBSOLETE,
+    flags: ['--strict'],
+    code: 1,
+    stdout: 'lvs_id',
+  },
+  {
+    title: 'keepalived gets a BFD peer, and a page for its health check',
+    live: true,
+    files: renderPair((p) => renderBfd() + renderInstance(p, 'track_bfd {\n    UPLINK\n  }') + PAGE_SERVICE),
+    steps: 'partitioned',
+    code: 0,
+    stdout: /lb1 and \S+ are partitioned/,
+  },
+  {
+    title: 'the weight of a BFD session is too small to move the VIP',
+    files: renderPair(
+      (p) => renderBfd('  min_rx 200\n  min_tx 200\n') + renderInstance(p, 'track_bfd {\n    UPLINK weight -10\n  }'),
+    ),
+    steps: 'partitioned',
+    code: 1,
+    stdout: /are partitioned[\s\S]*FAIL expect\.master/,
+  },
+];
+
+export const OWN_FILE_VARIANTS = [...PROXY_CASES, ...SCRIPT_CASES, ...KEEPALIVED_CASES].map(
+  ({ title, live, files, steps = 'no other step', flags = [], ...expected }): Variant => ({
+    title,
+    live,
+    async write(folder) {
+      const configs = writeOwnFiles(folder, files);
+      // `lab test` imports them itself. This copy outdates the recording when the importer's result changes.
+      if (!live) await importOwnFiles(folder, configs);
+      return [...configs, '--bail', '--grep', `correctly|${steps}`, ...flags];
+    },
+    verify({ code, stdout }) {
+      if (expected.stdout) expect(stdout).toMatch(expected.stdout);
+      expect(code, stdout).toBe(expected.code);
+    },
+  }),
+);
