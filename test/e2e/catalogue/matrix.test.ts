@@ -1,98 +1,49 @@
-import { readFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { TEMPLATE_ARMS, TEMPLATE_FAMILIES, TEMPLATE_MODES } from '../../../src/config/template.ts';
-import { runLab, runLabOk } from '../../support/cli.ts';
+import { type LabTemplate, renderTemplate } from '../../../src/config/template.ts';
+import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { expectDeclaredChecks } from '../../support/catalogue.ts';
+import { listProblems, type TestedLab, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { formatModeMatrix, type ModeMatrixResult } from './matrix-table.ts';
+import { labFromYaml } from '../../support/lab-fixtures.ts';
+import { createTemplate, FAILOVER_MATRIX, MATRIX_PREFIX, MODE_MATRIX } from '../../support/matrices.ts';
 
-/** One lab from `lab init` for each mode, arm and address family, each with TCP and UDP. */
-const LABS = TEMPLATE_MODES.flatMap((mode) =>
-  TEMPLATE_ARMS.flatMap((arm) =>
-    TEMPLATE_FAMILIES.map((family) => ({ mode, arm, family, name: `mx-${mode}-${arm}-${family}` })),
-  ),
-);
+const folder = setUpLabSuite('matrix', (lab) => lab.startsWith(MATRIX_PREFIX));
+const hasDpvs = drivers.dpvs.checkBuild() === undefined;
+const canRun = ({ driver }: LabTemplate) => driver !== 'dpvs' || hasDpvs;
 
-interface Report {
-  lab: string;
-  error?: string;
-  results: { id: string; subject: string; verdict: string; actual: string }[];
+function writeTemplate(template: LabTemplate): string {
+  const path = join(folder, `${template.name}.yaml`);
+  writeFileSync(path, renderTemplate(template));
+  return path;
 }
 
-const folder = setUpLabSuite('matrix', (lab) => lab.startsWith('mx-'));
-let reports: Report[] = [];
+describe('a lab from `lab init`', () => {
+  const templates = [...MODE_MATRIX, ...FAILOVER_MATRIX];
+  let reports: readonly TestedLab[] = [];
 
-beforeAll(async () => {
-  const files: string[] = [];
-  for (const { mode, arm, family, name } of LABS) {
-    const dir = join(folder, name);
-    await runLabOk([
-      'init',
-      name,
-      '--mode',
-      mode,
-      '--arm',
-      arm,
-      '--family',
-      family,
-      '--ha',
-      'none',
-      '--protocol',
-      'both',
-      '--dir',
-      dir,
-    ]);
-    files.push(join(dir, 'lab.yaml'));
-  }
-  const { stdout, stderr } = await runLab([
-    'test',
-    ...files,
-    '--retries',
-    '2',
-    '--json',
-    '--report',
-    join(folder, 'report'),
-  ]);
-  reports = JSON.parse(stdout || '[]') as Report[];
-  expect(reports.length, stderr).toBe(LABS.length);
-}, 400_000);
+  beforeAll(async () => {
+    reports = await testLabFiles(templates.filter(canRun).map(writeTemplate), folder);
+  }, 1_200_000);
 
-/** Returns the protocols that a lab tests, each with a filter for its check results. */
-function listProtocolCases({
-  mode,
-}: (typeof LABS)[number]): readonly { protocol: string; isRelevant: (r: Report['results'][number]) => boolean }[] {
-  if (mode === 'snat')
-    return ['tcp', 'udp', 'icmp'].map((protocol) => ({
-      protocol,
-      isRelevant: (r) => [`snat.${protocol}`, 'snat.out', 'snat.source', 'snat.return'].includes(r.id),
-    }));
-  return [
-    { protocol: 'tcp', isRelevant: (r) => r.subject === 'web' },
-    { protocol: 'udp', isRelevant: (r) => r.subject === 'echo' },
-  ];
-}
-
-describe('mode × family × protocol × arm', () => {
-  const table: ModeMatrixResult[] = [];
-  for (const variant of LABS)
-    for (const { protocol, isRelevant } of listProtocolCases(variant))
-      it(`${variant.arm}-arm ${variant.mode} passes its contract for ${protocol} over IPv${variant.family}`, () => {
-        const report = reports.find((r) => r.lab === variant.name);
-        const results = report?.results.filter(isRelevant) ?? [];
-        const failures = results.filter((r) => r.verdict !== 'passed').map((r) => `${r.id}: ${r.actual}`);
-        table.push({
-          ...variant,
-          protocol,
-          checks: results.length,
-          passed: failures.length === 0 && results.length > 0,
-        });
-        expect([report?.error, ...failures]).toEqual([undefined]);
-        expect(results.length).toBeGreaterThan(0);
-      });
-
-  it('matches the table in docs/explanation/measured-outages.md', () => {
-    expect(readFileSync('docs/explanation/measured-outages.md', 'utf8'), formatModeMatrix(table)).toContain(
-      formatModeMatrix(table),
-    );
+  it.for(templates)('$name passes', (template, { skip }) => {
+    skip(!canRun(template));
+    const report = reports.find(({ lab }) => lab === template.name);
+    expect(listProblems(report)).toEqual([]);
+    expectDeclaredChecks(labFromYaml(renderTemplate(template)), report);
   });
+});
+
+it.skipIf(!hasDpvs)('DPVS fails over on virtio', { timeout: 900_000 }, async () => {
+  const template = createTemplate({
+    mode: 'fnat',
+    arm: 'one',
+    ha: 'vrrp',
+    driver: 'dpvs',
+    family: '6',
+    protocol: 'tcp',
+  });
+  const [report] = await testLabFiles([writeTemplate(template), '--dpvs-ports', 'virtio'], folder);
+  expect(listProblems(report)).toEqual([]);
 });

@@ -1,6 +1,6 @@
 import { cpSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { checkDpvsBuild, getConfiguredDpvsBuild } from '../../../src/nodes/drivers/dpvs/build.ts';
 import type { ChecklistResult } from '../../../src/report/checklist.ts';
 import { runLab } from '../../support/cli.ts';
@@ -8,16 +8,6 @@ import { setUpLabSuite } from '../../support/docker.ts';
 
 const build = getConfiguredDpvsBuild();
 const folder = setUpLabSuite('checklist', (name) => name.startsWith('checklist-'));
-
-/** The items that DPVS 1.10.2 fails. See docs/guides/dpvs.md. */
-const KNOWN_FAILURES = ['fragments-4', 'traceroute-6'];
-
-async function runChecklist(options: readonly string[]) {
-  const { stdout, stderr } = await runLab(['checklist', '--json', ...options]);
-  expect(stdout, stderr).not.toBe('');
-  const results = JSON.parse(stdout) as readonly ChecklistResult[];
-  return (verdict: ChecklistResult['verdict']) => results.filter((result) => result.verdict === verdict);
-}
 
 /** A program of the build, the shell code that runs before it, and the items that must fail and must still pass. */
 const DEFECTS: readonly (readonly [
@@ -38,31 +28,36 @@ const DEFECTS: readonly (readonly [
   ['keepalived', "sed -i '/omega/d' /etc/keepalived/keepalived.conf", ['ka-omega'], ['ka-algo', 'ka-vips']],
 ];
 
-describe.skipIf(checkDpvsBuild() !== undefined)('lab checklist', () => {
-  it('passes at least 115 items', { timeout: 2_400_000 }, async () => {
-    const select = await runChecklist(['--virtio']);
-    expect([...select('failed'), ...select('inconclusive')].filter(({ id }) => !KNOWN_FAILURES.includes(id))).toEqual(
-      [],
-    );
-    expect(select('passed').length).toBeGreaterThanOrEqual(115);
-  });
-
-  it.runIf(build.kind === 'folder').each(DEFECTS)(
-    'detects a defect in %s: %s',
-    async (program, code, failing, passing) => {
-      const broken = join(folder, failing.join());
-      cpSync(build.kind === 'folder' ? build.folder : '', broken, { recursive: true });
+// The whole checklist runs on the unchanged build in labs.test.ts.
+it.runIf(checkDpvsBuild() === undefined && build.kind === 'folder')(
+  'lab checklist detects each defect of a build',
+  { timeout: 900_000 },
+  async () => {
+    const broken = join(folder, 'build');
+    cpSync(build.kind === 'folder' ? build.folder : '', broken, { recursive: true });
+    for (const program of new Set(DEFECTS.map(([name]) => name))) {
+      const code = DEFECTS.flatMap(([name, line]) => (name === program ? line : [])).join('\n');
       renameSync(join(broken, program), join(broken, `${program}.real`));
       writeFileSync(
         join(broken, program),
         `#!/bin/bash\n${code}\nexec -a ${program} /opt/dpvs/bin/${program}.real "$@"\n`,
       );
-      const select = await runChecklist(['--dpvs', broken, '--items', ...failing, ...passing]);
-      const listIds = (verdict: ChecklistResult['verdict']) =>
-        select(verdict)
-          .map(({ id }) => id)
-          .sort();
-      expect([listIds('failed'), listIds('passed')]).toEqual([[...failing].sort(), [...passing].sort()]);
-    },
-  );
-});
+    }
+    const failing = DEFECTS.flatMap(([, , ids]) => ids).sort();
+    const passing = [...new Set(DEFECTS.flatMap(([, , , ids]) => ids))].sort();
+    const { stdout, stderr } = await runLab([
+      'checklist',
+      '--json',
+      '--dpvs',
+      broken,
+      '--items',
+      ...failing,
+      ...passing,
+    ]);
+    expect(stdout, stderr).not.toBe('');
+    const results = JSON.parse(stdout) as readonly ChecklistResult[];
+    const listIds = (verdict: ChecklistResult['verdict']) =>
+      results.flatMap((r) => (r.verdict === verdict ? r.id : [])).sort();
+    expect([listIds('failed'), listIds('passed')]).toEqual([failing, passing]);
+  },
+);

@@ -103,9 +103,12 @@ describe.skipIf(skipReason !== undefined)(`a DPVS build in an image (${skipReaso
   });
 
   it('skips the lab and suggests a fix if the image does not exist', async () => {
-    const { code, stdout, stderr } = await runLab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
-      env: { LAB_DPVS: 'lvslab-test/none:1' },
-    });
+    const { code, stdout, stderr } = await runLab(
+      ['test', 'fnat-two-arm', '--name', NAME, '--driver', 'dpvs', '--json'],
+      {
+        env: { LAB_DPVS: 'lvslab-test/none:1' },
+      },
+    );
     expect([code, stderr]).toEqual([
       3,
       expect.stringMatching(/is set to lvslab-test\/none:1, which is neither .*docker load/),
@@ -115,7 +118,7 @@ describe.skipIf(skipReason !== undefined)(`a DPVS build in an image (${skipReaso
   });
 
   it('names the program that is missing from the image', async () => {
-    const { code, stderr } = await runLab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
+    const { code, stderr } = await runLab(['test', 'fnat-two-arm', '--name', NAME, '--driver', 'dpvs', '--json'], {
       env: { LAB_DPVS: 'lvslab/base:trixie' },
     });
     expect([code, stderr]).toEqual([3, expect.stringContaining('the build is missing the program dpvs')]);

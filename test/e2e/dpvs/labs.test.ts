@@ -1,73 +1,103 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { loadLab } from '../../../src/app/library/load-lab.ts';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
-import { listProblems, runLab, testLabFiles } from '../../support/cli.ts';
+import { evaluateChecklist, listChecklistLabFiles, readChecklistItems } from '../../../src/report/checklist.ts';
+import { expectDeclaredChecks } from '../../support/catalogue.ts';
+import { copyBundledLab, listProblems, runLab, type TestedLab, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
-import { DPVS_LABS } from '../../support/dpvs-labs.ts';
-import type { ReportedCheck } from '../../support/negative.ts';
+import { listDpvsOnlyLabs } from '../../support/loaded-once.ts';
 
 /** Set if no DPVS build is available. */
 const skipReason = drivers.dpvs.checkBuild();
 
-const folder = setUpLabSuite('dpvs', (name) => DPVS_LABS.includes(name));
+const PREFIX = 'with-dpvs-';
+const folder = setUpLabSuite('dpvs', (name) => name.startsWith(PREFIX) || name.startsWith('checklist-'));
+
+/** Labs for kernel LVS with features that neither the checklist nor ../catalogue/matrix.test.ts tests with DPVS. */
+const SAMPLE = ['dr-bgp', 'health-checks', 'hybrid', 'kernel-selftest', 'nat-ports', 'persistence'];
+
+/** The checklist's own labs, and the bundled ones that it uses. */
+const checklistFiles = listChecklistLabFiles().filter((file) => basename(file) !== 'lab.yaml');
+const checklistLabs = listChecklistLabFiles().flatMap((file) =>
+  checklistFiles.includes(file) ? [] : basename(dirname(file)),
+);
+const labs = [...new Set([...listDpvsOnlyLabs(), ...checklistLabs, ...SAMPLE])];
+
+/** The items that DPVS 1.10.2 fails. See docs/guides/dpvs.md. */
+const KNOWN_FAILURES = ['fragments-4', 'traceroute-6'];
 
 /** DPVS 1.10.2 forwards only the first fragment of an IPv6 datagram. See docs/reference/known-behaviour.md. */
 const EXPECTED_FAILURES: Readonly<Record<string, readonly unknown[]>> = {
   'kernel-selftest': [expect.stringMatching(/^service\.integrity tun6-udp: 0 of 4 large requests succeeded/)],
 };
 
-interface Report {
-  readonly lab: string;
-  readonly error?: string;
-  readonly results: readonly ReportedCheck[];
+function writeLabAs(name: string, text: string): string {
+  const file = join(folder, `${name}.yaml`);
+  writeFileSync(file, text.replace(/^lab: .*/m, `lab: ${PREFIX}${name}`));
+  return file;
 }
 
-describe.skipIf(skipReason !== undefined)(`kernel LVS labs run with DPVS (${skipReason ?? 'build available'})`, () => {
-  let reports: readonly Report[] = [];
-  let stderr = '';
-  beforeAll(async () => {
-    const outcome = await runLab([
-      'test',
-      ...DPVS_LABS,
-      '--driver',
-      'dpvs',
-      '--json',
-      '--report',
-      join(folder, 'labs'),
-    ]);
-    stderr = outcome.stderr;
-    reports = JSON.parse(outcome.stdout || '[]') as Report[];
-  }, 1_800_000);
-
-  it.each(DPVS_LABS)('%s has the expected result', (name) => {
-    const report = reports.find((r) => r.lab === name);
-    const failures = report?.results
-      .filter((r) => r.verdict !== 'passed' && r.verdict !== 'measured')
-      .map((r) => `${r.id} ${r.subject}: ${r.actual}`);
-    expect([report?.error, failures], stderr).toEqual([undefined, EXPECTED_FAILURES[name] ?? []]);
-    expect(report?.results.map((r) => r.verdict)).toContain('passed');
-  });
-});
-
-it.skipIf(skipReason !== undefined)('does not announce a VIP that lost its quorum while a port was down', async () => {
+function renderQuorumLab(): string {
   const lab = readFileSync('labs/dr-ospf6/lab.yaml', 'utf8').replace(/^scenario:.*/ms, '');
-  const file = join(folder, 'quorum.yaml');
   const hasNoServers = '{ run: { on: lb1, command: "! ipvsadm -ln | grep Route", within: 10s } }';
   // With a slow health check, the port is up for seconds before the real servers return.
   const steps = `scenario:\n  - fault: { inject: cut:lb1@lan, service: six, during: [${hasNoServers}] }\n`;
-  writeFileSync(file, lab.replaceAll('tcp: 1s, interval: 1s', 'tcp: 1s, interval: 3s') + steps);
-  const [report] = await testLabFiles([file, '--driver', 'dpvs'], folder);
-  expect(listProblems(report)).toEqual([]);
+  return lab.replaceAll('tcp: 1s, interval: 1s', 'tcp: 1s, interval: 3s') + steps;
+}
+
+describe.skipIf(skipReason !== undefined)(`labs with DPVS (${skipReason ?? 'build available'})`, () => {
+  const load = (argument: string) => loadLab(argument, { driver: 'dpvs' });
+  let reports: readonly TestedLab[] = [];
+  const findReport = (name: string) => reports.find(({ lab }) => lab === name || lab === PREFIX + name);
+
+  beforeAll(async () => {
+    const copies = labs.map((name) => copyBundledLab(name, folder, PREFIX));
+    const quorum = writeLabAs('quorum', renderQuorumLab());
+    const bond = writeLabAs('bond-vlan', readFileSync('test/fixtures/dpvs/bond-vlan-vrrp.yaml', 'utf8'));
+    reports = await testLabFiles([...checklistFiles, ...copies, quorum, bond, '--driver', 'dpvs'], folder);
+  }, 2_400_000);
+
+  it.each(labs)('%s has the expected result', (name) => {
+    expect(listProblems(findReport(name))).toEqual(EXPECTED_FAILURES[name] ?? []);
+    expectDeclaredChecks(load(name), findReport(name));
+  });
+
+  it('do not announce a VIP that lost its quorum while a port was down', () =>
+    expect(listProblems(findReport('quorum'))).toEqual([]));
+
+  it('run keepalived on a bond and a VLAN', () => expect(listProblems(findReport('bond-vlan'))).toEqual([]));
+
+  it('pass at least 115 items of the release checklist', () => {
+    const runs = listChecklistLabFiles()
+      .map(load)
+      .map((lab) => ({ lab, report: findReport(lab.name) ?? 'no report' }));
+    expect(runs.filter(({ report }) => typeof report === 'string').map(({ lab }) => lab.name)).toEqual([]);
+    const items = evaluateChecklist(readChecklistItems(), runs);
+    const unexpected = items.filter(
+      ({ id, verdict }) => ['failed', 'inconclusive'].includes(verdict) && !KNOWN_FAILURES.includes(id),
+    );
+    expect(unexpected).toEqual([]);
+    expect(items.filter(({ verdict }) => verdict === 'passed').length).toBeGreaterThanOrEqual(115);
+  });
 });
 
 describe('a DPVS lab without a DPVS build', () => {
+  const cwd = join(folder, 'project');
+  beforeAll(() => {
+    for (const name of ['dpvs-toa', 'arp-problem']) copyBundledLab(name, cwd, PREFIX);
+  });
+
   it('is skipped, with the reason and exit code 3', async () => {
     const missingPath = join(mkdtempSync(join(tmpdir(), 'lvslab-no-dpvs-')), 'bin');
-    const { code, stdout, stderr } = await runLab(['test', 'fnat-two-arm', '--driver', 'dpvs', '--json'], {
-      env: { LAB_DPVS: missingPath },
-    });
+    const { code, stdout, stderr } = await runLab(
+      ['test', 'fnat-two-arm', '--name', `${PREFIX}absent`, '--driver', 'dpvs', '--json'],
+      {
+        env: { LAB_DPVS: missingPath },
+      },
+    );
     rmSync(join(missingPath, '..'), { recursive: true });
     const reason = `no DPVS build found: LAB_DPVS or --dpvs is set to ${missingPath}, which is not a folder`;
     expect([code, stderr]).toEqual([3, expect.stringContaining(reason)]);
@@ -80,7 +110,7 @@ describe('a DPVS lab without a DPVS build', () => {
     [[], 0],
     [['--strict'], 3],
   ])('makes a run of all labs with the options %j exit with %d', async (options, expectedCode) => {
-    const { code, stdout } = await runLab(['test', '--all', '--grep', '^(dpvs-toa|fnat-simple) ', ...options]);
+    const { code, stdout } = await runLab(['test', '--all', ...options], { cwd });
     expect([code, stdout]).toEqual([expectedCode, expect.stringContaining('dpvs-toa')]);
   });
 

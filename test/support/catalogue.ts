@@ -1,0 +1,10 @@
+import { expect } from 'vitest';
+import type { Lab } from '../../src/core/model/lab.ts';
+import type { Report } from '../../src/verify/results/history.ts';
+import { declareStepChecks } from '../../src/verify/steps/plan.ts';
+
+/** The list of checks depends only on the lab file, so it is the same in every run. */
+export function expectDeclaredChecks(lab: Lab, report: Pick<Report, 'results'> | undefined): void {
+  const declared = lab.scenario.flatMap((step) => declareStepChecks(lab, step));
+  expect(report?.results.map((r) => `${r.id} ${r.subject}`)).toEqual(declared.map((c) => `${c.id} ${c.subject}`));
+}
