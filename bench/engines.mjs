@@ -67,7 +67,7 @@ async function testLabs(env) {
   const results = new Map();
   for (const args of [plain, ...labs.filter((text) => text.includes(' ')).map((text) => text.split(' '))]) {
     if (args.length === 0) continue;
-    const { stdout, stderr } = await runLab(['test', ...args, '--timeout', '4m', '--json'], env);
+    const { stdout, stderr } = await runLab(['test', '--clock', 'real', ...args, '--timeout', '4m', '--json'], env);
     const names = args === plain ? plain : [args.join(' ')];
     try {
       const reports = [JSON.parse(stdout)].flat();

@@ -3,7 +3,7 @@
 // resumes. Ctrl-C stops the run and removes its labs.
 //
 // Usage: node bench/flakes.mjs [--rounds N] [--for 90m] [--jobs N] [--load N] [--negative|--only-negative] [--out DIR]
-// [LAB...]
+// [--clock CLOCK] [LAB...]
 import { createHash } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -17,6 +17,8 @@ const { values: options, positionals } = parseArgs({
   options: {
     /** Total number of runs per lab. */
     rounds: { type: 'string', default: '1' },
+    /** Real time is where a busy machine makes checks flaky. */
+    clock: { type: 'string', default: 'real' },
     /** After this many minutes or hours, no new run starts. */
     for: { type: 'string' },
     /** Number of concurrent labs. */
@@ -73,7 +75,18 @@ const getCheckKey = (result) => `${result.step} | ${result.id} ${result.subject}
 
 /** Tests a lab once; returns nothing if every check was skipped. */
 async function testLab(lab, folder) {
-  const args = ['bin/lab', 'test', `labs/${lab}/lab.yaml`, '--name', `${PREFIX}${lab}`, '--json', '--report', folder];
+  const args = [
+    'bin/lab',
+    'test',
+    `labs/${lab}/lab.yaml`,
+    '--name',
+    `${PREFIX}${lab}`,
+    '--clock',
+    options.clock,
+    '--json',
+    '--report',
+    folder,
+  ];
   const { code, stdout, stderr } = await run(process.execPath, args);
   writeFileSync(join(folder, 'stderr.txt'), stderr);
   const results = stdout === '' ? [] : JSON.parse(stdout).results;
@@ -97,7 +110,7 @@ async function testLab(lab, folder) {
 /** Each negative test breaks a lab in a way that a check must detect. */
 const NEGATIVE_TEST_FILES = ['test/e2e/negative/', 'test/e2e/dpvs/negative.test.ts'];
 
-/** Runs every negative test once, with the same concurrency as the test suite. */
+/** Runs every live negative test once, with the same concurrency as the test suite. */
 async function runNegativeTests(_, folder) {
   const results = join(folder, 'vitest.json');
   const args = ['vitest', 'run', ...NEGATIVE_TEST_FILES, '--reporter=json', `--outputFile=${results}`];

@@ -40,7 +40,7 @@ const formatDuration = (ms) => (ms >= 1000 ? `${(ms / 1000).toFixed(2)} s` : `${
 
 /** Runs `lab measure` and returns its JSON; throws with its output if there is none. */
 async function measure(lab, fault, name, extraArgs = []) {
-  const args = [lab, '--name', name, '--fault', fault, '--runs', runs, '--json', ...extraArgs];
+  const args = [lab, '--name', name, '--fault', fault, '--runs', runs, '--clock', 'real', '--json', ...extraArgs];
   const { stdout, stderr } = await $({ nothrow: true, quiet: true })`${process.execPath} bin/lab measure ${args}`;
   if (stdout === '') throw new Error(`${lab} ${fault}: ${stderr}`);
   return JSON.parse(stdout);

@@ -31,7 +31,7 @@ async function measure(size) {
   await $({
     timeout: '5m',
     quiet: true,
-  })`${process.execPath} bin/lab test ${file} --report ${report} --timeout 120s 1>&2`;
+  })`${process.execPath} bin/lab test ${file} --clock real --report ${report} --timeout 120s 1>&2`;
   const events = readFileSync(join(report, 'events.ndjson'), 'utf8')
     .trim()
     .split('\n')

@@ -37,7 +37,18 @@ const labs = values.labs.split(',');
 
 /** Tests the labs with each value of an axis; returns the reports. Progress goes to stderr. */
 async function runMatrix(axis, axisValues) {
-  const args = [...labs, '--matrix', `${axis}=${axisValues}`, '--timeout', '300s', '--retries', '1', '--json'];
+  const args = [
+    ...labs,
+    '--matrix',
+    `${axis}=${axisValues}`,
+    '--clock',
+    'real',
+    '--timeout',
+    '300s',
+    '--retries',
+    '1',
+    '--json',
+  ];
   const { stdout } = await $({ nothrow: true })`${process.execPath} bin/lab test ${args}`;
   return JSON.parse(stdout);
 }

@@ -28,7 +28,7 @@ for (const lab of labs) {
   logStep(`lab test ${lab} --kernel host`);
   const report = join(reports, lab);
   const { exitCode } =
-    await run`${process.execPath} bin/lab test ${lab} --name host-${lab} --kernel host --report ${report}`;
+    await run`${process.execPath} bin/lab test ${lab} --name host-${lab} --kernel host --clock real --report ${report}`;
   interrupted = exitCode === 130;
   if (interrupted) break;
   const outcome = classifyOutcome(exitCode, readCounts(report));
