@@ -1,8 +1,17 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 
-/** End-to-end tests that need the engine to themselves: they use catalogue lab names, fill the machine or remove images. */
-const EXCLUSIVE = ['test/e2e/{catalogue,registry,swarm,kubernetes}/*.test.ts', 'test/e2e/dpvs/{labs,checklist}.test.ts'];
+/** End-to-end tests that need the engine to themselves: they fill the machine with labs, or compare all its images. */
+const EXCLUSIVE = [
+  'test/e2e/catalogue/{labs,matrix}.test.ts',
+  'test/e2e/clock/explore.test.ts',
+  'test/e2e/dpvs/{labs,checklist}.test.ts',
+  'test/e2e/negative/variants.test.ts',
+  'test/e2e/{registry,swarm}/*.test.ts',
+];
+
+/** Labs in real time mostly wait, so three keep two cores busy. With more, their nodes stall. */
+const MAX_LABS = 3;
 
 const cpus = availableParallelism();
 
@@ -12,7 +21,6 @@ export default defineConfig({
     testTimeout: 120_000,
     // A hook may test a whole lab on a busy machine.
     hookTimeout: 300_000,
-    maxConcurrency: cpus,
     globalSetup: ['test/support/temp-dir.ts'],
     coverage: { include: ['src/**/*.ts'], reporter: ['text-summary', 'html', 'lcovonly'] },
     projects: [
@@ -23,6 +31,7 @@ export default defineConfig({
           include: ['test/{unit,cli}/**/*.test.ts'],
           // Sharing imported modules between the files of a worker halves the run time.
           isolate: false,
+          maxConcurrency: cpus,
           maxWorkers: cpus,
           sequence: { groupOrder: 0 },
         },
@@ -33,13 +42,18 @@ export default defineConfig({
       },
       {
         extends: true,
+        test: { name: 'replay', include: ['test/replay/*.test.ts'], maxWorkers: cpus, sequence: { groupOrder: 0 } },
+      },
+      {
+        extends: true,
         test: {
           name: 'e2e',
           include: ['test/e2e/**/*.test.ts'],
           exclude: EXCLUSIVE,
           globalSetup: ['test/support/host-state.ts'],
-          // Labs spend half their time waiting for protocol timers, so two files run in parallel.
-          maxWorkers: 2,
+          // Each file runs one lab at a time.
+          maxWorkers: MAX_LABS,
+          maxConcurrency: 1,
           sequence: { groupOrder: 2 },
         },
       },
@@ -50,6 +64,8 @@ export default defineConfig({
           include: EXCLUSIVE,
           globalSetup: ['test/support/host-state.ts'],
           fileParallelism: false,
+          // A stall that gets into a recording stays there.
+          maxConcurrency: process.env['LAB_RECORD_VARIANTS'] ? 2 : MAX_LABS,
           // The catalogue covers the most features, so a regression shows early in a full run.
           sequence: { groupOrder: 1 },
         },

@@ -10,6 +10,7 @@ import { logStep, runOrExit, setup } from './setup.mjs';
 /** The vitest file filters of each area. Every folder of test/e2e is an area. */
 const AREAS = new Map([
   ['fast', ['test/unit/', 'test/cli/', 'test/web/', '.smoke.test.ts']],
+  ['replay', ['test/replay/']],
   ...readdirSync('test/e2e').map((area) => [area, [`test/e2e/${area}/`]]),
 ]);
 
@@ -27,10 +28,11 @@ function parseArguments(args) {
   return { areas: areas.length > 0 ? areas : [...AREAS.keys()], vitestOptions: args.slice(areas.length) };
 }
 
-/** Runs an npm script and counts it as one test. */
+/** Runs an npm script and counts it as one test. Its output is printed at the end, since several run at once. */
 async function runStaticCheck(script) {
+  const { ok, stdall } = await $({ nothrow: true, quiet: true })`npm run --silent ${script}`;
   logStep(script);
-  const { ok } = await run`npm run --silent ${script}`;
+  process.stdout.write(stdall);
   return ok ? { passed: 1 } : { failed: 1 };
 }
 
@@ -63,11 +65,11 @@ const run = $({ stdio: 'inherit', nothrow: true });
 await installOptionalTools(logStep, [...TEST_TOOLS, ...(areas.includes('import') ? ['ansible-core'] : [])]);
 
 // Otherwise the first test that needs one of these images would spend its time limit building it.
-if (areas.some((area) => area !== 'fast')) runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);
+if (areas.some((area) => !['fast', 'replay'].includes(area)))
+  runOrExit(process.execPath, ['bin/lab', 'images', 'build', '--all']);
 
 const staticChecks = areas.includes('fast') ? ['types', 'lint', 'lint:imports', 'lint:unused'] : [];
-const counts = [];
-for (const script of staticChecks) counts.push(await runStaticCheck(script));
+const counts = await Promise.all(staticChecks.map(runStaticCheck));
 counts.push(await runVitest([...areas.flatMap((area) => AREAS.get(area)), ...vitestOptions]));
 const sum = (outcome) => counts.reduce((total, count) => total + (count[outcome] ?? 0), 0);
 process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed, ${sum('skipped')} skipped\n`);

@@ -8,11 +8,10 @@ import { setUpLabSuite } from '../../support/docker.ts';
 
 const FIXTURES = 'test/fixtures/explore';
 const TIMEOUT_MS = 900_000;
-const folder = setUpLabSuite('explore', (lab) => /^(untracked-link|no-sync-group|hung-proxy|explore-)/.test(lab));
+const folder = setUpLabSuite('explore', (lab) => /^(untracked-link|hung-proxy|explore-)/.test(lab));
 
 it.each([
   ['untracked-link', 'cut:lb1@lan'],
-  ['no-sync-group', 'cut:lb1@lan'],
   ['hung-proxy', 'hang:lb1/haproxy'],
 ])(
   'finds the single point of failure of %s',

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { type LabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import { type LabFile, REAL_TIME, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 const folder = setUpLabSuite('custom-keepalived', (name) => name.startsWith('custom-keepalived'));
@@ -40,6 +40,7 @@ describe('a custom keepalived build', () => {
       writeTestLab('custom-keepalived'),
       '--keepalived',
       customBinary,
+      ...REAL_TIME,
       '--retries',
       '2',
       '--json',

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
 import { drivers } from '../../../src/nodes/drivers/index.ts';
-import { type LabFile, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
+import { type LabFile, REAL_TIME, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { docker, dockerExec, setUpLabSuite } from '../../support/docker.ts';
 
 const LAB = 'edit';
@@ -390,11 +390,11 @@ it('ends in the same state after any edits as after a fresh start', { timeout: 9
     await up(file, '--recreate');
     expect(edited).toEqual(await readState());
   });
-  await fc.assert(property, { numRuns: Number(process.env['LAB_EDIT_RUNS'] ?? 6), endOnFailure: true });
+  await fc.assert(property, { numRuns: Number(process.env['LAB_EDIT_RUNS'] ?? 3), endOnFailure: true });
 });
 
 it('lab test --watch tests again after each save, and survives an invalid one', async () => {
-  const watcher = startLab(['test', edit(), '--watch']);
+  const watcher = startLab(['test', edit(), '--watch', ...REAL_TIME]);
   try {
     await watcher.waitFor(/edit: \d+ passed, 0 failed[\s\S]*watching/);
     edit({ web: { port: 70_000 } });

@@ -1,19 +1,24 @@
 import { readdirSync } from 'node:fs';
-import { expect, it } from 'vitest';
-import { listProblems, testLabFiles } from '../../support/cli.ts';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { loadLab } from '../../../src/app/library/load-lab.ts';
+import { listProblems, ONE_AT_A_TIME, type TestedLab, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 const FIXTURES = 'test/fixtures/known-behaviour';
 /** One lab first installs its packages. */
-const TIMEOUT_MS = 600_000;
+const TIMEOUT_MS = 900_000;
 const folder = setUpLabSuite('known-behaviour', (lab) => lab.startsWith('known-'));
 
 // A failure usually means that a new version behaves differently. Update docs/reference/known-behaviour.md.
-it.each(readdirSync(FIXTURES).filter((file) => file.endsWith('.yaml')))(
-  'shows the behaviour in %s',
-  async (file) => {
-    const [report] = await testLabFiles([`${FIXTURES}/${file}`], folder);
-    expect(listProblems(report)).toEqual([]);
-  },
-  TIMEOUT_MS,
-);
+describe('known behaviour', () => {
+  const files = readdirSync(FIXTURES).flatMap((file) => (file.endsWith('.yaml') ? `${FIXTURES}/${file}` : []));
+  let reports: readonly TestedLab[] = [];
+
+  beforeAll(async () => {
+    reports = await testLabFiles([...files, ...ONE_AT_A_TIME], folder);
+  }, TIMEOUT_MS);
+
+  it.each(files)('shows in %s', (file) =>
+    expect(listProblems(reports.find(({ lab }) => lab === loadLab(file).name))).toEqual([]),
+  );
+});

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
-import { runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import { REAL_TIME, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { docker, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 
 const LAB = 'user-software';
@@ -80,7 +80,7 @@ it('explains an unknown package', async () => {
 it('resolves localhost and the name of the node', async () => {
   const lookUp = (on: string) => ({ run: { on, command: `getent hosts localhost && getent hosts ${on}` } });
   const file = writeServerLab({}, [lookUp('lb1'), lookUp('rs1')]);
-  await runLabOk(['test', file, '--report', `${file}.names`]);
+  await runLabOk(['test', file, '--report', `${file}.names`, ...REAL_TIME]);
 });
 
 it('copies a large file into a node, also after the node restarts', async () => {
@@ -89,5 +89,5 @@ it('copies a large file into a node, also after the node restarts', async () => 
   const verify = { run: { on: 'rs1', command: 'sha256sum /opt/app', matches } };
   const kill = { fault: { inject: 'kill:rs1', outage: 'until-healed' } };
   const file = writeServerLab({ files: { '/opt/app': './app' } }, [verify, kill, verify], { app: binary });
-  await runLabOk(['test', file, '--report', `${file}.large`]);
+  await runLabOk(['test', file, '--report', `${file}.large`, ...REAL_TIME]);
 });

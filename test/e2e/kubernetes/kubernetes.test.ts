@@ -15,12 +15,13 @@ import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
 import { pushImage } from '../../../src/runtime/images/registry.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
-import { runLab, spawnLab } from '../../support/cli.ts';
+import { REAL_TIME, runLab, spawnLab } from '../../support/cli.ts';
 import { installFromConda } from '../../support/conda.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 import { registrySkipReason, startRegistry } from '../../support/registry.ts';
 
-const folder = setUpLabSuite('kubernetes', (name) => name.includes('-job-'));
+const JOB_LAB = /(dr-one-arm|nat-one-arm|dpvs-workers)-job-/;
+const folder = setUpLabSuite('kubernetes', (name) => JOB_LAB.test(name));
 const clusterDir = join(folder, 'cluster');
 const ADDRESS = '10.214.0.1';
 const kubernetes = await installFromConda('kubernetes-server', 'kube-apiserver', [
@@ -108,7 +109,7 @@ async function populateRegistry(): Promise<void> {
   engine.close();
 }
 
-const listJobContainers = async () => (await listLabContainerNames()).filter((name) => name.includes('-job-'));
+const listJobContainers = async () => (await listLabContainerNames()).filter((name) => JOB_LAB.test(name));
 /** Waits until a job has created a lab on the Kubernetes node's engine. */
 async function waitForJobLab(): Promise<void> {
   const hasLab = async () => ((await listJobContainers()).length > 0 ? true : undefined);
@@ -138,7 +139,18 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
 
   it('reports a verdict for every lab, using one engine per pod', async () => {
     const report = join(folder, 'report');
-    const args = ['test', 'dr-one-arm', 'dpvs-workers', '--on', 'kubernetes', '--retries', '2', '--report', report];
+    const args = [
+      'test',
+      'dr-one-arm',
+      'dpvs-workers',
+      '--on',
+      'kubernetes',
+      ...REAL_TIME,
+      '--retries',
+      '2',
+      '--report',
+      report,
+    ];
     const { code, stdout, stderr } = await runLab(args, { env });
     const reports = JSON.parse(readFileSync(join(report, 'results.json'), 'utf8')) as Report[];
     expect(
@@ -153,7 +165,7 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
   }, 300_000);
 
   it('resumes with --attach after the CLI is killed, using the engine of the node', async () => {
-    const args = ['--on', 'kubernetes', '--engine', 'socket', '--retries', '2'];
+    const args = ['--on', 'kubernetes', '--engine', 'socket', ...REAL_TIME, '--retries', '2'];
     const { child, done } = spawnLab(['test', 'dr-one-arm', ...args], { env });
     await waitForJobLab();
     child.kill('SIGKILL');
@@ -166,7 +178,9 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
   }, 300_000);
 
   it('cleans up when cancelled', async () => {
-    const { child, done } = spawnLab(['test', 'dr-one-arm', '--on', 'kubernetes', '--engine', 'socket'], { env });
+    const { child, done } = spawnLab(['test', 'dr-one-arm', '--on', 'kubernetes', '--engine', 'socket', ...REAL_TIME], {
+      env,
+    });
     await waitForJobLab();
     child.kill('SIGINT');
     expect(await done).toMatchObject({ code: 130 });
@@ -177,7 +191,10 @@ describe.skipIf(skipReason !== undefined)(`lab test --on kubernetes${skipReason 
     const killMachine = startMachine('join');
     cleanups.push(killMachine);
     await waitForKubectlOutput(/^machine2 +Ready/m, 'get', 'nodes');
-    const { done } = spawnLab(['test', 'dr-one-arm', 'nat-one-arm', '--on', 'kubernetes', '--retries', '2'], { env });
+    const { done } = spawnLab(
+      ['test', 'dr-one-arm', 'nat-one-arm', '--on', 'kubernetes', ...REAL_TIME, '--retries', '2'],
+      { env },
+    );
     await waitForKubectlOutput(
       /^machine2 +true$/m,
       'get',

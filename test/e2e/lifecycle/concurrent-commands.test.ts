@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type CliResult, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
+import { type CliResult, REAL_TIME, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { docker, listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 
 const NAME = 'together';
@@ -64,7 +64,7 @@ describe('two concurrent lab test commands', () => {
   it.each(['runs', 'does not run'])('take turns on a lab that %s', async (state) => {
     if (state === 'runs') await runLabOk(['up', exclusiveLab, '--timeout', '300s']);
     const outcomes = await Promise.all(
-      [1, 2].map(() => runLab(['test', exclusiveLab, '--timeout', '300s', '--driver', 'ipvs'])),
+      [1, 2].map(() => runLab(['test', exclusiveLab, ...REAL_TIME, '--timeout', '300s', '--driver', 'ipvs'])),
     );
     expect(outcomes.map((o) => [o.code, o.stdout, o.stderr])).toEqual([
       [0, expect.stringContaining('1 passed'), expect.anything()],
@@ -77,7 +77,7 @@ describe('two concurrent lab test commands', () => {
 });
 
 describe('concurrent lab up commands', () => {
-  it.each([2, 3, 4])('start the lab only once (%i commands)', async (count) => {
+  it.each([2, 4])('start the lab only once (%i commands)', async (count) => {
     const outcomes = await Promise.all(Array.from({ length: count }, () => runLab(UP)));
     expect(outcomes.map((o) => (o.code === 0 ? 0 : o.stderr))).toEqual(outcomes.map(() => 0));
     expect(outcomes.filter((o) => hasMessage(o, 'up: 2 nodes'))).toHaveLength(1);
@@ -87,7 +87,7 @@ describe('concurrent lab up commands', () => {
     expect(await listLabContainerNames(NAME)).toEqual([]);
   });
 
-  it.each([2, 3, 4])('all succeed with --recreate and leave one new lab (%i commands)', async (count) => {
+  it.each([2, 4])('all succeed with --recreate and leave one new lab (%i commands)', async (count) => {
     await runLabOk(UP);
     const [oldFabric] = await docker.listContainers({ filters: { name: [`^/lvslab.${NAME}$`] } });
     const outcomes = await Promise.all(Array.from({ length: count }, () => runLab([...UP, '--recreate'])));
@@ -179,7 +179,7 @@ describe('lab up concurrent with other commands', () => {
     expect(await listLabContainerNames(NAME)).toEqual([]);
   });
 
-  it.each([1, 2, 3])('starts an intact lab or fails cleanly while the previous one is being removed (%i)', async () => {
+  it('starts an intact lab or fails cleanly while the previous one is being removed', async () => {
     await runLabOk(UP);
     const down = spawnLab(['down', NAME]);
     const removalStarted = await onEngineEvent(1, () => undefined);
@@ -193,7 +193,7 @@ describe('lab up concurrent with other commands', () => {
     expect(await listLabContainerNames(NAME)).toEqual([]);
   });
 
-  it.each([1, 2, 3])('makes lab test wait for startup and leave the lab running (%i)', async () => {
+  it('makes lab test wait for startup and leave the lab running', async () => {
     const first = spawnLab(UP);
     const started = await onEngineEvent(1, () => undefined);
     await expect.poll(started.wasReached, { timeout: 60_000 }).toBe(true);

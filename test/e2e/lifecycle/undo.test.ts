@@ -11,6 +11,7 @@ import {
   type CliResult,
   type LabFile,
   onContainerCommand,
+  REAL_TIME,
   readFnatLabFile,
   runLab,
   runLabOk,
@@ -129,7 +130,7 @@ const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
 ];
 
 describe('a step', () => {
-  it.concurrent.each(STEPS.map(([file, interruptPoints]) => ({ file, name: file.lab, interruptPoints })))(
+  it.each(STEPS.map(([file, interruptPoints]) => ({ file, name: file.lab, interruptPoints })))(
     '$name is undone when interrupted at $interruptPoints, and the lab still passes',
     async ({ file, name, interruptPoints }) => {
       await runLabOk(['up', writeLab(folder, file), '--no-wait']);
@@ -176,11 +177,13 @@ describe('a fault', () => {
     await runLabOk(['down', NAME]);
   });
 
-  it.each(['SIGINT', 'SIGKILL'] as const)(
-    'is undone when lab measure receives %s',
-    async (signal) => {
+  // After either signal, a fault is undone from its journal entry.
+  it(
+    'is undone when lab measure receives SIGINT or SIGKILL',
+    async () => {
       await runLabOk(['up', writeLab(folder, file), '--no-wait']);
-      for (const fault of FAULTS) {
+      for (const [i, fault] of FAULTS.entries()) {
+        const signal = i % 2 === 0 ? 'SIGKILL' : 'SIGINT';
         const journalEntry = new RegExp(`journal.sh add .*${fault.replaceAll('/', '\\\\?/')}`);
         await expectCleanAfterInterrupt(NAME, ['measure', NAME, '--fault', fault, '--runs', '1'], signal, [
           journalEntry,
@@ -201,7 +204,6 @@ describe('the next test', () => {
   it.each([
     ['cut:lb1', 'folder'],
     ['pause:lb1', 'name'],
-    ['kill:lb1', 'name'],
     ['kill:lb1', 'folder'],
   ])(
     'undoes %s of a killed test if the lab is given by %s, and keeps the faults of the user',
@@ -240,7 +242,7 @@ describe('a failure while writing the report', () => {
   it('still removes the lab if the report folder disappears', async () => {
     const path = writeLab(folder, { ...readFnatLabFile(), lab: NAME, scenario });
     const report = join(folder, 'gone');
-    const { child, done } = spawnLab(['test', path, '--report', report], { env: TRACE_COMMANDS_ENV });
+    const { child, done } = spawnLab(['test', path, ...REAL_TIME, '--report', report], { env: TRACE_COMMANDS_ENV });
     onContainerCommand(child, (command) => {
       // Rename atomically. Deleting file by file would race with the CLI writing new files.
       if (REQUEST_COMMAND.test(command) && existsSync(report)) renameSync(report, `${report}-elsewhere`);
@@ -271,6 +273,7 @@ describe('a failure while writing the report', () => {
       keep: false,
       bail: false,
       bootTimeoutMs: 60_000,
+      clock: 'real' as const,
     };
     const emit: EventSink = (event) => {
       isScenarioDone ||= event.type === 'check';

@@ -2,13 +2,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { buildPageData } from '../../../src/report/page/write.ts';
-import { readFnatLabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
+import { REAL_TIME, readFnatLabFile, runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 
 const NAME = 'cells';
 const folder = setUpLabSuite(NAME, (name) => name.startsWith(`${NAME}-`));
 const file = writeLab(folder, { ...readFnatLabFile(), lab: NAME, scenario: [{ contract: 'web' }] });
-const MATRIX = ['--matrix', 'kernel=uml,qemu', '--timeout', '300s', '--retries', '2'];
+const MATRIX = ['--matrix', 'kernel=uml,qemu', ...REAL_TIME, '--timeout', '300s', '--retries', '2'];
 
 it('tests every matrix combination and lists each separately in the JSON, JUnit and HTML reports', async () => {
   const report = join(folder, 'report');

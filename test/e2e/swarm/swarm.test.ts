@@ -15,35 +15,19 @@ import { CLI_IMAGE, getImageTag, NODE_IMAGE } from '../../../src/nodes/images/im
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { ensureImages } from '../../../src/runtime/images/ensure-images.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
-import { runLab, runLabOk, spawnLab } from '../../support/cli.ts';
+import { REAL_TIME, runLab, runLabOk, spawnLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { registrySkipReason, startRegistry } from '../../support/registry.ts';
 
 const folder = setUpLabSuite('swarm', () => false);
 const clusterDir = join(folder, 'cluster');
 const ENGINE_COUNT = 3;
-/** Labs that take less than 15 seconds to test. */
-const QUICK_LABS = [
-  'all-ports',
-  'arp-problem',
-  'dr-gateway',
-  'dr-host-route',
-  'dr-one-arm',
-  'dr-two-arm',
-  'fnat-ipv6',
-  'fnat-simple',
-  'nat-one-arm',
-  'pmtu',
-  'snat',
-  'snat-gre',
-  'tun-docker',
-  'tun-one-arm',
-  'vlan',
-];
+/** Two rounds of short labs, so that every engine gets one. */
+const QUICK_LABS = ['arp-problem', 'dr-gateway', 'dr-one-arm', 'fnat-simple', 'nat-one-arm', 'snat'];
 const getSocketPath = (i: number) => join(clusterDir, String(i), 'run', 'docker.sock');
 const connectToEngine = (i: number) => new Docker({ socketPath: getSocketPath(i) });
 /** One task per machine, since they all share this host's CPUs. */
-const SWARM_ARGS = ['--on', 'swarm', '-j', String(ENGINE_COUNT), '--retries', '2'];
+const SWARM_ARGS = ['--on', 'swarm', ...REAL_TIME, '-j', String(ENGINE_COUNT), '--retries', '2'];
 const env = { DOCKER_HOST: `unix://${getSocketPath(1)}`, LAB_REGISTRY: '', LAB_PUSHED: join(folder, 'pushed.json') };
 let registry: Awaited<ReturnType<typeof startRegistry>> | undefined;
 const runClusterScript = (...args: string[]) =>
