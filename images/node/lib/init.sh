@@ -12,8 +12,7 @@ step() { echo "init: $1"; }
 
 # Docker hides the image's hosts file behind an empty one if it does not set up the container's network.
 # As on Debian, the node's own name resolves too.
-read -r host_name < /proc/sys/kernel/hostname
-[ -s /etc/hosts ] || printf '127.0.0.1 localhost\n127.0.1.1 %s\n::1 localhost ip6-localhost ip6-loopback\n' "$host_name" > /etc/hosts
+[ -s /etc/hosts ] || printf '127.0.0.1 localhost\n127.0.1.1 %s\n::1 localhost ip6-localhost ip6-loopback\n' "$(uname -n)" > /etc/hosts
 
 # The user's files are put in place in the node's kernel: a guest has its own /run, /tmp and /dev/shm. Existing
 # folders stay unchanged, and links to folders (/var/run) are followed.

@@ -20,7 +20,10 @@ const NON_NET_SYSCTL_PATHS = ['abi', 'debug', 'dev', 'fs', 'kernel', 'user', 'vm
 /** The paths that Docker keeps read-only in every container, except /proc/sys/net. */
 const READ_ONLY_PATHS = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sysrq-trigger', ...NON_NET_SYSCTL_PATHS];
 
-/** podman ignores `ReadonlyPaths`, so unmask /proc/sys and mask everything except net instead. */
+/**
+ * podman ignores `ReadonlyPaths`, so unmask /proc/sys and mask everything except net instead. The masked folders are
+ * empty, so nothing in the images may read from them.
+ */
 const PODMAN_PATHS = ['unmask=/proc/sys', `mask=${NON_NET_SYSCTL_PATHS.join(':')}`];
 
 /**
