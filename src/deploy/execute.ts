@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { environmentError, Failure } from '../core/errors/failure.ts';
+import { environmentError, type Failure } from '../core/errors/failure.ts';
 import { unreachable } from '../core/errors/result.ts';
 import type { Event, EventSink } from '../core/events.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
@@ -8,12 +8,12 @@ import type { Lab } from '../core/model/lab.ts';
 import { collectLabSecrets } from '../core/model/lab-secrets.ts';
 import { getNode, requireDefined } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
-import { mapStrings } from '../core/text/escape.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import { getDriver } from '../nodes/drivers/index.ts';
+import { resolveProgramOverride } from '../nodes/images/custom-build.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { restoreSourcePaths } from '../nodes/keepalived/source-paths.ts';
-import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
+import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { buildNodeFiles } from '../nodes/provision/files.ts';
 import { getMissingFeatureHint } from '../nodes/provision/kernel-requirements.ts';
 import type { ContainerSpec, Engine } from '../runtime/engine/engine.ts';
@@ -32,6 +32,7 @@ import { getNodeImage } from './kernels/choose-kernels.ts';
 import { describeCurrentProcess, LabLock } from './lab-lock.ts';
 import type { KernelsByNode, LabDeployment } from './lab-state.ts';
 import type { DeploymentPlan, PlanOperation } from './reconcile.ts';
+import { CONTAINER_EXITED, createStartFailure, parseStartProblem, type StartProblem } from './start-failure.ts';
 import { waitFor, waitForAll } from './wait.ts';
 
 export interface ExecuteOptions {
@@ -211,10 +212,10 @@ export class PlanRunner {
     const { container } = getNode(this.#lab, name);
     const id = getApplicationName(this.#lab.name, name);
     if (!container || 'id' in container || (await this.#engine.isRunning(id))) return;
-    throw createNodesFailure({
-      nodes: [`${name}: the program of image ${container.image} exited`],
-      output: formatLogTail(name, await this.#readLogTail(id)),
-    });
+    throw createStartFailure(
+      [{ node: name, detail: `the program of image ${container.image} exited`, origin: 'lab' }],
+      formatLogTail(name, await this.#readLogTail(id)),
+    );
   }
 
   async #create(spec: ContainerSpec): Promise<string> {
@@ -231,7 +232,11 @@ export class PlanRunner {
       files: buildNodeFiles(this.#lab, node, this.#getKernel(node)),
     }));
     for (const name of names) this.#reportProgress(name, 'booting');
-    const failed: string[] = [];
+    const problems: StartProblem[] = [];
+    const addProblem = (problem: StartProblem) => {
+      problems.push(problem);
+      this.#reportProgress(problem.node, 'failed', problem.detail);
+    };
     const links: string[] = [];
     let afterNodes = false;
     const onLine = (line: string) => {
@@ -240,44 +245,48 @@ export class PlanRunner {
       else {
         const [name = '', state = '', ...reason] = line.split(' ');
         if (state === 'ready') this.#reportProgress(name, 'ready');
-        else {
-          const detail = state === 'late' ? `not ready after ${this.#bootTimeoutMs / 1000} s` : reason.join(' ');
-          failed.push(`${name}: ${detail}`);
-          this.#reportProgress(name, 'failed', detail);
-        }
+        else if (state === 'late')
+          addProblem({ node: name, detail: `not ready after ${this.#bootTimeoutMs / 1000} s`, origin: 'lab' });
+        else addProblem(parseStartProblem(getNode(this.#lab, name), reason.join(' '), this.#hasCustomKernel(name)));
       }
     };
     const input = await buildWiringInput(this.#lab, targets, { bridges, timeoutMs: this.#bootTimeoutMs });
-    const result = await this.#failIfNodeExits(names, (signal) =>
+    const result = await this.#runUntilNodeExits(names, (signal) =>
       this.#engine.exec(this.#getContainerId(), WIRING_COMMAND, { signal, input, onLine }),
     );
+    if ('exitedNode' in result) {
+      const node = result.exitedNode;
+      await this.#assertApplicationRuns(node);
+      // The fabric reports on every node that has reached it. Before that, only lvslab's entrypoint has run.
+      if (!problems.some((p) => p.node === node)) addProblem({ node, detail: CONTAINER_EXITED, origin: 'lvslab' });
+      throw await this.#explainProblems(problems);
+    }
     if (result.code !== 0)
       throw environmentError(
         'link-setup-failed',
         `cannot create the lab's links: ${result.stderr.trim() || result.stdout.trim()}`,
         DOCTOR_HINT,
       );
-    if (failed.length > 0) throw await this.#createStartupFailure(failed);
-    const problems = verifyWiring(nodes, links.join('\n'));
-    if (problems.length > 0)
-      throw environmentError('link-mismatch', `the links do not match the lab definition: ${problems.join('; ')}`);
+    if (problems.length > 0) throw await this.#explainProblems(problems);
+    const mismatches = verifyWiring(nodes, links.join('\n'));
+    if (mismatches.length > 0)
+      throw environmentError('link-mismatch', `the links do not match the lab definition: ${mismatches.join('; ')}`);
   }
 
-  /** Runs `work`, but throws as soon as a node's container exits, because the other nodes cannot detect that. */
-  async #failIfNodeExits<T>(names: readonly string[], work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  /** Runs `work`, but gives up as soon as a node's container exits, because the other nodes cannot detect that. */
+  async #runUntilNodeExits<T>(names: readonly string[], work: (signal: AbortSignal) => Promise<T>) {
     const finished = new AbortController();
     const signal = AbortSignal.any([finished.signal, ...(this.#options.signal ? [this.#options.signal] : [])]);
     const findExitedNode = async () => {
       const containers = await this.#engine.list(`${LABEL.lab}=${this.#lab.name}`);
       return names.find((name) => containers.some((c) => c.id === this.#getContainerId(name) && !c.running));
     };
-    const watch = async (): Promise<never> => {
+    const watch = async (): Promise<{ readonly exitedNode: string }> => {
       await this.#engine.clock.sleep(LIVENESS_INTERVAL_MS, signal);
       const polling = { timeoutMs: this.#bootTimeoutMs, intervalMs: LIVENESS_INTERVAL_MS, signal };
       const exitedNode = await this.#engine.clock.pollUntil(findExitedNode, polling);
       if (exitedNode === undefined) return new Promise(() => undefined); // the work has its own deadline
-      this.#reportProgress(exitedNode, 'failed', 'its container exited');
-      throw await this.#createStartupFailure([`${exitedNode}: its container exited`]);
+      return { exitedNode };
     };
     const watching = watch();
     watching.catch(() => undefined);
@@ -288,14 +297,14 @@ export class PlanRunner {
     }
   }
 
-  async #createStartupFailure(failed: readonly string[]): Promise<Failure> {
-    const failedNode = getNode(this.#lab, failed[0]?.split(':')[0] ?? '');
+  async #explainProblems(problems: readonly StartProblem[]): Promise<Failure> {
+    const failedNode = getNode(this.#lab, problems[0]?.node ?? '');
     const log = restoreSourcePaths(failedNode, await this.#readLogTail(this.#getContainerId(failedNode.name)));
     const kernel = this.#getKernel(failedNode);
     const driver = failedNode.driver && getDriver(failedNode);
     const canChangeKernel = driver?.supportsGuestKernels ?? true;
-    const [, program, code] = /: (\S+) exited with code (\d+)/.exec(failed[0] ?? '') ?? [];
-    const mayHaveForked = code === '0' && failedNode.programs?.some(({ name }) => name === program);
+    const { program, code } = problems[0]?.exit ?? {};
+    const mayHaveForked = code === 0 && failedNode.programs?.some(({ name }) => name === program);
     const reason = mayHaveForked
       ? `${program} must stay in the foreground; if it runs as a daemon, turn that off in its command`
       : (driver?.explainStartFailure(log) ?? (canChangeKernel ? getMissingFeatureHint(log, kernel) : undefined));
@@ -303,7 +312,12 @@ export class PlanRunner {
     const programLog = log.split('\n').filter((line) => program !== undefined && line.startsWith(`${program}: `));
     const output = formatLogTail(failedNode.name, programLog.join('\n') || log);
     const { redact } = collectLabSecrets(this.#lab);
-    return createNodesFailure(mapStrings({ nodes: failed, output, reason }, redact));
+    const redacted = problems.map((problem) => ({ ...problem, detail: redact(problem.detail) }));
+    return createStartFailure(redacted, redact(output), reason && redact(reason));
+  }
+
+  #hasCustomKernel(node: string): boolean {
+    return this.#kernels.get(node) === CUSTOMIZABLE_KERNEL && !!resolveProgramOverride('qemu', this.#lab.builds);
   }
 
   #getKernel({ name }: LabNode) {
@@ -326,11 +340,4 @@ export class PlanRunner {
 function formatLogTail(node: string, log: string): string {
   const lines = log.split('\n').slice(-LOG_LINES_SHOWN);
   return lines.map((line) => `    ${node}| ${line}`).join('\n');
-}
-
-/** Creates the error for nodes that did not start. `reason` explains their output, if that is possible. */
-function createNodesFailure(details: { nodes: readonly string[]; output: string; reason?: string | undefined }) {
-  const { nodes, output, reason } = details;
-  const hint = reason ?? "see the output above, fix the node's setup script or configuration, and try again";
-  return new Failure('failed', 'nodes-not-up', `nodes failed to start: ${nodes.join('; ')}\n${output}`, hint);
 }

@@ -6,6 +6,8 @@
 # that a userspace program drives.
 set -eu
 lib=${0%/*}
+# Tells a failure of this script from one of the guest, which replaces it and reports in the same file.
+trap 'echo "failed: the preparation of its guest kernel failed" > /lab/state.new && mv /lab/state.new /lab/state' EXIT
 read -r kernel megabytes < /lab/kernel
 
 # The container's network stack must neither respond nor send on these interfaces. Offloads are disabled because the

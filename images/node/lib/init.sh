@@ -8,7 +8,13 @@ exec 2>&1
 lib=${0%/*}
 tab=$(printf '\t')
 
-step() { echo "init: $1"; }
+# step NAME [CODE]: a failure from here on exits with CODE, or with 1. Steps that apply the user's input have a code of
+# their own, which must match USER_STEPS in src/deploy/start-failure.ts.
+step() {
+  echo "init: $1"
+  failure_code=${2-1}
+}
+trap '[ $? -eq 0 ] || exit "${failure_code-1}"' EXIT
 
 # Docker hides the image's hosts file behind an empty one if it does not set up the container's network.
 # As on Debian, the node's own name resolves too.
@@ -17,7 +23,7 @@ step() { echo "init: $1"; }
 # The user's files are put in place in the node's kernel: a guest has its own /run, /tmp and /dev/shm. Existing
 # folders stay unchanged, and links to folders (/var/run) are followed.
 if [ -d /lab/files ]; then
-  step files
+  step files 10
   cd /lab/files
   rm -f /lab/files.list /lab/files.tar # a script may have left a FIFO here during an earlier start
   find . -type f -print0 > /lab/files.list
@@ -27,17 +33,20 @@ if [ -d /lab/files ]; then
 fi
 
 # Load the required kernel modules; the file has one command per line.
+step modules
 while read -r command; do $command; done < /lab/modules > /dev/null
 
-step sysctls
+step sysctls 11
 # Defaults that older kernels may reject.
 [ ! -e /etc/sysctl-optional.conf ] || sysctl -q -p /etc/sysctl-optional.conf 2> /dev/null || true
 sysctl -q -p /lab/sysctl.conf
-step links
+step links 12
 ip -batch /lab/links.batch
+step "sysctls of links" 11
 [ ! -s /lab/sysctl-links.conf ] || sysctl -q -p /lab/sysctl-links.conf
-step addresses
+step addresses 13
 ip -batch /lab/ip.batch
+step offloads
 set --
 while read -r device; do set -- "$@" "$device"; done < /lab/offload
 [ $# -eq 0 ] || nodectl offload "$@"
@@ -57,7 +66,7 @@ if [ -e /lab/prepare.sh ]; then
 fi
 
 if [ -e /lab/setup.sh ]; then
-  step "$(cat /lab/setup.name)"
+  step "$(cat /lab/setup.name)" 14
   bash -Eeu "$lib/setup.sh" /lab/setup.sh
 fi
 
@@ -67,7 +76,7 @@ if [ -e /lab/booted ] && [ -z "${LAB_VIRTUAL_TIME-}" ]; then timeout 20 heartbea
 
 # Validate all configurations in parallel. Each line holds a program, its file and the command to run.
 [ -s /lab/checks ] || exit 0
-step configurations
+step configurations 15
 pids=
 while IFS=$tab read -r _ _ command; do
   # shellcheck disable=SC2086 # generated arguments, without spaces or globs
@@ -78,7 +87,7 @@ done < /lab/checks
 set -- $pids
 while IFS=$tab read -r program file _; do
   wait "$1" || {
-    step "$program rejected $file"
+    step "$program rejected $file" 15
     exit 1
   }
   shift

@@ -192,7 +192,7 @@ describe('a node whose setup script fails', () => {
     );
     const { code, stderr } = await runLab(['up', path]);
     expect(code).toBe(1);
-    expect(stderr).toMatch(/nodes failed to start: rs1: its init script exited with code/);
+    expect(stderr).toMatch(/nodes failed to start: rs1: its setup script failed/);
     expect(stderr).toMatch(/rs1\| .*setup\.sh:2: "ip addr add 1\.2\.3\.4\/33 dev eth0" exited with code 1/);
     expect(await listLabContainerNames('slice')).toEqual([]);
   });

@@ -80,7 +80,7 @@ describe('lab up', () => {
     const { code, stderr } = await runLab(['up', write()]);
     expect([code, stderr]).toEqual([
       1,
-      expect.stringMatching(/nodes failed to start: \w+: its init script exited with code 1/),
+      expect.stringMatching(/nodes failed to start: \w+: its configuration was rejected/),
     ]);
     expect(stderr).toMatch(expectedError);
     expect(await listLabContainerNames('start')).toEqual([]);

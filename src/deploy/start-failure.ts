@@ -1,0 +1,68 @@
+import { environmentError, Failure } from '../core/errors/failure.ts';
+import type { LabNode } from '../core/model/node.ts';
+
+/** Why a node did not start. */
+export interface StartProblem {
+  readonly node: string;
+  readonly detail: string;
+  /** `lab` for the user's input and the programs under test, `lvslab` for the code that sets up a node. */
+  readonly origin: 'lab' | 'lvslab';
+  /** Set if one of the node's programs exited. */
+  readonly exit?: { readonly program: string; readonly code: number };
+}
+
+/** A step of the init script that applies the user's input. Without `hasInput`, it runs only if there is some. */
+interface UserStep {
+  readonly detail: string;
+  readonly hasInput?: (node: LabNode) => boolean;
+}
+
+/** By the exit code of images/node/lib/init.sh. */
+const USER_STEPS: Readonly<Record<string, UserStep>> = {
+  10: { detail: 'its files could not be installed' },
+  11: { detail: 'its sysctls could not be set', hasInput: ({ sysctls }) => Object.keys(sysctls).length > 0 },
+  12: { detail: 'its links could not be set up', hasInput: ({ devices }) => devices.length > 0 },
+  13: { detail: 'its addresses or routes could not be added', hasInput: ({ routes }) => routes.length > 0 },
+  14: { detail: 'its setup script failed' },
+  15: { detail: 'its configuration was rejected' },
+};
+
+/** What the fabric reports if a node's connection ends (images/node/src/nodectl/connect.c). */
+export const CONTAINER_EXITED = 'its container exited';
+/** What a node reports if its init script or a program exits (`fail` in images/node/src/nodectl/init.c). */
+const EXIT_REPORT = /^(?:its init script|(\S+)) exited with code (\d+)$/;
+
+/**
+ * Interprets the REASON in the fabric's line `NAME failed: REASON`. `hasCustomKernel` tells whether the user has
+ * supplied the node's guest kernel.
+ */
+export function parseStartProblem(node: LabNode, reason: string, hasCustomKernel: boolean): StartProblem {
+  const problem = { node: node.name, detail: reason };
+  const [, program, code = ''] = EXIT_REPORT.exec(reason) ?? [];
+  if (program !== undefined) return { ...problem, origin: 'lab', exit: { program, code: Number(code) } };
+  const step = USER_STEPS[code];
+  if (step) return { ...problem, detail: step.detail, origin: (step.hasInput?.(node) ?? true) ? 'lab' : 'lvslab' };
+  // The user's code can end the node's init process or its guest kernel.
+  const runsUserCode = hasCustomKernel || node.setup !== undefined || node.programs !== undefined;
+  return { ...problem, origin: reason === CONTAINER_EXITED && runsUserCode ? 'lab' : 'lvslab' };
+}
+
+/**
+ * Creates the error for nodes that did not start. The first problem decides the exit code, because it may have caused
+ * the others. `output` is that node's, and `hint` explains it, if that is possible.
+ */
+export function createStartFailure(problems: readonly StartProblem[], output: string, hint?: string): Failure {
+  const message = `nodes failed to start: ${problems.map((p) => `${p.node}: ${p.detail}`).join('; ')}\n${output}`;
+  if (problems[0]?.origin === 'lvslab')
+    return environmentError(
+      'node-setup-failed',
+      message,
+      hint ?? "lvslab's own setup of the node failed; unless the output shows a problem of this machine, report a bug",
+    );
+  return new Failure(
+    'failed',
+    'nodes-not-up',
+    message,
+    hint ?? "see the output above, fix the node's setup script or configuration, and try again",
+  );
+}
