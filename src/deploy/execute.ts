@@ -21,6 +21,7 @@ import { DOCTOR_HINT, hasHttpStatus } from '../runtime/engine/engine-error.ts';
 import { APPLICATION_KIND, getApplicationName, getContainerName, packLab } from '../runtime/engine/labels.ts';
 import { readContainerLog } from '../runtime/engine/streams.ts';
 import { buildWiringInput, LINKS_SEPARATOR, verifyWiring, WIRING_COMMAND } from '../runtime/fabric/wiring.ts';
+import { forEachContainer, getNodeConcurrency } from './concurrency.ts';
 import {
   APPLICATION_REQUIREMENTS,
   createLabContainer,
@@ -33,12 +34,12 @@ import { describeCurrentProcess, LabLock } from './lab-lock.ts';
 import type { KernelsByNode, LabDeployment } from './lab-state.ts';
 import type { DeploymentPlan, PlanOperation } from './reconcile.ts';
 import { CONTAINER_EXITED, createStartFailure, parseStartProblem, type StartProblem } from './start-failure.ts';
-import { waitFor, waitForAll } from './wait.ts';
+import { waitFor } from './wait.ts';
 
 export interface ExecuteOptions {
   readonly emit: EventSink;
   readonly signal?: AbortSignal | undefined;
-  /** How long nodes may take to boot. Slow kernels raise this to their `minBootTimeoutMs`. */
+  /** How long each node may take to boot. Slow kernels raise this to their `minBootTimeoutMs`. */
   readonly bootTimeoutMs: number;
   /** Images to use instead of those that the lab defines, by node. */
   readonly imageTags?: ReadonlyMap<string, string | undefined>;
@@ -91,14 +92,11 @@ export class PlanRunner {
   }
 
   /**
-   * Runs the stages in order, checking for an abort between them. If an operation fails, waits for the rest of its
+   * Runs the stages in order, checking for an abort before each operation. If an operation fails, waits for the rest of its
    * stage and throws the first error.
    */
   async run(plan: DeploymentPlan): Promise<void> {
-    for (const stage of plan) {
-      this.#options.signal?.throwIfAborted();
-      await waitForAll(stage.map((op) => this.#apply(op)));
-    }
+    for (const stage of plan) await forEachContainer(this.#engine, stage, (op) => this.#apply(op));
     this.#options.signal?.throwIfAborted();
   }
 
@@ -112,6 +110,7 @@ export class PlanRunner {
   }
 
   async #apply(op: PlanOperation): Promise<void> {
+    this.#options.signal?.throwIfAborted();
     switch (op.op) {
       case 'remove':
         return this.#engine.remove(op.id);
@@ -250,7 +249,8 @@ export class PlanRunner {
         else addProblem(parseStartProblem(getNode(this.#lab, name), reason.join(' '), this.#hasCustomKernel(name)));
       }
     };
-    const input = await buildWiringInput(this.#lab, targets, { bridges, timeoutMs: this.#bootTimeoutMs });
+    const maxBooting = await getNodeConcurrency(this.#engine, names.length);
+    const input = await buildWiringInput(this.#lab, targets, { bridges, timeoutMs: this.#bootTimeoutMs, maxBooting });
     const result = await this.#runUntilNodeExits(names, (signal) =>
       this.#engine.exec(this.#getContainerId(), WIRING_COMMAND, { signal, input, onLine }),
     );

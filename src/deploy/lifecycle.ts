@@ -8,13 +8,14 @@ import { EngineError } from '../runtime/engine/engine-error.ts';
 import { getFabricId } from '../runtime/engine/labels.ts';
 import { getFabricPorts } from '../runtime/fabric/wiring.ts';
 import { ensureImages } from '../runtime/images/ensure-images.ts';
+import { forEachContainer } from './concurrency.ts';
 import { ConcurrentCreationError, PlanRunner } from './execute.ts';
 import { chooseKernels, getLabImages } from './kernels/choose-kernels.ts';
 import { acquireLabLock, type LockedLabState } from './lab-lock.ts';
 import type { KernelsByNode, LabDeployment, RunningLab } from './lab-state.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from './observe.ts';
 import { type DeploymentPlan, diffLabs, getStartedNodes, planRemoval, reconcile } from './reconcile.ts';
-import { waitFor, waitForAll } from './wait.ts';
+import { waitFor } from './wait.ts';
 
 export interface DeployOptions {
   readonly emit: EventSink;
@@ -222,8 +223,8 @@ export async function isBeingTakenDown(
 /** Removes the created containers, the fabric last. */
 async function rollBack(engine: Engine, createdIds: readonly string[]): Promise<void> {
   const [fabric, ...nodes] = createdIds;
-  await Promise.allSettled(nodes.map((id) => engine.remove(id)));
-  // The original error is reported, not this one.
+  // The original error is reported, not these.
+  await forEachContainer(engine, nodes, (id) => engine.remove(id)).catch(() => undefined);
   if (fabric !== undefined) await engine.remove(fabric).catch(() => undefined);
 }
 
@@ -248,7 +249,7 @@ export async function takeDown(engine: Engine, name: string, emit: EventSink, fa
       containers.length > 0 &&
       (!running.lab || containers.length <= running.lab.nodes.length || containers.some((c) => !c.running));
     for (const stage of planRemoval(containers)) {
-      await waitForAll(stage.map(({ id }) => engine.remove(id)));
+      await forEachContainer(engine, stage, ({ id }) => engine.remove(id));
       removed += stage.length;
     }
     return containers.length === 0;

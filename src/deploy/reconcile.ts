@@ -19,7 +19,7 @@ export type PlanOperation = { readonly target: string; readonly cause: string } 
   | { readonly op: 'connect'; readonly nodes: readonly string[]; readonly bridges: boolean }
 );
 
-/** A sequence of stages. The operations within a stage run in parallel. */
+/** A sequence of stages. The operations within a stage may run in parallel. */
 export type DeploymentPlan = readonly (readonly PlanOperation[])[];
 
 /** Describes each difference between the running lab and the desired one. */

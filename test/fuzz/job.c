@@ -8,7 +8,7 @@
 #include "fuzz.h"
 
 const struct example examples[] = {
-    EXAMPLE("60000 6 8 1234\n"),
+    EXAMPLE("60000 12 6 8 1234\n"),
     EXAMPLE("lb1 0123456789abcdef0123456789abcdef 10240\n"),
     EXAMPLE("n1.0\n"),
     EXAMPLE("10240\n"),
@@ -25,7 +25,7 @@ static int check_job_lines(const char *text) {
   int read = 0;
   if (parse_job_head(text, &head) == 0) {
     read++;
-    CHECK(head.deadline_ms >= 0 && head.n_nodes >= 0 && head.n_nodes <= MAX_NODES && head.n_ports >= 0 && head.n_ports <= MAX_PORTS &&
+    CHECK(head.timeout_ms >= 0 && head.max_booting > 0 && head.n_nodes >= 0 && head.n_nodes <= MAX_NODES && head.n_ports >= 0 && head.n_ports <= MAX_PORTS &&
          head.batch_len >= 0 && head.batch_len <= MAX_FILES_BYTES);
   }
   if (parse_job_node(text, &node) == 0) {

@@ -116,7 +116,7 @@ export const commonFlags = {
       'folder',
     ),
   timeout: () =>
-    flag('--timeout <time>', 'Time to wait for nodes to start (at least 5m for QEMU nodes)')
+    flag('--timeout <time>', 'Time to wait for each node to start (at least 5m for QEMU nodes)')
       .duration()
       .withDefault(60_000, '60s'),
   clock: () => ({

@@ -71,18 +71,19 @@ export const WIRING_COMMAND: readonly string[] = ['nodectl', 'connect'];
 export const LINKS_SEPARATOR = '-- links';
 
 /**
- * Builds the stdin of the wiring command. `timeoutMs` covers the entire run, until every node has reported its state.
+ * Builds the stdin of the wiring command. `maxBooting` nodes boot at once, and each has at least `timeoutMs` from its own
+ * start.
  */
 export async function buildWiringInput(
   lab: Lab,
   targets: readonly WiringTarget[],
-  options: { readonly bridges: boolean; readonly timeoutMs: number },
+  options: { readonly bridges: boolean; readonly timeoutMs: number; readonly maxBooting: number },
 ): Promise<Buffer> {
   const batch = Buffer.from(buildLinkBatch(lab, targets, options));
   const tars = await Promise.all(targets.map((t) => packFiles(t.files)));
   const ports = targets.flatMap(({ node }) => getFabricPorts(node));
   const lines = [
-    [options.timeoutMs, targets.length, ports.length, batch.length].join(' '),
+    [options.timeoutMs, options.maxBooting, targets.length, ports.length, batch.length].join(' '),
     ...targets.map(({ node, token }, i) => [node.name, token, tars[i]?.length].join(' ')),
     ...ports,
   ];

@@ -7,14 +7,17 @@
  *
  * nodectl connect: connects a lab's nodes to the fabric. Reads a job from stdin:
  *
- *   DEADLINE_MS NODES PORTS BATCH_LENGTH
+ *   TIMEOUT_MS MAX_BOOTING NODES PORTS BATCH_LENGTH
  *   NAME TOKEN FILES_LENGTH                (a line for each node)
  *   PORT                                   (a line for each port)
  *   the `ip -batch`, then each node's tar
  *
  * Receives the network namespaces of these nodes, creates the links (the batch refers to node I's namespace as descriptor
  * FIRST_NETNS_FD + I), sends the files, releases the nodes, and prints "NAME ready", "NAME failed: REASON" or "NAME late" for
- * each when it is known, then a line "-- links" and the links as `ip -json` shows them. No node waits for another one.
+ * each when it is known, then a line "-- links" and the links as `ip -json` shows them.
+ *
+ * Nodes are released in the job's order, MAX_BOOTING at a time. TIMEOUT_MS applies to receiving the namespaces, and
+ * again from the release of each node.
  */
 #define _GNU_SOURCE
 #include "handover.h"
@@ -44,10 +47,15 @@
  * identifies itself immediately.
  */
 #define MAX_UNIDENTIFIED 1024
+/*
+ * A node counts towards MAX_BOOTING for at most this fraction of the timeout, because its setup script may be waiting
+ * for a node that is still queued.
+ */
+#define TURN_DIVISOR 4
 /* Abstract socket from which commands in the fabric's network namespace obtain the listening socket. */
 static const char BROKER_SOCKET[] = "\0lab-fabric";
 
-enum state { SENDING, UNPACKING, STARTING, DONE };
+enum state { QUEUED, SENDING, UNPACKING, STARTING, DONE };
 
 struct node {
   struct job_node job;
@@ -55,12 +63,13 @@ struct node {
   size_t len, sent;
   int connection, netns;
   enum state state;
+  long long turn_ends_ms; /* until when it counts towards MAX_BOOTING; 0 while it is queued */
   struct line received;
 };
 
 struct job {
-  long long expires_ms; /* in ms */
-  int n_nodes, n_ports;
+  long long timeout_ms;
+  int max_booting, n_nodes, n_ports;
   struct node *nodes;
   char **ports;
   char *batch;
@@ -116,7 +125,7 @@ static void read_job(FILE *from, struct job *job) {
   char line[MAX_LINE_LEN];
   struct job_head head;
   if (!fgets(line, sizeof line, from) || parse_job_head(line, &head) < 0) die("invalid job header");
-  *job = (struct job){.expires_ms = now_ms() + head.deadline_ms, .n_nodes = (int)head.n_nodes, .n_ports = (int)head.n_ports, .batch_len = (size_t)head.batch_len};
+  *job = (struct job){.timeout_ms = head.timeout_ms, .max_booting = (int)head.max_booting, .n_nodes = (int)head.n_nodes, .n_ports = (int)head.n_ports, .batch_len = (size_t)head.batch_len};
   job->nodes = allocate_array(job->n_nodes, sizeof *job->nodes);
   job->ports = allocate_array(job->n_ports, sizeof *job->ports);
   for (int i = 0; i < job->n_nodes; i++) {
@@ -186,7 +195,8 @@ static int collect_namespaces(struct job *job) {
   int nodes = get_listening_socket(), missing = job->n_nodes, n = 0;
   int unidentified[MAX_UNIDENTIFIED];
   struct pollfd p[MAX_UNIDENTIFIED + 1];
-  while (missing > 0 && now_ms() < job->expires_ms) {
+  long long deadline_ms = now_ms() + job->timeout_ms;
+  while (missing > 0 && now_ms() < deadline_ms) {
     p[0] = (struct pollfd){nodes, POLLIN, 0};
     for (int i = 0; i < n; i++) p[i + 1] = (struct pollfd){unidentified[i], POLLIN, 0};
     if (poll(p, (nfds_t)n + 1, 50) < 0) continue;
@@ -279,17 +289,35 @@ static void read_node_messages(struct node *node) {
   else if (n <= 0) finish(node, "failed: its container exited");
 }
 
+/* Lets queued nodes boot, as far as the limit allows. Returns how many. */
+static int admit_nodes(struct job *job, long long time_ms) {
+  int booting = 0, admitted = 0;
+  for (int i = 0; i < job->n_nodes; i++) booting += job->nodes[i].state != DONE && time_ms < job->nodes[i].turn_ends_ms;
+  for (int i = 0; i < job->n_nodes && booting + admitted < job->max_booting; i++) {
+    struct node *node = &job->nodes[i];
+    if (node->state != QUEUED) continue;
+    node->state = SENDING;
+    node->turn_ends_ms = time_ms + job->timeout_ms / TURN_DIVISOR;
+    admitted++;
+  }
+  return admitted;
+}
+
 /* Sends the files to each node, releases it, and reports the result. */
 static void start_nodes(struct job *job) {
   struct pollfd *p = allocate_array(job->n_nodes, sizeof *p);
-  int left = job->n_nodes;
-  while (left > 0 && now_ms() < job->expires_ms) {
-    left = 0;
+  long long deadline_ms = 0;
+  for (;;) {
+    long long time_ms = now_ms();
+    int left = 0;
+    /* Earlier nodes get the new deadline too: they may have been waiting for this one. */
+    if (admit_nodes(job, time_ms) > 0) deadline_ms = time_ms + job->timeout_ms;
     for (int i = 0; i < job->n_nodes; i++) {
       struct node *node = &job->nodes[i];
       p[i] = (struct pollfd){node->state == DONE ? -1 : node->connection, (short)(POLLIN | (node->state == SENDING ? POLLOUT : 0)), 0};
       left += node->state != DONE;
     }
+    if (left == 0 || time_ms >= deadline_ms) break;
     if (poll(p, (nfds_t)job->n_nodes, 50) < 0) continue;
     for (int i = 0; i < job->n_nodes; i++) {
       struct node *node = &job->nodes[i];

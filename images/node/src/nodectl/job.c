@@ -25,7 +25,8 @@ static const char *skip_space(const char *cursor) { return cursor && *cursor == 
 static int expect_end(const char *cursor) { return cursor && (*cursor == 0 || strcmp(cursor, "\n") == 0) ? 0 : -1; }
 
 int parse_job_head(const char *line, struct job_head *out) {
-  const char *cursor = skip_space(read_number(line, 0, MAX_DEADLINE_MS, &out->deadline_ms));
+  const char *cursor = skip_space(read_number(line, 0, MAX_TIMEOUT_MS, &out->timeout_ms));
+  if (cursor) cursor = skip_space(read_number(cursor, 1, MAX_NODES, &out->max_booting));
   if (cursor) cursor = skip_space(read_number(cursor, 0, MAX_NODES, &out->n_nodes));
   if (cursor) cursor = skip_space(read_number(cursor, 0, MAX_PORTS, &out->n_ports));
   if (cursor) cursor = read_number(cursor, 0, MAX_FILES_BYTES, &out->batch_len);

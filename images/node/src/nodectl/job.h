@@ -14,11 +14,11 @@
 #define MAX_PORTS 100000
 /* Maximum bytes of one node's files, and of the batch. */
 #define MAX_FILES_BYTES 0x40000000
-#define MAX_DEADLINE_MS 86400000
+#define MAX_TIMEOUT_MS 86400000
 
-/* DEADLINE_MS NODES PORTS BATCH_LENGTH */
+/* TIMEOUT_MS MAX_BOOTING NODES PORTS BATCH_LENGTH */
 struct job_head {
-  long long deadline_ms, n_nodes, n_ports, batch_len;
+  long long timeout_ms, max_booting, n_nodes, n_ports, batch_len;
 };
 
 /* NAME TOKEN FILES_LENGTH */
