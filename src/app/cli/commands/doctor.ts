@@ -1,6 +1,8 @@
+import { randomBytes } from 'node:crypto';
 import { statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { EXIT_CODES } from '../../../core/errors/failure.ts';
+import { readLab } from '../../../config/read.ts';
+import { EXIT_CODES, environmentError, Failure } from '../../../core/errors/failure.ts';
 import { LABEL } from '../../../core/model/docker-labels.ts';
 import { KERNEL_CHOICES, type KernelName } from '../../../core/model/keywords.ts';
 import { formatColumns } from '../../../core/text/format.ts';
@@ -10,17 +12,17 @@ import {
   getLabImages,
   probeKernel,
 } from '../../../deploy/kernels/choose-kernels.ts';
+import { bringUp, takeDown } from '../../../deploy/lifecycle.ts';
 import type { Driver } from '../../../nodes/drivers/driver.ts';
 import { DEFAULT_DRIVER, drivers, listAvailableImages } from '../../../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../../../nodes/images/images.ts';
-import { HOST_KERNEL, kernels } from '../../../nodes/kernels/index.ts';
+import { kernels } from '../../../nodes/kernels/index.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
-import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error.ts';
 import { ensureImages, getImageStates } from '../../../runtime/images/ensure-images.ts';
 import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
-import { withSession } from '../session.ts';
+import { type CommandSession, withSession } from '../session.ts';
 
 export const doctorCommand = defineCommand({
   arguments: { lab: positional('[lab]', 'Show which kernel each node of this lab would use, and why', 'lab') },
@@ -39,13 +41,16 @@ export const doctorCommand = defineCommand({
 /** The environment variables that select images and custom builds. */
 const SETTINGS = ['LAB_REGISTRY', 'LAB_PUSHED', 'LAB_DPVS', 'LAB_KEEPALIVED', 'LAB_QEMU', 'LAB_FRR'];
 
+/** As long as `lab up` waits by default. */
+const BOOT_TIMEOUT_MS = 60_000;
+
 /** `lab doctor LAB`: shows which kernel each node would use on this engine, and why. Builds missing images. */
 async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<void> {
   const lab = loadLab(argument, options);
-  const rows = await withSession({}, async ({ engine, note }) => {
+  const rows = await withSession({}, async ({ engine, note, signal }) => {
     await ensureImages(engine, getLabImages(lab), note);
-    const engineError = await probeContainerCreation(engine);
-    if (engineError) throw engineError;
+    const failure = await tryNode(engine, signal);
+    if (failure) throw failure;
     const chosen = await explainKernels(engine, lab, (image) => ensureImages(engine, [image], note));
     return [...chosen].map(([node, { kernel, reason }]) => ({ node, kernel, reason }));
   });
@@ -55,33 +60,35 @@ async function runLabDoctor(argument: string, options: LabOptions & { json?: boo
 
 /**
  * `lab doctor`: reports the capabilities of the host and its engine. Returns 3 if no lab can run.
- * @throws EngineError after printing the report, if the engine refuses to run containers.
+ * @throws Failure after printing the report, if a node does not start.
  */
 async function runDoctor(options: { json?: boolean; refresh?: boolean; dpvs?: string }): Promise<number> {
   applyBuildOverrides(options);
-  const host = await withSession({ quiet: true }, ({ engine }) => inspectHost(engine, options.refresh ?? false));
-  const { engineError, ...output } = host;
+  const host = await withSession({ quiet: true }, (session) => inspectHost(session, options.refresh ?? false));
+  const { failure, ...output } = host;
   if (options.json) printJson(output);
   else print(formatHost(host));
-  if (engineError) throw engineError;
+  if (failure) throw failure;
   return host.auto === undefined ? EXIT_CODES.environment : EXIT_CODES.ok;
 }
 
-async function inspectHost(engine: Engine, skipCache: boolean) {
+async function inspectHost({ engine, signal }: CommandSession, skipCache: boolean) {
   const info = await engine.info();
   const images = await getImageStates(engine, listAvailableImages());
-  const engineError = await probeContainerCreation(engine);
+  const nodeImage = await engine.inspectImage(getImageTag(NODE_IMAGE));
+  const failure = nodeImage && (await tryNode(engine, signal));
   const choices = [];
-  for (const driver of engineError ? [] : Object.values(drivers))
+  for (const driver of failure ? [] : Object.values(drivers))
     for (const name of Object.keys(kernels) as KernelName[])
       if (!kernels[name].isGuest || driver.supportsGuestKernels)
         choices.push({ name, driver: driver.name, ...(await checkKernelSupport(engine, name, driver, skipCache)) });
   const disk = statfsSync(tmpdir());
   return {
-    engineError,
+    failure,
     engine: info,
+    nodeStarts: nodeImage && !failure,
     images,
-    umlPackage: (await engine.inspectImage(getImageTag(NODE_IMAGE)))?.labels[LABEL.uml],
+    umlPackage: nodeImage?.labels[LABEL.uml],
     kernels: choices,
     builds: Object.values(drivers).flatMap((d) =>
       d.describeBuild ? [{ driver: d.name, from: d.describeBuild(), missing: d.checkBuild() }] : [],
@@ -104,13 +111,14 @@ function formatHost(host: Awaited<ReturnType<typeof inspectHost>>): string {
   return formatColumns([
     ['engine', `${engine.name} ${engine.version}, API ${engine.apiVersion}, at ${engine.address}`],
     ['machine', `${engine.os}, kernel ${engine.kernel}, ${engine.arch}, ${engine.cpus} CPUs, ${memoryGib} GiB`],
+    ['test node', describeNodeStart(host.nodeStarts)],
     ...shownKernels.map((k) => [
       `kernel ${k.name}${k.driver === DEFAULT_DRIVER ? '' : ` with ${k.driver}`}`,
       `${describeUsability(k.usable)}${k.version && k.usable ? ` (${k.version})` : ''}: ${k.reason}`,
     ]),
     ...builds.map((b) => [`${b.driver} build`, b.missing === undefined ? b.from : `none: ${b.missing}`]),
     ['User-Mode Linux', umlPackage === undefined ? 'unknown: the image is missing' : `package ${umlPackage}`],
-    ...(host.engineError ? [] : [['kernel auto', host.auto ?? noKernel]]),
+    ...(host.failure ? [] : [['kernel auto', host.auto ?? noKernel]]),
     ...host.images.map((i) => [
       `image ${i.name}`,
       i.present ? `${i.tag}, ${Math.round(i.bytes / 1e6)} MB` : `${i.tag} is missing`,
@@ -118,6 +126,11 @@ function formatHost(host: Awaited<ReturnType<typeof inspectHost>>): string {
     ...host.settings.map((s) => [s.name, s.value ?? '']),
     ['disk', `${disk.freeGb} GB free at ${disk.path}`],
   ]);
+}
+
+function describeNodeStart(starts: boolean | undefined): string {
+  if (starts === undefined) return 'not started: the image is missing';
+  return starts ? 'started and removed' : 'failed to start';
 }
 
 function describeUsability(usable: boolean | undefined): string {
@@ -138,16 +151,23 @@ async function checkKernelSupport(engine: Engine, name: KernelName, driver: Driv
 }
 
 /**
- * Starts a test container and returns the engine's error, if any; a missing image is not an error. Kernel probes are
- * cached, so they would not reveal this.
+ * Starts a lab of one node as `lab up` does, and removes it. Returns the failure, if any. Kernel probes would not reveal
+ * it: they are cached, and do not set up a node.
  */
-async function probeContainerCreation(engine: Engine): Promise<EngineError | undefined> {
+async function tryNode(engine: Engine, signal: AbortSignal): Promise<Failure | undefined> {
+  const name = `doctor-${randomBytes(4).toString('hex')}`;
+  const file = { lab: name, segments: { lan: '10.0.0.0/24' }, nodes: { node: { kind: 'host', lan: '10.0.0.1' } } };
+  const lab = readLab('lab.yaml', { bytes: Buffer.from(JSON.stringify(file)) });
+  if (!lab.ok) throw new Error(`the lab of the test node is invalid: ${lab.error[0]?.message}`);
+  const emit = () => undefined;
   try {
-    await engine.runOnce(getImageTag(NODE_IMAGE), ['true'], kernels[HOST_KERNEL].needs, { 'lvslab.probe': 'create' });
+    // A lab that fails to start removes itself.
+    await bringUp(engine, lab.value, { emit, signal, recreate: false, bootTimeoutMs: BOOT_TIMEOUT_MS });
+    await takeDown(engine, name, emit);
     return undefined;
   } catch (error) {
-    if (hasHttpStatus(error, 404)) return undefined;
-    if (error instanceof EngineError) return error;
-    throw error;
+    if (!(error instanceof Failure) || signal.aborted) throw error;
+    // Nothing in this lab is the user's.
+    return error.kind === 'environment' ? error : environmentError(error.reason, error.message);
   }
 }
