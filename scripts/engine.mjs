@@ -133,11 +133,14 @@ export async function ensureEngine(report) {
     await install(report, ['mmdebstrap', 'debian-archive-keyring']);
 }
 
-/** Installs the missing programs, each from the Debian package of the same name. Only warns if that is not possible. */
-export async function installOptionalTools(logStep, programs) {
-  for (const program of programs) {
-    if (await hasCommand(program.replace('ansible-core', 'ansible-playbook'))) continue;
-    if (process.getuid?.() === 0 && isDebian()) await install(logStep, [], [program]);
-    else logStep(`${program} is not installed; tests that need it may be skipped`);
+/** A program of each Debian package that has none of its own name. */
+const PACKAGE_PROGRAMS = { 'ansible-core': 'ansible-playbook', uidmap: 'newuidmap' };
+
+/** Installs the Debian packages whose program is missing. Only warns if that is not possible. */
+export async function installOptionalTools(logStep, packages) {
+  for (const name of packages) {
+    if (await hasCommand(PACKAGE_PROGRAMS[name] ?? name)) continue;
+    if (process.getuid?.() === 0 && isDebian()) await install(logStep, [], [name]);
+    else logStep(`${name} is not installed; tests that need it may be skipped`);
   }
 }

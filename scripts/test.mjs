@@ -63,6 +63,7 @@ const { $ } = await import('zx');
 const { installOptionalTools } = await import('./engine.mjs');
 const run = $({ stdio: 'inherit', nothrow: true });
 await installOptionalTools(logStep, [...TEST_TOOLS, ...(areas.includes('import') ? ['ansible-core'] : [])]);
+if (areas.includes('podman')) await installOptionalTools(logStep, ['podman', 'uidmap']);
 
 // Otherwise the first test that needs one of these images would spend its time limit building it.
 if (areas.some((area) => !['fast', 'replay'].includes(area)))
