@@ -329,11 +329,13 @@ export class PlanRunner {
     let text: string | undefined;
     const isStable = async () => {
       const previous = text;
-      text = await readContainerLog(this.#engine, id, { tail: LOG_LINES_READ });
+      // With `tail`, Podman 4.3 garbles the lines that a program writes in pieces, as many error messages are.
+      text = await readContainerLog(this.#engine, id);
       return text === previous;
     };
     await waitFor(this.#engine, isStable, { timeoutMs: LOG_SETTLE_TIMEOUT_MS, intervalMs: LOG_POLL_INTERVAL_MS });
-    return (text ?? '').replaceAll('\r\n', '\n').trimEnd(); // a guest console uses CRLF
+    // A guest console uses CRLF.
+    return (text ?? '').trimEnd().split(/\r?\n/).slice(-LOG_LINES_READ).join('\n');
   }
 }
 

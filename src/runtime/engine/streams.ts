@@ -49,7 +49,7 @@ export async function readStreamText(stream: Readable, onLine?: (line: string) =
 }
 
 /** Returns a container's log so far. See `LogOptions` for the options. */
-export async function readContainerLog(engine: Engine, id: string, options?: { timestamps?: boolean; tail?: number }) {
+export async function readContainerLog(engine: Engine, id: string, options?: { timestamps?: boolean }) {
   let text = '';
   for await (const chunk of await engine.logs(id, { follow: false, timestamps: false, ...options })) text += chunk;
   return text;
