@@ -7,9 +7,11 @@ out=$1
 shift
 cd "$(dirname "$0")"
 mkdir -p "$out/bin" "$out/lib"
+compilers=
 compile() {
   gcc -O2 -std=gnu17 -Wall -Wextra -Werror -Wconversion -Wshadow -Wformat=2 -Wundef -Wvla -Wstrict-prototypes -Wmissing-prototypes \
-    -Wpointer-arith -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -fstack-protector-strong -s "$@"
+    -Wpointer-arith -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -fstack-protector-strong -s "$@" &
+  compilers="$compilers $!"
 }
 program() {
   name=$1
@@ -25,6 +27,7 @@ program request "$@" request/request.c common/address.c common/response.c common
 program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/stream.c common/websocket.c $tls
 program summarize "$@" summarize/summarize.c common/response.c common/buf.c common/numbers.c common/die.c
 program udp-server "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
+program netctl "$@" netctl/*.c common/address.c common/buf.c common/numbers.c common/die.c
 program heartbeat "$@" heartbeat/heartbeat.c common/numbers.c
 program toa "$@" toa/toa.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c toa/http-request.c common/segment.c toa/handshake.c common/websocket.c common/die.c -lmbedcrypto
 program tcp-reset "$@" tcp-reset/tcp-reset.c common/segment.c common/numbers.c
@@ -36,9 +39,11 @@ compile "$@" -o "$out/bin/capture" capture/capture.c common/buf.c common/die.c -
 libraries=frrcaps
 if [ "$(uname -m)" = x86_64 ]; then
   libraries="$libraries umlstub umlwake"
-  program guest-engine "$@" virtual/guest-engine.c common/buf.c common/die.c
-  compile "$@" -shared -fPIC -Wl,-Bsymbolic-functions -o "$out/lib/umlclock.so" virtual/umlclock.c common/buf.c common/die.c
+  program guest-engine "$@" virtual/guest-engine.c virtual/capture.c virtual/features.c common/buf.c common/die.c
+  program guest-modprobe "$@" virtual/guest-modprobe.c common/buf.c common/die.c
+  compile "$@" -shared -fPIC -Wl,-Bsymbolic-functions -o "$out/lib/umlclock.so" virtual/umlclock.c virtual/affinity.c common/buf.c common/die.c
 fi
 for library in $libraries; do
   compile "$@" -shared -fPIC -o "$out/lib/$library.so" "preload/$library.c"
 done
+for compiler in $compilers; do wait "$compiler"; done

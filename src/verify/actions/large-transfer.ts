@@ -10,7 +10,6 @@ import {
 } from '../../core/model/lookup.ts';
 import { getRealServers, isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import { getForwardingPath } from '../../core/modes/index.ts';
-import { shellCommand } from '../../core/util/shell.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
 import { dependsOnClientAddress } from '../analysis/client-addresses.ts';
 import { getEgressSegment } from '../analysis/directors.ts';
@@ -93,10 +92,9 @@ async function transfer(testbed: Testbed, service: Service, options: RequestOpti
   // A server remembers the path MTU after one ICMP error, which would hide that other errors do not reach it.
   const needsDiscovery = downloads.some((batch) => testbed.recording.packets(batch).some(isTooBig));
   const servers = needsDiscovery ? getRealServers(service).map(({ node }) => node) : [];
-  const flush = shellCommand('ip route flush cache; ip -6 route flush cache');
   while (servers[0] && downloads.length <= count && downloads.at(-1)?.requests.every((r) => r.ok)) {
     const faulty = testbed.recording.faultsAt().map(({ node }) => node);
-    await Promise.all(servers.map((node) => faulty.includes(node) || testbed.tryRun(node, flush)));
+    await Promise.all(servers.map((node) => faulty.includes(node) || testbed.tryRun(node, ['netctl', 'flush'])));
     downloads.push(await send({ path: '/big', count: 1 }));
   }
   const uploads = await send({ postBytes: payloadBytes });

@@ -1,15 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
-import {
-  getAddressFamily,
-  getEgressLinkOrFirst,
-  getNode,
-  getNodeAddresses,
-  getRoutingDomains,
-  listServices,
-} from '../../core/model/lookup.ts';
+import { getEgressLinkOrFirst, getRoutingDomains, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { NODE_SCRIPTS_FOLDER, scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
 import { getMaster } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -18,8 +10,12 @@ import { waitForSoleMaster } from './readiness.ts';
 
 /** Resolves addresses by ARP or NDP. It sends three queries, so that a second owner of an address is detected too. */
 export function createNeighbourQueryAction(queries: readonly { querier: LabNode; address: string }[]): Action {
-  const toCommand = (querier: LabNode, address: string) =>
-    scriptCommand('probe-neighbours', '3', address, getEgressLinkOrFirst(querier, address).name);
+  const toCommand = (querier: LabNode, address: string) => [
+    'netctl',
+    'resolve',
+    getEgressLinkOrFirst(querier, address).name,
+    address,
+  ];
   return {
     name: `resolve ${queries.map((q) => q.address).join(' ')}`,
     repeatMs: 100,
@@ -54,26 +50,20 @@ export function createAddressWaitAction(vrrp: VrrpInstance, address: string): Ac
 /** Empties the neighbour and path MTU caches of nodes, which can hide that an address or an ICMP error no longer arrives. */
 export function createCacheFlushAction(nodes: readonly string[]): Action {
   const run = async (testbed: Testbed) => {
-    const flush = (node: string) => buildFlushCommands(testbed.lab, node).map((command) => testbed.run(node, command));
-    await Promise.all(nodes.flatMap(flush));
+    await Promise.all(
+      nodes.map((node) => testbed.run(node, ['netctl', 'flush', ...listNeighbours(testbed.lab, node)])),
+    );
   };
   return { name: 'flush caches', run };
 }
 
-/** Returns one command for each address family. */
-function buildFlushCommands(lab: Lab, node: string): readonly (readonly string[])[] {
-  const vrrpAddresses = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
-  const floating = [...listServices(lab).map((s) => s.vip), ...vrrpAddresses];
-  const families = new Set([4, ...[...getNodeAddresses(getNode(lab, node)), ...floating].map(getAddressFamily)]);
+/** Lists the neighbours that a node may forget. */
+function listNeighbours(lab: Lab, node: string): readonly string[] {
   // ECMP skips a next hop while its neighbour is being resolved, which would move connections to another director
   // (nexthop_is_good_nh in net/ipv4/nexthop.c).
-  const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(node));
-  return [...families].map((family) => {
-    if (!isRouter) return ['ip', `-${family}`, '-force', '-batch', `${NODE_SCRIPTS_FOLDER}/flush-caches.batch`];
-    const lines = floating.filter((a) => getAddressFamily(a) === family).map((a) => `neigh flush to ${a}`);
-    const script = 'family=$1; shift; printf "%s\\n" "$@" | ip -$family -force -batch -';
-    return shellCommand(script, String(family), ...lines, 'route flush cache');
-  });
+  if (!getRoutingDomains(lab).some(({ routers }) => routers.includes(node))) return ['all'];
+  const vrrpAddresses = lab.vrrp.flatMap((v) => v.addresses.map((a) => a.address));
+  return [...new Set([...listServices(lab).map((s) => s.vip), ...vrrpAddresses])];
 }
 
 /**

@@ -5,7 +5,6 @@ import type { HealthTimers, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { groupBy } from '../../core/util/lists.ts';
-import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
 import { getServiceApp, serversByProtocol } from '../../nodes/apps/index.ts';
@@ -154,9 +153,10 @@ async function waitForPorts(
 ): Promise<void> {
   const timeoutMs = Math.max(LISTEN_TIMEOUT_MS, ...listeners.map(({ server }) => server.startTimeoutMs ?? 0));
   const conditions = new Set(listeners.map(({ server, port }) => getListenCondition(server, port)));
-  const loop = shellCommand('for port; do until nodectl await "$port"; do sleep 0.02; done; done', ...conditions);
   // The checks report missing nodes.
-  await testbed.tryRun(node, ['timeout', String(timeoutMs / 1000), ...loop]).catch(() => undefined);
+  await testbed
+    .tryRun(node, ['timeout', String(timeoutMs / 1000), 'nodectl', 'await', ...conditions])
+    .catch(() => undefined);
 }
 
 /** Matches START_DEADLINE_MS in init.c. Creating VMAC devices takes seconds on an emulated CPU. */

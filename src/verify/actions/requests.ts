@@ -9,10 +9,10 @@ import {
   getPrimaryClient,
   hasAddress,
 } from '../../core/model/lookup.ts';
-import { getRealServers, type Service } from '../../core/model/service.ts';
+import type { Service } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
+import { scriptCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { getServiceApp, getServiceRequest, speaksHttp } from '../../nodes/apps/index.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
@@ -57,15 +57,9 @@ function getTransferOptions(service: Service, { port = service.port, path, postB
 
 /** Builds the command that sends requests from one curl process, up to the first failure. */
 function buildCurlBatchCommand(service: Service, options: CurlOptions): readonly string[] {
-  const { count, postBytes = 0, headerBytes, path, sources = [] } = options;
   const summary = service.hasCustomServers ? `=${service.response?.contains ?? ''}` : '';
-  const output = [
-    `--write-out "${summary ? '' : END_OF_BODY}${WRITE_OUT}"`,
-    ...(summary || path === undefined ? [] : ['--output /dev/null']),
-  ];
-  const padding = headerBytes ? [`--header X-Padding:${'x'.repeat(headerBytes)}`] : [];
-  const config = [...getTransferOptions(service, options), ...padding, ...output].join('\n');
-  return scriptCommand('curl-batch', service.vip, String(count), String(postBytes), summary, config, ...sources);
+  const config = [...getTransferOptions(service, options), `--write-out "${summary ? '' : END_OF_BODY}${WRITE_OUT}"`];
+  return scriptCommand('curl-batch', service.vip, String(options.count), summary, config.join('\n'));
 }
 
 /** Returns the shell command for a single request. A POST body is read from stdin. */
@@ -103,7 +97,7 @@ type BatchOptions = RequestOptions & Pick<RequestBatch, 'client' | 'count' | 'ti
 /** A batch stops after this many requests without a response, as in request.c. */
 const MAX_FAILURES = 3;
 
-/** Builds the command line for requests that curl cannot send (images/node/src/request/request.c). */
+/** Builds the command line for a batch of requests (images/node/src/request/request.c). */
 export function buildRequestCommand(service: Service, options: RequestOptions): readonly string[] {
   const { count = REQUESTS_PER_BATCH, timeoutMs = REQUEST_TIMEOUT_MS, postBytes } = options;
   const { client, buildLargeCommand } = getServiceApp(service);
@@ -115,6 +109,7 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
     ...client.requestArgs,
     ...(options.hold ? ['-k'] : []),
     ...(options.onePort ? ['-o'] : []),
+    ...(options.headerBytes ? ['-P', String(options.headerBytes)] : []),
     '-n',
     String(count),
     '-t',
@@ -129,7 +124,7 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
   ];
 }
 
-/** Sends sequential requests, each on a new connection. HTTP and HTTPS requests are sent by curl. */
+/** Sends sequential requests, each on a new connection. */
 export async function sendBatch(
   testbed: Testbed,
   service: Service,
@@ -142,7 +137,7 @@ export async function sendBatch(
   const options = { ...overrides, client, count, timeoutMs };
   const startUs = await testbed.sync();
   const sent =
-    speaksHttp(service) && !options.hold
+    speaksHttp(service) && options.usesCurl
       ? await runCurl(testbed, service, options)
       : parseRequests(await runClient(client, buildRequestCommand(service, options)), service);
   const resolve = (recording: Recording) => readRequests(recording, service, { client, startUs, requests: sent });
@@ -162,15 +157,11 @@ export function createBatchAction(name: string, service: Service, options?: Requ
 
 /** Runs curl. After a failure, a new process sends the remaining requests; none is sent twice. */
 async function runCurl(testbed: Testbed, service: Service, options: BatchOptions): Promise<readonly RequestResult[]> {
-  const { client, sources = [] } = options;
-  // curl leaves its last few POST connections open, which would count towards a connection limit.
-  const isOneAtATime = options.postBytes && getRealServers(service).some((r) => r.limit);
+  const { client } = options;
   const requests: RequestResult[] = [];
   while (requests.length < options.count && requests.filter((r) => r.status === 0).length < MAX_FAILURES) {
-    const next = requests.length % sources.length;
-    const count = isOneAtATime ? 1 : options.count - requests.length;
-    const remaining = { ...options, count, sources: [...sources.slice(next), ...sources.slice(0, next)] };
-    const output = await testbed.tryRun(client, buildCurlBatchCommand(service, remaining));
+    const count = options.count - requests.length;
+    const output = await testbed.tryRun(client, buildCurlBatchCommand(service, { ...options, count }));
     const transfers = parseCurlBatch(service, output);
     if (transfers.length < count && transfers.at(-1)?.status !== 0)
       throw new ObservationError(
@@ -204,11 +195,6 @@ function findActiveDirectorNames(recording: Recording, service: Service): readon
   }
 }
 
-const ADD_ADDRESSES_SCRIPT =
-  'prefix=$1 device=$2 flag=$3; shift 3; printf "addr add %s/$prefix dev $device $flag\\n" "$@" | ip -batch -';
-const REMOVE_ADDRESSES_SCRIPT =
-  'prefix=$1 device=$2; shift 3; printf "addr del %s/$prefix dev $device\\n" "$@" | ip -force -batch - 2> /dev/null || true';
-
 /** Runs `work` with `count` extra addresses on the client's interface towards the service, then removes them. */
 export function withExtraClientAddresses<T>(
   testbed: Testbed,
@@ -228,13 +214,11 @@ export async function withClientAddresses<T>(
 ): Promise<T> {
   if (sources.length === 0) return work(sources);
   const client = getPrimaryClient(testbed.lab, service);
-  const device = getEgressLinkOrFirst(client, service.vip);
-  const [prefix, flag] = getAddressFamily(service.vip) === 4 ? ['32', ''] : ['128', 'nodad'];
-  const args = [prefix, device.name, flag, ...sources];
+  const args = [getEgressLinkOrFirst(client, service.vip).name, ...sources];
   const description = `${sources.length} extra addresses on ${client.name}, starting at ${sources[0]}`;
   return testbed.changes.withChanges(
-    [createCommandChange(description, client.name, shellCommand(REMOVE_ADDRESSES_SCRIPT, ...args))],
-    (executor) => executor.run(client.name, shellCommand(ADD_ADDRESSES_SCRIPT, ...args)),
+    [createCommandChange(description, client.name, ['netctl', 'del', ...args])],
+    (executor) => executor.run(client.name, ['netctl', 'add', ...args]),
     () => work(sources),
   );
 }

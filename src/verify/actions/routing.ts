@@ -3,16 +3,16 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import { findNodeByAddress, getAddressFamily } from '../../core/model/lookup.ts';
 import { isBgp, isOspf, listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import { getDomainVips } from '../../nodes/frr/domain.ts';
+import { getDomainVips, getRoutingDaemon } from '../../nodes/frr/domain.ts';
 import { keepsDefaultOspfTimers } from '../../nodes/frr/protocols.ts';
 import { hasNextHops } from '../analysis/directors.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import type { Action } from './action.ts';
 
-/** Runs `show` commands in a node's FRR shell. */
-function show(testbed: Testbed, node: string, ...topics: string[]): Promise<string> {
-  return testbed.run(node, ['vtysh', ...topics.flatMap((topic) => ['-c', `show ${topic}`])]);
+/** Sends `show` commands to a daemon of a node's FRR. */
+function show(testbed: Testbed, node: string, daemon: string, ...topics: string[]): Promise<string> {
+  return testbed.run(node, ['netctl', 'vty', daemon, ...topics.map((topic) => `show ${topic}`)]);
 }
 
 const BFD_PEERS = z.array(
@@ -28,7 +28,10 @@ const BFD_PEERS = z.array(
 /** Reads the routers' BFD sessions in the domain's address family, with their negotiated timers (RFC 5880 §6.8.4). */
 async function readBfdSessions(testbed: Testbed, { routers, family }: RoutingDomain) {
   const read = async (router: string) => {
-    const peers = parseJsonWithSchema(BFD_PEERS, (await show(testbed, router, 'bfd peers json')).trim() || '[]');
+    const peers = parseJsonWithSchema(
+      BFD_PEERS,
+      (await show(testbed, router, 'bfdd', 'bfd peers json')).trim() || '[]',
+    );
     if (!peers) throw new ObservationError(`could not parse the BFD sessions of ${router}`);
     return peers
       .filter(({ peer, status }) => status === 'up' && getAddressFamily(peer) === family)
@@ -52,10 +55,9 @@ export function hasPendingLsas(neighbours: string): boolean {
  */
 async function waitForLsaExchange(testbed: Testbed, domain: RoutingDomain, timeoutMs: number): Promise<void> {
   if (!isOspf(domain) || domain.family !== 4 || !keepsDefaultOspfTimers(domain.throttleMs)) return;
-  const read = (node: string) => show(testbed, node, 'ip ospf neighbor');
+  const read = (node: string) => show(testbed, node, 'ospfd', 'ip ospf neighbor');
   const isExchanged = async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas);
-  // Starting vtysh takes a guest as long as several seconds of waiting do.
-  await testbed.poll(isExchanged, timeoutMs, testbed.clock.isVirtual ? 2500 : 500);
+  await testbed.poll(isExchanged, timeoutMs, 500);
 }
 
 /**
@@ -105,13 +107,13 @@ async function hasLearnedRoute(testbed: Testbed, domain: RoutingDomain, director
       domain.family === 4
         ? ['ip ospf neighbor', 'ip ospf database router self-originate', 'ip ospf database external self-originate']
         : ['ipv6 ospf6 neighbor', 'ipv6 ospf6 database self-originated detail'];
-    const words = (await show(testbed, director, ...topics).catch(() => '')).split(/[\s/]+/);
+    const words = (await show(testbed, director, getRoutingDaemon(domain), ...topics).catch(() => '')).split(/[\s/]+/);
     return words.includes(vip) && words.filter((word) => word === 'Full').length >= domain.routers.length;
   }
   if (!isBgp(domain)) return true;
   const hasPath = async (router: string) => {
     const topic = `bgp ipv${domain.family} unicast ${vip}/${domain.family === 4 ? 32 : 128} json`;
-    const route = parseJsonWithSchema(BGP_ROUTE, await show(testbed, router, topic));
+    const route = parseJsonWithSchema(BGP_ROUTE, await show(testbed, router, 'bgpd', topic));
     if (!route) throw new ObservationError(`could not parse the BGP routes of ${router}`);
     return route.paths.some(
       ({ valid, stale, peer }) => valid && !stale && findNodeByAddress(testbed.lab, peer.peerId)?.name === director,
@@ -160,13 +162,15 @@ const BGP_NEIGHBOURS = z.record(z.string(), z.object({ minBtwnAdvertisementRunsT
  */
 async function readUpdateDelayMs(testbed: Testbed, node: string, domain: RoutingDomain): Promise<number> {
   if (isBgp(domain)) {
-    const neighbours = parseJsonWithSchema(BGP_NEIGHBOURS, await show(testbed, node, 'bgp neighbors json'));
+    const neighbours = parseJsonWithSchema(BGP_NEIGHBOURS, await show(testbed, node, 'bgpd', 'bgp neighbors json'));
     if (!neighbours) throw new ObservationError(`could not parse the BGP neighbours of ${node}`);
     const sessions = Object.entries(neighbours).filter(([address]) => getAddressFamily(address) === domain.family);
     if (sessions.length === 0) throw new ObservationError(`${node} has no BGP neighbours`);
     return Math.max(...sessions.map(([, n]) => n.minBtwnAdvertisementRunsTimerMsecs));
   }
-  const text = await show(testbed, node, domain.family === 4 ? 'ip ospf' : 'ipv6 ospf6');
+  const text = await (domain.family === 4
+    ? show(testbed, node, 'ospfd', 'ip ospf')
+    : show(testbed, node, 'ospf6d', 'ipv6 ospf6'));
   const timerPattern =
     /(?:Initial SPF scheduling delay|Maximum hold time between consecutive SPFs|LSA minimum interval) (\d+)/g;
   const timersMs = [...text.matchAll(timerPattern)].map(([, ms]) => Number(ms));

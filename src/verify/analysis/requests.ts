@@ -38,6 +38,8 @@ export interface RequestOptions {
   readonly hold?: boolean;
   /** Send all datagrams from one source port instead of a new port each time. */
   readonly onePort?: boolean;
+  /** Has curl send HTTP requests, which shows that a common client accepts the responses. Only for plain GET requests. */
+  readonly usesCurl?: boolean;
   /** Per-request timeout. */
   readonly timeoutMs?: number;
 }
@@ -59,6 +61,8 @@ const REQUEST_SCHEMA = z.strictObject({
   digest: z.int(),
   hasText: z.boolean(),
   answer: z.string(),
+  /** Why there was no response. */
+  error: z.string().exactOptional(),
 });
 
 type RequestLine = Readonly<z.infer<typeof REQUEST_SCHEMA>>;
@@ -69,8 +73,6 @@ export interface RequestResult extends Omit<RequestLine, 'digest' | 'hasText' | 
   readonly ok: boolean;
   /** See `ResponseSummary`. */
   readonly digest?: number;
-  /** Why curl got no response. */
-  readonly error?: string;
   /** For a failed request, the shell command that sends it again. */
   readonly command?: string;
   /** The remote and local endpoints of the connection, as the real server saw them. */

@@ -46,6 +46,17 @@ static const mbedtls_ssl_config *get_tls_config(void) {
   return &config;
 }
 
+const char *describe_errno(int error) {
+  switch (error) {
+    case ECONNREFUSED: return "refused";
+    case ECONNRESET: case EPIPE: return "reset";
+    case EHOSTUNREACH: case ENETUNREACH: return "unreachable";
+    case ETIMEDOUT: return "timeout";
+    case EPROTO: return "TLS error";
+    default: return "error";
+  }
+}
+
 int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t to_len, const void *data, size_t len) {
   if (sendto(fd, data, len, MSG_NOSIGNAL, (const struct sockaddr *)to, to_len) >= 0) errno = EINPROGRESS;
   return -1;

@@ -38,4 +38,7 @@ ssize_t stream_recv(struct stream *s, void *data, size_t len);
 /* Sends a TLS close_notify if needed, and closes the socket. */
 void stream_close(struct stream *s);
 
+/* Names the reason for a failed request in a word or two. */
+const char *describe_errno(int error);
+
 #endif

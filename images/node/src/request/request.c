@@ -1,11 +1,11 @@
 /*
- * Sends the requests that curl cannot: datagrams, DNS, banners, SCTP, and connections that stay open. Prints a JSON line
+ * Sends requests, each on a new connection. In a guest kernel, it starts twenty times as fast as curl. Prints a JSON line
  * for each: the status (HTTP status, 200 for any other response, 0 for none), source port and address, duration,
- * response size, unacknowledged SCTP chunks, its summary (common/response.h) and the response.
+ * response size, unacknowledged SCTP chunks, its summary (common/response.h), the response, and why there was none.
  * Stops after three failures to avoid further timeouts.
  *
  *   request [-u [-o] [-w]] [-p] [-d] [-e] [-r] [-l] [-c] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST]
- *           [-m MESSAGE] [-x TEXT] [-b BYTES] ADDRESS PORT
+ *           [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] ADDRESS PORT
  *
  *   -u  use UDP, with a new source port for each datagram
  *   -o  send all datagrams from one port
@@ -17,6 +17,7 @@
  *   -k  keep all connections open until stdin closes
  *   -s  source address; repeat to rotate through several
  *   -b  send this many bytes: as a POST, a padded datagram or query, or after the response to -l or -m
+ *   -P  pad an HTTP request with a header of this size
  *   -H  the Host header and TLS server name
  *   -m  send this message instead of an HTTP request; any bytes are a response. With -d, the name to resolve
  *   -x  report whether the response has this text
@@ -51,6 +52,7 @@
 #define MAX_RESPONSE (64 << 20)
 #define MAX_ANSWER 4096
 #define MAX_FAILURES 3
+#define CLOSE_TIMEOUT_MS 20
 
 struct result {
   int status, unsent;
@@ -62,11 +64,13 @@ struct result {
 
 static char data[MAX_RESPONSE];
 static int datagram, sctp, one_port, one_way, dns, encrypted, reserve_ports, keep_open, read_banner, connect_only;
-static long long timeout_ms = 3000, post_bytes = -1;
+static long long timeout_ms = 3000, post_bytes = -1, padding_bytes;
 static const char *path = "/json", *host, *message, *wanted_text = "";
 static struct sockaddr_storage target;
 static socklen_t target_len;
 static struct buf head;
+/* Why the current request has failed, as far as that is known. */
+static const char *failure;
 
 static double now_ms(void) {
   struct timespec t;
@@ -83,15 +87,14 @@ static int wait_for(int fd, short events, double deadline_ms) {
     double left = deadline_ms - now_ms();
     int n = poll(&p, 1, left > 0 ? (int)left + 1 : 0);
     if (n > 0) return 1;
-    if (left <= 0 || (n < 0 && errno != EINTR)) return 0;
+    if (left <= 0 || (n < 0 && errno != EINTR)) return errno = ETIMEDOUT, 0;
   }
 }
 
 static int send_all(struct stream *to_server, const char *payload, size_t size, double deadline_ms) {
   while (size > 0) {
     ssize_t n = stream_send(to_server, payload, size);
-    if (n < 0 && errno != EAGAIN) return 0;
-    if (n < 0 && !wait_for(to_server->fd, to_server->poll_events, deadline_ms)) return 0;
+    if (n < 0 && (errno != EAGAIN || !wait_for(to_server->fd, to_server->poll_events, deadline_ms))) return failure = describe_errno(errno), 0;
     if (n > 0) payload += n, size -= (size_t)n;
   }
   return 1;
@@ -105,12 +108,21 @@ static int read_dns(size_t received, struct result *r) {
   return parsed;
 }
 
+/* A server may respond to a POST early, and would then discard the rest of it. */
+static int asks_to_close(void) { return !keep_open && !sctp && post_bytes < 0; }
+
+static void await_close(struct stream *s) {
+  char rest[256];
+  while (poll(&(struct pollfd){s->fd, POLLIN, 0}, 1, CLOSE_TIMEOUT_MS) > 0 && stream_recv(s, rest, sizeof rest) < 0 && errno == EAGAIN) {}
+}
+
 /* Reads a complete response: an HTTP message, a banner line, a DNS message, or the first bytes in reply to -m. */
 static void read_response(struct stream *from, struct result *r, double deadline_ms) {
   for (size_t received = 0; received < sizeof data;) {
     struct http_response response;
     ssize_t n = stream_recv(from, data + received, sizeof data - received);
     if (n < 0 && errno == EAGAIN && wait_for(from->fd, from->poll_events, deadline_ms)) continue;
+    failure = n < 0 ? describe_errno(errno) : n == 0 ? "closed" : "invalid response";
     if (n < 0 || (n == 0 && (dns || read_banner || message))) return;
     received += (size_t)n;
     if (dns) {
@@ -128,6 +140,8 @@ static void read_response(struct stream *from, struct result *r, double deadline
     int parsed = summarize_http_response(data, received, n == 0, wanted_text, &r->summary);
     if (parsed < 0) return;
     if (parsed == 0) continue;
+    /* The server closes first, so that the client sends no reset and keeps no port in TIME-WAIT. */
+    if (asks_to_close() && r->summary.closes && n > 0) await_close(from);
     r->status = r->summary.status;
     r->content = data + response.head;
     r->content_len = line_length(r->content, r->bytes);
@@ -142,7 +156,9 @@ static int count_unacknowledged_chunks(int fd) {
 }
 
 static void build_http_head(void) {
-  buf_print(&head, "%s %s HTTP/1.1\r\nHost: %s\r\nConnection: keep-alive\r\n", post_bytes >= 0 ? "POST" : "GET", path, host);
+  buf_print(&head, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: lvslab\r\nAccept: */*\r\n", post_bytes >= 0 ? "POST" : "GET", path, host);
+  buf_print(&head, "Connection: %s\r\n", asks_to_close() ? "close" : "keep-alive");
+  if (padding_bytes > 0) buf_print(&head, "X-Padding: %0*d\r\n", (int)padding_bytes, 0);
   if (post_bytes >= 0) buf_print(&head, "Content-Length: %lld\r\n", post_bytes);
   buf_add(&head, "\r\n", 2);
 }
@@ -241,7 +257,7 @@ int main(int argc, char **argv) {
   long long count = 1;
   int n_sources = 0, failed = 0, option, fd = -1;
   if (!sources) die("out of memory");
-  while ((option = getopt(argc, argv, "+uowpderklcn:t:s:g:b:H:m:x:")) != -1) {
+  while ((option = getopt(argc, argv, "+uowpderklcn:t:s:g:b:P:H:m:x:")) != -1) {
     if (option == 'u') datagram = 1;
     else if (option == 'o') one_port = 1;
     else if (option == 'w') one_way = 1;
@@ -260,10 +276,11 @@ int main(int argc, char **argv) {
     else if (option == 's') sources[n_sources++] = optarg;
     else if (option == 'g') path = optarg;
     else if (option == 'b') post_bytes = require_int_argument("-b", optarg, 0, INT_MAX);
+    else if (option == 'P') padding_bytes = require_int_argument("-P", optarg, 0, MAX_RESPONSE);
     else return 2;
   }
   if (argc - optind != 2) {
-    fputs("usage: request [-uowpderklc] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] ADDRESS PORT\n", stderr);
+    fputs("usage: request [-uowpderklc] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] ADDRESS PORT\n", stderr);
     return 2;
   }
   if (sctp && (datagram || one_way || dns || encrypted || read_banner)) {
@@ -276,7 +293,7 @@ int main(int argc, char **argv) {
   }
   if (!host) host = argv[optind];
   build_http_head();
-  setvbuf(stdout, NULL, _IOLBF, 0);
+  if (keep_open) setvbuf(stdout, NULL, _IOLBF, 0);
   for (long long i = 0; i < count && failed < MAX_FAILURES; i++) {
     struct sockaddr_storage local;
     socklen_t local_len = target_len;
@@ -311,7 +328,8 @@ int main(int argc, char **argv) {
     int connected = (sctp ? sctp_connect_with_data(fd, &target, target_len, head.data, head.len) : connect(fd, (struct sockaddr *)&target, target_len)) == 0;
     if (!connected && errno == EINPROGRESS && wait_for(fd, POLLOUT, deadline_ms) &&
         getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size) == 0)
-      connected = error == 0;
+      connected = (errno = error) == 0;
+    failure = connected ? NULL : describe_errno(errno);
     local_len = sizeof local;
     getsockname(fd, (struct sockaddr *)&local, &local_len);
     unsigned port = ntohs(local.ss_family == AF_INET ? ((struct sockaddr_in *)&local)->sin_port : ((struct sockaddr_in6 *)&local)->sin6_port);
@@ -329,6 +347,7 @@ int main(int argc, char **argv) {
     printf("{\"status\":%d,\"port\":%u,\"source\":\"%s\",\"ms\":%.2f,\"bytes\":%zu,\"unsent\":%d,", r.status, port, text, now_ms() - start_ms, r.bytes, r.unsent);
     printf("\"server\":\"%s\",\"digest\":%u,\"hasText\":%s,\"answer\":", r.summary.server, r.summary.digest, r.summary.has_text ? "true" : "false");
     print_text(r.content, r.content_len < MAX_ANSWER ? r.content_len : MAX_ANSWER);
+    if (r.status == 0 && failure) printf(",\"error\":\"%s\"", failure);
     fputs("}\n", stdout);
     if (!keep_open && !one_port) stream_close(&s);
   }
