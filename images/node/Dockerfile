@@ -14,9 +14,10 @@ FROM compiler AS build
 ARG BUILD
 LABEL lvslab.build=${BUILD}
 COPY uml /uml-install
-COPY src /src
 ARG UML=7.2um1
-RUN sh /uml-install/install.sh "$UML" /kernel & sh /src/build.sh /out && wait $!
+RUN sh /uml-install/install.sh "$UML" /kernel
+COPY src /src
+RUN sh /src/build.sh /out
 # Self-signed certificate for TLS servers. The lab's clients do not verify it, but a tracked script may.
 RUN mkdir -p /out/tls && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 36500 \
     -subj /CN=lvslab -addext subjectAltName=DNS:lvslab,DNS:localhost,IP:127.0.0.1,IP:::1 \

@@ -2,9 +2,11 @@ import * as z from 'zod';
 import { Failure } from '../core/errors/failure.ts';
 import { parseJsonWithSchema } from '../core/util/parse-json.ts';
 import { scriptCommand, shellCommand } from '../core/util/shell.ts';
+import type { Engine } from '../runtime/engine/engine.ts';
 
 /** The methods of `LabExecutor` that record and undo temporary changes. */
 interface CommandRunner {
+  readonly engine: Engine;
   /** Runs a command on a node and returns its output. */
   run(node: string, command: readonly string[]): Promise<string>;
   /** Runs a command in the fabric container, which holds the lab's network segments, and returns its output. */
@@ -37,17 +39,31 @@ function serializeTestEntry(change: JournalEntry): string {
   return JSON.stringify({ ...change, byTest: true });
 }
 
+/** A lab in virtual time ends with this process, so its journal needs no file. */
+const virtualJournals = new WeakMap<Engine, Set<string>>();
+
+/** Adds or removes lines, and returns those that the journal then has. */
+async function updateJournal(executor: CommandRunner, command: 'add' | 'remove', lines: readonly string[]) {
+  const { engine } = executor;
+  if (!engine.clock.isVirtual)
+    return (await executor.runInFabric(scriptCommand('journal', command, ...lines))).split('\n');
+  const journal = virtualJournals.get(engine) ?? new Set();
+  virtualJournals.set(engine, journal);
+  for (const line of lines) journal[command === 'add' ? 'add' : 'delete'](line);
+  return [...journal];
+}
+
 /** Records changes that are about to be made. Returns all changes that are then active, including these, the oldest first. */
 export async function appendToJournal(executor: CommandRunner, changes: readonly JournalEntry[], byTest = false) {
   const lines = changes.map(byTest ? serializeTestEntry : serializeJournalEntry);
-  const journal = await executor.runInFabric(scriptCommand('journal', 'add', ...lines));
-  return journal.split('\n').flatMap((line) => parseJsonWithSchema(ENTRY_SCHEMA, line) ?? []);
+  const journal = await updateJournal(executor, 'add', lines);
+  return journal.flatMap((line) => parseJsonWithSchema(ENTRY_SCHEMA, line) ?? []);
 }
 
 /** Removes undone changes from the journal. */
 export async function removeFromJournal(executor: CommandRunner, changes: readonly JournalEntry[]): Promise<void> {
   const lines = [...changes.map(serializeJournalEntry), ...changes.map(serializeTestEntry)];
-  await executor.runInFabric(scriptCommand('journal', 'remove', ...lines));
+  await updateJournal(executor, 'remove', lines);
 }
 
 /** Returns the active changes of a lab, of all processes, the oldest first. */

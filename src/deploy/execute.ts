@@ -176,17 +176,18 @@ export class PlanRunner {
         [LABEL.fabric]: this.#getContainerId(),
       },
       needs: getNodeRequirements(this.#lab, node, kernel),
-      command: [
-        ...(node.container ? scriptCommand('shared-network') : scriptCommand('private-network')),
-        'nodectl',
-        'init',
-        token,
-      ],
+      command: [...this.#getEntrypoint(node), 'nodectl', 'init', token],
       network: await this.#provideUserContainer(node),
       volumesFrom: this.#getContainerId(),
     });
     this.#ids.set(node.name, id);
     this.#reportProgress(node.name, 'created');
+  }
+
+  #getEntrypoint(node: LabNode): readonly string[] {
+    // A guest with virtual time has the default sysctls already.
+    if (this.#engine.clock.isVirtual) return [];
+    return scriptCommand(node.container ? 'shared-network' : 'private-network');
   }
 
   /** Returns the ID of the user's container whose network a node shares, if any. Starts it if the node has an image. */

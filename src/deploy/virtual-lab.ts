@@ -1,13 +1,16 @@
 import type { EventSink } from '../core/events.ts';
+import { LABEL } from '../core/model/docker-labels.ts';
 import type { OptionalKernelFeature } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
-import { getExpectations, KERNEL_PROGRAM, listStepFaults, type Step } from '../core/model/step.ts';
+import { KERNEL_PROGRAM, listStepFaults, type Step } from '../core/model/step.ts';
 import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
+import { KEEPALIVED } from '../nodes/keepalived/conf.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
 import { getKernelRequirements } from '../nodes/provision/kernel-requirements.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
+import { GuestFailure } from '../runtime/virtual/guest.ts';
 import { type GuestOptions, startVirtualEngine, type VirtualEngine } from '../runtime/virtual/virtual-engine.ts';
 import { getLabImages, UnsupportedLabError } from './kernels/choose-kernels.ts';
 import { ensureLabImages } from './lifecycle.ts';
@@ -17,7 +20,7 @@ const MISSING_FEATURES: readonly OptionalKernelFeature[] = ['netfilter', 'proces
 /** The guest's memory is allocated on demand. */
 const GUEST_MEMORY_MB = { base: 512, perNode: 128 };
 
-/** Returns why a lab cannot be tested in virtual time. Undefined if it can. */
+/** Returns why a lab cannot be tested in virtual time, as far as its files show that. Undefined if it can. */
 export function explainRealTimeNeed(lab: Lab): string | undefined {
   return [...lab.nodes.map((node) => explainNode(lab, node)), ...lab.scenario.map(explainStep)].find(Boolean);
 }
@@ -27,15 +30,6 @@ function explainNode(lab: Lab, node: LabNode): string | undefined {
   if ((node.driver && !getDriver(node).supportsGuestKernels) || requiredHugePagesMb(node))
     return `${node.name} runs ${node.driver}, which never sleeps`;
   if (node.kernel === CUSTOMIZABLE_KERNEL) return `${node.name} has a kernel of its own (${node.kernel})`;
-  // On the host's kernel, these commands work without being declared. In the guest, their rules would be missing.
-  const commands = [
-    Buffer.from(node.setup?.base64 ?? '', 'base64').toString(),
-    ...lab.scenario
-      .flatMap(getExpectations)
-      .flatMap((e) => (e.kind === 'run' && e.run.node === node.name ? e.run.command : [])),
-  ];
-  const firewall = /^[^#\n]*?\b(ip6?tables|nft)\b/m.exec(commands.join('\n'))?.[1];
-  if (firewall) return `${node.name} calls ${firewall}, which the kernel of virtual time does not support`;
   const missing = getKernelRequirements(lab, node).find(({ need }) => MISSING_FEATURES.includes(need));
   return missing && `${node.name} needs the kernel feature ${missing.need}, because ${missing.reason}`;
 }
@@ -60,7 +54,8 @@ export function withSharedKernel(lab: Lab): Lab {
 }
 
 /**
- * Boots a guest with virtual time that has the images of a lab, which it builds if necessary.
+ * Boots a guest with virtual time that has the images of a lab, which it builds if necessary. The guest ends with a
+ * GuestFailure as soon as a node asks for something that its kernel lacks.
  * @throws UnsupportedLabError if the lab or the engine needs real time.
  */
 export async function startLabGuest(
@@ -80,7 +75,18 @@ export async function startLabGuest(
   const base = getImageTag(NODE_IMAGE);
   const others = [...new Set(getLabImages(lab).map(getImageTag))].filter((tag) => tag !== base);
   const memoryMb = GUEST_MEMORY_MB.base + GUEST_MEMORY_MB.perNode * lab.nodes.length;
-  return startVirtualEngine(engine, { ...options, name: lab.name, images: [base, ...others], memoryMb });
+  const images = [base, ...others] as const;
+  const virtual = await startVirtualEngine(engine, { ...options, name: lab.name, images, memoryMb });
+  virtual.guest.onMissingFeature = ({ container, program, feature }) => {
+    const labels = virtual.findLabels(container);
+    const node = lab.nodes.find(({ name }) => name === labels?.[LABEL.node]);
+    // The fabric filters only bridges. A generated keepalived.conf asks only for rules that move IGMP reports off a VMAC.
+    if ((labels && !node) || (node && program === KEEPALIVED && !node.keepalived)) return;
+    const subject = node ? `${program} on ${node.name}` : 'a program';
+    const message = `${subject} asked for ${feature}, which the kernel of virtual time lacks`;
+    virtual.guest.end(new GuestFailure('needs-real-time', message));
+  };
+  return virtual;
 }
 
 /** Returns why an engine cannot run a guest with virtual time. Undefined if it can. */

@@ -56,9 +56,10 @@ export class PacketCapture extends PacketStore {
   readonly #maxPackets: number;
   readonly #reader = new PcapReader();
   readonly #gaps: CaptureGap[] = [];
-  /** The program writes one sync record at startup, and one for each request. */
+  /** The program writes one sync record at startup, and one for each request. A guest with virtual time ends every turn with one. */
   readonly #syncs = { expected: 1, received: 0, timeUs: 0 };
   readonly #progress: Notifier;
+  readonly #clock: Clock;
   #messages = '';
   #hasExited = false;
   /** Why the capture can no longer be complete. */
@@ -68,6 +69,7 @@ export class PacketCapture extends PacketStore {
     super();
     this.#program = program;
     this.#progress = new Notifier(clock);
+    this.#clock = clock;
     this.#segments = segments.map((name) => ({ name, frameCount: 0, dropCount: 0, unsaved: [] }));
     this.#maxPackets = maxPackets;
     for (const name of segments) sink(name, encodePcap([]));
@@ -105,8 +107,12 @@ export class PacketCapture extends PacketStore {
 
   /** Waits until every packet sent so far has been read. */
   async catchUp(signal?: AbortSignal, timeoutMs = CAPTURE_TIMEOUT_MS): Promise<CaptureProgress> {
-    this.#syncs.expected++;
-    if (this.#program.stdin.writable) this.#program.stdin.write('\n');
+    if (this.#clock.isVirtual)
+      await new Promise(process.nextTick); // streams deliver the turn's frames until then
+    else {
+      this.#syncs.expected++;
+      if (this.#program.stdin.writable) this.#program.stdin.write('\n');
+    }
     const isInTime = await this.#waitForSync(signal, timeoutMs);
     const error = isInTime ? this.#error : 'packet capture cannot keep up; does the lab have a forwarding loop?';
     return { timeUs: this.#syncs.timeUs, gaps: this.#gaps.splice(0), ...(error ? { error } : {}) };

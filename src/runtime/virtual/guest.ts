@@ -1,6 +1,7 @@
 import { PassThrough, Writable } from 'node:stream';
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import { environmentError, type Failure } from '../../core/errors/failure.ts';
+import { Failure } from '../../core/errors/failure.ts';
+import type { GuestCounts } from '../../core/events.ts';
 import { Clock, realClock } from '../../core/util/clock.ts';
 import type { ExecStream } from '../engine/engine.ts';
 import { raceWithAbort } from '../engine/streams.ts';
@@ -61,7 +62,7 @@ class VirtualClock extends Clock {
 }
 
 /** The types of frames. See images/node/src/virtual/guest-engine.c. */
-type RequestType = 'S' | 'X' | 'I' | 'K' | 'F' | 'R';
+type RequestType = 'S' | 'X' | 'C' | 'I' | 'K' | 'F' | 'R';
 
 interface Frame {
   readonly timeUs: number;
@@ -74,6 +75,22 @@ interface Frame {
 /** A container's first process, or a command. */
 export interface Job extends ExecStream {
   readonly id: number;
+}
+
+/** A program has asked for something that the guest's kernel lacks. See images/node/src/virtual/features.h. */
+export interface MissingFeature {
+  /** The job of the program's container, or 0. */
+  readonly container: number;
+  /** Empty if it is unknown. */
+  readonly program: string;
+  readonly feature: string;
+}
+
+/** The guest cannot run a lab that may well work in real time. */
+export class GuestFailure extends Failure {
+  constructor(reason: string, message: string, hint = 'use `--clock real`') {
+    super('environment', reason, message, hint);
+  }
 }
 
 const HEADER_BYTES = 24;
@@ -122,6 +139,8 @@ export class Guest {
   eventTimeUs = 0;
   /** What the kernel has printed last. */
   console = '';
+  counts: GuestCounts = { systemCalls: 0, pageFaults: 0, turns: 0 };
+  onMissingFeature = (_: MissingFeature): void => undefined;
   readonly #link: ExecStream;
   readonly #requests: Buffer[] = [];
   readonly #jobs = new Map<number, (frame: Pick<Frame, 'type' | 'argument' | 'data'>) => void>();
@@ -136,10 +155,10 @@ export class Guest {
     link.stderr.on('data', (chunk: Buffer) => {
       this.console = `${this.console}${chunk}`.slice(-MAX_CONSOLE_CHARS);
     });
-    this.#takeTurns(timeoutMs).catch((error: unknown) => this.#end(error));
+    this.#takeTurns(timeoutMs).catch((error: unknown) => this.end(error));
   }
 
-  /** Aborted with a Failure if the guest exits or stops making progress. */
+  /** Aborted with a GuestFailure if the guest exits or stops making progress. */
   get ended(): AbortSignal {
     return this.#ended.signal;
   }
@@ -156,8 +175,8 @@ export class Guest {
     this.#requests.push(encodeFrame({ timeUs, type, job, argument, data }));
   }
 
-  /** Starts a container, or a command in the container that has this job. */
-  startJob(words: readonly string[], container?: Job): Job {
+  /** Starts a container, or a command or capture in the container that has this job. */
+  startJob(type: 'S' | 'X' | 'C', words: readonly string[], container?: Job): Job {
     this.ended.throwIfAborted();
     const id = ++this.#lastJob;
     const [stdout, stderr] = [new PassThrough(), new PassThrough()];
@@ -180,25 +199,23 @@ export class Guest {
         resolve(argument);
       });
     });
-    this.send(container ? 'X' : 'S', id, container?.id, Buffer.from(words.map((word) => `${word}\0`).join('')));
+    this.send(type, id, container?.id, Buffer.from(words.map((word) => `${word}\0`).join('')));
     return { id, stdin, stdout, stderr, exit, resize: () => Promise.resolve() };
   }
 
   close(): void {
-    this.#end(createExitFailure(''));
+    this.end(createExitFailure(''));
   }
 
   async #takeTurns(timeoutMs: number): Promise<void> {
     const turns = readTurns(this.#link.stdout);
     let originUs: number | undefined;
     while (!this.ended.aborted) {
-      const cancelLimit = realClock.setTimer(() => this.#end(createStallFailure(this.console, timeoutMs)), timeoutMs);
+      const cancelLimit = realClock.setTimer(() => this.end(createStallFailure(this.console, timeoutMs)), timeoutMs);
       const { done, value: frames } = await raceWithAbort(turns.next(), this.ended).finally(cancelLimit);
       if (done) throw createExitFailure(this.console);
-      for (const frame of frames) {
-        this.eventTimeUs = frame.timeUs;
-        this.#jobs.get(frame.job)?.(frame);
-      }
+      for (const frame of frames) this.#handleFrame(frame);
+      if (this.ended.aborted) return;
       originUs ??= this.eventTimeUs;
       this.clock.setTime((this.eventTimeUs - originUs) / 1000);
       await this.#runUntilIdle();
@@ -210,6 +227,18 @@ export class Guest {
     }
   }
 
+  #handleFrame(frame: Frame): void {
+    const { type, job, data } = frame;
+    this.eventTimeUs = frame.timeUs;
+    if (type === 'T') {
+      const [systemCalls, pageFaults] = [Number(data.readBigUInt64LE(0)), Number(data.readBigUInt64LE(8))];
+      this.counts = { systemCalls, pageFaults, turns: this.counts.turns + 1 };
+    } else if (type === 'M') {
+      const [program = '', feature = ''] = data.toString().split('\n');
+      this.onMissingFeature({ container: job, program, feature });
+    } else this.#jobs.get(job)?.(frame);
+  }
+
   async #runUntilIdle(): Promise<void> {
     for (;;) {
       await yieldToEventLoop();
@@ -219,7 +248,7 @@ export class Guest {
   }
 
   /** Ends all jobs. Time then passes without the guest, so that no wait lasts forever. */
-  #end(reason: unknown): void {
+  end(reason: unknown): void {
     if (this.ended.aborted) return;
     this.#ended.abort(reason);
     this.#link.stdin.end();
@@ -229,7 +258,7 @@ export class Guest {
 }
 
 function createStallFailure(consoleText: string, timeoutMs: number): Failure {
-  return environmentError(
+  return new GuestFailure(
     'guest-stalled',
     `the guest with virtual time did not advance by a second in ${timeoutMs / 1000} s of real time${formatConsole(consoleText)}`,
     'a program that never sleeps stops the virtual clock; see the logs in the report, or use `--clock real`',
@@ -237,11 +266,7 @@ function createStallFailure(consoleText: string, timeoutMs: number): Failure {
 }
 
 function createExitFailure(consoleText: string): Failure {
-  return environmentError(
-    'guest-exited',
-    `the guest with virtual time has exited${formatConsole(consoleText)}`,
-    'use `--clock real`',
-  );
+  return new GuestFailure('guest-exited', `the guest with virtual time has exited${formatConsole(consoleText)}`);
 }
 
 /** Returns the last lines of the guest's console, up to a kernel panic, each on an indented line. */

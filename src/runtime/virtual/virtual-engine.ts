@@ -13,6 +13,7 @@ import { getContainerName } from '../engine/labels.ts';
 import { forEachLine } from '../engine/line-reader.ts';
 import { raceWithAbort, readContainerLog, runToCompletion } from '../engine/streams.ts';
 import type { Swarm } from '../engine/swarm.ts';
+import { isFullCaptureCommand } from '../fabric/capture.ts';
 import { Guest, type Job } from './guest.ts';
 
 export interface GuestOptions {
@@ -124,6 +125,11 @@ export class VirtualEngine implements Engine {
     this.guest.close();
   }
 
+  /** Returns the labels of the container that has this job. */
+  findLabels(job: number): Container['labels'] | undefined {
+    return [...this.#containers.values()].find((container) => container.job?.id === job)?.spec.labels;
+  }
+
   info() {
     this.#info ??= this.guest
       .hold(Promise.all([this.#host.info(), this.#host.inspectImage(this.#images[0] ?? '')]))
@@ -178,7 +184,7 @@ export class VirtualEngine implements Engine {
     if (container.state === 'running') return;
     const { hostname, image, volumesFrom = id, command = [] } = container.spec;
     const root = `/run/image-${this.#images.indexOf(image)}`;
-    const job = this.guest.startJob([hostname, root, id, volumesFrom, ...command]);
+    const job = this.guest.startJob('S', [hostname, root, id, volumesFrom, ...command]);
     Object.assign(container, { job, state: 'running' });
     let lineCount = 0;
     forEachLine(job.stdout, (text) => {
@@ -248,10 +254,11 @@ export class VirtualEngine implements Engine {
   }
 
   async execStream(id: string, command: readonly string[], { env }: StreamOptions = {}) {
+    if (isFullCaptureCommand(command)) return this.guest.startJob('C', command.slice(2), this.#getJob(id));
     // In a guest, each process is expensive. This does the work of `nodectl exec` (images/node/src/nodectl/exec.c).
     const start = command[0] === 'nodectl' && command[1] === 'exec' ? command.indexOf('--') + 1 : 0;
     const flags = command.slice(0, start);
-    const job = this.guest.startJob([...(env ? ['env', ...env] : []), ...command.slice(start)], this.#getJob(id));
+    const job = this.guest.startJob('X', [...(env ? ['env', ...env] : []), ...command.slice(start)], this.#getJob(id));
     if (flags.includes('--time')) job.stdout.push(`${this.guest.eventTimeUs}\n`);
     if (flags.includes('--tether'))
       job.stdin.once('finish', () => this.guest.send('K', job.id, constants.signals.SIGTERM));

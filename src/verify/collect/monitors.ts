@@ -98,6 +98,8 @@ function createMonitor(
     /** The latest entries without their counters. Undefined while the state is unreadable. */
     let known: string[] | undefined;
     let text = '';
+    /** In virtual time, nothing changes until the clock moves. */
+    let currentAtMs: number | undefined;
     const markUnreadable = () => {
       if (known) recorder.recordCollector(name, node, 'exited');
       known = undefined;
@@ -128,12 +130,13 @@ function createMonitor(
     ended.addEventListener('abort', () => stdin.end());
     write = (input) => ended.aborted || stdin.write(input);
     refresh = async (inFull) => {
-      if (ended.aborted) return;
+      if (ended.aborted || (known && recorder.clock.nowMs() === currentAtMs)) return;
       write(inFull || !known ? '!' : '?');
       const request = ++requests.sent;
       // A load balancer that is known to hang must not hold up the checks of other nodes.
       const isDone = () => requests.served >= request || ended.aborted || (!known && request > 1);
       if (!(await recorder.waitForCollector(isDone, timeoutMs))) markUnreadable();
+      else if (recorder.clock.isVirtual) currentAtMs = recorder.clock.nowMs();
     };
     await refresh(true);
   };

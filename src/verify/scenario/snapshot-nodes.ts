@@ -23,7 +23,8 @@ const COMMANDS: NodeSnapshot['output'] & Record<'keepalived' | 'frr', string> = 
   rpFilterDrops: 'nstat -asz TcpExtIPReversePathFilter',
   listeners: 'ss -Hlntu',
   programs: 'svc status',
-  nftables: 'rules=$(nft -a list ruleset); echo "$rules"',
+  // In virtual time no node has rules, and asking for them would end the test.
+  nftables: '[ -n "$LAB_VIRTUAL_TIME" ] || rules=$(nft -a list ruleset); echo "$rules"',
   iptables: '[ -z "$rules" ] && [ ! -e /proc/net/ip_tables_names ] || { iptables-save -c; ip6tables-save -c; }',
   filters: `for dev in $(tc qdisc | grep -E 'clsact|ingress' | cut -d' ' -f5); do for hook in ingress egress; do
     tc -s filter show dev "$dev" $hook | sed "s/^filter/& dev $dev $hook/"; done; done`,

@@ -9,9 +9,10 @@ function connect(timeoutMs = 60_000) {
   const guest = new Guest({ ...link, exit: new Promise(() => undefined), resize: () => Promise.resolve() }, timeoutMs);
   /** Ends a turn, and returns until when the next one may run. */
   const endTurn = async (timeUs: number) => {
-    const frame = Buffer.alloc(24);
+    const frame = Buffer.alloc(24 + 16);
     frame.writeBigInt64LE(BigInt(timeUs));
     frame.write('T', 8);
+    frame.writeUInt32LE(16, 20);
     link.stdout.write(frame);
     const [message] = (await once(link.stdin, 'data')) as [Buffer];
     return Number(message.readBigInt64LE(message.length - 24));
@@ -44,7 +45,7 @@ it.each([
   ['guest-exited', (stdout: PassThrough) => stdout.end()],
 ])('ends jobs and waits after %s', async (reason, act) => {
   const { guest, link } = connect(50);
-  const waits = Promise.all([guest.startJob(['true']).exit, guest.clock.sleep(3_600_000)]);
+  const waits = Promise.all([guest.startJob('S', ['true']).exit, guest.clock.sleep(3_600_000)]);
   act(link.stdout);
   expect(await waits).toEqual([137, undefined]);
   expect(guest.ended.reason).toMatchObject({ reason });

@@ -19,6 +19,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -75,10 +76,12 @@ int main(int argc, char **argv) {
   long long since_us = now_us(), polled_us = since_us, printed_us = 0, requests = 0, cost_ms = 0, pause_ms = 0, min_pause_ms = 0, number = 0;
   struct pollfd inputs[] = {{0, POLLIN, 0}, {!has_command && read_kernel == read_routes ? watch_routes() : -1, POLLIN, 0}};
   struct buf last = {0};
+  int is_virtual = getenv("LAB_VIRTUAL_TIME") != NULL;
   for (int had_failed = 0;;) {
     char input[256];
     ssize_t length = 0, requested = 0;
-    poll(inputs, 2, (int)(pause_ms > 0 && pause_ms < min_pause_ms ? min_pause_ms : pause_ms));
+    long long wait_ms = pause_ms > 0 && pause_ms < min_pause_ms ? min_pause_ms : pause_ms;
+    int has_timed_out = poll(inputs, 2, (int)wait_ms) == 0;
     if (inputs[1].revents) {
       /* The change has just happened, unless the machine is too busy to run this program. */
       long long earliest_us = now_us() - MAX_NOTIFICATION_DELAY_US;
@@ -94,7 +97,8 @@ int main(int argc, char **argv) {
     requests += requested;
 
     struct snapshot s = {0};
-    long long start_us = now_us();
+    /* In virtual time, a wait ends when it is due, and reading the clock would be a third of the cost of a poll. */
+    long long start_us = is_virtual && has_timed_out ? polled_us + 1000 * wait_ms : now_us();
     int uses_proc = !has_command && read_kernel == read_ipvs, has_proc_changed = 0;
     if (uses_proc) {
       int is_due = requested || had_failed || start_us - since_us >= FULL_READING_US || start_us - printed_us >= beat_us;
@@ -103,6 +107,8 @@ int main(int argc, char **argv) {
       polled_us = start_us;
       if (!has_proc_changed && !is_due) continue;
     }
+    if (is_virtual && has_timed_out) start_us = now_us();
+    polled_us = start_us;
     int failed = has_command ? read_command(argv + 5, timeout_ms, &s.config) : read_kernel(&s);
     long long read_ms = (now_us() - start_us) / 1000;
     int changed = s.config.len != last.len || (last.len > 0 && memcmp(s.config.data, last.data, last.len) != 0);

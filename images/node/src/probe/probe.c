@@ -56,6 +56,9 @@
 #define MAX_RESPONSE (64 << 20)
 /* The interval of requests on an active held connection, unless new connections have a longer one. */
 #define HELD_INTERVAL_US 200000
+/* In virtual time, output is collected for this long, unless it may be the response to a command. */
+#define BATCH_US 250000
+#define RESPONSE_US 20000
 /* The example key from RFC 6455 section 1.3 and its accept value. */
 #define KEY "dGhlIHNhbXBsZSBub25jZQ=="
 #define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
@@ -125,8 +128,15 @@ static long long read_clock_us(clockid_t clock) {
   return t.tv_sec * 1000000LL + t.tv_nsec / 1000;
 }
 
-static long long wall_us(void) { return read_clock_us(CLOCK_REALTIME); }
-static long long mono_us(void) { return read_clock_us(CLOCK_MONOTONIC); }
+/*
+ * In virtual time, every system call is expensive, but work takes almost no time and nothing sets the date. One reading then
+ * serves for both clocks until the next wait.
+ */
+static int is_virtual;
+static long long woken_us;
+
+static long long wall_us(void) { return is_virtual ? woken_us : read_clock_us(CLOCK_REALTIME); }
+static long long mono_us(void) { return is_virtual ? woken_us : read_clock_us(CLOCK_MONOTONIC); }
 
 /* Prints a request. It has failed if there is a `reason` or an unacceptable `response`. Returns whether it succeeded. */
 static int print_sample(const struct target *t, enum kind kind, long long n, long long start_us, long long lag_us, int port, const char *reason, const struct response_summary *response) {
@@ -144,17 +154,6 @@ static int report(const struct connection *c, const char *reason, const struct r
   return print_sample(c->target, c->kind, c->n, c->start_us, c->lag_us, c->port, reason, response);
 }
 
-static const char *describe_errno(int error) {
-  switch (error) {
-    case ECONNREFUSED: return "refused";
-    case ECONNRESET: case EPIPE: return "reset";
-    case EHOSTUNREACH: case ENETUNREACH: return "unreachable";
-    case ETIMEDOUT: return "timeout";
-    case EPROTO: return "TLS error";
-    default: return "error";
-  }
-}
-
 static void close_connection(struct connection *c) {
   stream_close(&c->conn);
   buf_free(&c->response);
@@ -167,11 +166,11 @@ static void end_connection(struct connection *c, const char *reason) {
   close_connection(c);
 }
 
-static int open_socket(const struct target *t, int *port) {
+static int open_socket(const struct target *t, enum kind kind, int *port) {
   int one = 1, fd = socket(t->address.ss_family, (t->mode->udp ? SOCK_DGRAM : SOCK_STREAM) | SOCK_NONBLOCK | SOCK_CLOEXEC, t->mode->sctp ? IPPROTO_SCTP : 0);
   struct sockaddr_storage local = {.ss_family = t->address.ss_family};
   if (fd < 0 || bind_next_port(fd, &local, t->address_len) < 0) die("cannot open a socket: %s", strerror(errno));
-  if (!t->mode->udp && !t->mode->sctp) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+  if (!t->mode->udp && !t->mode->sctp && kind != NEW) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
   *port = ntohs(((struct sockaddr_in *)&local)->sin_port);
   return fd;
 }
@@ -198,7 +197,7 @@ static void open_connection(struct target *t, enum kind kind, long long lag_us) 
   while (c < connections + used_slots && c->conn.fd >= 0) c++;
   if (c == connections + used_slots && ++used_slots > MAX_CONNECTIONS) die("more than %d connections are open", MAX_CONNECTIONS);
   *c = (struct connection){.target = t, .kind = kind, .n = kind == NEW ? ++t->new_count : t->held_count++, .start_us = wall_us(), .lag_us = lag_us};
-  int fd = open_socket(t, &c->port);
+  int fd = open_socket(t, kind, &c->port);
   if (stream_open(&c->conn, fd, t->mode->encrypted, t->host) < 0) die("cannot initialize TLS: out of memory or entropy");
   c->conn.poll_events = POLLOUT;
   int result = t->mode->sctp ? sctp_connect_with_data(fd, &t->address, t->address_len, get_request(c)->data, get_request(c)->len) : connect_target(fd, t);
@@ -207,6 +206,10 @@ static void open_connection(struct target *t, enum kind kind, long long lag_us) 
   } else if (t->mode->one_way) {
     send_line(fd, kind, c->start_us);
     end_connection(c, "unconfirmed");
+  } else if (is_virtual && t->mode->protocol == HTTP && !t->mode->encrypted && !t->mode->sctp) {
+    /* Within one kernel, the handshake is usually over by now. */
+    if (stream_send(&c->conn, get_request(c)->data, get_request(c)->len) >= 0) c->state = RECEIVING;
+    else if (errno != EAGAIN) end_connection(c, describe_errno(errno));
   }
 }
 
@@ -247,8 +250,8 @@ static int parse_response(struct connection *c, int ended, struct response_summa
 
 static int is_downloading(const struct connection *c) { return c->upgraded && c->target->mode->holding == HOLD_DOWNLOAD; }
 
-/* Reads once. Returns whether there may be more, which TLS can have buffered. */
-static int receive(struct connection *c) {
+/* Reads once. Returns whether there may be more, which TLS can have buffered. `events` is the result of the poll. */
+static int receive(struct connection *c, short events) {
   static char part[65536];
   struct response_summary summary;
   ssize_t n = stream_recv(&c->conn, part, sizeof part);
@@ -278,21 +281,22 @@ static int receive(struct connection *c) {
   int is_accepted = report(c, NULL, &summary);
   buf_free(&c->response);
   /* The server closes first, so that the client sends no reset and keeps no port in TIME-WAIT. */
-  if (c->kind == NEW && c->target->mode->protocol == HTTP && n > 0) c->state = CLOSING;
+  int has_ended = n == 0 || (events & POLLRDHUP && !c->conn.tls && n < (ssize_t)sizeof part);
+  if (c->kind == NEW && c->target->mode->protocol == HTTP && !has_ended) c->state = CLOSING;
   else if (c->kind == NEW || !is_accepted || summary.closes) close_connection(c);
   else c->state = is_downloading(c) ? RECEIVING : RESTING;
   return 0;
 }
 
-static void advance_connection(struct connection *c) {
+static void advance_connection(struct connection *c, short events) {
   int error = 0;
   socklen_t size = sizeof error;
-  if (c->state == CONNECTING) getsockopt(c->conn.fd, SOL_SOCKET, SO_ERROR, &error, &size);
+  if (c->state == CONNECTING && events != POLLOUT) getsockopt(c->conn.fd, SOL_SOCKET, SO_ERROR, &error, &size);
   if (error) end_connection(c, describe_errno(error));
   else if (c->target->mode->protocol == CONNECT) end_connection(c, NULL);
   else if (c->state == CONNECTING && c->target->mode->sctp) c->state = RECEIVING;
   else if (c->state <= SENDING) send_request(c);
-  else while (receive(c)) {}
+  else while (receive(c, events)) {}
 }
 
 static void send_stream_datagram(struct target *t, long long lag_us) {
@@ -357,7 +361,7 @@ static void hold_connections(struct target *t, long long active, long long idle)
   if (t->mode->udp && active > 0 && !t->is_streaming) {
     if (!t->stream && !(t->stream = calloc(MAX_STREAM, sizeof *t->stream))) die("out of memory");
     if (t->stream_fd >= 0) close(t->stream_fd);
-    connect_target(t->stream_fd = open_socket(t, &t->stream_port), t);
+    connect_target(t->stream_fd = open_socket(t, STREAM, &t->stream_port), t);
     t->is_streaming = 1;
   }
   if (t->mode->protocol != HTTP) return;
@@ -461,11 +465,12 @@ int main(int argc, char **argv) {
   struct rlimit files;
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
   signal(SIGPIPE, SIG_DFL);
+  is_virtual = getenv("LAB_VIRTUAL_TIME") != NULL;
+  woken_us = read_clock_us(CLOCK_REALTIME);
 
-  for (long long oldest_us = LLONG_MAX;;) {
+  for (long long oldest_us = LLONG_MAX, command_us = 0, flushed_us = 0;;) {
     /* Without a request that can time out, only the schedule or a command ends the wait. */
     long long wait_us = oldest_us == LLONG_MAX ? 3600000000LL : 25000;
-    /* In a guest kernel, reading a clock is an expensive system call. */
     long long time_us = mono_us();
     for (struct target *t = targets; t < targets + target_count; t++) {
       if (t->interval_us == 0) continue;
@@ -473,18 +478,20 @@ int main(int argc, char **argv) {
       if (t->next_us - time_us < wait_us) wait_us = t->next_us - time_us;
     }
     int slots = used_slots;
-    for (int i = 0; i < slots; i++) polls[i] = (struct pollfd){connections[i].conn.fd, connections[i].state <= SENDING ? connections[i].conn.poll_events : POLLIN, 0};
+    for (int i = 0; i < slots; i++) polls[i] = (struct pollfd){connections[i].conn.fd, connections[i].state <= SENDING ? connections[i].conn.poll_events : POLLIN | POLLRDHUP, 0};
     for (int i = 0; i < target_count; i++) polls[slots + i] = (struct pollfd){targets[i].stream_fd, POLLIN, 0};
     polls[slots + target_count] = (struct pollfd){0, POLLIN, 0};
-    fflush(stdout);
+    if (!is_virtual || time_us - command_us < RESPONSE_US || time_us + wait_us - flushed_us > BATCH_US) fflush(stdout), flushed_us = time_us;
     long long now_us = wall_us();
     struct timespec pause = {wait_us > 0 ? wait_us / 1000000 : 0, wait_us > 0 ? wait_us % 1000000 * 1000 : 0};
-    if (ppoll(polls, (nfds_t)(slots + target_count + 1), &pause, NULL) < 0) continue;
+    int has_failed = ppoll(polls, (nfds_t)(slots + target_count + 1), &pause, NULL) < 0;
+    if (is_virtual) woken_us = read_clock_us(CLOCK_REALTIME);
+    if (has_failed) continue;
 
     /* Received data comes before timeouts, because the probe itself may have stalled. */
     oldest_us = LLONG_MAX;
     for (struct connection *c = connections; c < connections + slots; c++) {
-      if (polls[c - connections].revents) advance_connection(c);
+      if (polls[c - connections].revents) advance_connection(c, polls[c - connections].revents);
       else if (c->conn.fd >= 0 && now_us > get_deadline_us(c)) end_connection(c, "timeout");
       if (c->conn.fd >= 0 && c->kind == NEW && c->state != CLOSING && c->start_us < oldest_us) oldest_us = c->start_us;
     }
@@ -493,10 +500,10 @@ int main(int argc, char **argv) {
       long long sent_us = expire_stream_datagrams(&targets[i], polls[slots + i].revents ? 0 : now_us);
       if (sent_us < oldest_us) oldest_us = sent_us;
     }
-    if (polls[slots + target_count].revents) read_commands();
+    if (polls[slots + target_count].revents) read_commands(), command_us = mono_us();
     if (sync_number >= 0 && oldest_us > sync_us) {
       printf("{\"synced\":%lld}\n", sync_number);
-      sync_number = -1;
+      sync_number = -1, command_us = mono_us();
     }
   }
 }

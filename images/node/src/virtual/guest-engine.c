@@ -25,6 +25,8 @@
 
 #include "../common/buf.h"
 #include "../common/die.h"
+#include "capture.h"
+#include "features.h"
 #include "link.h"
 
 /* Followed by `length` bytes. Words among them end with NUL. */
@@ -36,12 +38,19 @@ struct frame {
 enum request {
   START = 'S',  /* starts a container. Words: hostname, image folder, its own name, that of its volume, then the command */
   EXEC = 'X',   /* starts a command in the container whose job is the argument. Words: the command */
+  CAPTURE = 'C', /* like EXEC, but captures packets until its input is closed (capture.h). Words: the segments */
   INPUT = 'I',  /* writes to stdin, or closes it if there is no data */
   SIGNAL = 'K', /* sends the signal in the argument to the job's process group */
   FREEZE = 'F', /* freezes a container if the argument is 1, and thaws it if it is 0 */
   RUN = 'R',
 };
-enum event { OUTPUT = 'O', ERRORS = 'E', EXIT = 'Q' /* the argument is the exit code */, TURN = 'T' };
+enum event {
+  OUTPUT = 'O',
+  ERRORS = 'E',
+  EXIT = 'Q',    /* the argument is the exit code */
+  MISSING = 'M', /* a program has asked for something that this kernel lacks. See struct missing_feature */
+  TURN = 'T',    /* the data is a struct work */
+};
 
 /* Output ends a turn after one of these times. The first is for a job's first output after its start or its input. */
 #define RESPONSE_DELAY_US 200
@@ -52,6 +61,8 @@ enum event { OUTPUT = 'O', ERRORS = 'E', EXIT = 'Q' /* the argument is the exit 
 #define NAMESPACES (CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWUTS | CLONE_NEWIPC)
 #define REQUIRE(call) require((long)(call), #call)
 
+/* The data of the epoll events that belong to no job. */
+enum { TIMER_EVENT, FEATURES_EVENT };
 enum { STDIN, STDOUT, STDERR, PROCESS, DESCRIPTORS };
 static struct job {
   uint32_t id;
@@ -62,7 +73,8 @@ static struct job {
   struct job *next;
 } *jobs;
 
-static struct buf events;
+static struct buf events, pcap;
+static uint32_t capture_job;
 static int link_fd, epoll_fd, timer_fd, own_pid_namespace;
 static int64_t now_us, deadline_us;
 
@@ -153,15 +165,22 @@ __attribute__((noreturn, noinline)) static void run_child(const struct job *cont
   _exit(is_missing ? 127 : 126);
 }
 
+/* Returns the words of a request, followed by NULL. The caller frees the list. */
+static char **split_words(const struct frame *request, char *text) {
+  char **words = calloc(request->length + 1, sizeof *words);
+  if (!words) die("out of memory");
+  for (char *word = text, **next = words; word < text + request->length; word += strlen(word) + 1) *next++ = word;
+  return words;
+}
+
 /* Starts a container, or a command in one. A copy of the address space would cost the host another process. */
 static void start_job(const struct frame *request, char *text) {
   const struct job *container = request->type == EXEC ? find_job(request->argument) : NULL;
   struct job *job = calloc(1, sizeof *job);
-  char **words = calloc(request->length + 1, sizeof *words), path[64];
+  char **words = split_words(request, text), path[64];
   int pipes[3][2];
   long pid = -1;
-  if (!job || !words) die("out of memory");
-  for (char *word = text, **next = words; word < text + request->length; word += strlen(word) + 1) *next++ = word;
+  if (!job) die("out of memory");
   *job = (struct job){.id = request->job, .fds = {[PROCESS] = -1}, .cgroup = -1, .is_awaited = 1, .next = jobs};
   for (int i = 0; i < 3; i++) REQUIRE(pipe2(pipes[i], O_CLOEXEC));
   if (request->type == START) {
@@ -188,6 +207,38 @@ static void start_job(const struct frame *request, char *text) {
   /* If the container has just exited, a descriptor that is always ready reports that. */
   if (pid < 0) job->fds[PROCESS] = REQUIRE(dup(job->fds[STDOUT]));
   for (int i = STDOUT; i <= PROCESS; i++) watch(job, i, EPOLLIN);
+}
+
+static void start_capture(const struct frame *request, char *text) {
+  const struct job *container = find_job(request->argument);
+  if (!container || capture_job) die("cannot start a capture");
+  char **segments = split_words(request, text);
+  int own_network = REQUIRE(open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC));
+  REQUIRE(setns(container->fds[PROCESS], CLONE_NEWNET));
+  open_capture(segments, &pcap);
+  REQUIRE(setns(own_network, CLONE_NEWNET));
+  close(own_network);
+  free(segments);
+  capture_job = request->job;
+  end_turn_at(now_us + RESPONSE_DELAY_US);
+}
+
+static void forward_capture(void) {
+  read_capture(now_us, &pcap);
+  add_event(OUTPUT, capture_job, 0, pcap.data, pcap.len);
+  buf_drop(&pcap, pcap.len);
+}
+
+static void stop_capture(void) {
+  close_capture();
+  add_event(EXIT, capture_job, 0, NULL, 0);
+  capture_job = 0;
+  end_turn_at(now_us + RESPONSE_DELAY_US);
+}
+
+static void report_missing_features(void) {
+  for (struct missing_feature feature; read_missing_feature(&feature); end_turn_at(now_us + RESPONSE_DELAY_US))
+    add_event(MISSING, feature.container, 0, feature.text, strlen(feature.text));
 }
 
 static void write_input(struct job *job) {
@@ -228,7 +279,9 @@ static void finish_job(struct job *job) {
 static void handle_request(const struct frame *request, char *data) {
   struct job *job = find_job(request->job);
   if (request->type == START || request->type == EXEC) start_job(request, data);
-  if (request->type == RUN) deadline_us = INT64_MAX, end_turn_at(request->time_us);
+  if (request->type == CAPTURE) start_capture(request, data);
+  if (request->type == INPUT && request->job == capture_job && request->length == 0) stop_capture();
+  if (request->type == RUN) end_turn_at(request->time_us);
   if (!job) return; /* it has exited */
   if (request->type == SIGNAL && job->pid > 0) kill(-job->pid, (int)request->argument);
   if (request->type == FREEZE) write_file(job->cgroup, "cgroup.freeze", request->argument ? "1" : "0");
@@ -244,7 +297,9 @@ static void exchange_frames(void) {
   static struct link_page page;
   static struct buf message;
   static off_t offset = LINK_OFFSET; /* hostfs caches pages, so each is read once */
-  add_event(TURN, 0, 0, NULL, 0);
+  if (capture_job) forward_capture();
+  add_event(TURN, 0, 0, &page.work, sizeof page.work);
+  deadline_us = INT64_MAX;
   /* Writing far behind the pages that are read also makes the file long enough for them. */
   if (pwrite(link_fd, events.data, events.len, 2 * LINK_OFFSET) != (ssize_t)events.len) die("cannot write to the link");
   buf_drop(&events, events.len);
@@ -269,6 +324,7 @@ static void run_until_deadline(void) {
     for (int i = 0; i < count; i++) {
       struct job *job = find_job((uint32_t)(ready[i].data.u64 >> 8));
       int index = ready[i].data.u64 & 255;
+      if (ready[i].data.u64 == FEATURES_EVENT) report_missing_features();
       if (!job) continue;
       if (index == STDIN) write_input(job);
       else if (index == PROCESS) finish_job(job);
@@ -308,14 +364,17 @@ int main(void) {
   setenv("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", 1);
   setenv("HOME", "/root", 1);
   setenv("LAB_VIRTUAL_TIME", "1", 1);
+  /* Otherwise the kernel tries to start a helper for every new device. */
+  write_file(AT_FDCWD, "/proc/sys/kernel/hotplug", "\n");
   /* The kernel loads every other module on first use. */
-  if (system("exec modprobe -a fou fou6") != 0) die("cannot load the modules for GUE");
+  if (system("exec " GUEST_MODPROBE " fou fou6") != 0) die("cannot load the modules for GUE");
   signal(SIGPIPE, SIG_IGN);
   link_fd = REQUIRE(open("/run/host/link", O_RDWR | O_CREAT | O_CLOEXEC, 0600));
   posix_fadvise(link_fd, 0, 0, POSIX_FADV_RANDOM); /* no read-ahead */
   own_pid_namespace = REQUIRE(open("/proc/self/ns/pid", O_RDONLY | O_CLOEXEC));
   epoll_fd = REQUIRE(epoll_create1(EPOLL_CLOEXEC));
   timer_fd = REQUIRE(timerfd_create(CLOCK_REALTIME, TFD_CLOEXEC));
-  REQUIRE(epoll_ctl(epoll_fd, EPOLL_CTL_ADD, timer_fd, &(struct epoll_event){EPOLLIN, {0}}));
+  REQUIRE(epoll_ctl(epoll_fd, EPOLL_CTL_ADD, timer_fd, &(struct epoll_event){EPOLLIN, {.u64 = TIMER_EVENT}}));
+  REQUIRE(epoll_ctl(epoll_fd, EPOLL_CTL_ADD, watch_features(), &(struct epoll_event){EPOLLIN, {.u64 = FEATURES_EVENT}}));
   for (;; exchange_frames()) run_until_deadline();
 }

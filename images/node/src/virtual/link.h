@@ -14,9 +14,10 @@
 
 /* What a read returns. hostfs always reads whole pages. The input consists of messages, each preceded by a uint32 length. */
 struct link_page {
-  int64_t time_ns;          /* the virtual wall clock */
+  int64_t time_ns; /* the virtual wall clock */
+  struct work { uint64_t system_calls, page_faults; } work; /* since the boot */
   uint32_t length, is_last; /* of this part of a message */
-  char data[4080];
+  char data[4064];
 };
 
 #endif

@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "../common/buf.h"
+#include "affinity.h"
 #include "link.h"
 
 #define SECOND_NS 1000000000LL
@@ -28,7 +29,8 @@
 #define CLOCK_READING_NS 4096
 #define SYSTEM_CALL_NS 1024
 /* The CPU time after which a kernel that makes no calls is taken to be waiting for the timer. No seed repeats that. */
-#define SPIN_NS SECOND_NS
+#define SPIN_NS (SECOND_NS / 10)
+#define SPIN_POLL_US 25000
 
 /* Use aliases, because glibc declares syscall() as variadic and the array of poll() as write-only. */
 long intercept_syscall(long number, long a, long b, long c, long d, long e, long f) __asm__("syscall");
@@ -41,6 +43,7 @@ static uint64_t random_state;
 static pid_t kernel_pid;
 static int idle_fd = -1;
 static struct buf output;
+static struct work work;
 
 static int64_t to_ns(struct timespec t) { return t.tv_sec * SECOND_NS + t.tv_nsec; }
 
@@ -53,7 +56,7 @@ static void advance_to(int64_t time_ns) {
 
 /* Some loops in the kernel wait for a tick without reading the clock. */
 static void *end_spins(void *unused) {
-  for (int64_t seen_ns = 0, since_ns = 0;; usleep(100000)) {
+  for (int64_t seen_ns = 0, since_ns = 0;; usleep(SPIN_POLL_US)) {
     struct timespec cpu;
     next_syscall(SYS_clock_gettime, CLOCK_PROCESS_CPUTIME_ID, &cpu);
     if (seen_ns != now_ns) seen_ns = now_ns, since_ns = to_ns(cpu);
@@ -80,10 +83,22 @@ __attribute__((constructor)) static void start_clock(void) {
   sigprocmask(SIG_SETMASK, &previous, NULL);
 }
 
+/* Part of the page that the kernel shares with a process (struct stub_data, arch/um/include/shared/skas/stub-data.h). */
+struct trap {
+  unsigned has_stopped; /* the futex */
+  int signal;
+};
+
 /* With seccomp=on, the kernel resumes a process after each system call and page fault by waking a futex. */
 long intercept_syscall(long number, long a, long b, long c, long d, long e, long f) {
+  const struct trap *trap = (const struct trap *)a;
   if (number == SYS_futex && b == FUTEX_WAKE) advance_to(now_ns + SYSTEM_CALL_NS);
-  return next_syscall(number, a, b, c, d, e, f);
+  long result = next_syscall(number, a, b, c, d, e, f);
+  if (number == SYS_futex && b == FUTEX_WAIT && trap->has_stopped) {
+    work.system_calls += trap->signal == SIGSYS;
+    work.page_faults += trap->signal == SIGSEGV;
+  }
+  return result;
 }
 
 int clock_gettime(clockid_t clock, struct timespec *t) {
@@ -147,8 +162,13 @@ ssize_t pread64(int fd, void *data, size_t length, off64_t offset) {
   if (offset < LINK_OFFSET || length != sizeof *page) return next_syscall(SYS_pread64, fd, data, length, offset);
   transfer(LINK_OUTPUT_FD, output.data, output.len);
   buf_drop(&output, output.len);
-  if (remaining == 0) transfer(LINK_INPUT_FD, &remaining, sizeof remaining);
+  if (remaining == 0) {
+    release_cpu();
+    transfer(LINK_INPUT_FD, &remaining, sizeof remaining);
+    hold_cpu();
+  }
   page->time_ns = now_ns + epoch_ns;
+  page->work = work;
   page->length = remaining < sizeof page->data ? remaining : sizeof page->data;
   page->is_last = (remaining -= page->length) == 0;
   transfer(LINK_INPUT_FD, page->data, page->length);
