@@ -25,7 +25,7 @@ export const httpApp: AppDefinition = {
       // nginx drops root, and its folders belong to the user that it switches to.
       // Faults need KILL to signal processes that have dropped root.
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
-      checks: [{ program: PROGRAM, file: NGINX_CONF, command: ['nginx', '-t', '-q'] }],
+      checks: node.files[NGINX_CONF] ? [{ program: PROGRAM, file: NGINX_CONF, command: ['nginx', '-t', '-q'] }] : [],
       files: { [NGINX_CONF]: renderNginxConf(node, ports), ...buildPageFiles(node) },
       programs: {
         [PROGRAM]: {

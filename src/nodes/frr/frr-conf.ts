@@ -114,7 +114,8 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
       after: [...mgmtd, ...daemons.slice(0, daemons.indexOf(name))],
     };
   };
-  const checks = Object.keys(files).map((file) => ({
+  // The bundled FRR is known to accept the generated files.
+  const checks = Object.keys(node.frr || lab.builds?.frr ? files : {}).map((file) => ({
     program: integrated ? 'FRR' : posix.basename(file, '.conf'),
     file,
     command: ['vtysh', '-C', '-f', file],

@@ -23,7 +23,7 @@ export function resolveProgramOverride(program: keyof CustomBuilds, builds: Cust
 }
 
 /** Resolves the override for keepalived or FRR: the absolute path of a custom build, or a Debian package version. */
-function resolveCustomBuild(program: 'keepalived' | 'frr', builds: CustomBuilds | undefined) {
+export function resolveCustomBuild(program: 'keepalived' | 'frr', builds: CustomBuilds | undefined) {
   const override = resolveProgramOverride(program, builds);
   if (!override) return undefined;
   const isVersion = PROGRAM_VERSION_PATTERN.test(override.value);

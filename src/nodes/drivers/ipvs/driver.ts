@@ -33,6 +33,7 @@ import {
 import {
   getIpvsDirectorImage,
   getKeepalivedImage,
+  resolveCustomBuild,
   validateCustomKeepalived,
   validateKeepalivedBuild,
 } from '../../images/custom-build.ts';
@@ -127,6 +128,13 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
     .filter((s) => getDirectors(lab).length === 1 || findRoutingDomain(lab, s.name))
     .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
     .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
+  // The bundled keepalived is known to accept a generated file.
+  const needsCheck =
+    node.keepalived ??
+    node.files[KEEPALIVED_CONF] ??
+    node.setup ??
+    node.builds ??
+    resolveCustomBuild('keepalived', lab.builds);
   const strictness = node.allowsConfigErrors ? 'lenient' : 'strict';
   const command = scriptCommand('check-keepalived', strictness, ...getConfigIdOptions(node));
   return {
@@ -134,7 +142,7 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
     ip: staticVipCommands,
     // A configuration supplied by the user may also run the lab's commands.
     ...buildKeepalivedSetup(lab, node, IPVS_DIALECT),
-    checks: [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command }],
+    checks: needsCheck ? [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command }] : [],
   };
 }
 
