@@ -155,11 +155,21 @@ function getDeadlineUs(phase: Phase, damage: Damage, { startUs, settledUs }: Out
   }
   const streamMs = streamBudget && awaitsStream(damage) ? Math.min(streamBudget.ms, MAX_STREAM_WAIT_MS) : 0;
   const limitUs = Math.max(settledUs, startUs + 1000 * Math.max(budget?.ms ?? 0, streamMs));
-  const overtimeMs =
-    !budget && dependsOnUserPrograms(phase.lab, service)
-      ? UNKNOWN_RECOVERY_MS + Math.max(0, ...Object.values(phase.lab.proxyTimers ?? {}))
-      : OVERTIME_MS;
+  const overtimeMs = !budget && dependsOnUserPrograms(phase.lab, service) ? maxUnknownRecoveryMs(phase) : OVERTIME_MS;
   return limitUs + 1000 * (overtimeMs + getRequestTimeoutMs(service, getAddedLatencyMs(phase.active)));
+}
+
+/** Returns how long the user's programs may take to end an outage that no timer of keepalived bounds. */
+export function maxUnknownRecoveryMs({ lab, fault, heals }: Phase): number {
+  const { programs = [], kind, setup } = getNode(lab, fault.node);
+  const stopsProxy =
+    !heals &&
+    kind === 'director' &&
+    !faultDefinitions[fault.kind].losslessReason &&
+    programs.some(({ name, configPaths }) => name === fault.program && configPaths);
+  if (!stopsProxy) return UNKNOWN_RECOVERY_MS + Math.max(0, ...Object.values(lab.proxyTimers ?? {}));
+  // The proxy's own timers have stopped with it. Only another program could restart it, or move its VIP.
+  return programs.length > 1 || setup || !lab.vrrp[0] ? UNKNOWN_RECOVERY_MS : OVERTIME_MS;
 }
 
 /** Returns whether a series has recovered, or has been watched for long enough. */

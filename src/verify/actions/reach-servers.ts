@@ -6,7 +6,7 @@ import { createCommandChange } from '../../deploy/changes.ts';
 import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
 import { clientsToReachAllServers, countAvailableClients, schedulesBySource } from '../analysis/client-addresses.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
-import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
+import { isBatchSuccessful, type RequestBatch, type RequestOptions } from '../analysis/requests.ts';
 import { findServerWeight } from '../analysis/tables.ts';
 import { findUnreachedServers, readTraffic } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
@@ -66,11 +66,16 @@ const SOLE_SERVER_REQUESTS = 4;
 /** Number of connections to each additional port of a wildcard-port service. */
 const EXTRA_PORT_REQUESTS = 6;
 /** Sends a batch to each port of a service. */
-export async function sendToEveryPort(testbed: Testbed, service: Service): Promise<Batches> {
-  const batches = [await sendBatch(testbed, service)];
+export async function sendToEveryPort(testbed: Testbed, service: Service, options?: RequestOptions): Promise<Batches> {
+  const batches = [await sendBatch(testbed, service, options)];
   for (const port of getRequestPorts(service).filter((other) => other !== service.port))
     batches.push(
-      await sendBatch(testbed, service, { port, count: EXTRA_PORT_REQUESTS, description: `on port ${port}` }),
+      await sendBatch(testbed, service, {
+        ...options,
+        port,
+        count: EXTRA_PORT_REQUESTS,
+        description: `on port ${port}`,
+      }),
     );
   return batches;
 }

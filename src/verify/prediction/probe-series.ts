@@ -3,8 +3,10 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { MAX_HELD_CONNECTIONS } from '../../core/model/scheduling.ts';
-import { isVirtualService, type Service } from '../../core/model/service.ts';
+import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type Fault, isSelected, type Step } from '../../core/model/step.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../nodes/drivers/index.ts';
 import { minRequestIntervalMs } from '../analysis/requests.ts';
@@ -13,6 +15,10 @@ import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
 
 /** Time between requests to a service while no transition is pending. */
 const BACKGROUND_INTERVAL_MS = 100;
+/** With more services than this, they share that rate, and fault steps test only one of each shape in full. */
+const MANY_SERVICES = 8;
+/** How far apart the requests to one of many services may be, unless all together would exceed the full rate. */
+const MAX_SHARED_INTERVAL_MS = 2000;
 
 /** Returns why the probes leave a service out, if they do. A step insists on one with a low connection limit by naming it, or by limiting its damage. */
 export function explainUnprobedService(lab: Lab, service: Service, step?: Step): string | undefined {
@@ -66,8 +72,52 @@ export function getProbeIntervalMs(
   const { probeIntervalMs = PROBE_INTERVAL_MS } = getServiceApp(series.service);
   const minMs = Math.max(probeIntervalMs, minRequestIntervalMs(series.service));
   if (index >= 0) return Math.max(minMs, index === 0 ? 0 : PROBE_INTERVAL_MS * (own.length - 1));
-  const count = all.filter(({ client }) => client === series.client).length;
-  return Math.max(minMs, BACKGROUND_INTERVAL_MS, PROBE_INTERVAL_MS * count);
+  return Math.max(minMs, getBackgroundIntervalMs(all, series.client));
+}
+
+function getBackgroundIntervalMs(all: readonly ProbeSeries[], client: string): number {
+  const count = all.filter((series) => series.client === client).length;
+  const sharers = count > MANY_SERVICES ? count : 1;
+  return Math.max(PROBE_INTERVAL_MS * count, Math.min(BACKGROUND_INTERVAL_MS * sharers, MAX_SHARED_INTERVAL_MS));
+}
+
+/** Returns what decides the path of a service's packets, and how a fault affects them. */
+function getShape(service: Service): string {
+  const { vip, protocol, app } = service;
+  if (!isVirtualService(service)) {
+    const { name, servers, backends = servers } = service as BlackBoxService;
+    return JSON.stringify([vip, protocol, app, backends ?? name]);
+  }
+  const { mode, scheduler, persistence, health, realServers } = service;
+  const servers = realServers.map((r) => [r.node, r.mode]);
+  return JSON.stringify([vip, protocol, app, mode, scheduler, persistence, health?.probe.kind, servers]);
+}
+
+const sampledByLab = new WeakMap<Lab, ReadonlySet<string>>();
+
+/** Returns the names of the services that fault steps only sample, because an earlier one of many has the same shape. */
+export function listSampledServices(lab: Lab): ReadonlySet<string> {
+  const findSampled = (services: readonly Service[]) => {
+    const tested = new Set(services.length > MANY_SERVICES ? uniqueBy(services, getShape) : services);
+    return new Set(services.flatMap((service) => (tested.has(service) ? [] : service.name)));
+  };
+  const names = sampledByLab.get(lab) ?? findSampled(listServices(lab));
+  sampledByLab.set(lab, names);
+  return names;
+}
+
+/** Describes what a test can miss because a lab has many services. */
+export function describeSamplingGaps(lab: Lab): readonly string[] {
+  const all = listProbeSeries(lab);
+  const gapMs = Math.max(0, ...uniqueBy(all, (s) => s.client).map((s) => getBackgroundIntervalMs(all, s.client)));
+  const sampled = lab.scenario.some(({ kind }) => kind === 'fault') ? listSampledServices(lab).size : 0;
+  const total = listServices(lab).length;
+  return [
+    gapMs > BACKGROUND_INTERVAL_MS &&
+      `outages of a single service that are shorter than ${formatMs(gapMs)}: ${total} services share the probe`,
+    sampled > 0 &&
+      `full-size packets and held connections of ${sampled} of ${total} services during faults: each has the VIP, protocol and servers of one that is tested`,
+  ].flatMap((text) => text || []);
 }
 
 /** A client and a service. The service is absent if the lab declares none, and they are only discovered in a test. */

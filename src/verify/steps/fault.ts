@@ -60,7 +60,7 @@ import type { Damage } from '../prediction/damage.ts';
 import { predictDamage } from '../prediction/damage.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
-import { isSameSeries, listProbeSeries } from '../prediction/probe-series.ts';
+import { isSameSeries, listProbeSeries, listSampledServices } from '../prediction/probe-series.ts';
 import type { State } from '../prediction/state.ts';
 import { createHealthyState, predictState } from '../prediction/state.ts';
 import {
@@ -311,7 +311,7 @@ function createProbeStartAction(lab: Lab, { phase, damages }: PhasePlan): Action
     const addedLatencyMs = getAddedLatencyMs(heals ? [phase, ...active] : active);
     await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs });
     const holding = damages
-      .filter((d) => d.isSelected && !d.continues)
+      .filter((d) => d.isSelected && !d.continues && (step.flow || !listSampledServices(lab).has(d.service.name)))
       .slice(0, step.flow ? undefined : MAX_HOLDING_SERIES);
     await holdConnectionsOpen(
       testbed,

@@ -2,7 +2,7 @@ import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getPrimaryClient, getServiceVrrpInstances, listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
-import { isVirtualService } from '../../core/model/service.ts';
+import { type BlackBoxService, getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { faultDefinitions } from '../../nodes/faults/definitions.ts';
@@ -11,8 +11,8 @@ import type { Action } from '../actions/action.ts';
 import { recordBaseline } from '../actions/baseline.ts';
 import { createCacheFlushAction } from '../actions/neighbours.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
-import type { RequestBatch } from '../analysis/requests.ts';
-import { readTraffic } from '../analysis/traffic.ts';
+import { limitRequestCount, type RequestBatch } from '../analysis/requests.ts';
+import { REQUESTS_PER_BATCH, readTraffic } from '../analysis/traffic.ts';
 import {
   buildReachabilityCheck,
   buildResponseCheck,
@@ -28,7 +28,7 @@ import { buildStandbyCheck, buildSyncGroupChecks } from '../checks/redundancy/ad
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/routes.ts';
 import { listFaultNodes } from '../prediction/phases.ts';
-import { isSameSeries } from '../prediction/probe-series.ts';
+import { isSameSeries, listSampledServices } from '../prediction/probe-series.ts';
 import type { State } from '../prediction/state.ts';
 import type { Recording } from '../recording/recording.ts';
 
@@ -111,6 +111,12 @@ function planAddressChecks(
   ]);
 }
 
+/** Returns enough requests for two rounds of a service's servers. */
+function countSampleRequests(service: Service): number {
+  const serverCount = (service as BlackBoxService).servers?.length ?? getRealServers(service).length;
+  return Math.min(2 * Math.max(serverCount, 2), REQUESTS_PER_BATCH);
+}
+
 function planServiceChecks(
   lab: Lab,
   service: Service,
@@ -118,20 +124,27 @@ function planServiceChecks(
   state: State,
   extend: ServiceExtension | undefined,
 ): readonly Stage[] {
+  const isFirstState = state.description === '';
+  const isSampled = !isFirstState && listSampledServices(lab).has(service.name);
+  const count = limitRequestCount(service, isSampled ? countSampleRequests(service) : REQUESTS_PER_BATCH);
   const send: Action<readonly RequestBatch[]> = {
     name: 'send requests',
     run: async (testbed) => {
       if (state.faults.length === 0) await recordBaseline(testbed, service);
-      return sendToEveryPort(testbed, service);
+      return sendToEveryPort(testbed, service, { count, usesCurl: isFirstState });
     },
   };
-  const responds = buildResponseCheck(service, send, state);
+  const responds = buildResponseCheck(service, send, state, count);
   const first = { waitingFor: 'responses', actions: [send], checks: [responds] };
   const works: Prerequisite = { ...responds, mustPass: true };
   const otherClients = [...planClientsCheck(service, clients), ...planCertificateCheck(service)];
-  const large = { ...planLargeTransferCheck(lab, service, clients, state), requires: [works] };
+  const large = isSampled ? {} : { ...planLargeTransferCheck(lab, service, clients, state), requires: [works] };
   if (!isVirtualService(service))
-    return [first, ...withPrerequisites([works], [...otherClients, planProxiedServersCheck(service, state)]), large];
+    return [
+      first,
+      ...withPrerequisites([works], [...otherClients, planProxiedServersCheck(service, send, state)]),
+      large,
+    ];
   const sendToMissed: typeof send = {
     name: 'send requests to missed servers',
     run: (testbed) => sendToMissedServers(testbed, service, testbed.recording.result(send).value),

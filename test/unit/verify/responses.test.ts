@@ -166,6 +166,8 @@ describe('a response', () => {
 });
 
 describe('a service without a mode', () => {
+  const earlier = { name: 'send requests', run: async () => [] };
+
   it.each([
     ['servers: [a, b]', 'ab', '', 'passed'],
     ['servers: [a, b]', 'aa', '', 'failed: 2 of 2 requests succeeded (a ×2); no request reached b'],
@@ -177,7 +179,7 @@ describe('a service without a mode', () => {
   ])('{ %s } with responses from %s during "%s" has service.servers %s', (keys, servers, fault, expected) => {
     const lab = createLab(keys);
     const state = { ...createHealthyState(lab), faults: fault ? [getFault(lab, fault)] : [] };
-    const stage = planProxiedServersCheck(getWeb(lab) as BlackBoxService, state);
+    const stage = planProxiedServersCheck(getWeb(lab) as BlackBoxService, earlier, state);
     const { verdict, actual } = evaluateFirstCheck(
       lab,
       stage,
@@ -193,14 +195,18 @@ describe('a service without a mode', () => {
     ['bc', 'failed'],
   ])('that used a, for which b is an alternate, has with responses from %s service.servers %s', (servers, verdict) => {
     const lab = createLab('');
-    const stage = planProxiedServersCheck({ ...getWeb(lab), alternateServers: ['a', 'b'] }, createHealthyState(lab));
+    const stage = planProxiedServersCheck(
+      { ...getWeb(lab), alternateServers: ['a', 'b'] },
+      earlier,
+      createHealthyState(lab),
+    );
     const entries = [baseline({ servers: ['a'] })];
     expect(evaluateFirstCheck(lab, stage, [buildServedBatch(servers)], [], entries).verdict).toBe(verdict);
   });
 
   it('says that it could not test servers that do not name themselves', () => {
     const lab = createLab('');
-    const stage = planProxiedServersCheck(getWeb(lab), createHealthyState(lab));
+    const stage = planProxiedServersCheck(getWeb(lab), earlier, createHealthyState(lab));
     expect(evaluateFirstCheck(lab, stage, [buildServedBatch('aa', { server: '' })])).toMatchObject({
       verdict: 'measured',
       untested: [expect.stringContaining('which servers respond for web')],

@@ -46,6 +46,7 @@ type Batches = readonly RequestBatch[];
 const MAX_REQUESTS_PER_CLIENT = 8;
 /** How long a proxy may take to use a server again. nginx leaves a failed one out for 10 s (fail_timeout). */
 const PROXY_RECOVERY_MS = 15_000;
+const BATCHES_PER_RECOVERY = 12;
 
 /** Passes if every request got the expected response. */
 function evaluateResponses(recording: Recording, service: Service, batches: Batches): Evaluation {
@@ -78,7 +79,12 @@ function describeExpectedResponse(service: Service): string {
 }
 
 /** Checks that every request of the first client gets the expected response. */
-export function buildResponseCheck(service: Service, send: ActionRef<Batches>, { description }: State): Check {
+export function buildResponseCheck(
+  service: Service,
+  send: ActionRef<Batches>,
+  { description }: State,
+  count = limitRequestCount(service, REQUESTS_PER_BATCH),
+): Check {
   const evaluate = (recording: Recording): Evaluation => {
     const batches = recording.result(send).value;
     const result = evaluateResponses(recording, service, batches);
@@ -92,7 +98,7 @@ export function buildResponseCheck(service: Service, send: ActionRef<Batches>, {
     return { ...result, ...(untested[0] && { untested }) };
   };
   const requests = service.protocol === 'udp' ? 'datagrams' : 'connections';
-  const expected = `${limitRequestCount(service, REQUESTS_PER_BATCH)} ${requests} to ${describeServiceEndpoints(service)} ${describeExpectedResponse(service)}${description}`;
+  const expected = `${count} ${requests} to ${describeServiceEndpoints(service)} ${describeExpectedResponse(service)}${description}`;
   return { id: 'service.responds', subject: service.name, expected, evaluate };
 }
 
@@ -174,18 +180,31 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
   return { id: 'service.servers', subject: service.name, expected, evaluate };
 }
 
-/** Checks that a black-box service uses each of its servers that no fault affects. */
-export function planProxiedServersCheck(service: BlackBoxService, { lab, faults, isAsDeclared }: State): Stage {
+/** Checks that a black-box service uses each of its servers that no fault affects. `earlier` has sent requests in this state. */
+export function planProxiedServersCheck(
+  service: BlackBoxService,
+  earlier: ActionRef<Batches>,
+  { lab, faults, isAsDeclared }: State,
+): Stage {
   const affected = faults.flatMap(listFaultNodes);
+  const recoveryMs = lab.proxyTimers?.recoveryMs ?? 0;
+  const listMissed = (recording: Recording, responders: readonly string[]) =>
+    listExpectedServers(recording, service).filter(
+      (name) => isAsDeclared && !affected.includes(name) && !responders.includes(name),
+    );
   const send: Action<RequestBatch> = {
     name: 'send requests to each server',
-    repeatMs: 250,
-    // A proxy may choose a server by the client's address.
-    run: (testbed) =>
-      service.servers ? sendFromNewClients(testbed, service, SOURCE_ADDRESS_COUNT) : sendBatch(testbed, service),
+    repeatMs: Math.max(250, recoveryMs / BATCHES_PER_RECOVERY),
+    async run(testbed) {
+      const { recording } = testbed;
+      const [first] = recording.result(earlier).value;
+      // A proxy may choose a server by the client's address, unless one client has reached several.
+      const responders = getRespondingServers(first?.requests ?? []);
+      if (first && new Set(responders).size > 1 && !listMissed(recording, responders)[0]) return first;
+      return service.servers ? sendFromNewClients(testbed, service, SOURCE_ADDRESS_COUNT) : sendBatch(testbed, service);
+    },
   };
   const evaluate = (recording: Recording): Evaluation => {
-    const expected = listExpectedServers(recording, service);
     recording.result(send); // throws if it failed
     const batches = recording
       .results(send)
@@ -193,7 +212,7 @@ export function planProxiedServersCheck(service: BlackBoxService, { lab, faults,
     const responses = evaluateResponses(recording, service, batches);
     if (responses.verdict === 'failed') return { ...responses, final: true };
     const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
-    const missed = expected.filter((name) => isAsDeclared && !affected.includes(name) && !responders.includes(name));
+    const missed = listMissed(recording, responders);
     if (missed[0])
       return { verdict: 'failed', actual: `${responses.actual}; no request reached ${formatList(missed)}` };
     if (responders.some(Boolean)) return responses;
@@ -206,7 +225,7 @@ export function planProxiedServersCheck(service: BlackBoxService, { lab, faults,
     return { verdict: 'measured', actual, untested };
   };
   const expected = `connections reach ${service.servers ? formatList(service.servers) : 'every server that responded at the start'}`;
-  const waitMs = PROXY_RECOVERY_MS + (lab.proxyTimers?.recoveryMs ?? 0);
+  const waitMs = PROXY_RECOVERY_MS + recoveryMs;
   return { actions: [send], checks: [{ id: 'service.servers', subject: service.name, expected, waitMs, evaluate }] };
 }
 
