@@ -1,12 +1,9 @@
-import { readFileSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { dirname, join } from 'node:path';
 import { Failure } from '../../core/errors/failure.ts';
 import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import { getNode, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { ensureFolder } from '../../core/util/safe-files.ts';
+import { DiskCache } from '../../core/util/disk-cache.ts';
 import type { Driver } from '../../nodes/drivers/driver.ts';
 import {
   DEFAULT_DRIVER,
@@ -35,29 +32,7 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import type { KernelsByNode } from '../lab-state.ts';
 
-type ProbeCache = Readonly<Record<string, KernelAvailability>>;
-
-/** Returns the path of the probe cache, which is keyed by engine, kernel and image and is safe to delete. */
-function getCachePath(): string {
-  return join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'lvslab', 'kernels.json');
-}
-
-function readCache(): ProbeCache {
-  try {
-    return JSON.parse(readFileSync(getCachePath(), 'utf8')) as ProbeCache;
-  } catch {
-    return {};
-  }
-}
-
-function saveToCache(key: string, value: KernelAvailability): void {
-  try {
-    ensureFolder(dirname(getCachePath()));
-    writeFileSync(getCachePath(), JSON.stringify({ ...readCache(), [key]: value }, null, 1));
-  } catch {
-    // Without a writable cache, the next run takes a second longer.
-  }
-}
+const PROBE_RESULTS = new DiskCache<KernelAvailability>('kernels');
 
 /** Shortens a container creation error if it is caused by a device missing on the host. */
 function simplifyDeviceError(message: string, devices: readonly string[]): string {
@@ -87,8 +62,8 @@ export async function probeKernel(
   const { capabilityProbe } = target;
   const info = await engine.info();
   const image = getImageTag(getImageWithKernel(name, target, options.builds));
-  const key = [info.id, info.kernel, image, name, target.name].join(' ');
-  const cached = readCache()[key];
+  const key = [info.id, info.kernel, image, name, target.name];
+  const cached = PROBE_RESULTS.read(key);
   if (cached && !options.skipCache) return cached;
   const kernel = kernels[name];
   const needs = {
@@ -109,7 +84,7 @@ export async function probeKernel(
     : (rest.filter((l) => l.trim() !== '').at(-1) ?? (version || 'the probe printed nothing'));
   const availability: KernelAvailability = { usable, version, reason };
   // Failures are not cached, because a missing device or module may be fixed at any time.
-  if (usable) saveToCache(key, availability);
+  if (usable) PROBE_RESULTS.write(key, availability);
   return availability;
 }
 

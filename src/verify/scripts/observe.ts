@@ -1,6 +1,8 @@
 // Finds what the user's scripts depend on, in a copy of the lab without keepalived: it runs them, supplies what they look for,
 // runs them again, and then takes each dependency away on its own.
 
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
 import type { EventSink } from '../../core/events.ts';
@@ -8,14 +10,17 @@ import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Fault } from '../../core/model/step.ts';
-import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import type { FileFinding, ScriptObservation, Supply, UserScript } from '../../core/model/user-files.ts';
 import { formatList } from '../../core/text/format.ts';
+import { DiskCache } from '../../core/util/disk-cache.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { faultInjectors } from '../../deploy/faults/injectors.ts';
+import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
 import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { listNodePrograms, parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
+import { getImageTag } from '../../nodes/images/images.ts';
 import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
 import {
   buildIdleProgram,
@@ -37,6 +42,8 @@ import {
 
 /** Each round can uncover what a script looks for only once the previous test has passed. */
 const MAX_ROUNDS = 8;
+
+const OBSERVATIONS = new DiskCache<ScriptObservation>('scripts');
 
 type ObserveOptions = Pick<DeployOptions, 'emit' | 'signal' | 'bootTimeoutMs'>;
 
@@ -60,8 +67,27 @@ interface ScriptResult {
  * been through this before.
  */
 export async function observeScripts(engine: Engine, lab: Lab, options: ObserveOptions): Promise<Lab> {
-  const { scripts } = lab;
-  if (!scripts || lab.scriptObservation) return lab;
+  if (!lab.scripts || lab.scriptObservation) return lab;
+  const key = await getObservationKey(engine, lab);
+  const observation = OBSERVATIONS.read(key) ?? (await runRehearsals(engine, lab, options));
+  // Any other result may be due to the machine.
+  if (observation.findings.every(({ verdict }) => verdict === 'passed')) OBSERVATIONS.write(key, observation);
+  return withScriptObservation(lab, observation);
+}
+
+/** Returns everything that an observation depends on: the lab, the programs in its nodes, their kernel and this code. */
+async function getObservationKey(engine: Engine, lab: Lab): Promise<unknown> {
+  const { id, kernel } = await engine.info();
+  const images = lab.nodes.map(async ({ container }) =>
+    container && 'image' in container ? engine.inspectImage(container.image) : undefined,
+  );
+  const code = readFileSync(fileURLToPath(import.meta.url), 'utf8');
+  const { from: _, origin: __, ...copy } = toRehearsal(lab, '');
+  return [copy, lab.scripts, getLabImages(lab).map(getImageTag), await Promise.all(images), id, kernel, code];
+}
+
+async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions): Promise<ScriptObservation> {
+  const { scripts = [] } = lab;
   const name = `${lab.name.slice(0, 33)}-scripts`;
   const { signal = new AbortController().signal, bootTimeoutMs } = options;
   const emit: EventSink = (event) => event.type === 'note' && options.emit(event);
@@ -84,13 +110,13 @@ export async function observeScripts(engine: Engine, lab: Lab, options: ObserveO
       const notified = needsRestart() ? [] : await runScripts(rehearsal, notifyScripts);
       if (needsRestart()) supplies.push(...rehearsal.wanted);
       else
-        return withScriptObservation(lab, {
+        return {
           supplies: supplies.filter((supply) => isNeeded(rehearsal, supply, notified)),
           dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
             role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
           ),
           findings: judgeScripts([...results, ...notified], succeededAtFirst, supplied),
-        });
+        };
     }
   } finally {
     await takeDown(engine, name, emit);

@@ -1,0 +1,38 @@
+import { createHash } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { ensureFolder } from './safe-files.ts';
+
+/** JSON values under $XDG_CACHE_HOME/lvslab or ~/.cache/lvslab, by the digest of a JSON key. The files are safe to delete. */
+export class DiskCache<T> {
+  readonly #name: string;
+
+  constructor(name: string) {
+    this.#name = name;
+  }
+
+  /** Returns undefined if the entry is missing or incomplete. */
+  read(key: unknown): T | undefined {
+    try {
+      return JSON.parse(readFileSync(this.#getPath(key), 'utf8')) as T;
+    } catch {
+      return undefined;
+    }
+  }
+
+  write(key: unknown, value: T): void {
+    try {
+      const path = this.#getPath(key);
+      ensureFolder(dirname(path));
+      writeFileSync(path, JSON.stringify(value), { mode: 0o600 });
+    } catch {
+      // Without a writable cache, the next run only takes longer.
+    }
+  }
+
+  #getPath(key: unknown): string {
+    const digest = createHash('sha256').update(JSON.stringify(key)).digest('hex');
+    return join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'lvslab', this.#name, `${digest}.json`);
+  }
+}
