@@ -8,12 +8,15 @@ type LabEvent =
   | { readonly type: 'plan'; readonly nodes: readonly string[] }
   | { readonly type: 'node'; readonly node: string; readonly state: NodeProgress; readonly detail?: string }
   | { readonly type: 'lab'; readonly state: LabProgress; readonly detail: string; readonly ms: number }
-  | { readonly type: 'retry' }
+  /** The run starts again. `reason` is a clause, such as "a node was stalled". */
+  | { readonly type: 'retry'; readonly reason: string; readonly inRealTime?: true }
   /** Starts one run of a repeated test. `total` is the total number of runs, if known. */
   | { readonly type: 'run'; readonly run: number; readonly total?: number }
-  | { readonly type: 'step'; readonly title: string }
+  | { readonly type: 'step'; readonly title: string; readonly progress?: StepProgress }
   /** The current step has reported all its checks. An interrupt or an error ends a step without this event. */
-  | { readonly type: 'step-end' }
+  | { readonly type: 'step-end'; readonly progress?: StepProgress }
+  /** The likely cause of the failures of the current step. Experiments can confirm or replace it at the end of the run. */
+  | { readonly type: 'diagnosis'; readonly diagnosis: Diagnosis }
   | { readonly type: 'wait'; readonly text: string }
   /** A fault was injected or healed. `timeUs` is in microseconds on the engine's wall clock. */
   | { readonly type: 'fault'; readonly text: string; readonly timeUs: number; readonly healed?: true }
@@ -30,6 +33,13 @@ type LabEvent =
       readonly virtualTime?: VirtualTime;
     }
   | { readonly type: 'progress'; readonly done: number; readonly total: number; readonly text: string };
+
+/** The place of a step in its scenario, counted from 1, and an estimate of the real time until the scenario ends. */
+export interface StepProgress {
+  readonly number: number;
+  readonly total: number;
+  readonly remainingMs: number;
+}
 
 type NodeProgress = 'creating' | 'created' | 'starting' | 'booting' | 'ready' | 'failed' | 'removing' | 'removed';
 type LabProgress = 'up' | 'updated' | 'unchanged' | 'down';
@@ -118,4 +128,13 @@ export function sumCounts(counts: readonly Counts[]): Counts {
 export interface VirtualTime {
   readonly seed: number;
   readonly ms: number;
+  readonly counts?: GuestCounts;
+}
+
+/** The work of a guest with virtual time. With one seed, it hardly depends on the machine or its load. */
+export interface GuestCounts {
+  readonly systemCalls: number;
+  readonly pageFaults: number;
+  /** How often the guest and this process have handed over to each other. */
+  readonly turns: number;
 }

@@ -41,7 +41,7 @@ export interface UpOptions {
 
 /** Options for the static methods `Lab.test` and `Lab.outage`, whose lab exists only for that run. */
 export interface RunOptions extends UpOptions {
-  /** Overrides the lab file. Defaults to `real`. */
+  /** Overrides the lab file. Defaults to `auto`. */
   readonly clock?: ClockChoice;
   /** Repeats the run in virtual time whose report has this seed. */
   readonly seed?: number;

@@ -51,7 +51,7 @@ export interface Lab {
   readonly proxyTimers?: ProxyTimers;
   /** Set if a warning about a statement without effect fails the test. */
   readonly isStrict?: true;
-  /** The clock of its tests, unless the command line chooses one. Defaults to `real`. */
+  /** The clock of its tests, unless the command line chooses one. Defaults to `auto`. */
   readonly clock?: ClockChoice;
   readonly caveats?: Caveats;
   /** Custom kernel and programs that replace those in the images. */

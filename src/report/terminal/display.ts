@@ -89,6 +89,7 @@ function createLiveDisplay(stream: NodeJS.WriteStream, style: Style, formatter: 
     const event = sanitizeEvent(raw);
     const nowMs = performance.now();
     liveArea.clear();
+    if (event.type === 'retry') nodes.clear();
     if (event.type === 'plan') for (const node of event.nodes) nodes.set(node, { text: 'planned', startedAtMs: nowMs });
     if (event.type === 'node') {
       const text = event.detail === undefined ? event.state : `${event.state}: ${event.detail}`;
@@ -96,9 +97,9 @@ function createLiveDisplay(stream: NodeJS.WriteStream, style: Style, formatter: 
       nodes.set(event.node, { startedAtMs: nowMs, ...nodes.get(event.node), text, ...end });
     }
     if (event.type === 'wait') waiting = { text: event.text, startedAtMs: nowMs };
-    if (event.type === 'check' || event.type === 'summary') waiting = undefined;
+    if (['check', 'summary', 'retry'].includes(event.type)) waiting = undefined;
     if (event.type === 'progress') progress = event.done < event.total ? event : undefined;
-    if (event.type === 'step' || event.type === 'summary') checks = [];
+    if (['step', 'summary', 'retry'].includes(event.type)) checks = [];
     if (event.type === 'checking')
       checks = [...checks, { text: `${event.id} ${event.subject}`, startedAtMs: nowMs, timeoutMs: event.timeoutMs }];
     if (event.type === 'check') {

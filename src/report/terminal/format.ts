@@ -1,5 +1,13 @@
 import { unreachable } from '../../core/errors/result.ts';
-import { type CheckResult, type Counts, type Event, sumCounts, VERDICTS, type Verdict } from '../../core/events.ts';
+import {
+  type CheckResult,
+  type Counts,
+  type Event,
+  type StepProgress,
+  sumCounts,
+  VERDICTS,
+  type Verdict,
+} from '../../core/events.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings } from '../../core/text/escape.ts';
 import { formatColumns, pluralize } from '../../core/text/format.ts';
@@ -204,6 +212,9 @@ function formatFlakyChecks(lab: string, { unstableChecks }: RunHistory): readonl
   );
 }
 
+/** A run that ends sooner needs no estimate. */
+const MIN_ESTIMATE_MS = 10_000;
+
 export interface FormatOptions {
   /** Show every check with its details, instead of one line for each step that passes. */
   readonly verbose?: boolean | undefined;
@@ -238,7 +249,11 @@ export class EventFormatter {
     const style = this.#style;
     switch (event.type) {
       case 'retry':
-        return [`${event.lab}: inconclusive: a node was stalled; retrying`];
+        this.#held = undefined;
+        return [
+          ...this.#endStep(false),
+          `${event.lab}: ${event.reason}; retrying${event.inRealTime ? ' in real time' : ''}`,
+        ];
       case 'run':
         return [style.bold(`${event.lab}: run ${event.run}${event.total === undefined ? '' : ` of ${event.total}`}`)];
       case 'note':
@@ -254,11 +269,16 @@ export class EventFormatter {
       }
       case 'step': {
         const previous = this.#endStep(false);
-        if (!this.#options.verbose) this.#held = { title: event.title, lines: [], results: [] };
-        return [...previous, ...this.#hold(style.bold(event.title))];
+        const title = `${event.progress ? `[${event.progress.number}/${event.progress.total}] ` : ''}${event.title}`;
+        if (!this.#options.verbose) this.#held = { title, lines: [], results: [] };
+        return [...previous, ...this.#hold(`${style.bold(title)}${this.#formatEstimate(event.progress)}`)];
       }
       case 'step-end':
-        return this.#endStep(true);
+        return this.#endStep(true, event.progress);
+      case 'diagnosis':
+        return event.diagnosis.cause === 'unknown'
+          ? []
+          : [`  ${style.bold('likely cause')} ${event.diagnosis.summary}`];
       case 'wait':
       case 'checking':
         return [];
@@ -308,14 +328,23 @@ export class EventFormatter {
     return lines;
   }
 
-  #endStep(isComplete: boolean): readonly string[] {
+  #formatEstimate({ remainingMs }: Pick<StepProgress, 'remainingMs'> = { remainingMs: 0 }): string {
+    if (remainingMs < MIN_ESTIMATE_MS) return '';
+    const time =
+      remainingMs < 90_000 ? `${10 * Math.round(remainingMs / 10_000)} s` : `${Math.round(remainingMs / 60_000)} min`;
+    return `  ${this.#style.dim(`(about ${time} left)`)}`;
+  }
+
+  #endStep(isComplete: boolean, progress?: StepProgress): readonly string[] {
     const step = this.#held;
     const lines = this.#release();
     if (!step) return formatBlockedChecks(this.#blocked.splice(0), this.#style);
     if (!isComplete) return [...lines, `  ${formatVerdict('blocked', this.#style)} the step did not finish`];
     const verdict = step.results.some((result) => result.verdict === 'passed') ? 'passed' : 'measured';
     const note = describeMeasurements(step.results);
-    return [`${formatVerdict(verdict, this.#style)} ${step.title}${note && `  ${this.#style.dim(note)}`}`];
+    return [
+      `${formatVerdict(verdict, this.#style)} ${step.title}${note && `  ${this.#style.dim(note)}`}${this.#formatEstimate(progress)}`,
+    ];
   }
 }
 

@@ -46,7 +46,6 @@ export function diagnoseRun(
   const steps: { index: number; symptoms: Symptom[] }[] = [];
   const experiment = entries.findLast((entry) => entry.kind === 'action' && entry.name === CONFIRM_ACTION_NAME);
   const confirmed = (experiment?.kind === 'action' ? experiment.value : undefined) as ConfirmedCause | undefined;
-  // A warning may be harmless, so it must not hide the cause of another failure.
   const warnings = new Map<string, Diagnosis>();
   for (const [index, entry] of entries.entries()) {
     log.append(entry);
@@ -55,7 +54,7 @@ export function diagnoseRun(
     for (const failure of pending.splice(0, entry.checks.length).filter(({ verdict }) => verdict === 'failed')) {
       const incident = new Incident(new Recording(lab, log, capture, entry), failure, findSnapshots(entries, index));
       if (failure.id === 'configuration.clean') warnings.set(failure.actual, diagnoseWarnings(incident));
-      else steps.at(-1)?.symptoms.push(...listSymptoms(incident));
+      steps.at(-1)?.symptoms.push(...listStepSymptoms(incident));
     }
   }
   const diagnoses = steps
@@ -67,6 +66,14 @@ export function diagnoseRun(
   );
 }
 
+/**
+ * Returns what a failed check contributes to the diagnosis of its step. A warning about a configuration may be harmless, so
+ * it contributes nothing that could hide the cause of another failure.
+ */
+export function listStepSymptoms(incident: Incident): readonly Symptom[] {
+  return incident.failure.id === 'configuration.clean' ? [] : listSymptoms(incident);
+}
+
 /** Returns whether a diagnosis is worth reporting after an earlier one. */
 function addsTo(earlier: Diagnosis, { cause, nodes }: Diagnosis): boolean {
   return cause !== 'unknown' && (earlier.cause === 'unknown' || !earlier.nodes.some((node) => nodes.includes(node)));
@@ -75,7 +82,7 @@ function addsTo(earlier: Diagnosis, { cause, nodes }: Diagnosis): boolean {
 function diagnoseWarnings(incident: Incident): Diagnosis {
   const { nodes } = describeFailedCheck(incident);
   const { actual } = incident.failure;
-  const warned = toDiagnosis([{ ...describeFailedCheck(incident), suspects: findWarnings(incident) }], undefined);
+  const warned = toDiagnosis([{ ...describeFailedCheck(incident), suspects: findWarnings(incident) }]);
   if (warned?.cause === 'lint') return warned;
   // `actual` has the form "NODE: WARNING; NODE: WARNING".
   const [, first] = actual.split(new RegExp(`(?:^|; )(?:${nodes.join('|')}): `));
@@ -112,7 +119,7 @@ function findSnapshots(entries: readonly RecordingEntry[], checkpointIndex: numb
 }
 
 /** Reports the confirmed cause, or the first symptom that a setting explains, or else only what was observed. */
-function toDiagnosis(symptoms: readonly Symptom[], confirmed: ConfirmedCause | undefined): Diagnosis | undefined {
+export function toDiagnosis(symptoms: readonly Symptom[], confirmed?: ConfirmedCause): Diagnosis | undefined {
   const symptom = symptoms.find(({ suspects }) => suspects.length > 0) ?? symptoms[0];
   if (!symptom) return undefined;
   const traced = symptoms.flatMap(({ suspects }) => suspects);

@@ -114,7 +114,7 @@ export class Evidence {
 
   /** Appends an event to the run's log, one JSON object per line, with its time. */
   appendEvent(event: Event): void {
-    this.append('events.ndjson', `${toPrintableJson({ at: new Date().toISOString(), ...event })}\n`);
+    this.append(EVENTS_FILE, `${toPrintableJson({ at: new Date().toISOString(), ...event })}\n`);
   }
 }
 
@@ -132,6 +132,8 @@ export function getReportModes(lab: Lab): OutputModes {
 export function getPcapFileName(segment: string): string {
   return `${segment}.pcap`;
 }
+
+export const EVENTS_FILE = 'events.ndjson';
 
 /** The file in a report folder that holds the tested lab. */
 export const SAVED_LAB_FILE = 'lab.json';

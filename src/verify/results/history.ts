@@ -12,6 +12,8 @@ export interface Report {
   readonly ms: number;
   /** Absent if the lab ran in real time. */
   readonly virtualTime?: VirtualTime;
+  /** Why `--clock auto` gave up virtual time, and repeated the run in real time. */
+  readonly realTimeReason?: string;
   /** Whether the run was interrupted before the scenario finished. */
   readonly interrupted: boolean;
   /** Why the run ended early, if it was not interrupted. */

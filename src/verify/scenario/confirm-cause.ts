@@ -1,7 +1,6 @@
 // Confirms the cause of a failure by experiment: correct a setting, repeat the failed request, and undo the correction.
 
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { CheckResult } from '../../core/events.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -33,11 +32,10 @@ import { limitRequestCount, type RequestOptions } from '../analysis/requests.ts'
 import type { Testbed } from '../collect/testbed.ts';
 import type { ConfirmedCause, Suspect } from '../diagnosis/causes.ts';
 import { listSymptoms } from '../diagnosis/diagnose-run.ts';
-import { CONFIRM_ACTION_NAME, Incident } from '../diagnosis/incident.ts';
+import { CONFIRM_ACTION_NAME, type Incident } from '../diagnosis/incident.ts';
 import { CORRECTION_PROTOCOL, formatAddRoute, listNodeSuspects } from '../diagnosis/node-settings.ts';
 import { getOutageBudget } from '../prediction/damage.ts';
 import { listFaultNodes, listPhases } from '../prediction/phases.ts';
-import type { Recording } from '../recording/recording.ts';
 import { snapshotNode, snapshotNodesAction } from './snapshot-nodes.ts';
 
 const MAX_DURATION_MS = 10_000;
@@ -80,15 +78,13 @@ const TRIAL_KINDS = Object.keys(TRIAL_CHECKS) as readonly TrialKind[];
 type Trial = () => Promise<string | undefined>;
 
 /** Plans an experiment for a check that has just failed, unless an earlier one covers it. */
-export function addExperiment(experiments: Experiment[], recording: Recording, failure: CheckResult): void {
-  const { lab } = recording;
-  const step = recording.stepAt();
+export function addExperiment(experiments: Experiment[], incident: Incident): void {
+  const { lab, recording, failure, step } = incident;
   const snapshots = recording.results(snapshotNodesAction).at(-1)?.value;
   const trials = TRIAL_KINDS.filter((kind) => TRIAL_CHECKS[kind].test(failure.id));
   const faults = recording.faultsAt();
   // With random loss, any correction could seem to help.
   if (!step || !snapshots || !trials[0] || faults.some(({ kind }) => faultDefinitions[kind].isErratic)) return;
-  const incident = new Incident(recording, failure, snapshots);
   const service =
     incident.target ??
     listServices(lab).find(({ vip }) => incident.instances.some((v) => v.addresses.some((a) => a.address === vip)));

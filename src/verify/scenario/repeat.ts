@@ -58,7 +58,7 @@ export async function testUntilConclusive(
     const attemptFolder = prepareOutputPath(join(folder, `attempt-${attempts.length}`));
     ensureFolder(attemptFolder);
     for (const name of outcome.files) renameSync(join(folder, name), join(attemptFolder, name));
-    emit({ type: 'retry', lab: run.lab.name });
+    emit({ type: 'retry', lab: run.lab.name, reason: 'inconclusive: a node was stalled' });
     await run.waitUntilAlone?.();
   }
 }

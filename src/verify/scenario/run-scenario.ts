@@ -5,9 +5,13 @@ import type { Action } from '../actions/action.ts';
 import { describeBlocker, evaluateStage, type Outcome, toCheckResult } from '../checks/verdict.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getEvaluationDelayMs } from '../collect/testbed.ts';
+import type { Symptom } from '../diagnosis/causes.ts';
+import { listStepSymptoms, toDiagnosis } from '../diagnosis/diagnose-run.ts';
+import { Incident } from '../diagnosis/incident.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { declareStepChecks, type PlannedStage, planStep } from '../steps/plan.ts';
 import { addExperiment, createConfirmAction, type Experiment } from './confirm-cause.ts';
+import { trackProgress } from './progress.ts';
 import { needsSnapshot, snapshotNodesAction } from './snapshot-nodes.ts';
 
 /** The shortest time between two runs of a repeated action. */
@@ -25,21 +29,31 @@ export async function runScenario(
 ): Promise<void> {
   const { lab, emit } = testbed;
   const experiments: Experiment[] = [];
+  const getProgress = trackProgress(lab, testbed.clock.isVirtual);
   for (const [index, step] of lab.scenario.entries()) {
     const { title, repetitions, stages } = planStep(lab, step);
-    emit({ type: 'step', lab: lab.name, title });
+    const symptoms: Symptom[] = [];
+    const diagnose = (failure: CheckResult) => {
+      const { recording } = testbed;
+      const incident = new Incident(recording, failure, recording.results(snapshotNodesAction).at(-1)?.value ?? []);
+      symptoms.push(...listStepSymptoms(incident));
+      addExperiment(experiments, incident);
+    };
+    emit({ type: 'step', lab: lab.name, title, progress: getProgress(index, index) });
     for (let repetition = 0; repetition < repetitions; repetition++) {
       await testbed.beginStep(index);
       for (const stage of stages.filter(({ isFirstRunOnly }) => repetition === 0 || !isFirstRunOnly))
         for (const result of await runStage(testbed, stage, title, results)) {
           results.push(result);
           emit({ type: 'check', lab: lab.name, result });
-          if (result.verdict === 'failed') addExperiment(experiments, testbed.recording, result);
+          if (result.verdict === 'failed') diagnose(result);
         }
       // A failed undo is tried once more at the end of the test, then reported.
       await testbed.changes.undoAll('step');
     }
-    emit({ type: 'step-end', lab: lab.name });
+    emit({ type: 'step-end', lab: lab.name, progress: getProgress(index, index + 1) });
+    const diagnosis = toDiagnosis(symptoms);
+    if (diagnosis) emit({ type: 'diagnosis', lab: lab.name, diagnosis });
     if (bail && results.some((r) => r.verdict === 'failed')) break;
   }
   // Only now, when every verdict is final, may the lab be changed.

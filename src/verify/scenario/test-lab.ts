@@ -3,12 +3,14 @@ import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure, usageError } from '../../core/errors/failure.ts';
-import { type CheckResult, countResults, type EventSink } from '../../core/events.ts';
+import { type CheckResult, countResults, type Diagnosis, type EventSink } from '../../core/events.ts';
+import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { createRedactingSink } from '../../core/net/pcap.ts';
 import { mapStrings, toPrintableJson } from '../../core/text/escape.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { ABORT_GRACE_MS, createUndoFailure, UNDO_TIMEOUT_MS } from '../../deploy/changes.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { undoLeftoverChanges } from '../../deploy/faults/heal.ts';
@@ -23,6 +25,7 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 import { EngineError, retryWhileEngineDown } from '../../runtime/engine/engine-error.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { startPacketCapture } from '../../runtime/fabric/capture.ts';
+import { GuestFailure } from '../../runtime/virtual/guest.ts';
 import type { VirtualEngine } from '../../runtime/virtual/virtual-engine.ts';
 import { discoverServices } from '../actions/discover-services.ts';
 import { forgetFormerMasters } from '../actions/neighbours.ts';
@@ -30,12 +33,19 @@ import { Testbed } from '../collect/testbed.ts';
 import { diagnoseRun } from '../diagnosis/diagnose-run.ts';
 import { RECORDING_FILE } from '../recording/entries.ts';
 import { loadSavedRun } from '../recording/saved-run.ts';
-import { Evidence, getPcapFileName, getReportModes, redactLab, SAVED_LAB_FILE } from '../results/evidence.ts';
+import {
+  EVENTS_FILE,
+  Evidence,
+  getPcapFileName,
+  getReportModes,
+  redactLab,
+  SAVED_LAB_FILE,
+} from '../results/evidence.ts';
 import { buildRunHistory, getRunVerdict, type Report } from '../results/history.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { formatJunit } from '../results/report.ts';
 import { observeScripts } from '../scripts/observe.ts';
-import { type ClockOptions, createSeed, suggestVirtualTime, usesVirtualTime } from './choose-clock.ts';
+import { type ClockOptions, chooseClock, createSeed } from './choose-clock.ts';
 import { describeEnvironment } from './environment.ts';
 import { runScenario, skipScenario } from './run-scenario.ts';
 
@@ -90,18 +100,40 @@ export async function testLab(
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
-  const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs, previousReports } = requested;
+  const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs } = requested;
   const isStarted = !alreadyRunning && skipReason === undefined && !cellFailure;
-  const run = isStarted
-    ? { ...requested, lab: await observeScripts(host, requested.lab, { emit, signal, bootTimeoutMs }) }
-    : requested;
-  const isVirtual = await usesVirtualTime(host, run.lab, run, alreadyRunning || run.keep);
+  const lab = isStarted ? await observeScripts(host, requested.lab, { emit, signal, bootTimeoutMs }) : requested.lab;
+  const clock = await chooseClock(host, lab, requested, alreadyRunning || requested.keep);
+  const report = requested.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
+  const run = { ...requested, lab, clock, report, earlierAttempts };
+  try {
+    return await testOnClock(host, run, emit, signal);
+  } catch (error) {
+    if (!(error instanceof GuestFailure)) throw error;
+    const [realTimeReason = ''] = error.message.split('\n');
+    emit({ type: 'retry', lab: lab.name, reason: realTimeReason, inRealTime: true });
+    return testOnClock(host, { ...run, clock: 'real', realTimeReason }, emit, signal);
+  }
+}
+
+/** A test whose clock and report folder have been chosen. */
+interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
+  readonly clock: ClockChoice;
+  readonly report: string;
+  readonly earlierAttempts: readonly Report[];
+}
+
+/** @throws GuestFailure if the clock is `auto` and the lab needs real time. Other errors are part of the outcome. */
+async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signal: AbortSignal): Promise<TestOutcome> {
+  const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs, previousReports, earlierAttempts, realTimeReason } =
+    run;
+  const isVirtual = run.clock !== 'real';
   const seed = run.seed ?? createSeed();
   let lab = isVirtual ? withSharedKernel(run.lab) : run.lab;
   let engine = host;
   let virtual: VirtualEngine | undefined;
   const redactor = collectLabSecrets(lab);
-  const evidence = new Evidence(run.report ?? mkdtempSync(join(tmpdir(), 'lvslab-')), redactor, getReportModes(lab));
+  const evidence = new Evidence(run.report, redactor, getReportModes(lab));
   let failure: unknown;
   /** Records the first error instead of throwing, so that the remaining stages still run. */
   const attempt = async (work: () => unknown) => {
@@ -111,14 +143,16 @@ export async function testLab(
       failure ??= error;
     }
   };
+  const stepDiagnoses: Diagnosis[] = [];
   const record: EventSink = (event) => {
     const redacted = redactEvent(event, redactor);
+    if (redacted.type === 'diagnosis') stepDiagnoses.push(redacted.diagnosis);
     evidence.appendEvent(redacted);
     emit(redacted);
   };
   evidence.write(SAVED_LAB_FILE, toPrintableJson(redactLab(lab)));
   const recordingFiles = [RECORDING_FILE, ...lab.segments.map((s) => getPcapFileName(s.name))];
-  for (const file of recordingFiles) evidence.reset(file);
+  for (const file of [...recordingFiles, EVENTS_FILE]) evidence.reset(file);
   const startMs = performance.now();
   const started = new Date().toISOString();
   const results: CheckResult[] = [];
@@ -162,10 +196,17 @@ export async function testLab(
     await setLabCpuWeight(engine, tested, TESTED_LAB_CPU_WEIGHT);
     const keepsRunning = existed || run.keep;
     const session = { ...run, lab, evidence, emit: record, results, leftoverChanges, keepsRunning, hadLeftovers };
-    await withCombinedSignal([signal, labRemoved.signal], (signal) =>
+    await withCombinedSignal([signal, labRemoved.signal, ...(virtual ? [virtual.guest.ended] : [])], (signal) =>
       runTest(engine, tested, { ...session, signal, labRemoved: labRemoved.signal }),
     ).finally(() => keepsRunning && setLabCpuWeight(engine, tested, 1));
   });
+  if (virtual?.guest.ended.aborted && run.clock === 'auto' && !signal.aborted) {
+    fabricWatch.abort();
+    releaseLock?.();
+    evidence.close();
+    await virtual.shutDown();
+    throw virtual.guest.ended.reason;
+  }
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));
   else if (skipReason !== undefined) results.push(...skipScenario(lab, record, skipReason));
@@ -179,14 +220,16 @@ export async function testLab(
     started,
     ms: 0,
     interrupted,
-    ...(virtual && { virtualTime: { seed, ms: virtual.clock.nowMs() } }),
+    ...(virtual && { virtualTime: { seed, ms: virtual.clock.nowMs(), counts: virtual.guest.counts } }),
+    ...(realTimeReason !== undefined && { realTimeReason }),
     ...(skipReason === undefined ? {} : { skipReason }),
     engine: { version: '', apiVersion: '', kernel: '', address: engine.address },
     nodes: [],
     software: [],
     counts: countResults(results),
     results: results.map((result) => redactResult(result, redactor)),
-    diagnoses: [],
+    // An interrupted run keeps these, because reading its packets again can take long.
+    diagnoses: uniqueBy(stepDiagnoses, ({ summary }) => summary),
     ...(caveats ? { caveats: mapStrings(caveats, redactor.redact) } : {}),
     retryReasons: earlierAttempts.map(describeStalledChecks),
     ...(earlierAttempts.length > 0 ? { attempts: earlierAttempts } : {}),
@@ -235,8 +278,6 @@ export async function testLab(
     report = { ...report, run: previousReports.length + 1, history: buildRunHistory([...previousReports, report]) };
   const { counts, ms, virtualTime } = report;
   record({ type: 'summary', lab: lab.name, counts, ms, interrupted, ...(virtualTime && { virtualTime }) });
-  const suggestion = alreadyRunning || run.keep ? undefined : suggestVirtualTime(run.lab, run, report);
-  if (suggestion) record({ type: 'note', text: suggestion });
   evidence.write('results.json', toPrintableJson(report, 2));
   evidence.write('junit.xml', formatJunit([report]));
   record({ type: 'note', text: `report: ${evidence.folder}` });

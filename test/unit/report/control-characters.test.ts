@@ -65,7 +65,12 @@ const EVENTS: readonly Event[] = [
   { type: 'node', lab: 'mine', node: 'a', state: 'failed', detail: 'why' },
   { type: 'node', lab: 'mine', node: 'b', state: 'booting' },
   { type: 'lab', lab: 'mine', state: 'up', detail: '2 nodes', ms: 1 },
-  { type: 'retry', lab: 'mine' },
+  { type: 'retry', lab: 'mine', reason: 'why' },
+  {
+    type: 'diagnosis',
+    lab: 'mine',
+    diagnosis: { cause: 'route', nodes: ['a'], summary: 'why', evidence: [], fix: '' },
+  },
   { type: 'step', lab: 'mine', title: 'title' },
   { type: 'wait', lab: 'mine', text: 'the service' },
   { type: 'fault', lab: 'mine', text: 'some fault', timeUs: 1 },

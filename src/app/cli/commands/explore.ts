@@ -13,7 +13,7 @@ import { writeSummaryFile } from '../../../report/summary.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Report } from '../../../verify/results/history.ts';
 import { describeImpact, type Trial } from '../../../verify/results/statistics.ts';
-import { createSeed, usesVirtualTime } from '../../../verify/scenario/choose-clock.ts';
+import { createSeed } from '../../../verify/scenario/choose-clock.ts';
 import { type Exploration, explore } from '../../../verify/scenario/explore.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
 import { observeScripts } from '../../../verify/scripts/observe.ts';
@@ -54,15 +54,14 @@ export const exploreCommand = defineCommand({
       const lab = { ...observed, scenario: [] };
       await ensureLabImages(engine, lab, emit);
       const capacity = await measureCapacity(engine, options.jobs);
-      const clock = options.clock ?? lab.clock ?? 'auto';
+      const clock = options.clock ?? 'auto';
       const exploration = await withReportFolder(options.report, emit, async (root) => {
         let hasStartedWell = false;
         const runStep = async (step: Step, index: number) => {
           const copy = { ...lab, name: `${lab.name}-${index}`, scenario: [step] };
-          const isVirtual = await usesVirtualTime(engine, copy, { clock }, false);
           const run = {
-            ...getRunSettings({ ...options, clock: isVirtual ? 'virtual' : 'real' }),
-            seed: isVirtual ? seed : undefined,
+            ...getRunSettings({ ...options, clock }),
+            seed: clock === 'real' ? undefined : seed,
             lab: copy,
             argument,
             alreadyRunning: false,

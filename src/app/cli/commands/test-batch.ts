@@ -151,6 +151,7 @@ export function createBriefEmitter(emit: EventSink): EventSink {
   let step: Event | undefined;
   return (event) => {
     if (event.type === 'retry' || event.type === 'cleanup-failed' || event.type === 'run') emit(event);
+    if (event.type === 'retry') buffered.length = 0;
     if (event.type === 'step') step = event;
     if (event.type === 'check' && (event.result.verdict === 'failed' || event.result.verdict === 'inconclusive')) {
       if (step && !buffered.includes(step)) buffered.push(step);

@@ -1,0 +1,34 @@
+import type { StepProgress } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { listServices } from '../../core/model/lookup.ts';
+import type { Step } from '../../core/model/step.ts';
+import { sum } from '../../core/util/lists.ts';
+import { listPhases } from '../prediction/phases.ts';
+import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
+
+/** The real time that it takes to check one service, and that a second of waiting takes in virtual time. */
+const SERVICE_MS = 300;
+const VIRTUAL_SECOND_MS = 100;
+/** Until a run has lasted this long, its own pace counts for less than these figures. */
+const WARMUP_MS = 10_000;
+
+function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number {
+  const toRealMs = (waitMs: number) => (isVirtual ? (waitMs / 1000) * VIRTUAL_SECOND_MS : waitMs);
+  if (step.kind !== 'fault') return SERVICE_MS + toRealMs(step.kind === 'idle' ? step.durationMs : 0);
+  const phaseMs = toRealMs(WATCH_MS + getTimerCycleMs(lab)) + SERVICE_MS * Math.sqrt(listServices(lab).length);
+  return step.repeat * listPhases(lab, step).length * phaseMs;
+}
+
+/**
+ * Starts timing a scenario. Returns a function that describes the progress once `doneCount` steps have ended. The estimate
+ * comes from the lab's timers, and follows the pace of the run.
+ */
+export function trackProgress(lab: Lab, isVirtual: boolean): (index: number, doneCount: number) => StepProgress {
+  const startMs = performance.now();
+  const estimatesMs = lab.scenario.map((step) => estimateStepMs(lab, step, isVirtual));
+  return (index, doneCount) => {
+    const pace = (WARMUP_MS + performance.now() - startMs) / (WARMUP_MS + sum(estimatesMs.slice(0, doneCount)));
+    const remainingMs = Math.round(pace * sum(estimatesMs.slice(doneCount)));
+    return { number: index + 1, total: estimatesMs.length, remainingMs };
+  };
+}
