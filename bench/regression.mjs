@@ -1,15 +1,20 @@
 // Compares the working tree with a commit. Runs each workload on both in turn, and prints the medians and their ratio.
 // CPU time is that of the whole machine, so nothing else should run. Linux only, with a local engine.
 //
-// Usage: node bench/regression.mjs COMMIT [--rounds N] [--only NAME,...] [--labs LAB,...] [--clock CLOCK]
-// The clock applies only to the working tree.
-//   catalogue  the labs that both trees have and that need no DPVS, or those in --labs
-//   single     fnat-keepalived
-//   ospf       fnat-ospf
-//   imported   an imported pair with `delay_loop 6`
+// Usage: node bench/regression.mjs COMMIT [--rounds N] [--only NAME,...] [--labs LAB,...] [--busy N]
+//        node bench/regression.mjs --clocks [--only NAME,...] [--busy N]
+// --clocks compares the working tree's default clock with its real time instead. --busy runs that many busy loops beside it.
+//   single     fnat-keepalived, without a flag
+//   virtual    fnat-keepalived in virtual time
+//   ospf       fnat-ospf in virtual time
+//   proxy      haproxy-keepalived in virtual time
+//   pair       keepalived and HAProxy with 20 listeners and slow health checks, without a flag. It rightly exits with 1
+//   catalogue  with `--clock auto`: the labs that both trees have and that need no DPVS, or those in --labs
+//   imported   an LVS pair with `delay_loop 6`
 //   services   the contracts of a lab with 300 services
-//   images     building the node image; only with --only, because it removes all of lvslab's images first
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+//   images     building the node image; it removes all of lvslab's images first
+import { spawn } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -17,6 +22,7 @@ import { parseArgs } from 'node:util';
 import { $ } from 'zx';
 
 const SERVICE_COUNT = 300;
+const LISTENER_COUNT = 20;
 /** USER_HZ, the unit of /proc/stat (proc(5)). */
 const TICKS_PER_SECOND = 100;
 
@@ -24,9 +30,10 @@ const { values: options, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     rounds: { type: 'string', default: '1' },
-    only: { type: 'string', default: 'catalogue,single,services' },
+    only: { type: 'string', default: 'single,virtual,ospf,proxy' },
     labs: { type: 'string' },
-    clock: { type: 'string' },
+    clocks: { type: 'boolean' },
+    busy: { type: 'string', default: '0' },
   },
 });
 const [commit] = positionals;
@@ -92,6 +99,39 @@ ${[21, 22].map(formatServer).join('')}}
   });
 }
 
+/** Writes the files of a pair like the control plane of a private cloud. Every fourth listener has TLS. */
+function writeProxyPair(folder) {
+  const write = (path, ...lines) => {
+    writeFileSync(path, `${lines.flat(Infinity).join('\n')}\n`);
+    return path;
+  };
+  const writeDirector = (name, priority) => {
+    mkdirSync(join(folder, name));
+    return write(
+      join(folder, name, 'keepalived.conf'),
+      ['global_defs {', `router_id ${name}`, 'script_user root', 'enable_script_security', '}'],
+      ['vrrp_script proxy_responds {', 'script "/usr/bin/curl -fsS -m 2 -o /dev/null http://127.0.0.1:8404/alive"'],
+      ['interval 5', 'timeout 3', 'fall 2', 'rise 2', '}'],
+      ['vrrp_instance API {', 'state BACKUP', 'interface eth0', 'virtual_router_id 71', `priority ${priority}`],
+      ['advert_int 1', 'virtual_ipaddress {', '10.71.0.100/24', '}', 'track_script {', 'proxy_responds', '}', '}'],
+    );
+  };
+  const formatListener = (n) => [
+    [`frontend api${n}`, `bind 10.71.0.100:${9000 + n}${n % 4 === 0 ? ' ssl crt /etc/haproxy/api.pem' : ''}`],
+    ['option forwardfor', `default_backend api${n}`],
+    [`backend api${n}`, 'balance roundrobin', 'option httpchk GET /healthcheck'],
+    [1, 2, 3].map((host) => `server control${host} 10.71.0.2${host}:${9000 + n} check inter 12000 rise 3 fall 3`),
+  ];
+  const proxy = write(
+    join(folder, 'haproxy.cfg'),
+    ['global', 'maxconn 4000', 'defaults', 'mode http', 'retries 3', 'option redispatch'],
+    ['timeout connect 5s', 'timeout client 50s', 'timeout server 50s', 'timeout check 10s'],
+    ['frontend alive', 'bind 127.0.0.1:8404', 'monitor-uri /alive'],
+    Array.from({ length: LISTENER_COUNT }, (_, i) => formatListener(i + 1)),
+  );
+  return [writeDirector('lb1', 100), writeDirector('lb2', 90), proxy];
+}
+
 function readMachineCounters() {
   const stat = readFileSync('/proc/stat', 'utf8');
   const [user, nice, system, , , irq, softirq, steal] = stat.split(/\s+/).slice(1).map(Number);
@@ -108,13 +148,14 @@ function measureFolderMb(folder) {
   return sizes.reduce((sum, size) => sum + size, 0) / 1e6;
 }
 
-/** Runs `lab` in a tree. `buildArgs` gets an empty folder for the report, which is kept if `lab` fails. */
-async function measure(tree, buildArgs) {
+/** Runs `lab` in a tree. Its report is kept if it fails. */
+async function measure({ tree, clock }, buildArgs) {
   const report = mkdtempSync(join(tmpdir(), 'lvslab-regression-report-'));
-  const args = await buildArgs(report, tree);
+  const args = [...(await buildArgs(tree)), ...(clock ? ['--clock', clock] : [])];
+  const env = { ...process.env, XDG_STATE_HOME: report };
   const before = readMachineCounters();
   // With exec, the child is `lab` itself and not a shell around it.
-  const lab = $({ cwd: tree, nothrow: true, quiet: true })`exec ${process.execPath} bin/lab ${args}`;
+  const lab = $({ cwd: tree, env, nothrow: true, quiet: true })`exec ${process.execPath} bin/lab ${args}`;
   let peakMb = 0;
   const timer = setInterval(() => {
     // The process stays in /proc until its exit has been handled, but without its memory figures.
@@ -137,10 +178,10 @@ async function measure(tree, buildArgs) {
   return figures;
 }
 
-function printComparison(name, results) {
+function printComparison(name, sides, results) {
   const getMedian = (runs, key) => runs.map((r) => r[key]).sort((a, b) => a - b)[runs.length >> 1];
   const formatRow = (label, ...cells) => label.padEnd(32) + cells.map((cell) => cell.padStart(14)).join('');
-  print(formatRow(name, commit.slice(0, 12), 'working tree', 'ratio'));
+  print(formatRow(name, ...sides.map(({ label }) => label), 'ratio'));
   for (const key of Object.keys(results[0][0])) {
     const [old, current] = results.map((runs) => getMedian(runs, key));
     if (old > 0) print(formatRow(`  ${key}`, old.toFixed(1), current.toFixed(1), (current / old).toFixed(2)));
@@ -154,31 +195,18 @@ async function removeImages() {
 
 function defineWorkloads(trees, folder) {
   const test =
-    (...labs) =>
-    (report, tree) => [
-      'test',
-      ...labs,
-      '--report',
-      report,
-      ...(tree === root && options.clock ? ['--clock', options.clock] : []),
-    ];
+    (...args) =>
+    () => ['test', ...args];
+  const virtual = (lab) => test(lab, '--name', `bench-${lab}`, '--clock', 'virtual');
+  const createFolder = () => mkdtempSync(join(folder, 'files-'));
   return {
-    catalogue: test(...(options.labs?.split(',') ?? listCommonLabs(trees))),
-    single: test('fnat-keepalived'),
-    ospf: test('fnat-ospf'),
-    imported: async (report, tree) => {
-      const lab = mkdtempSync(join(folder, 'imported-'));
-      await run(
-        tree,
-        process.execPath,
-        'bin/lab',
-        'import',
-        ...writeKeepalivedPair(folder),
-        '--dir',
-        join(lab, 'pair'),
-      );
-      return test(join(lab, 'pair'))(report, tree);
-    },
+    single: test('fnat-keepalived', '--name', 'bench-single'),
+    virtual: virtual('fnat-keepalived'),
+    ospf: virtual('fnat-ospf'),
+    proxy: virtual('haproxy-keepalived'),
+    pair: () => ['test', ...writeProxyPair(createFolder())],
+    catalogue: test(...(options.labs?.split(',') ?? listCommonLabs(trees)), '--clock', 'auto'),
+    imported: () => ['test', ...writeKeepalivedPair(createFolder())],
     services: test(writeServicesLab(folder)),
     images: async () => {
       await removeImages();
@@ -187,25 +215,59 @@ function defineWorkloads(trees, folder) {
   };
 }
 
+/** Returns the two sides of the comparison, each with a tree that is built. */
+async function prepareSides(folder) {
+  await run(root, 'npm', 'run', 'build');
+  if (options.clocks) return ['real', 'auto'].map((clock) => ({ label: clock, tree: root, clock }));
+  const tree = join(folder, 'baseline');
+  await run(root, 'git', 'clone', '--quiet', root, tree);
+  await run(tree, 'git', 'checkout', '--quiet', (await run(root, 'git', 'rev-parse', commit)).stdout.trim());
+  await run(tree, 'npm', 'ci', '--ignore-scripts');
+  await run(tree, 'npm', 'run', 'build');
+  return [
+    { label: commit.slice(0, 12), tree },
+    { label: 'working tree', tree: root },
+  ];
+}
+
+/** Builds the images of a workload and probes the kernels, which must not count as part of a test. */
+async function warmUp(tree, name) {
+  const labs = {
+    proxy: ['haproxy-keepalived'],
+    pair: ['haproxy-keepalived'],
+    catalogue: ['nat-mysql', 'haproxy-keepalived'],
+  };
+  for (const lab of labs[name] ?? ['dr-one-arm'])
+    for (const command of [
+      ['up', lab, '--name', 'bench-warm-up'],
+      ['down', 'bench-warm-up'],
+    ])
+      await run(tree, process.execPath, 'bin/lab', ...command);
+}
+
+async function withBusyLoops(work) {
+  const start = () => spawn('sh', ['-c', `while kill -0 ${process.pid}; do :; done`], { stdio: 'ignore' });
+  const loops = Array.from({ length: Number(options.busy) }, start);
+  return work().finally(() => {
+    for (const loop of loops) loop.kill();
+  });
+}
+
 async function compare(folder) {
-  const trees = [join(folder, 'baseline'), root];
-  await run(root, 'git', 'clone', '--quiet', root, trees[0]);
-  await run(trees[0], 'git', 'checkout', '--quiet', (await run(root, 'git', 'rev-parse', commit)).stdout.trim());
-  await run(trees[0], 'npm', 'ci', '--ignore-scripts');
-  for (const tree of trees) await run(tree, 'npm', 'run', 'build');
+  const sides = await prepareSides(folder);
+  const trees = [...new Set(sides.map(({ tree }) => tree))];
   const workloads = defineWorkloads(trees, folder);
   for (const name of options.only.split(',')) {
     if (!workloads[name]) throw new Error(`--only: expected ${Object.keys(workloads).join(', ')}, not "${name}"`);
-    // Images and kernel probes must not count as part of a test.
-    for (const tree of name === 'images' ? [] : trees)
-      await run(tree, process.execPath, 'bin/lab', 'test', name === 'catalogue' ? 'nat-mysql' : 'dr-one-arm');
-    const results = trees.map(() => []);
+    for (const tree of name === 'images' ? [] : trees) await warmUp(tree, name);
+    const results = sides.map(() => []);
     for (let round = 0; round < Number(options.rounds); round++)
-      for (const [i, tree] of trees.entries()) results[i].push(await measure(tree, workloads[name]));
-    printComparison(name, results);
+      for (const [i, side] of sides.entries())
+        results[i].push(await withBusyLoops(() => measure(side, workloads[name])));
+    printComparison(name, sides, results);
   }
 }
 
-if (!commit) throw new Error('usage: node bench/regression.mjs COMMIT [--rounds N] [--only NAME,...] [--labs LAB,...]');
+if (!commit === !options.clocks) throw new Error('usage: node bench/regression.mjs COMMIT|--clocks [OPTION...]');
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-regression-'));
 await compare(folder).finally(() => rmSync(folder, { recursive: true, force: true }));
