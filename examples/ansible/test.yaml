@@ -23,6 +23,6 @@
   tasks:
     - name: Run lvslab
       ansible.builtin.shell:
-        cmd: "{{ lab | default('lab') }} test rendered/*/keepalived.conf rendered/*/haproxy.cfg --clock auto --report report"
+        cmd: "{{ lab | default('lab') }} test rendered/*/keepalived.conf rendered/*/haproxy.cfg --report report"
         chdir: "{{ playbook_dir }}"
       changed_when: false

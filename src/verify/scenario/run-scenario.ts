@@ -36,7 +36,7 @@ export async function runScenario(
     const diagnose = (failure: CheckResult) => {
       const { recording } = testbed;
       const incident = new Incident(recording, failure, recording.results(snapshotNodesAction).at(-1)?.value ?? []);
-      symptoms.push(...listStepSymptoms(incident));
+      if (symptoms.every(({ suspects }) => !suspects[0])) symptoms.push(...listStepSymptoms(incident));
       addExperiment(experiments, incident);
     };
     emit({ type: 'step', lab: lab.name, title, progress: getProgress(index, index) });

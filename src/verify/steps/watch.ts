@@ -32,7 +32,7 @@ import { withProbesPaused } from '../checks/check.ts';
 import { getHealthPrerequisites, planHealthResults } from '../checks/health.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxFailureDetectionMs } from '../prediction/budget.ts';
-import { describeSamplingGaps, explainUnprobedService, listProbeSeries } from '../prediction/probe-series.ts';
+import { explainUnprobedService, listProbeSeries } from '../prediction/probe-series.ts';
 import { createHealthyState } from '../prediction/state.ts';
 import { listExpectedTransitions } from '../prediction/transitions.ts';
 import type { ProbeSample } from '../recording/entries.ts';
@@ -165,7 +165,6 @@ export function listUntested(lab: Lab, step: Step): readonly string[] {
     ...(hasRedundancy && !lab.scenario.some(({ kind }) => kind === 'fault')
       ? ['failovers: the scenario injects no fault']
       : []),
-    ...describeSamplingGaps(lab),
     ...(lab.untestedServices ?? []).map((entry) => `${entry}: the lab has no service for it`),
     ...services.flatMap((s) =>
       lab.nodes

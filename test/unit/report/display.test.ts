@@ -164,3 +164,28 @@ it.each([
 ])('shows the frames %s as %s', (frames, shown) =>
   expect(abbreviateFrames(`lan.pcap (frame.number in ${frames})`)).toBe(`lan.pcap (frame.number in ${shown})`),
 );
+
+it.each([true, false])('numbers the steps, estimates a long run and names a cause at once (TTY: %s)', async (isTTY) => {
+  const { stream, visibleLines } = createFakeTerminal(isTTY);
+  const display = createDisplay(stream);
+  const emitStep = (number: number, verdict: Verdict, remainingMs: number) => {
+    const progress = { number, total: 3, remainingMs };
+    display.emit({ type: 'step', lab: 'x', title: 'web works', progress });
+    display.emit({ type: 'check', lab: 'x', result: makeResult('dr.source', verdict) });
+    display.emit({ type: 'step-end', lab: 'x', progress });
+  };
+  emitStep(1, 'passed', 200_000);
+  emitStep(2, 'failed', 42_000);
+  const diagnosis = { cause: 'route', nodes: ['rs1'], summary: 'On rs1, there is no route.', evidence: [], fix: '' };
+  display.emit({ type: 'diagnosis', lab: 'x', diagnosis });
+  emitStep(3, 'passed', 900);
+  display.close();
+  expect(await visibleLines()).toEqual([
+    'pass [1/3] web works  (about 3 min left)',
+    '[2/3] web works  (about 40 s left)',
+    '  FAIL dr.source web',
+    ...DETAIL_LINES,
+    '  likely cause On rs1, there is no route.',
+    'pass [3/3] web works',
+  ]);
+});

@@ -13,6 +13,7 @@ import type { TimingFailure } from '../../analysis/stalls.ts';
 import { readTransitions, type Transition } from '../../analysis/transitions.ts';
 import { minFailureDetectionMs, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
+import { describeSamplingGaps } from '../../prediction/probe-series.ts';
 import { type ProbeSample, RECORDING_FILE, type RecordingEntry } from '../../recording/entries.ts';
 import type { Recording } from '../../recording/recording.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf } from '../check.ts';
@@ -121,13 +122,12 @@ function buildStabilityCheck(
     const [first] = unexpected;
     const untested = [
       ...omitted,
+      ...describeSamplingGaps(lab),
       ...recording
         .entries('slowdown')
         .filter(({ timeUs }) => timeUs > startUs)
-        .map(
-          (s) =>
-            `outages and weight changes shorter than ${formatMs(s.intervalMs)}, during a wait of ${formatMs(s.durationMs)} in virtual time`,
-        ),
+        .map(({ intervalMs }) => formatMs(100 * Math.ceil(intervalMs / 100))) // similar waits share a line
+        .map((interval) => `outages and weight changes shorter than ${interval}, during long waits in virtual time`),
     ];
     return {
       verdict: passIf(!first),

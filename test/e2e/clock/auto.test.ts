@@ -1,0 +1,93 @@
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import type { Report } from '../../../src/verify/results/history.ts';
+import { type LabFile, runLab, spawnLab, writeLab } from '../../support/cli.ts';
+import { setUpLabSuite } from '../../support/docker.ts';
+
+const PREFIX = 'auto-';
+const VIP = '10.7.0.100';
+const folder = setUpLabSuite('clock-auto', (lab) => lab.startsWith(PREFIX));
+
+/** Writes a lab with one director. `rs1` has additional keys of that node. */
+function writeDirector(name: string, scenario: readonly unknown[], rs1: object = {}): string {
+  const nodes = {
+    client: { kind: 'client', lan: '10.7.0.48' },
+    lb: { kind: 'director', lan: '10.7.0.11' },
+    rs1: { kind: 'realserver', lan: '10.7.0.21', ...rs1 },
+    rs2: { kind: 'realserver', lan: '10.7.0.22' },
+  };
+  const services = { web: { vip: VIP, port: 80, mode: 'dr', reals: { rs1: 1, rs2: 1 } } };
+  const lab = { lab: PREFIX + name, segments: { lan: '10.7.0.0/24' }, nodes, services, scenario };
+  return writeLab(folder, lab as unknown as LabFile);
+}
+
+async function testLab(path: string, ...flags: readonly string[]) {
+  const { code, stdout, stderr } = await runLab(['test', path, '--json', '--report', `${path}-report`, ...flags]);
+  return { code, stderr, report: JSON.parse(stdout || '{}') as Report };
+}
+
+describe('a program that asks for something that the guest kernel lacks', () => {
+  it('makes the default clock repeat the lab in real time, where its rule breaks the failover', async () => {
+    const renderConf = (priority: number, notify = '') =>
+      `global_defs {\n  script_user root\n}\nvrrp_instance VI {\n  interface eth0\n  virtual_router_id 7\n  version 3\n  advert_int 0.5\n  priority ${priority}\n  virtual_ipaddress {\n    ${VIP}/24\n  }\n  ${notify}\n}\n`;
+    const director = { kind: 'director', serve: ['80/tcp'] };
+    const script = { '/etc/keepalived/master.sh': './master.sh' };
+    const nodes = {
+      client: { kind: 'client', lan: '10.7.0.48' },
+      lb1: { ...director, lan: '10.7.0.11', keepalived: './lb1.conf' },
+      lb2: { ...director, lan: '10.7.0.12', keepalived: './lb2.conf', files: script },
+    };
+    const scenario = [{ fault: 'kill:lb1' }];
+    const lab = { lab: `${PREFIX}notify`, segments: { lan: '10.7.0.0/24' }, nodes, scenario };
+    const path = writeLab(folder, lab as unknown as LabFile, {
+      'lb1.conf': renderConf(100),
+      'lb2.conf': renderConf(90, 'notify_master "/bin/sh /etc/keepalived/master.sh"'),
+      'master.sh': `iptables -A INPUT -d ${VIP} -p tcp -j DROP\nexit 0\n`,
+    });
+    const { code, stderr, report } = await testLab(path);
+    expect(report.realTimeReason, stderr).toMatch(/^iptables on lb2 asked for netfilter/);
+    expect(report.virtualTime).toBeUndefined();
+    expect(report.diagnoses[0]?.summary).toContain('-j DROP');
+    expect(code).toBe(1);
+  });
+
+  it.each([
+    ['nft list ruleset', 'nft on lb asked for netfilter'],
+    ['iptables-legacy -L', 'iptables-legacy on lb asked for netfilter'],
+    ['ipvsadm -A -t 10.7.0.101:80 -s twos', 'a program asked for the module ip_vs_twos'],
+  ])('ends a test with --clock virtual, although the failure of `%s` is ignored', async (command, message) => {
+    const path = writeDirector('refused', [{ run: { on: 'lb', command: `${command} || true` } }]);
+    expect(await testLab(path, '--clock', 'virtual')).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining(message),
+    });
+  });
+});
+
+describe('a change of 150 ms that nothing logs, long after the last event', () => {
+  const server = `-t ${VIP}:80 -r 10.7.0.21 -g`;
+  it.each([
+    ['service.available', `ip addr del ${VIP}/32 dev eth0`, `ip addr add ${VIP}/32 dev eth0`],
+    ['cluster.stable', `ipvsadm -e ${server} -w 0`, `ipvsadm -e ${server} -w 1`],
+  ])('fails %s at every moment', async (id, change, undo) => {
+    const scenario = [4, 4.13, 4.26].map((seconds) => ({
+      run: { on: 'lb', command: `sleep ${seconds}; ${change}; sleep 0.15; ${undo}; sleep 1` },
+    }));
+    const { stderr, report } = await testLab(writeDirector('brief', scenario));
+    const verdicts = report.results.flatMap((result) => (result.id === id ? result.verdict : []));
+    expect(verdicts, stderr).toEqual(['failed', 'failed', 'failed']);
+    expect(report.virtualTime).toBeDefined();
+  });
+});
+
+it('names the cause of a failed step at once, and keeps it when the run is interrupted', async () => {
+  const scenario = [{ contract: 'web' }, { run: { on: 'client', command: 'sleep 50' } }];
+  const path = writeDirector('interrupted', scenario, { sysctls: { 'net.ipv4.conf.all.arp_ignore': 0 } });
+  const { child, done } = spawnLab(['test', path, '--report', join(folder, 'interrupted')]);
+  child.stdout?.on('data', (chunk) => String(chunk).includes('likely cause') && child.kill('SIGINT'));
+  const { code, stdout } = await done;
+  expect(stdout).toMatch(
+    /^\[1\/2\] web forwards.*^ {2}likely cause On rs1, .*arp_ignore.*^Diagnosis of .*arp_ignore/ms,
+  );
+  expect(code).toBe(130);
+});
