@@ -22,6 +22,9 @@
 /* IPT_SO_GET_INFO and IP6T_SO_GET_INFO, with which the legacy iptables begins. */
 #define XTABLES_GET_INFO 64
 
+/* keepalived runs this command to learn the version. nft opens its socket even then. */
+#define NFT_VERSION "nft\0-v"
+
 #define LOAD(field) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, field))
 /* Skips `then` instructions if the loaded word has this value, and otherwise `otherwise`. */
 #define IF(value, then, otherwise) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, then, otherwise)
@@ -60,31 +63,34 @@ int watch_features(void) {
   return epoll_fd;
 }
 
-/* Reads the first line of a descriptor as a string, which is empty on an error. */
-static void read_line(int fd, char *text, size_t size) {
+/* Reads the first line of a descriptor as a string, which is empty on an error. Returns the result of read(2). */
+static ssize_t read_line(int fd, char *text, size_t size) {
   ssize_t n = read(fd, text, size - 1);
   text[n > 0 ? n : 0] = 0;
   text[strcspn(text, "\n")] = 0;
+  return n;
 }
 
-static void read_process_file(uint32_t pid, const char *name, char *text, size_t size) {
+static ssize_t read_process_file(uint32_t pid, const char *name, char *text, size_t size) {
   char path[64];
   snprintf(path, sizeof path, "/proc/%u/%s", pid, name);
   int fd = open(path, O_RDONLY | O_CLOEXEC);
-  read_line(fd, text, size);
+  ssize_t n = read_line(fd, text, size);
   close(fd);
+  return n;
 }
 
 static int read_system_call(struct missing_feature *out) {
   struct seccomp_notif call = {0};
-  char program[32], cgroup[32];
+  char program[32], cgroup[32], command[32];
   if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) < 0) return 0; /* a signal has interrupted it */
   read_process_file(call.pid, "comm", program, sizeof program);
   read_process_file(call.pid, "cgroup", cgroup, sizeof cgroup);
+  int prints_version = read_process_file(call.pid, "cmdline", command, sizeof command) == sizeof NFT_VERSION && memcmp(command, NFT_VERSION, sizeof NFT_VERSION) == 0;
   sscanf(cgroup, "0::/%u", &out->container);
   snprintf(out->text, sizeof out->text, "%s\n%s", program, call.data.args[2] == NETLINK_CONNECTOR ? "process events" : "netfilter");
   ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &(struct seccomp_notif_resp){.id = call.id, .flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE});
-  return 1;
+  return !prints_version;
 }
 
 int read_missing_feature(struct missing_feature *out) {

@@ -80,12 +80,18 @@ static int load_module(const char *request) {
   return is_loaded;
 }
 
-/* The kernel also asks for the name of every interface and generic netlink family that a program looks for, which no kernel has. */
+static int matches_any(const char *const *patterns, const char *text) {
+  while (*patterns && fnmatch(*patterns, text, 0) != 0) patterns++;
+  return *patterns != NULL;
+}
+
+/*
+ * The kernel also asks for names that no kernel has: any interface or generic netlink family that a program looks for, a
+ * protocol with its socket type before the protocol alone, and the port of a bridge as if it were a type of link.
+ */
 static int is_feature(const char *request) {
-  static const char *const patterns[] = {"net-*", "rtnl-link-*", "ip_vs_*", "tcp[-_]*", "fs-*", NULL};
-  for (const char *const *pattern = patterns; *pattern; pattern++)
-    if (fnmatch(*pattern, request, 0) == 0) return strstr(request, "-family-") == NULL;
-  return 0;
+  return matches_any((const char *[]){"net-*", "rtnl-link-*", "ip_vs_*", "tcp[-_]*", "fs-*", NULL}, request) &&
+         !matches_any((const char *[]){"*-family-*", "*-type-*", "*_slave", NULL}, request);
 }
 
 int main(int argc, char **argv) {
