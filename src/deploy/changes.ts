@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { Failure } from '../core/errors/failure.ts';
+import { Failure, getErrorMessage } from '../core/errors/failure.ts';
 import { parseJsonWithSchema } from '../core/util/parse-json.ts';
 import { scriptCommand, shellCommand } from '../core/util/shell.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
@@ -84,7 +84,7 @@ export const UNDO_TIMEOUT_MS = 60_000;
  * preserved.
  */
 export function createUndoFailure(lab: string, remaining: readonly string[], cause?: unknown): Failure {
-  const prefix = cause === undefined ? '' : `${cause instanceof Error ? cause.message : String(cause)}; `;
+  const prefix = cause === undefined ? '' : `${getErrorMessage(cause)}; `;
   return new Failure(
     cause instanceof Failure ? cause.kind : 'environment',
     'undo-failed',

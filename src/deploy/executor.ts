@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { getErrorMessage } from '../core/errors/failure.ts';
 import { ObservationError } from '../core/errors/observation-error.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { Clock } from '../core/util/clock.ts';
@@ -368,7 +369,7 @@ class ChangeTracker {
       if (this.#labRemoved?.aborted) return [];
       if (scope === 'step' && entry.outlastsStep) continue;
       await this.undo([entry]).catch((error: unknown) => {
-        const reason = error instanceof Error ? error.message : String(error);
+        const reason = getErrorMessage(error);
         remaining.unshift(`${describeJournalEntry(entry.change)} (${reason})`);
       });
     }

@@ -66,3 +66,8 @@ export function createStartFailure(problems: readonly StartProblem[], output: st
     hint ?? "see the output above, fix the node's setup script or configuration, and try again",
   );
 }
+
+/** Returns whether an error is one of `createStartFailure`. */
+export function isStartFailure(error: unknown): boolean {
+  return error instanceof Failure && ['node-setup-failed', 'nodes-not-up'].includes(error.reason);
+}

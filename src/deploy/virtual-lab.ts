@@ -6,7 +6,7 @@ import type { LabNode } from '../core/model/node.ts';
 import { KERNEL_PROGRAM, listStepFaults, type Step } from '../core/model/step.ts';
 import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
-import { KEEPALIVED } from '../nodes/keepalived/conf.ts';
+import { hasGeneratedConf, KEEPALIVED } from '../nodes/keepalived/conf.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
 import { getKernelRequirements } from '../nodes/provision/kernel-requirements.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
@@ -77,11 +77,12 @@ export async function startLabGuest(
   const memoryMb = GUEST_MEMORY_MB.base + GUEST_MEMORY_MB.perNode * lab.nodes.length;
   const images = [base, ...others] as const;
   const virtual = await startVirtualEngine(engine, { ...options, name: lab.name, images, memoryMb });
+  const loadsConf = lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile);
   virtual.guest.onMissingFeature = ({ container, program, feature }) => {
     const labels = virtual.findLabels(container);
     const node = lab.nodes.find(({ name }) => name === labels?.[LABEL.node]);
     // The fabric filters only bridges. A generated keepalived.conf asks only for rules that move IGMP reports off a VMAC.
-    if ((labels && !node) || (node && program === KEEPALIVED && !node.keepalived)) return;
+    if ((labels && !node) || (node && program === KEEPALIVED && hasGeneratedConf(node) && !loadsConf)) return;
     const subject = node ? `${program} on ${node.name}` : 'a program';
     const message = `${subject} asked for ${feature}, which the kernel of virtual time lacks`;
     virtual.guest.end(new GuestFailure('needs-real-time', message));

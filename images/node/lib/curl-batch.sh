@@ -22,6 +22,7 @@ $config
   set -- "$@" "$prefix$port"
 done
 [ -z "$summary" ] || trap 'summarize "${summary#=}" "$@"' EXIT
-curl --disable --silent --fail-early --config - << END
+# Once reopened, stderr is buffered. curl would otherwise write its results there one byte at a time.
+curl --disable --stderr /dev/stderr --silent --fail-early --config - << END
 $transfers
 END

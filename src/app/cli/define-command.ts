@@ -122,7 +122,7 @@ export const commonFlags = {
   clock: () => ({
     clock: flag(
       '--clock <clock>',
-      'Virtual time skips every wait, and is exact on a busy machine; `auto` uses it for each lab that supports it and gains from it (default: auto)',
+      'Virtual time skips every wait, and is exact on a busy machine; `auto` uses it for each lab that supports it (default: auto)',
     ).choices(CLOCK_CHOICES),
     seed: flag('--seed <n>', 'Repeat the run in virtual time that reported this seed').count(2 ** 32),
   }),

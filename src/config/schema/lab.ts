@@ -96,7 +96,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   ).optional(),
   kernel: kernelSchema.optional(),
   clock: enumSchema(
-    'Clock of `lab test` and `lab measure` (default auto). Virtual time skips every wait; `auto` uses it if the lab supports it and gains from it',
+    'Clock of `lab test` and `lab measure` (default auto). Virtual time skips every wait; `auto` uses it if the lab supports it',
     CLOCK_CHOICES,
   ).optional(),
   builds: buildsSchema.describe('Replacements for the programs bundled in the images').optional(),

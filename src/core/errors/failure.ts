@@ -50,3 +50,8 @@ export function environmentError(reason: string, message: string, hint?: string)
 
 /** The abort reason after Ctrl-C, a termination signal or a request to stop. */
 export const INTERRUPTED = new Failure('interrupted', 'interrupted', 'interrupted');
+
+/** Returns the message of anything that was thrown. */
+export function getErrorMessage(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -5,7 +5,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import { announcesVip, isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { mergeNodeConfigs, type NodeConfig, type NodeProgram } from '../base/node-config.ts';
-import { getCustomFrrChecks, hasMgmtd } from '../images/custom-build.ts';
+import { getCustomFrrChecks, hasMgmtd, resolveCustomBuild } from '../images/custom-build.ts';
 import {
   type AnnouncementSource,
   FRR_CONF,
@@ -115,7 +115,7 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
     };
   };
   // The bundled FRR is known to accept the generated files.
-  const checks = Object.keys(node.frr || lab.builds?.frr ? files : {}).map((file) => ({
+  const checks = Object.keys(node.frr || resolveCustomBuild('frr', lab.builds) ? files : {}).map((file) => ({
     program: integrated ? 'FRR' : posix.basename(file, '.conf'),
     file,
     command: ['vtysh', '-C', '-f', file],

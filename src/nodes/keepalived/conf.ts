@@ -409,13 +409,18 @@ export function buildKeepalivedSetup(lab: Lab, node: LabNode, dialect: Keepalive
   return { capabilities, files, programs: { [KEEPALIVED]: program } };
 }
 
+/** Returns whether keepalived is certain to start with the file that lvslab generates. A setup script can replace it. */
+export function hasGeneratedConf(node: LabNode): boolean {
+  return !node.keepalived && !node.setup && !node.files[KEEPALIVED_CONF];
+}
+
 /**
  * Returns the PID files that keepalived creates. With a custom configuration or setup script, only the main one is
  * certain: keepalived creates them all empty, then removes those of processes it does not need (`start_keepalived` in
  * core/main.c).
  */
 export function getKeepalivedPidFiles(lab: Lab, node: LabNode, dialect: KeepalivedDialect): readonly string[] {
-  if (node.keepalived || node.setup || node.files[KEEPALIVED_CONF]) return [KEEPALIVED_PID_FILE];
+  if (!hasGeneratedConf(node)) return [KEEPALIVED_PID_FILE];
   const { services, snat } = dialect.getScope(lab, node);
   return [
     KEEPALIVED_PID_FILE,

@@ -112,7 +112,7 @@ async function* readTurns(stream: AsyncIterable<Buffer>): AsyncGenerator<readonl
   let pending: Buffer = Buffer.alloc(0);
   const frames: Frame[] = [];
   for await (const chunk of stream) {
-    pending = Buffer.concat([pending, chunk]);
+    pending = pending.length > 0 ? Buffer.concat([pending, chunk]) : chunk;
     while (pending.length >= HEADER_BYTES && pending.length >= HEADER_BYTES + pending.readUInt32LE(20)) {
       const data = pending.subarray(HEADER_BYTES, HEADER_BYTES + pending.readUInt32LE(20));
       const type = String.fromCharCode(pending.readUInt32LE(8));

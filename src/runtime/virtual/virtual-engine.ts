@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { constants } from 'node:os';
 import { PassThrough, type Readable } from 'node:stream';
+import { getErrorMessage } from '../../core/errors/failure.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { ContainerRequirements, ImageDetails } from '../../core/model/node.ts';
 import type { Clock } from '../../core/util/clock.ts';
@@ -14,7 +15,7 @@ import { forEachLine } from '../engine/line-reader.ts';
 import { raceWithAbort, readContainerLog, runToCompletion } from '../engine/streams.ts';
 import type { Swarm } from '../engine/swarm.ts';
 import { isFullCaptureCommand } from '../fabric/capture.ts';
-import { Guest, type Job } from './guest.ts';
+import { Guest, GuestFailure, type Job } from './guest.ts';
 
 export interface GuestOptions {
   /** The name of the lab, for the container's name and label. */
@@ -50,6 +51,7 @@ const MAX_LOG_LINES = 200_000;
 /**
  * Boots a guest kernel with virtual time in a container, and returns an engine whose containers run in it. The container has
  * no network and no mounts. It is removed by `shutDown`, or by itself when this process exits.
+ * @throws GuestFailure if the engine cannot start it.
  */
 export async function startVirtualEngine(host: Engine, options: GuestOptions): Promise<VirtualEngine> {
   const { name, images, memoryMb, seed, timeoutMs } = options;
@@ -87,7 +89,7 @@ export async function startVirtualEngine(host: Engine, options: GuestOptions): P
     return new VirtualEngine(host, guest, images, removeAll);
   } catch (error) {
     await removeAll().catch(() => undefined); // the first error is the one to report
-    throw error;
+    throw new GuestFailure('guest-not-started', `the guest with virtual time did not start: ${getErrorMessage(error)}`);
   }
 }
 

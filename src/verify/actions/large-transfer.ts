@@ -73,7 +73,7 @@ export function getPaddingOptions(service: Service, bytes: number): RequestOptio
   return speaksHttp(service) ? { headerBytes: bytes } : { postBytes: bytes };
 }
 
-/** Downloads and uploads large payloads. curl can exit while an upload is still in its socket, so this waits for it. */
+/** Downloads and uploads large payloads. The client can exit while an upload is still in its socket, so this waits for it. */
 async function transfer(testbed: Testbed, service: Service, options: RequestOptions): Promise<LargeTransfer> {
   const { lab } = testbed;
   const payloadBytes =

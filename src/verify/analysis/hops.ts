@@ -81,13 +81,14 @@ export function traceConnections(
     const source = `${frame.src} ${frame.srcPort}`;
     const known = origins.get(source);
     const answered = known ? undefined : origins.get(`${frame.dst} ${frame.dstPort}`);
-    if (answered) return { ...hop, origin: answered, isReply: true };
+    // Object spread would take most of the time here.
+    if (answered) return { frame, from, to, origin: answered, isReply: true };
     // An SCTP request is a DATA chunk, which is followed without its handshake.
     const isFirst = opensFlow(frame) || (!known && hasChunk(frame, 'data'));
-    if (!isFirst) return { ...hop, origin: known ?? frame, isReply: false };
+    if (!isFirst) return { frame, from, to, origin: known ?? frame, isReply: false };
     const received = takeReceivedRequest(capture.lab, waiting.get(from) ?? [], hop);
     const origin = received?.origin ?? (known && !reusesPort(known, frame) ? known : frame);
-    const request = { ...hop, origin, isReply: false };
+    const request = { frame, from, to, origin, isReply: false };
     if (received || ports.includes(frame.dstPort)) {
       origins.set(source, origin);
       waiting.get(to)?.push(request);

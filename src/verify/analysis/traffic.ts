@@ -244,7 +244,14 @@ export function traceService(
     // A director that is also a real server forwards the replies of the others.
     .filter(({ from, origin }) => !isDirector(lab, from) || servers.get(origin) === from);
   const addServers = (list: readonly ConnectionHop[]) =>
-    list.map((hop) => ({ ...hop, server: servers.get(hop.origin) }));
+    list.map(({ frame, from, to, origin, isReply }) => ({
+      frame,
+      from,
+      to,
+      origin,
+      isReply,
+      server: servers.get(origin),
+    }));
   return {
     hops: addServers(hops),
     arrivals: addServers(arrivals),
@@ -327,6 +334,7 @@ export function readRequests(
 ): readonly RequestResult[] {
   if (!isVirtualService(service)) return batch.requests;
   const { oneWay, identifiesServer } = getServiceApp(service);
+  if (!oneWay && identifiesServer && batch.requests.every(({ source }) => source)) return batch.requests;
   const packets = recording.packets(batch);
   const { hops, arrivals } = traceService(recording, service, packets);
   const arrivalsByKey = new Map(oneWay || !identifiesServer ? arrivals.map((hop) => [getFlowKey(hop.frame), hop]) : []);

@@ -60,7 +60,7 @@ export function isSameSeries(a: ProbeSeries, b: ProbeSeries): boolean {
 
 /**
  * Returns the time between a series' requests. Of the `urgent` ones, each client probes the first at full rate, and
- * shares that rate among the others. So it does among all the rest, which keeps the load low with many services.
+ * shares that rate among the others. The series that are not urgent get the background rate.
  */
 export function getProbeIntervalMs(
   all: readonly ProbeSeries[],
@@ -93,24 +93,22 @@ function getShape(service: Service): string {
   return JSON.stringify([vip, protocol, app, mode, scheduler, persistence, health?.probe.kind, servers]);
 }
 
-const sampledByLab = new WeakMap<Lab, ReadonlySet<string>>();
-
-/** Returns the names of the services that fault steps only sample, because an earlier one of many has the same shape. */
-export function listSampledServices(lab: Lab): ReadonlySet<string> {
-  const findSampled = (services: readonly Service[]) => {
-    const tested = new Set(services.length > MANY_SERVICES ? uniqueBy(services, getShape) : services);
-    return new Set(services.flatMap((service) => (tested.has(service) ? [] : service.name)));
-  };
-  const names = sampledByLab.get(lab) ?? findSampled(listServices(lab));
-  sampledByLab.set(lab, names);
-  return names;
+/**
+ * Returns the names of the services that a step only samples, because an earlier one of many has the same shape. A step
+ * tests in full the services that it names, and all if it says what must happen to their connections.
+ */
+export function listSampledServices(lab: Lab, step: Step): readonly string[] {
+  const services = listServices(lab);
+  if (step.kind !== 'fault' || (step.flow ?? step.failback?.flow) || services.length <= MANY_SERVICES) return [];
+  const tested = new Set(uniqueBy(services, getShape));
+  return services.filter((s) => !tested.has(s) && !step.services?.includes(s.name)).map(({ name }) => name);
 }
 
 /** Describes what a test can miss because a lab has many services. */
 export function describeSamplingGaps(lab: Lab): readonly string[] {
   const all = listProbeSeries(lab);
   const gapMs = Math.max(0, ...uniqueBy(all, (s) => s.client).map((s) => getBackgroundIntervalMs(all, s.client)));
-  const sampled = lab.scenario.some(({ kind }) => kind === 'fault') ? listSampledServices(lab).size : 0;
+  const sampled = new Set(lab.scenario.flatMap((step) => listSampledServices(lab, step))).size;
   const total = listServices(lab).length;
   return [
     gapMs > BACKGROUND_INTERVAL_MS &&

@@ -4,7 +4,7 @@ import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import type { Damage } from './damage.ts';
 import { describePhase, getAddedLatencyMs, type Phase, withoutDisabledParts } from './phases.ts';
-import { isSameSeries, listAllSeries } from './probe-series.ts';
+import { isSameSeries, listAllSeries, listSampledServices } from './probe-series.ts';
 
 /** A state in which a lab has settled, as far as the scenario shows it. */
 export interface State {
@@ -15,6 +15,10 @@ export interface State {
   readonly isAsDeclared: boolean;
   /** Whether every real server that was in service before the step must still be, unless a fault affects it. */
   readonly keepsServers: boolean;
+  /** Whether the state is one of a fault step. */
+  readonly followsFault: boolean;
+  /** The names of the services that get only a few requests, because others of their shape are tested in full. */
+  readonly sampledServices: readonly string[];
   /** Ends the sentence of an expectation, such as " while lb1 is killed". Empty for the healthy lab. */
   readonly description: string;
   readonly addedLatencyMs: number;
@@ -30,6 +34,8 @@ export function createHealthyState(lab: Lab, isAsDeclared = true): State {
     faults: [],
     isAsDeclared,
     keepsServers: false,
+    followsFault: false,
+    sampledServices: [],
     description: '',
     addedLatencyMs: 0,
     degraded: [],
@@ -48,6 +54,8 @@ export function predictState(initial: State, phase: Phase, damage: readonly Dama
     faults,
     isAsDeclared: initial.isAsDeclared && keepsServers,
     keepsServers,
+    followsFault: true,
+    sampledServices: listSampledServices(initial.lab, phase.step),
     description: ` ${describePhase(phase)}`,
     addedLatencyMs: getAddedLatencyMs(phase.active),
     degraded: [

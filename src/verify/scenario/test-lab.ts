@@ -2,7 +2,7 @@ import { addAbortListener, setMaxListeners } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Failure, usageError } from '../../core/errors/failure.ts';
+import { Failure, getErrorMessage, usageError } from '../../core/errors/failure.ts';
 import { type CheckResult, countResults, type Diagnosis, type EventSink } from '../../core/events.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -20,6 +20,7 @@ import type { RunningLab } from '../../deploy/lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
+import { isStartFailure } from '../../deploy/start-failure.ts';
 import { startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { EngineError, retryWhileEngineDown } from '../../runtime/engine/engine-error.ts';
@@ -200,12 +201,15 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
       runTest(engine, tested, { ...session, signal, labRemoved: labRemoved.signal }),
     ).finally(() => keepsRunning && setLabCpuWeight(engine, tested, 1));
   });
-  if (virtual?.guest.ended.aborted && run.clock === 'auto' && !signal.aborted) {
+  if (virtual?.guest.ended.aborted) failure = virtual.guest.ended.reason;
+  // A node that does not start may depend on the kernel, for example on a sysctl. Only real time can blame the lab.
+  const mayNeedRealTime = virtual?.guest.ended.aborted || failure instanceof GuestFailure || isStartFailure(failure);
+  if (run.clock === 'auto' && mayNeedRealTime && !signal.aborted) {
     fabricWatch.abort();
     releaseLock?.();
     evidence.close();
-    await virtual.shutDown();
-    throw virtual.guest.ended.reason;
+    await attempt(() => virtual?.shutDown());
+    throw new GuestFailure('needs-real-time', redactor.redact(getErrorMessage(failure)));
   }
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));
@@ -270,7 +274,7 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   }
   report = { ...report, ms: performance.now() - startMs };
   if (failure && !interrupted) {
-    const error = redactor.redact(failure instanceof Error ? failure.message : String(failure));
+    const error = redactor.redact(getErrorMessage(failure));
     report = { ...report, error, errorKind: failure instanceof Failure ? failure.kind : 'environment' };
   }
   if (run.cell !== undefined) report = { ...report, cell: run.cell };

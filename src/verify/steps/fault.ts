@@ -310,8 +310,9 @@ function createProbeStartAction(lab: Lab, { phase, damages }: PhasePlan): Action
     ];
     const addedLatencyMs = getAddedLatencyMs(heals ? [phase, ...active] : active);
     await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs });
+    const sampled = listSampledServices(lab, step);
     const holding = damages
-      .filter((d) => d.isSelected && !d.continues && (step.flow || !listSampledServices(lab).has(d.service.name)))
+      .filter((d) => d.isSelected && !d.continues && !sampled.includes(d.service.name))
       .slice(0, step.flow ? undefined : MAX_HOLDING_SERIES);
     await holdConnectionsOpen(
       testbed,

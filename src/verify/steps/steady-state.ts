@@ -28,7 +28,7 @@ import { buildStandbyCheck, buildSyncGroupChecks } from '../checks/redundancy/ad
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/routes.ts';
 import { listFaultNodes } from '../prediction/phases.ts';
-import { isSameSeries, listSampledServices } from '../prediction/probe-series.ts';
+import { isSameSeries } from '../prediction/probe-series.ts';
 import type { State } from '../prediction/state.ts';
 import type { Recording } from '../recording/recording.ts';
 
@@ -124,14 +124,13 @@ function planServiceChecks(
   state: State,
   extend: ServiceExtension | undefined,
 ): readonly Stage[] {
-  const isFirstState = state.description === '';
-  const isSampled = !isFirstState && listSampledServices(lab).has(service.name);
+  const isSampled = state.sampledServices.includes(service.name);
   const count = limitRequestCount(service, isSampled ? countSampleRequests(service) : REQUESTS_PER_BATCH);
   const send: Action<readonly RequestBatch[]> = {
     name: 'send requests',
     run: async (testbed) => {
       if (state.faults.length === 0) await recordBaseline(testbed, service);
-      return sendToEveryPort(testbed, service, { count, usesCurl: isFirstState });
+      return sendToEveryPort(testbed, service, { count, usesCurl: !state.followsFault });
     },
   };
   const responds = buildResponseCheck(service, send, state, count);

@@ -10,7 +10,7 @@ import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getPhases, listPhaseChecks } from '../../support/phases.ts';
 
 /** Builds a lab whose services differ only in their port, except that the last has another server. */
-function createLab(count: number) {
+function createLab(count: number, stepKey = '') {
   const formatService = (_: unknown, i: number) =>
     `  s${i}: { vip: 10.0.0.100, port: ${80 + i}, mode: dr, reals: { rs1: 1, ${i === count - 1 ? 'rs3' : 'rs2'}: 1 } }`;
   return labFromYaml(`lab: many
@@ -25,6 +25,7 @@ services:
 ${Array.from({ length: count }, formatService).join('\n')}
 scenario:
   - fault: drain:rs1
+    ${stepKey}
 `);
 }
 
@@ -41,7 +42,15 @@ describe('a lab with many services', () => {
     expect(describeSamplingGaps(lab)[0]).toEqual(gap && expect.stringContaining(gap));
   });
 
-  it('samples nothing up to eight services', () => expect(listSampledServices(createLab(8)).size).toBe(0));
+  it.each([
+    [8, '', []],
+    [9, '', ['s1', 's2', 's3', 's4', 's5', 's6', 's7']],
+    [9, 'service: s3', ['s1', 's2', 's4', 's5', 's6', 's7']],
+    [9, 'flow: survives', []],
+  ])('of %i samples in a step with "%s" the services %j', (count, key, expected) => {
+    const lab = createLab(count, key);
+    expect(lab.scenario.flatMap((step) => listSampledServices(lab, step))).toEqual(expected);
+  });
 
   it('requests every service during a fault, and tests one of each shape in full', () => {
     const lab = createLab(9);

@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <string.h>
+#include <time.h>
 
 #include "../common/die.h"
 #include "netctl.h"
@@ -20,10 +21,18 @@ struct reply_format {
   unsigned char type;
 };
 
+static long now_ms(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
 static int wait_for_reply(int fd, struct reply_format format, const struct ip_address *target) {
   unsigned char reply[256];
-  for (ssize_t len; poll(&(struct pollfd){fd, POLLIN, 0}, 1, REPLY_TIMEOUT_MS) > 0 && (len = recv(fd, reply, sizeof reply, 0)) >= 0;)
-    if ((size_t)len >= format.address_offset + target->len && reply[format.type_offset] == format.type &&
+  /* Other packets must not prolong the wait. */
+  long left_ms = REPLY_TIMEOUT_MS, deadline_ms = now_ms() + left_ms;
+  for (; left_ms > 0 && poll(&(struct pollfd){fd, POLLIN, 0}, 1, (int)left_ms) > 0; left_ms = deadline_ms - now_ms())
+    if (recv(fd, reply, sizeof reply, 0) >= (ssize_t)(format.address_offset + target->len) && reply[format.type_offset] == format.type &&
         memcmp(reply + format.address_offset, target->bytes, target->len) == 0)
       return 1;
   return 0;

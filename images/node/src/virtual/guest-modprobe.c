@@ -53,12 +53,12 @@ static void resolve_alias(const char *request, char name[MAX_NAME]) {
 
 /* Loads the last of some paths first, and returns whether all are loaded. */
 static int load_files(char *paths) {
-  char *path = strsep(&paths, ": "), name[MAX_NAME], prefix[MAX_NAME + 2];
+  char *path = strsep(&paths, ": "), name[MAX_NAME], state_path[MAX_NAME], prefix[MAX_NAME + 2];
   if (paths && !load_files(paths)) return 0;
   if (!*path) return 1;
   get_module_name(path, strlen(path), name);
-  snprintf(prefix, sizeof prefix, "/sys/module/%.100s/initstate", name);
-  if (access(prefix, F_OK) == 0) return 1;
+  snprintf(state_path, sizeof state_path, "/sys/module/%.100s/initstate", name);
+  if (access(state_path, F_OK) == 0) return 1;
   struct buf command_line = read_text("/proc/cmdline");
   snprintf(prefix, sizeof prefix, " %s.", name);
   char *setting = strstr(command_line.data, prefix), *parameter = setting ? setting + strlen(prefix) : NULL;

@@ -25,6 +25,7 @@ const flags = {
   ...commonFlags.lab(),
   allowOutside: commonFlags.allowOutside(),
   timeout: commonFlags.timeout(),
+  clock: commonFlags.clock().clock,
 };
 
 /**
@@ -175,7 +176,8 @@ async function buildAndTest({
     );
   for (const tag of getCustomImageTags(lab)) if (!(await session.engine.hasImage(tag))) images.add(tag);
   const { report } = await withTemporaryFolder('bisect', (report) => {
-    const run = { lab, argument, alreadyRunning, report, keep: false, bail: false, bootTimeoutMs: options.timeout };
+    const { clock, timeout: bootTimeoutMs } = options;
+    const run = { lab, argument, alreadyRunning, report, keep: false, bail: false, clock, bootTimeoutMs };
     return testUntilConclusive(session.engine, run, INCONCLUSIVE_RETRIES, () => undefined, session.signal);
   });
   return classifyCommit(report, options.check);

@@ -34,7 +34,7 @@ export const exploreCommand = defineCommand({
     pairs: flag('--no-pairs', 'Try only single faults'),
     clock: flag(
       '--clock <clock>',
-      'The clock of every run; `auto` is virtual time if the lab supports it and gains from it (default: auto)',
+      'The clock of every run; `auto` is virtual time if the lab supports it (default: auto)',
     ).choices(CLOCK_CHOICES),
     seed: flag('--seed <n>', 'Repeat the exploration that reported this seed').count(2 ** 32),
     jobs: commonFlags.jobs('faults to try'),

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { commandError, INTERRUPTED } from '../../../core/errors/failure.ts';
+import { commandError, getErrorMessage, INTERRUPTED } from '../../../core/errors/failure.ts';
 import type { Event } from '../../../core/events.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
 import { withTemporaryFolder } from '../../../core/util/folders.ts';
@@ -89,7 +89,7 @@ function getMachineName(): string {
 /** Runs `work` without output. Sends its error as a message before rethrowing it, so that the collector does not wait forever. */
 async function withTaskSession(send: SendMessage, work: (session: CommandSession) => Promise<void>): Promise<void> {
   await withSession({ quiet: true }, work).catch((error: unknown) => {
-    send({ type: 'error', reason: error instanceof Error ? error.message : String(error) });
+    send({ type: 'error', reason: getErrorMessage(error) });
     throw error;
   });
 }

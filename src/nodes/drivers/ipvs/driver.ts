@@ -37,7 +37,7 @@ import {
   validateCustomKeepalived,
   validateKeepalivedBuild,
 } from '../../images/custom-build.ts';
-import { buildKeepalivedSetup, KEEPALIVED, KEEPALIVED_CONF } from '../../keepalived/conf.ts';
+import { buildKeepalivedSetup, hasGeneratedConf, KEEPALIVED, KEEPALIVED_CONF } from '../../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../../keepalived/versions.ts';
 import {
   type BalancerAdmin,
@@ -129,12 +129,7 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
     .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
     .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
   // The bundled keepalived is known to accept a generated file.
-  const needsCheck =
-    node.keepalived ??
-    node.files[KEEPALIVED_CONF] ??
-    node.setup ??
-    node.builds ??
-    resolveCustomBuild('keepalived', lab.builds);
+  const needsCheck = !hasGeneratedConf(node) || node.builds || resolveCustomBuild('keepalived', lab.builds);
   const strictness = node.allowsConfigErrors ? 'lenient' : 'strict';
   const command = scriptCommand('check-keepalived', strictness, ...getConfigIdOptions(node));
   return {

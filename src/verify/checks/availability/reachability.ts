@@ -184,7 +184,7 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
 export function planProxiedServersCheck(
   service: BlackBoxService,
   earlier: ActionRef<Batches>,
-  { lab, faults, isAsDeclared }: State,
+  { lab, faults, isAsDeclared, sampledServices }: State,
 ): Stage {
   const affected = faults.flatMap(listFaultNodes);
   const recoveryMs = lab.proxyTimers?.recoveryMs ?? 0;
@@ -200,7 +200,8 @@ export function planProxiedServersCheck(
       const [first] = recording.result(earlier).value;
       // A proxy may choose a server by the client's address, unless one client has reached several.
       const responders = getRespondingServers(first?.requests ?? []);
-      if (first && new Set(responders).size > 1 && !listMissed(recording, responders)[0]) return first;
+      const isEnough = new Set(responders).size > 1 && !listMissed(recording, responders)[0];
+      if (first && isEnough && sampledServices.includes(service.name)) return first;
       return service.servers ? sendFromNewClients(testbed, service, SOURCE_ADDRESS_COUNT) : sendBatch(testbed, service);
     },
   };
