@@ -10,10 +10,9 @@ import { getNode, requireDefined } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { scriptCommand } from '../core/util/shell.ts';
 import { getDriver } from '../nodes/drivers/index.ts';
-import { resolveProgramOverride } from '../nodes/images/custom-build.ts';
-import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
+import { getImageTag, isCustomImage, NODE_IMAGE } from '../nodes/images/images.ts';
 import { restoreSourcePaths } from '../nodes/keepalived/source-paths.ts';
-import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
+import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
 import { buildNodeFiles } from '../nodes/provision/files.ts';
 import { getMissingFeatureHint } from '../nodes/provision/kernel-requirements.ts';
 import type { ContainerSpec, Engine } from '../runtime/engine/engine.ts';
@@ -187,7 +186,7 @@ export class PlanRunner {
   #getEntrypoint(node: LabNode): readonly string[] {
     // A guest with virtual time has the default sysctls already.
     if (this.#engine.clock.isVirtual) return [];
-    return scriptCommand(node.container ? 'shared-network' : 'private-network');
+    return node.container ? scriptCommand('shared-network') : scriptCommand('private-network');
   }
 
   /** Returns the ID of the user's container whose network a node shares, if any. Starts it if the node has an image. */
@@ -247,7 +246,7 @@ export class PlanRunner {
         if (state === 'ready') this.#reportProgress(name, 'ready');
         else if (state === 'late')
           addProblem({ node: name, detail: `not ready after ${this.#bootTimeoutMs / 1000} s`, origin: 'lab' });
-        else addProblem(parseStartProblem(getNode(this.#lab, name), reason.join(' '), this.#hasCustomKernel(name)));
+        else addProblem(this.#parseProblem(getNode(this.#lab, name), reason.join(' ')));
       }
     };
     const maxBooting = await getNodeConcurrency(this.#engine, names.length);
@@ -317,8 +316,9 @@ export class PlanRunner {
     return createStartFailure(redacted, redact(output), reason && redact(reason));
   }
 
-  #hasCustomKernel(node: string): boolean {
-    return this.#kernels.get(node) === CUSTOMIZABLE_KERNEL && !!resolveProgramOverride('qemu', this.#lab.builds);
+  #parseProblem(node: LabNode, reason: string): StartProblem {
+    const kernelImage = this.#getKernel(node).image?.(NODE_IMAGE, this.#lab.builds) ?? NODE_IMAGE;
+    return parseStartProblem(node, reason, isCustomImage(kernelImage));
   }
 
   #getKernel({ name }: LabNode) {

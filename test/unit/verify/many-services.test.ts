@@ -24,8 +24,7 @@ nodes:
 services:
 ${Array.from({ length: count }, formatService).join('\n')}
 scenario:
-  - fault: drain:rs1
-    ${stepKey}
+  - fault: { inject: drain:rs1, ${stepKey} }
 `);
 }
 
