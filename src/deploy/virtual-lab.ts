@@ -17,8 +17,25 @@ import { ensureLabImages } from './lifecycle.ts';
 
 /** The kernel features that the guest lacks. */
 const MISSING_FEATURES: readonly OptionalKernelFeature[] = ['netfilter', 'processes', 'twos'];
+/** A director's own kernel is the same build as the guest's, so real time alone would not supply these. */
+const NEEDS_BY_FEATURE: Readonly<Record<string, OptionalKernelFeature>> = {
+  netfilter: 'netfilter',
+  'process events': 'processes',
+  'the module ip_vs_twos': 'twos',
+};
 /** The guest's memory is allocated on demand. */
 const GUEST_MEMORY_MB = { base: 512, perNode: 128 };
+
+/** A program has asked for something that the guest's kernel lacks. */
+export class MissingFeatureFailure extends GuestFailure {
+  /** The lab with the `needs` that give the program's node a suitable kernel in real time. */
+  readonly realTimeLab: Lab;
+
+  constructor(message: string, realTimeLab: Lab) {
+    super('needs-real-time', message, 'use `--clock auto`, which repeats the lab in real time on a suitable kernel');
+    this.realTimeLab = realTimeLab;
+  }
+}
 
 /** Returns why a lab cannot be tested in virtual time, as far as its files show that. Undefined if it can. */
 export function explainRealTimeNeed(lab: Lab): string | undefined {
@@ -55,7 +72,7 @@ export function withSharedKernel(lab: Lab): Lab {
 
 /**
  * Boots a guest with virtual time that has the images of a lab, which it builds if necessary. The guest ends with a
- * GuestFailure as soon as a node asks for something that its kernel lacks.
+ * MissingFeatureFailure as soon as a node asks for something that its kernel lacks.
  * @throws UnsupportedLabError if the lab or the engine needs real time.
  */
 export async function startLabGuest(
@@ -77,17 +94,33 @@ export async function startLabGuest(
   const memoryMb = GUEST_MEMORY_MB.base + GUEST_MEMORY_MB.perNode * lab.nodes.length;
   const images = [base, ...others] as const;
   const virtual = await startVirtualEngine(engine, { ...options, name: lab.name, images, memoryMb });
-  const loadsConf = lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile);
   virtual.guest.onMissingFeature = ({ container, program, feature }) => {
     const labels = virtual.findLabels(container);
     const node = lab.nodes.find(({ name }) => name === labels?.[LABEL.node]);
-    // The fabric filters only bridges. A generated keepalived.conf asks only for rules that move IGMP reports off a VMAC.
-    if ((labels && !node) || (node && program === KEEPALIVED && hasGeneratedConf(node) && !loadsConf)) return;
-    const subject = node ? `${program} on ${node.name}` : 'a program';
-    const message = `${subject} asked for ${feature}, which the kernel of virtual time lacks`;
-    virtual.guest.end(new GuestFailure('needs-real-time', message));
+    // The fabric filters only bridges.
+    if ((labels && !node) || (node && program === KEEPALIVED && filtersOnlyIgmp(lab, node))) return;
+    const message = `${program || 'a program'}${node ? ` on ${node.name}` : ''} asked for ${feature}, which the kernel of virtual time lacks`;
+    // What keepalived depends on is known from its configuration.
+    const need = program === KEEPALIVED ? undefined : NEEDS_BY_FEATURE[feature];
+    virtual.guest.end(new MissingFeatureFailure(message, need ? withNeed(lab, node, need) : lab));
   };
   return virtual;
+}
+
+/** Returns whether keepalived wants netfilter only for the rules that move IGMP reports off a virtual MAC. */
+function filtersOnlyIgmp(lab: Lab, node: LabNode): boolean {
+  return (
+    hasGeneratedConf(node) &&
+    !lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile) &&
+    lab.vrrp.some(({ vmac, members }) => members.some((m) => m.node === node.name && (vmac ?? m.ipvlan)))
+  );
+}
+
+/** Adds a need to a node. All directors get it if that is one of them or unknown: a backup runs the same scripts later. */
+function withNeed(lab: Lab, node: LabNode | undefined, need: OptionalKernelFeature): Lab {
+  const isAffected = (other: LabNode) =>
+    node && node.kind !== 'director' ? other === node : other.kind === 'director';
+  return { ...lab, nodes: lab.nodes.map((n) => (isAffected(n) ? { ...n, needs: [...n.needs, need] } : n)) };
 }
 
 /** Returns why an engine cannot run a guest with virtual time. Undefined if it can. */

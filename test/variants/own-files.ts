@@ -197,7 +197,7 @@ const PAGE_SERVICE = renderVirtualServer().replaceAll(
 );
 
 const KEEPALIVED_CASES: readonly Case[] = [
-  { title: 'statements without effect pass', files: OBSOLETE, code: 0, stdout: 'lvs_id' },
+  { title: 'statements without effect pass', live: true, files: OBSOLETE, code: 0, stdout: 'lvs_id' },
   {
     title: 'statements without effect fail with --strict',
     live: true,

@@ -47,6 +47,9 @@ const MIN_DATE_SECONDS = 1_790_000_000;
 const KERNEL_OVERHEAD_MB = 256;
 /** A node that prints more lines than this loses the oldest, as with the engine's log rotation. */
 const MAX_LOG_LINES = 200_000;
+/** The guest cannot watch paths, but sysctl(8) and the shells name the file that they miss. */
+const MISSING_NETFILTER_SYSCTL =
+  /\/proc\/sys\/net\/(?:netfilter\/|nf_|bridge\/)\S*: (?:No such file|Directory nonexistent)/;
 
 /**
  * Boots a guest kernel with virtual time in a container, and returns an engine whose containers run in it. The container has
@@ -196,6 +199,8 @@ export class VirtualEngine implements Engine {
       const line = `${new Date(Math.floor(timeUs / 1000)).toISOString().slice(0, -1)}${fraction}Z ${text}\n`;
       if (container.log.push(line) > MAX_LOG_LINES) container.log.splice(0, MAX_LOG_LINES / 2);
       container.events.emit('line', line);
+      if (MISSING_NETFILTER_SYSCTL.test(text))
+        this.guest.onMissingFeature({ container: job.id, program: '', feature: 'netfilter' });
     });
     void job.exit.then(() => Object.assign(container, { state: 'exited', isPaused: false }).events.emit('exit'));
   }

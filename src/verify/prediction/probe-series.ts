@@ -114,7 +114,7 @@ export function describeSamplingGaps(lab: Lab): readonly string[] {
     gapMs > BACKGROUND_INTERVAL_MS &&
       `outages of a single service that are shorter than ${formatMs(gapMs)}: ${total} services share the probe`,
     sampled > 0 &&
-      `full-size packets and held connections of ${sampled} of ${total} services during faults: each has the VIP, protocol and servers of one that is tested`,
+      `curl, other client addresses, full-size packets and held connections for ${sampled} of ${total} services during faults: each gets a few requests, and has the VIP, protocol and servers of one that is tested in full`,
   ].flatMap((text) => text || []);
 }
 

@@ -15,8 +15,8 @@ export interface State {
   readonly isAsDeclared: boolean;
   /** Whether every real server that was in service before the step must still be, unless a fault affects it. */
   readonly keepsServers: boolean;
-  /** Whether the state is one of a fault step. */
-  readonly followsFault: boolean;
+  /** Whether a step has healed all its faults. */
+  readonly isRecovered: boolean;
   /** The names of the services that get only a few requests, because others of their shape are tested in full. */
   readonly sampledServices: readonly string[];
   /** Ends the sentence of an expectation, such as " while lb1 is killed". Empty for the healthy lab. */
@@ -34,7 +34,7 @@ export function createHealthyState(lab: Lab, isAsDeclared = true): State {
     faults: [],
     isAsDeclared,
     keepsServers: false,
-    followsFault: false,
+    isRecovered: false,
     sampledServices: [],
     description: '',
     addedLatencyMs: 0,
@@ -54,7 +54,7 @@ export function predictState(initial: State, phase: Phase, damage: readonly Dama
     faults,
     isAsDeclared: initial.isAsDeclared && keepsServers,
     keepsServers,
-    followsFault: true,
+    isRecovered: faults.length === 0,
     sampledServices: listSampledServices(initial.lab, phase.step),
     description: ` ${describePhase(phase)}`,
     addedLatencyMs: getAddedLatencyMs(phase.active),

@@ -21,7 +21,7 @@ import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycl
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
 import { isStartFailure } from '../../deploy/start-failure.ts';
-import { startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
+import { MissingFeatureFailure, startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { EngineError, retryWhileEngineDown } from '../../runtime/engine/engine-error.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
@@ -107,14 +107,7 @@ export async function testLab(
   const clock = await chooseClock(host, lab, requested, alreadyRunning || requested.keep);
   const report = requested.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
   const run = { ...requested, lab, clock, report, earlierAttempts };
-  try {
-    return await testOnClock(host, run, emit, signal);
-  } catch (error) {
-    if (!(error instanceof GuestFailure)) throw error;
-    const [realTimeReason = ''] = error.message.split('\n');
-    emit({ type: 'retry', lab: lab.name, reason: realTimeReason, inRealTime: true });
-    return testOnClock(host, { ...run, clock: 'real', realTimeReason }, emit, signal);
-  }
+  return testOnClock(host, run, emit, signal);
 }
 
 /** A test whose clock and report folder have been chosen. */
@@ -124,7 +117,7 @@ interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
   readonly earlierAttempts: readonly Report[];
 }
 
-/** @throws GuestFailure if the clock is `auto` and the lab needs real time. Other errors are part of the outcome. */
+/** With the clock `auto`, starts again in real time if the guest may be the reason for a failure. */
 async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signal: AbortSignal): Promise<TestOutcome> {
   const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs, previousReports, earlierAttempts, realTimeReason } =
     run;
@@ -209,7 +202,10 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
     releaseLock?.();
     evidence.close();
     await attempt(() => virtual?.shutDown());
-    throw new GuestFailure('needs-real-time', redactor.redact(getErrorMessage(failure)));
+    const [reason = ''] = redactor.redact(getErrorMessage(failure)).split('\n');
+    emit({ type: 'retry', lab: lab.name, reason, inRealTime: true });
+    const realTimeLab = failure instanceof MissingFeatureFailure ? failure.realTimeLab : run.lab;
+    return testOnClock(host, { ...run, lab: realTimeLab, clock: 'real', realTimeReason: reason }, emit, signal);
   }
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));

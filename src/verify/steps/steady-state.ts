@@ -130,7 +130,8 @@ function planServiceChecks(
     name: 'send requests',
     run: async (testbed) => {
       if (state.faults.length === 0) await recordBaseline(testbed, service);
-      return sendToEveryPort(testbed, service, { count, usesCurl: !state.followsFault });
+      // curl is slow to start, so it only judges responses that can come from another director or server than before.
+      return sendToEveryPort(testbed, service, { count, usesCurl: !state.isRecovered && !isSampled });
     },
   };
   const responds = buildResponseCheck(service, send, state, count);

@@ -51,7 +51,19 @@ describe('a program that asks for something that the guest kernel lacks', () => 
     expect(code).toBe(1);
   });
 
+  it('gives a director with IPVS a kernel that has it', async () => {
+    const path = writeDirector('ipvs', [
+      { run: { on: 'lb', command: `iptables -A INPUT -d ${VIP} -j DROP || true` } },
+      { check: { responds: 'web' } },
+    ]);
+    const { code, stderr, report } = await testLab(path, '--bail');
+    expect(report.realTimeReason, stderr).toMatch(/^iptables on lb asked for netfilter/);
+    expect(report.results.filter(({ verdict }) => verdict === 'failed')).not.toEqual([]);
+    expect(code).toBe(1);
+  }, 600_000);
+
   it.each([
+    ['sysctl -w net.netfilter.nf_conntrack_tcp_loose=0 2>/proc/1/fd/1', 'a program on lb asked for netfilter'],
     ['nft list ruleset', 'nft on lb asked for netfilter'],
     ['iptables-legacy -L', 'iptables-legacy on lb asked for netfilter'],
     ['ipvsadm -A -t 10.7.0.101:80 -s twos', 'a program asked for the module ip_vs_twos'],

@@ -64,5 +64,5 @@ it.each([
   const healthy = createHealthyState(lab);
   const [during, after] = getPhases(lab).map((phase) => predictState(healthy, phase, predictDamage(phase)));
   expect(during).toMatchObject(expected);
-  expect({ ...after, description: '', keepsServers: false, followsFault: false }).toEqual(healthy);
+  expect({ ...after, description: '', keepsServers: false, isRecovered: false }).toEqual(healthy);
 });
