@@ -1,4 +1,5 @@
-import { join } from 'node:path';
+import { chmodSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { type LabFile, runLab, spawnLab, writeLab } from '../../support/cli.ts';
@@ -9,7 +10,7 @@ const VIP = '10.7.0.100';
 const folder = setUpLabSuite('clock-auto', (lab) => lab.startsWith(PREFIX));
 
 /** Writes a lab with one director. `rs1` has additional keys of that node. */
-function writeDirector(name: string, scenario: readonly unknown[], rs1: object = {}): string {
+function writeDirector(name: string, scenario: readonly unknown[], rs1: object = {}, files = {}): string {
   const nodes = {
     client: { kind: 'client', lan: '10.7.0.48' },
     lb: { kind: 'director', lan: '10.7.0.11' },
@@ -18,7 +19,7 @@ function writeDirector(name: string, scenario: readonly unknown[], rs1: object =
   };
   const services = { web: { vip: VIP, port: 80, mode: 'dr', reals: { rs1: 1, rs2: 1 } } };
   const lab = { lab: PREFIX + name, segments: { lan: '10.7.0.0/24' }, nodes, services, scenario };
-  return writeLab(folder, lab as unknown as LabFile);
+  return writeLab(folder, lab as unknown as LabFile, files);
 }
 
 async function testLab(path: string, ...flags: readonly string[]) {
@@ -30,20 +31,23 @@ describe('a program that asks for something that the guest kernel lacks', () => 
   it('makes the default clock repeat the lab in real time, where its rule breaks the failover', async () => {
     const renderConf = (priority: number, notify = '') =>
       `global_defs {\n  script_user root\n}\nvrrp_instance VI {\n  interface eth0\n  virtual_router_id 7\n  version 3\n  advert_int 0.5\n  priority ${priority}\n  virtual_ipaddress {\n    ${VIP}/24\n  }\n  ${notify}\n}\n`;
-    const director = { kind: 'director', serve: ['80/tcp'] };
+    const director = { kind: 'director', nginx: './nginx.conf' };
     const script = { '/etc/keepalived/master.sh': './master.sh' };
     const nodes = {
       client: { kind: 'client', lan: '10.7.0.48' },
       lb1: { ...director, lan: '10.7.0.11', keepalived: './lb1.conf' },
       lb2: { ...director, lan: '10.7.0.12', keepalived: './lb2.conf', files: script },
+      rs1: { kind: 'host', lan: '10.7.0.21' },
     };
     const scenario = [{ fault: 'kill:lb1' }];
     const lab = { lab: `${PREFIX}notify`, segments: { lan: '10.7.0.0/24' }, nodes, scenario };
     const path = writeLab(folder, lab as unknown as LabFile, {
       'lb1.conf': renderConf(100),
-      'lb2.conf': renderConf(90, 'notify_master "/bin/sh /etc/keepalived/master.sh"'),
-      'master.sh': `iptables -A INPUT -d ${VIP} -p tcp -j DROP\nexit 0\n`,
+      'lb2.conf': renderConf(90, 'notify_master /etc/keepalived/master.sh'),
+      'nginx.conf': 'server {\n  listen 80;\n  location / {\n    proxy_pass http://10.7.0.21;\n  }\n}\n',
+      'master.sh': `#!/bin/sh\niptables -A INPUT -d ${VIP} -p tcp -j DROP\nexit 0\n`,
     });
+    chmodSync(join(dirname(path), 'master.sh'), 0o755);
     const { code, stderr, report } = await testLab(path);
     expect(report.realTimeReason, stderr).toMatch(/^iptables on lb2 asked for netfilter/);
     expect(report.virtualTime).toBeUndefined();
@@ -63,7 +67,6 @@ describe('a program that asks for something that the guest kernel lacks', () => 
   }, 600_000);
 
   it.each([
-    ['sysctl -w net.netfilter.nf_conntrack_tcp_loose=0 2>/proc/1/fd/1', 'a program on lb asked for netfilter'],
     ['nft list ruleset', 'nft on lb asked for netfilter'],
     ['iptables-legacy -L', 'iptables-legacy on lb asked for netfilter'],
     ['ipvsadm -A -t 10.7.0.101:80 -s twos', 'a program asked for the module ip_vs_twos'],
@@ -72,6 +75,15 @@ describe('a program that asks for something that the guest kernel lacks', () => 
     expect(await testLab(path, '--clock', 'virtual')).toMatchObject({
       code: 3,
       stderr: expect.stringContaining(message),
+    });
+  });
+
+  it('includes a sysctl of netfilter that a setup script misses', async () => {
+    const setup = 'sysctl -w net.bridge.bridge-nf-call-iptables=1 && iptables -P INPUT DROP\nexit 0\n';
+    const path = writeDirector('sysctl', [{ contract: 'web' }], { setup: './setup.sh' }, { 'setup.sh': setup });
+    expect(await testLab(path, '--clock', 'virtual')).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining('a program on rs1 asked for netfilter'),
     });
   });
 });
