@@ -672,6 +672,7 @@ tc filter add dev eth1 egress prio 2 protocol ip flower ip_proto tcp dst_port 80
   {
     lab: 'applications',
     broken: 'the health check omits the virtual host',
+    live: true,
     diagnosis: { setting: /virtualhost/ },
     caughtBy: 'health.check',
     actual: /lb \(10\.20\.0\.1\) to 10\.20\.0\.[23]:80, \/healthz \(Host: 10\.20\.0\.[23]/,

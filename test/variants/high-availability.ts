@@ -467,6 +467,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-ospf',
     broken: 'sloppy_tcp is off on the other directors',
+    live: true,
     diagnosis: { setting: /sloppy_tcp/ },
     caughtBy: 'fault.outage',
     actual: /\d+ of 64 held connections survived.*first break: reset/,
@@ -477,6 +478,7 @@ const NEGATIVE_TESTS: readonly NegativeTest[] = [
   {
     lab: 'dr-ospf',
     broken: 'the other directors hash differently',
+    live: true,
     diagnosis: { setting: /mh-port/ },
     caughtBy: 'fault.outage',
     actual: /\d+ of 64 held connections survived.*first break: reset/,

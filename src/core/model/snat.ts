@@ -25,7 +25,7 @@ export interface SnatRule extends HealthMonitoring, SnatGateway {
   /** Restricts the rule to this destination network (CIDR). */
   readonly destination?: string;
   readonly protocols: readonly SnatProtocol[];
-  /** The endpoints for the contract check: a node in `from`, and the address of an outside node. */
+  /** The endpoints for the contract check: a node in `from`, and a node outside. */
   readonly inside: string;
   readonly outside: string;
   /** The ports that the outside node listens on. */

@@ -111,6 +111,15 @@ export function withPackages(image: Image, { packages }: LabNode): Image {
  */
 const NO_FORWARDING_SYSCTLS: Readonly<Record<string, string>> = { 'net.ipv4.ip_forward': '0' };
 
+/**
+ * A director that takes over a SNAT address hands out its ports again. The lab's earlier requests must not have left
+ * them in TIME-WAIT on the outside host, whose reply to the SYN would cause a reset (RFC 9293, section 3.5.1).
+ */
+function buildSnatTargetConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {
+  const isTarget = lab.snat.some(({ outside, backups }) => backups?.[0] && outside === node.name);
+  return isTarget ? { sysctls: { 'net.ipv4.tcp_max_tw_buckets': '0' } } : {};
+}
+
 /** Builds a node's configuration apart from its links and addresses: its role, routing and servers. */
 export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const source = node.driver ? getDriver(node).announces : 'addresses';
@@ -118,7 +127,8 @@ export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const userPrograms = buildUserProgramsConfig(node);
   const role = buildRoleConfig(lab, node);
   const root = { capabilities: getRootCapabilities(lab, node) };
-  const config = mergeNodeConfigs([role, buildRoutingConfig(lab, node, source), servers, userPrograms, root]);
+  const routing = buildRoutingConfig(lab, node, source);
+  const config = mergeNodeConfigs([role, routing, buildSnatTargetConfig(lab, node), servers, userPrograms, root]);
   if (!node.keepalived) return config;
   return startKeepalivedAfter(config, Object.keys({ ...servers.programs, ...userPrograms.programs }));
 }
