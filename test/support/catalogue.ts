@@ -4,7 +4,9 @@ import type { Report } from '../../src/verify/results/history.ts';
 import { declareStepChecks } from '../../src/verify/steps/plan.ts';
 
 /** The list of checks depends only on the lab file, so it is the same in every run. */
-export function expectDeclaredChecks(lab: Lab, report: Pick<Report, 'results'> | undefined): void {
-  const declared = lab.scenario.flatMap((step) => declareStepChecks(lab, step));
+export function expectDeclaredChecks(lab: Lab, report: Pick<Report, 'lab' | 'results'> | undefined): void {
+  // The tested copy has another name, which is the subject of some checks.
+  const copy = { ...lab, lab: report?.lab ?? lab.lab };
+  const declared = copy.scenario.flatMap((step) => declareStepChecks(copy, step));
   expect(report?.results.map((r) => `${r.id} ${r.subject}`)).toEqual(declared.map((c) => `${c.id} ${c.subject}`));
 }
