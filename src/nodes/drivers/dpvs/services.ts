@@ -314,7 +314,11 @@ export const DPVS_ONLY_STATEMENTS = [
   'lvs_method FNAT',
 ];
 
-const FOREGROUND_COMMAND = [KEEPALIVED, '-n', '-l', '-D', '-p', KEEPALIVED_PID_FILE];
+/**
+ * Without -G, syslog(3) also writes each line to the console. In an emulated guest that keeps keepalived busy, and DPVS
+ * cannot forward its first advert meanwhile.
+ */
+const FOREGROUND_COMMAND = [KEEPALIVED, '-n', '-l', '-G', '-D', '-p', KEEPALIVED_PID_FILE];
 
 /** The keepalived.conf syntax of DPVS's keepalived fork (DPVS tutorial, Full-NAT with Keepalived). */
 export const DPVS_DIALECT: KeepalivedDialect = {
