@@ -36,21 +36,23 @@ typedef int entry_filter(const struct nlmsghdr *entry, char **addresses);
 /* Dumps a table, and deletes the entries that match. */
 static void delete_entries(int fd, uint16_t get, uint16_t delete, unsigned char family, entry_filter *matches, char **addresses) {
   struct { struct nlmsghdr n; struct rtmsg r; } dump = {{sizeof dump, get, NLM_F_REQUEST | NLM_F_DUMP, 0, 0}, {.rtm_family = family}};
-  struct buf doomed = {0};
+  struct buf to_delete = {0};
   if (send(fd, &dump, sizeof dump, 0) < 0) die("netlink: %s", strerror(errno));
   for (ssize_t len, is_done = 0; !is_done;) {
     if ((len = recv(fd, reply, sizeof reply, 0)) <= 0) die("netlink: %s", strerror(errno));
-    for (struct nlmsghdr *n = (void *)reply; NLMSG_OK(n, len) && !(is_done = n->nlmsg_type < NLMSG_MIN_TYPE); n = NLMSG_NEXT(n, len))
-      if (matches(n, addresses)) buf_add(&doomed, n, NLMSG_ALIGN(n->nlmsg_len));
+    for (struct nlmsghdr *n = (void *)reply; NLMSG_OK(n, len) && !(is_done = n->nlmsg_type == NLMSG_DONE); n = NLMSG_NEXT(n, len)) {
+      if (n->nlmsg_type == NLMSG_ERROR) die("cannot read a cache: %s", strerror(-((struct nlmsgerr *)NLMSG_DATA(n))->error));
+      if (matches(n, addresses)) buf_add(&to_delete, n, NLMSG_ALIGN(n->nlmsg_len));
+    }
   }
-  ssize_t len = (ssize_t)doomed.len;
-  for (struct nlmsghdr *n = (void *)doomed.data; NLMSG_OK(n, len); n = NLMSG_NEXT(n, len)) {
+  ssize_t len = (ssize_t)to_delete.len;
+  for (struct nlmsghdr *n = (void *)to_delete.data; NLMSG_OK(n, len); n = NLMSG_NEXT(n, len)) {
     n->nlmsg_type = delete, n->nlmsg_flags = NLM_F_REQUEST;
     int error = send_request(fd, n);
     /* An entry may have expired since. */
     if (error && error != ENOENT && error != ESRCH && error != ENODEV) die("cannot flush a cache: %s", strerror(error));
   }
-  buf_free(&doomed);
+  buf_free(&to_delete);
 }
 
 static int is_listed_neighbour(const struct nlmsghdr *n, char **addresses) {
@@ -97,6 +99,7 @@ int change_addresses(int adds, const char *device, char **addresses) {
     memcpy(request.bytes, a.bytes, a.len);
     int error = send_request(fd, &request.n);
     if (error && adds) die("cannot add %s to %s: %s", *addresses, device, strerror(error));
+    if (error && error != EADDRNOTAVAIL && error != ENXIO && error != ENODEV) die("cannot remove %s from %s: %s", *addresses, device, strerror(error));
     ipv6_count += is_ipv6;
   }
   if (adds) wait_for_ipv6_addresses(notifications, ipv6_count);

@@ -51,7 +51,7 @@
  * A node counts towards MAX_BOOTING for at most this fraction of the timeout, because its setup script may be waiting
  * for a node that is still queued.
  */
-#define TURN_DIVISOR 4
+#define SLOT_DIVISOR 4
 /* Abstract socket from which commands in the fabric's network namespace obtain the listening socket. */
 static const char BROKER_SOCKET[] = "\0lab-fabric";
 
@@ -63,7 +63,7 @@ struct node {
   size_t len, sent;
   int connection, netns;
   enum state state;
-  long long turn_ends_ms; /* until when it counts towards MAX_BOOTING; 0 while it is queued */
+  long long slot_deadline_ms; /* until when it counts towards MAX_BOOTING; 0 while it is queued */
   struct line received;
 };
 
@@ -292,12 +292,12 @@ static void read_node_messages(struct node *node) {
 /* Lets queued nodes boot, as far as the limit allows. Returns how many. */
 static int admit_nodes(struct job *job, long long time_ms) {
   int booting = 0, admitted = 0;
-  for (int i = 0; i < job->n_nodes; i++) booting += job->nodes[i].state != DONE && time_ms < job->nodes[i].turn_ends_ms;
+  for (int i = 0; i < job->n_nodes; i++) booting += job->nodes[i].state != DONE && time_ms < job->nodes[i].slot_deadline_ms;
   for (int i = 0; i < job->n_nodes && booting + admitted < job->max_booting; i++) {
     struct node *node = &job->nodes[i];
     if (node->state != QUEUED) continue;
     node->state = SENDING;
-    node->turn_ends_ms = time_ms + job->timeout_ms / TURN_DIVISOR;
+    node->slot_deadline_ms = time_ms + job->timeout_ms / SLOT_DIVISOR;
     admitted++;
   }
   return admitted;

@@ -57,8 +57,8 @@
 /* The interval of requests on an active held connection, unless new connections have a longer one. */
 #define HELD_INTERVAL_US 200000
 /* In virtual time, output is collected for this long, unless it may be the response to a command. */
-#define BATCH_US 250000
-#define RESPONSE_US 20000
+#define FLUSH_INTERVAL_US 250000
+#define COMMAND_WINDOW_US 20000
 /* The example key from RFC 6455 section 1.3 and its accept value. */
 #define KEY "dGhlIHNhbXBsZSBub25jZQ=="
 #define ACCEPTED "\r\nSec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n"
@@ -481,7 +481,7 @@ int main(int argc, char **argv) {
     for (int i = 0; i < slots; i++) polls[i] = (struct pollfd){connections[i].conn.fd, connections[i].state <= SENDING ? connections[i].conn.poll_events : POLLIN | POLLRDHUP, 0};
     for (int i = 0; i < target_count; i++) polls[slots + i] = (struct pollfd){targets[i].stream_fd, POLLIN, 0};
     polls[slots + target_count] = (struct pollfd){0, POLLIN, 0};
-    if (!is_virtual || time_us - command_us < RESPONSE_US || time_us + wait_us - flushed_us > BATCH_US) fflush(stdout), flushed_us = time_us;
+    if (!is_virtual || time_us - command_us < COMMAND_WINDOW_US || time_us + wait_us - flushed_us > FLUSH_INTERVAL_US) fflush(stdout), flushed_us = time_us;
     long long now_us = wall_us();
     struct timespec pause = {wait_us > 0 ? wait_us / 1000000 : 0, wait_us > 0 ? wait_us % 1000000 * 1000 : 0};
     int has_failed = ppoll(polls, (nfds_t)(slots + target_count + 1), &pause, NULL) < 0;

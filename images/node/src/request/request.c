@@ -200,6 +200,7 @@ static void request_raw(struct stream *s, struct result *r, double deadline_ms) 
   for (int queued; ioctl(s->fd, SIOCOUTQ, &queued) == 0 && queued > 0 && poll(&reset, 1, 2) == 0;)
     if (now_ms() > deadline_ms) {
       r->status = 0;
+      failure = describe_errno(ETIMEDOUT);
       return;
     }
 }

@@ -11,7 +11,7 @@
 static cpu_set_t allowed;
 static int is_released, held_cpu = -1;
 
-void release_cpu(void) {
+void unpin_cpu(void) {
   static clock_t released_ticks;
   clock_t ticks = times(&(struct tms){0});
   if (held_cpu < 0) sched_getaffinity(0, sizeof allowed, &allowed);
@@ -20,7 +20,7 @@ void release_cpu(void) {
   is_released = sched_setaffinity(0, sizeof allowed, &allowed) == 0;
 }
 
-void hold_cpu(void) {
+void pin_cpu(void) {
   int cpu = is_released ? sched_getcpu() : -1;
   is_released = 0;
   if (cpu < 0) return;

@@ -6,8 +6,8 @@
 #define AFFINITY_H
 
 /* Lets the host's scheduler move the kernel when it next wakes up, if the last such chance was long enough ago. */
-void release_cpu(void);
-/* After `release_cpu`, moves the processes to the kernel's CPU, and keeps all of them there. */
-void hold_cpu(void);
+void unpin_cpu(void);
+/* After `unpin_cpu`, moves the processes to the kernel's CPU, and keeps all of them there. */
+void pin_cpu(void);
 
 #endif

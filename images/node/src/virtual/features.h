@@ -18,7 +18,7 @@ struct missing_feature {
 
 /* Watches this process and its descendants. Returns a descriptor that is readable while a request is pending. */
 int watch_features(void);
-/* Lets a pending request continue. Returns whether there was one. */
+/* Lets a pending request continue. Returns whether there was one that needs a feature. */
 int read_missing_feature(struct missing_feature *out);
 
 #endif

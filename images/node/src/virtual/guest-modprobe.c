@@ -21,12 +21,11 @@
 
 enum { MAX_NAME = 128 };
 
-/* Returns the text of a file, after a newline. The caller frees it. */
+/* Returns the text of a file. The caller frees it. */
 static struct buf read_text(const char *path) {
   static char part[65536];
   struct buf text = {0};
   int fd = open(path, O_RDONLY);
-  buf_add(&text, "\n", 1);
   for (ssize_t n; (n = read(fd, part, sizeof part)) > 0;) buf_add(&text, part, (size_t)n);
   buf_add(&text, "", 1);
   close(fd);

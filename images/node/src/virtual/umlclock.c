@@ -163,9 +163,9 @@ ssize_t pread64(int fd, void *data, size_t length, off64_t offset) {
   transfer(LINK_OUTPUT_FD, output.data, output.len);
   buf_drop(&output, output.len);
   if (remaining == 0) {
-    release_cpu();
+    unpin_cpu();
     transfer(LINK_INPUT_FD, &remaining, sizeof remaining);
-    hold_cpu();
+    pin_cpu();
   }
   page->time_ns = now_ns + epoch_ns;
   page->work = work;
