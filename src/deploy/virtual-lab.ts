@@ -8,7 +8,7 @@ import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { hasGeneratedConf, KEEPALIVED } from '../nodes/keepalived/conf.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
-import { getKernelRequirements } from '../nodes/provision/kernel-requirements.ts';
+import { getKernelRequirements, hasKernelRequirements } from '../nodes/provision/kernel-requirements.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { GuestFailure } from '../runtime/virtual/guest.ts';
 import { type GuestOptions, startVirtualEngine, type VirtualEngine } from '../runtime/virtual/virtual-engine.ts';
@@ -17,18 +17,17 @@ import { ensureLabImages } from './lifecycle.ts';
 
 /** The kernel features that the guest lacks. */
 const MISSING_FEATURES: readonly OptionalKernelFeature[] = ['netfilter', 'processes', 'twos'];
-/** A director's own kernel is the same build as the guest's, so real time alone would not supply these. */
+/** By the text in images/node/src/virtual/features.c. Every other feature is a module. */
 const NEEDS_BY_FEATURE: Readonly<Record<string, OptionalKernelFeature>> = {
   netfilter: 'netfilter',
   'process events': 'processes',
-  'the module ip_vs_twos': 'twos',
 };
 /** The guest's memory is allocated on demand. */
 const GUEST_MEMORY_MB = { base: 512, perNode: 128 };
 
 /** A program has asked for something that the guest's kernel lacks. */
 export class MissingFeatureFailure extends GuestFailure {
-  /** The lab with the `needs` that give the program's node a suitable kernel in real time. */
+  /** The lab in which the program's node has a suitable kernel in real time. */
   readonly realTimeLab: Lab;
 
   constructor(message: string, realTimeLab: Lab) {
@@ -100,9 +99,10 @@ export async function startLabGuest(
     // The fabric filters only bridges.
     if ((labels && !node) || (node && program === KEEPALIVED && filtersOnlyIgmp(lab, node))) return;
     const message = `${program || 'a program'}${node ? ` on ${node.name}` : ''} asked for ${feature}, which the kernel of virtual time lacks`;
-    // What keepalived depends on is known from its configuration.
-    const need = program === KEEPALIVED ? undefined : NEEDS_BY_FEATURE[feature];
-    virtual.guest.end(new MissingFeatureFailure(message, need ? withNeed(lab, node, need) : lab));
+    // keepalived also asks for netfilter where it can do without. Its keywords show when it cannot, and are `needs` already.
+    virtual.guest.end(
+      new MissingFeatureFailure(message, program === KEEPALIVED ? lab : withFeature(lab, node, feature)),
+    );
   };
   return virtual;
 }
@@ -116,11 +116,20 @@ function filtersOnlyIgmp(lab: Lab, node: LabNode): boolean {
   );
 }
 
-/** Adds a need to a node. All directors get it if that is one of them or unknown: a backup runs the same scripts later. */
-function withNeed(lab: Lab, node: LabNode | undefined, need: OptionalKernelFeature): Lab {
-  const isAffected = (other: LabNode) =>
-    node && node.kind !== 'director' ? other === node : other.kind === 'director';
-  return { ...lab, nodes: lab.nodes.map((n) => (isAffected(n) ? { ...n, needs: [...n.needs, need] } : n)) };
+/**
+ * Returns the lab in which a node has a feature in real time. A node's own User-Mode Linux is the same build as the guest, so
+ * it would lack that too. All directors get it if the node is one of them or unknown: a backup runs the same scripts later.
+ */
+export function withFeature(lab: Lab, node: LabNode | undefined, feature: string): Lab {
+  const need = NEEDS_BY_FEATURE[feature];
+  const supply = (other: LabNode): LabNode => {
+    if (node && node.kind !== 'director' ? other !== node : other.kind !== 'director') return other;
+    if (need) return { ...other, needs: [...other.needs, need] };
+    return other.kernel === 'auto' && hasKernelRequirements(lab, other)
+      ? { ...other, kernel: CUSTOMIZABLE_KERNEL }
+      : other;
+  };
+  return { ...lab, nodes: lab.nodes.map(supply) };
 }
 
 /** Returns why an engine cannot run a guest with virtual time. Undefined if it can. */

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PORT_BACKENDS } from '../../core/model/keywords.ts';
+import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 
 /** What shell completion offers for an argument or flag value. */
@@ -118,11 +119,11 @@ export const commonFlags = {
   timeout: () =>
     flag('--timeout <time>', 'Time to wait for each node to start (at least 5m for QEMU nodes)')
       .duration()
-      .withDefault(60_000, '60s'),
+      .withDefault(DEFAULT_BOOT_TIMEOUT_MS, '60s'),
   clock: () => ({
     clock: flag(
       '--clock <clock>',
-      'Virtual time skips every wait, and is exact on a busy machine; `auto` uses it for each lab that supports it (default: auto)',
+      'Virtual time skips every wait, and is exact on a busy machine; `auto` chooses for each lab (default: auto)',
     ).choices(CLOCK_CHOICES),
     seed: flag('--seed <n>', 'Repeat the run in virtual time that reported this seed').count(2 ** 32),
   }),

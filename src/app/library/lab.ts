@@ -5,6 +5,7 @@ import { withContainers } from '../../config/containers.ts';
 import { INTERRUPTED, usageError } from '../../core/errors/failure.ts';
 import type { Event } from '../../core/events.ts';
 import type { Lab as LabModel } from '../../core/model/lab.ts';
+import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { injectPersistentFault } from '../../deploy/faults/active.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
@@ -35,8 +36,6 @@ import type {
   UpOptions,
 } from './options.ts';
 import { reloadRunningLab, startLab } from './update-lab.ts';
-
-const DEFAULT_BOOT_TIMEOUT_MS = 60_000;
 
 /**
  * A running lab. With `await using lab = await Lab.up('fnat-keepalived')`, the lab is removed at the end of the block,

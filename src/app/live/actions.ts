@@ -1,6 +1,7 @@
 import type { EventSink } from '../../core/events.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
+import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { injectPersistentFault } from '../../deploy/faults/active.ts';
@@ -17,7 +18,6 @@ import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import { loadLab } from '../library/load-lab.ts';
 import { startLab } from '../library/update-lab.ts';
 import type { LabFiles } from './lab-files.ts';
-import { BOOT_TIMEOUT_MS } from './lab-test.ts';
 import type { PageMessage, UiRequest } from './messages.ts';
 import type { LabWatcher } from './watcher.ts';
 
@@ -59,7 +59,7 @@ export const uiActions: ActionHandlers = {
     const parsed = text === undefined ? undefined : parseFault(text, executor.lab);
     const descriptions: string[] = [];
     // Other changes, such as a weight, cannot be healed individually, so they heal everything.
-    await healAll(executor, parsed?.ok ? parsed.value : undefined, BOOT_TIMEOUT_MS, (healed) => {
+    await healAll(executor, parsed?.ok ? parsed.value : undefined, DEFAULT_BOOT_TIMEOUT_MS, (healed) => {
       descriptions.push(healed.text);
       if (text !== undefined && healed.timeUs !== undefined) watchers.get(lab)?.addMarker('heal', text, healed.timeUs);
     });
@@ -94,7 +94,7 @@ export const uiActions: ActionHandlers = {
     const emit = createLogEmitter(model.name, context);
     if (model.name !== name) send({ type: 'navigate', lab: model.name });
     startingLabs.add(model.name);
-    const options = { emit, signal, recreate: false, bootTimeoutMs: BOOT_TIMEOUT_MS };
+    const options = { emit, signal, recreate: false, bootTimeoutMs: DEFAULT_BOOT_TIMEOUT_MS };
     const { outcome, running } = await startLab(engine, model, options).finally(() => startingLabs.delete(model.name));
     if (outcome !== 'unchanged') await waitForFirstResponses(engine, running, emit, signal);
     return outcome === 'unchanged' ? `${model.name} is already running` : `${model.name} is up`;

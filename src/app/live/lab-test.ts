@@ -7,6 +7,7 @@ import { createGzip } from 'node:zlib';
 import { pack } from 'tar-stream';
 import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { CheckResult, Event } from '../../core/events.ts';
+import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { getCopyMode } from '../../core/util/safe-files.ts';
 import { requireRunningLab } from '../../deploy/observe.ts';
 import type { CheckViewModel } from '../../report/page/data.ts';
@@ -17,9 +18,6 @@ import { findUntestedFailure } from '../../verify/results/history.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
 import { reloadRunningLab } from '../library/update-lab.ts';
 import type { TestView } from './messages.ts';
-
-/** How long the nodes of a lab get to start. */
-export const BOOT_TIMEOUT_MS = 60_000;
 
 /** A scenario test started from the UI. Calls `onUpdate` whenever a check starts or finishes. */
 export class LabTest {
@@ -51,7 +49,7 @@ export class LabTest {
       const lab = reloadRunningLab(running.lab, (event) => event.type === 'note' && notes.push(event.text));
       const folder = mkdtempSync(join(tmpdir(), 'lvslab-ui-'));
       this.#folder = folder;
-      const settings = { alreadyRunning: true, keep: true, bail: false, bootTimeoutMs: BOOT_TIMEOUT_MS };
+      const settings = { alreadyRunning: true, keep: true, bail: false, bootTimeoutMs: DEFAULT_BOOT_TIMEOUT_MS };
       const run = { ...settings, lab, argument: name, report: folder };
       const { signal } = this.#abortController;
       const { report, failure } = await testLab(engine, run, (event) => this.#handleEvent(event), signal);

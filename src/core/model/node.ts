@@ -222,3 +222,6 @@ export interface ImageInspector {
   /** Returns an image by name or ID, or undefined if the engine does not have it. */
   inspectImage(reference: string): Promise<ImageDetails | undefined>;
 }
+
+/** How long each node may take to boot, unless the user sets a timeout. */
+export const DEFAULT_BOOT_TIMEOUT_MS = 60_000;

@@ -115,7 +115,9 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
     };
   };
   // The bundled FRR is known to accept the generated files.
-  const checks = Object.keys(node.frr || resolveCustomBuild('frr', lab.builds) ? files : {}).map((file) => ({
+  const isCustom = node.frr || node.setup || resolveCustomBuild('frr', lab.builds);
+  const toValidate = Object.keys(files).filter((file) => isCustom || node.files[file]);
+  const checks = toValidate.map((file) => ({
     program: integrated ? 'FRR' : posix.basename(file, '.conf'),
     file,
     command: ['vtysh', '-C', '-f', file],

@@ -16,11 +16,11 @@ export interface KernelRequirement {
 const NETFILTER_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z-]+)?|nft)\s(?!.*(?:\|\||&&))/;
 
 /**
- * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop packets to the VIPs,
+ * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop or mark packets,
  * process events to track processes, or the right to enter a network namespace.
  */
 const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp>>> = {
-  netfilter: /^[ \t]*(vrrp_strict|no_accept|strict_mode[ \t]+(?:on|yes|true))\b/m,
+  netfilter: /^[ \t]*(vrrp_strict|no_accept|nftables_ipvs|strict_mode[ \t]+(?:on|yes|true))\b/m,
   processes: /^[ \t]*(vrrp_track_process)\b/m,
   namespaces: /^[ \t]*(net_namespace)\b/m,
 };

@@ -102,7 +102,8 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
   const { count = REQUESTS_PER_BATCH, timeoutMs = REQUEST_TIMEOUT_MS, postBytes } = options;
   const { client, buildLargeCommand } = getServiceApp(service);
   if (postBytes && buildLargeCommand) return buildLargeCommand(service, count, timeoutMs, postBytes);
-  const { host, path, message } = getServiceRequest(service);
+  const port = options.port ?? service.port;
+  const { host, path, message } = getServiceRequest({ ...service, port });
   const isHttp = speaksHttp(service) || service.protocol === 'sctp';
   return [
     'request',
@@ -120,7 +121,7 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
     ...(service.response?.contains ? ['-x', service.response.contains] : []),
     ...(options.postBytes === undefined ? [] : ['-b', String(options.postBytes)]),
     service.vip,
-    String(options.port ?? service.port),
+    String(port),
   ];
 }
 

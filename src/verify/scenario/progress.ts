@@ -20,8 +20,8 @@ function estimateStepMs(lab: Lab, step: Step, isVirtual: boolean): number {
 }
 
 /**
- * Starts timing a scenario. Returns a function that describes the progress once `doneCount` steps have ended. The estimate
- * comes from the lab's timers, and follows the pace of the run.
+ * Starts timing a scenario. Returns a function that describes the step at `index` once `doneCount` steps have ended.
+ * The estimate comes from the lab's timers, and follows the pace of the run.
  */
 export function trackProgress(lab: Lab, isVirtual: boolean): (index: number, doneCount: number) => StepProgress {
   const startMs = performance.now();

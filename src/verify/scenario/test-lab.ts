@@ -2,7 +2,7 @@ import { addAbortListener, setMaxListeners } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Failure, getErrorMessage, usageError } from '../../core/errors/failure.ts';
+import { environmentError, Failure, getErrorMessage, usageError } from '../../core/errors/failure.ts';
 import { type CheckResult, countResults, type Diagnosis, type EventSink } from '../../core/events.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -115,6 +115,8 @@ interface PlannedRun extends TestRun, Pick<Report, 'realTimeReason'> {
   readonly clock: ClockChoice;
   readonly report: string;
   readonly earlierAttempts: readonly Report[];
+  /** Set if a check had failed in virtual time before the run started again. Real time then cannot make it pass. */
+  readonly virtualFailure?: Failure | undefined;
 }
 
 /** With the clock `auto`, starts again in real time if the guest may be the reason for a failure. */
@@ -205,8 +207,12 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
     const [reason = ''] = redactor.redact(getErrorMessage(failure)).split('\n');
     emit({ type: 'retry', lab: lab.name, reason, inRealTime: true });
     const realTimeLab = failure instanceof MissingFeatureFailure ? failure.realTimeLab : run.lab;
-    return testOnClock(host, { ...run, lab: realTimeLab, clock: 'real', realTimeReason: reason }, emit, signal);
+    const failed = results.find(({ verdict }) => verdict === 'failed');
+    const virtualFailure = failed && createClockMismatch(redactResult(failed, redactor), seed);
+    const retry = { ...run, lab: realTimeLab, clock: 'real', realTimeReason: reason, virtualFailure } as const;
+    return testOnClock(host, retry, emit, signal);
   }
+  if (countResults(results).failed === 0) failure ??= run.virtualFailure;
   if (failure instanceof UnsupportedLabError || (failure !== undefined && failure === cellFailure))
     results.push(...skipScenario(lab, record, (failure as Failure).message));
   else if (skipReason !== undefined) results.push(...skipScenario(lab, record, skipReason));
@@ -247,10 +253,8 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   });
   fabricWatch.abort();
   if (labRemoved.signal.aborted) failure = labRemoved.signal.reason;
-  if (virtual?.guest.ended.aborted) {
-    failure = virtual.guest.ended.reason;
-    evidence.write('guest.log', virtual.guest.console);
-  }
+  if (virtual?.guest.ended.aborted) failure = virtual.guest.ended.reason;
+  if (virtual && failure !== undefined) evidence.write('guest.log', virtual.guest.console);
   await attempt(async () => {
     if (virtual) await virtual.shutDown();
     else if (createdFabricId !== undefined && !run.keep)
@@ -286,6 +290,15 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   if (run.compressEvidence && !hadProblem) await evidence.compress(recordingFiles);
   failure ??= evidence.writeError;
   return { report, files: evidence.fileNames, ...(failure === undefined ? {} : { failure }) };
+}
+
+function createClockMismatch({ id, subject, actual }: CheckResult, seed: number): Failure {
+  const message = `no check failed in real time, but ${id} ${subject} had failed in virtual time: ${actual}`;
+  return environmentError(
+    'clocks-disagree',
+    message,
+    `see that failure with \`--seed ${seed}\`, or use \`--clock real\``,
+  );
 }
 
 /** Ignores errors: a node may be down, and a rootless engine may have no access to the CPU controller. */

@@ -66,6 +66,17 @@ describe('a program that asks for something that the guest kernel lacks', () => 
     expect(code).toBe(1);
   }, 600_000);
 
+  it('does not let real time pass a lab that had already failed', async () => {
+    const path = writeDirector('disagree', [
+      { run: { on: 'client', command: '! grep -q "User Mode Linux" /proc/cpuinfo' } },
+      { run: { on: 'client', command: 'iptables -L || true' } },
+    ]);
+    expect(await testLab(path)).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining('run client had failed in virtual time'),
+    });
+  });
+
   it.each([
     ['nft list ruleset', 'nft on lb asked for netfilter'],
     ['iptables-legacy -L', 'iptables-legacy on lb asked for netfilter'],

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { explainRealTimeNeed } from '../../../src/deploy/virtual-lab.ts';
+import { explainRealTimeNeed, withFeature } from '../../../src/deploy/virtual-lab.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { chooseClock } from '../../../src/verify/scenario/choose-clock.ts';
 
@@ -44,3 +44,14 @@ it.each([
   ['dpvs-faults', /never sleeps/],
   ['rolling-upgrade', /load/],
 ])('explains why %s needs real time', (name, reason) => expect(explainRealTimeNeed(load(name))).toMatch(reason));
+
+it.each([
+  ['netfilter', 'lb1', ['lb1 auto netfilter', 'lb2 auto netfilter']],
+  ['netfilter', 'rs1', ['rs1 auto netfilter']],
+  ['the module rtnl-link-vxlan', undefined, ['lb1 qemu', 'lb2 qemu']],
+])('supplies %s in real time if %s asks for it', (feature, name, expected) => {
+  const lab = load('fnat-keepalived');
+  const node = lab.nodes.find((n) => n.name === name);
+  const changed = withFeature(lab, node, feature).nodes.filter((n) => !lab.nodes.includes(n));
+  expect(changed.map((n) => [n.name, n.kernel, ...n.needs].join(' '))).toEqual(expected);
+});

@@ -5,6 +5,7 @@ import { readLab } from '../../../config/read.ts';
 import { EXIT_CODES, environmentError, Failure } from '../../../core/errors/failure.ts';
 import { LABEL } from '../../../core/model/docker-labels.ts';
 import { KERNEL_CHOICES, type KernelName } from '../../../core/model/keywords.ts';
+import { DEFAULT_BOOT_TIMEOUT_MS } from '../../../core/model/node.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import {
   explainKernels,
@@ -41,15 +42,12 @@ export const doctorCommand = defineCommand({
 /** The environment variables that select images and custom builds. */
 const SETTINGS = ['LAB_REGISTRY', 'LAB_PUSHED', 'LAB_DPVS', 'LAB_KEEPALIVED', 'LAB_QEMU', 'LAB_FRR'];
 
-/** As long as `lab up` waits by default. */
-const BOOT_TIMEOUT_MS = 60_000;
-
 /** `lab doctor LAB`: shows which kernel each node would use on this engine, and why. Builds missing images. */
 async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<void> {
   const lab = loadLab(argument, options);
   const rows = await withSession({}, async ({ engine, note, signal }) => {
     await ensureImages(engine, getLabImages(lab), note);
-    const failure = await tryNode(engine, signal);
+    const failure = await probeNodeStart(engine, signal);
     if (failure) throw failure;
     const chosen = await explainKernels(engine, lab, (image) => ensureImages(engine, [image], note));
     return [...chosen].map(([node, { kernel, reason }]) => ({ node, kernel, reason }));
@@ -76,7 +74,7 @@ async function inspectHost({ engine, signal }: CommandSession, skipCache: boolea
   const info = await engine.info();
   const images = await getImageStates(engine, listAvailableImages());
   const nodeImage = await engine.inspectImage(getImageTag(NODE_IMAGE));
-  const failure = nodeImage && (await tryNode(engine, signal));
+  const failure = nodeImage && (await probeNodeStart(engine, signal));
   const choices = [];
   for (const driver of failure ? [] : Object.values(drivers))
     for (const name of Object.keys(kernels) as KernelName[])
@@ -154,7 +152,7 @@ async function checkKernelSupport(engine: Engine, name: KernelName, driver: Driv
  * Starts a lab of one node as `lab up` does, and removes it. Returns the failure, if any. Kernel probes would not reveal
  * it: they are cached, and do not set up a node.
  */
-async function tryNode(engine: Engine, signal: AbortSignal): Promise<Failure | undefined> {
+async function probeNodeStart(engine: Engine, signal: AbortSignal): Promise<Failure | undefined> {
   const name = `doctor-${randomBytes(4).toString('hex')}`;
   const file = { lab: name, segments: { lan: '10.0.0.0/24' }, nodes: { node: { kind: 'host', lan: '10.0.0.1' } } };
   const lab = readLab('lab.yaml', { bytes: Buffer.from(JSON.stringify(file)) });
@@ -162,7 +160,7 @@ async function tryNode(engine: Engine, signal: AbortSignal): Promise<Failure | u
   const emit = () => undefined;
   try {
     // A lab that fails to start removes itself.
-    await bringUp(engine, lab.value, { emit, signal, recreate: false, bootTimeoutMs: BOOT_TIMEOUT_MS });
+    await bringUp(engine, lab.value, { emit, signal, recreate: false, bootTimeoutMs: DEFAULT_BOOT_TIMEOUT_MS });
     await takeDown(engine, name, emit);
     return undefined;
   } catch (error) {

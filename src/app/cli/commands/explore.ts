@@ -32,10 +32,9 @@ export const exploreCommand = defineCommand({
       .duration()
       .withDefault(60_000, '60s'),
     pairs: flag('--no-pairs', 'Try only single faults'),
-    clock: flag(
-      '--clock <clock>',
-      'The clock of every run; `auto` is virtual time if the lab supports it (default: auto)',
-    ).choices(CLOCK_CHOICES),
+    clock: flag('--clock <clock>', 'The clock of every run; `auto` chooses as `lab test` does (default: auto)').choices(
+      CLOCK_CHOICES,
+    ),
     seed: flag('--seed <n>', 'Repeat the exploration that reported this seed').count(2 ** 32),
     jobs: commonFlags.jobs('faults to try'),
     ...commonFlags.lab(),
