@@ -67,7 +67,9 @@ static int read_frames(size_t index, struct buf *pcap) {
   int count = recvmmsg(sockets[index].fd, messages, BATCH_FRAMES, MSG_DONTWAIT, NULL);
   for (int i = 0; i < count; i++) {
     struct cmsghdr *time = CMSG_FIRSTHDR(&messages[i].msg_hdr);
-    const struct tpacket_auxdata *details = (void *)CMSG_DATA(CMSG_NXTHDR(&messages[i].msg_hdr, time));
+    struct cmsghdr *auxiliary = time ? CMSG_NXTHDR(&messages[i].msg_hdr, time) : NULL;
+    if (!auxiliary) die("a captured frame lacks its time or its length");
+    const struct tpacket_auxdata *details = (void *)CMSG_DATA(auxiliary);
     size_t tag_bytes = details->tp_status & TP_STATUS_VLAN_VALID ? VLAN_TAG_BYTES : 0; /* the kernel has taken the tag out */
     add_record_header(pcap, *(struct timeval *)(void *)CMSG_DATA(time), messages[i].msg_len + tag_bytes, details->tp_len + tag_bytes, index);
     buf_add(pcap, frames[i], MAC_BYTES);
