@@ -103,7 +103,7 @@ function withService(name: string, overrides: object, scenario: readonly unknown
 const STEPS: readonly (readonly [LabFile, readonly (readonly RegExp[])[]])[] = [
   [
     withService('undo-contract', { scheduler: 'mh' }, [{ contract: 'web' }]),
-    [[matchChange('addr add'), REQUEST_COMMAND], [matchChange('ipvsadm -d')]],
+    [[matchChange('netctl add'), REQUEST_COMMAND], [matchChange('ipvsadm -d')]],
   ],
   [
     withService('undo-drain', { scheduler: 'fo', reals: { rs1: 200, rs2: 100 } }, [{ contract: 'web' }]),
