@@ -77,7 +77,9 @@ export async function prepareVariants(variants: readonly NamedVariant[], parent:
     const folder = join(parent, variant.name);
     mkdirSync(folder, { recursive: true });
     const args = await variant.write(folder);
-    const digest = hash(JSON.stringify([args, variant.changes, readFiles(folder)]).replaceAll(folder, ''));
+    // An imported lab file names the schema by its path in this checkout.
+    const input = JSON.stringify([args, variant.changes, readFiles(folder)]);
+    const digest = hash(input.replaceAll(folder, '').replaceAll(process.cwd(), ''));
     prepared.push({ ...variant, folder, args, digest, isRecorded: readManifest(variant)?.digest === digest });
   }
   return prepared;
