@@ -315,8 +315,8 @@ export const DPVS_ONLY_STATEMENTS = [
 ];
 
 /**
- * Without -G, syslog(3) also writes each line to the console. In an emulated guest that keeps keepalived busy, and DPVS
- * cannot forward its first advert meanwhile.
+ * Without -G, syslog(3) also writes each line to /dev/console, which is slow in an emulated guest. DPVS cannot
+ * forward the first advert of a new master until keepalived is idle again.
  */
 const FOREGROUND_COMMAND = [KEEPALIVED, '-n', '-l', '-G', '-D', '-p', KEEPALIVED_PID_FILE];
 
