@@ -94,7 +94,8 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     ...(dpvsConf && { dpvsConf }),
     interfaces,
     devices,
-    carrier: raw.carrier ?? needsCarrier(lab, name),
+    // DPVS owns a virtio NIC, and its KNI device stays up.
+    carrier: ports !== 'virtio' && (raw.carrier ?? needsCarrier(lab, name)),
     lips: [],
     routes: [],
     sysctls: resolveSysctls(scope.at('sysctls'), name, raw, [...interfaces, ...devices]),

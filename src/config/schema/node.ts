@@ -257,7 +257,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
     'Refuse to start if keepalived would skip a part of its configuration (default true). Otherwise it runs as in production, and `configuration.clean` fails',
   ).optional(),
   carrier: booleanSchema(
-    'Interfaces lose their carrier when a link is cut (default: only if VRRP tracks an interface or has a sync group)',
+    'Interfaces lose their carrier when a link is cut (default: only if VRRP tracks an interface or has a sync group). Virtio ports never do',
   ).optional(),
   environment: recordSchema(
     'variables with their values: { PRIORITY: 150 }',

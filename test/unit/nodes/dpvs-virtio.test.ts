@@ -13,7 +13,7 @@ import { buildNodeFiles } from '../../../src/nodes/provision/files.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { getPreemptionBudget, getTakeoverBudget } from '../../../src/verify/prediction/budget.ts';
 import { useFakeDpvsBuild } from '../../support/fake-dpvs-build.ts';
-import { collectLabErrors } from '../../support/lab-fixtures.ts';
+import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 
 /** Loads a bundled lab as if with `--driver dpvs --dpvs-ports virtio`. */
 function loadVirtioLab(name: string): Lab {
@@ -23,6 +23,19 @@ function loadVirtioLab(name: string): Lab {
 }
 
 const generateFiles = (lab: Lab, node: string) => buildNodeFiles(lab, getNode(lab, node), kernels.qemu);
+
+it.each([
+  ['af_packet', true],
+  ['virtio', false],
+])('a director with %s ports and `carrier` notices a cut link: %s', (ports, expected) => {
+  const lab = labFromYaml(`lab: x
+driver: dpvs
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  lb: { kind: director, lan: 10.0.0.1, ports: ${ports}, carrier: true }
+`);
+  expect(getNode(lab, 'lb').carrier).toBe(expected);
+});
 
 describe('a DPVS director with virtio ports', () => {
   const lab = loadVirtioLab('fnat-two-arm');
