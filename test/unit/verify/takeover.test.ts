@@ -204,6 +204,15 @@ describe('failover.master', () => {
     expect(summarize(buildTransitionChecks(killed)[0], recording)).toMatch(verdict);
   });
   it.each([
+    [[4000, 4250], 'lb2', 'passed'],
+    [[4000, 4250], 'lb1', 'failed'],
+    [[4026, 4250], 'lb2', 'failed'],
+    [[4000], 'lb2', 'failed'],
+  ])('with announcements at %j ms from %s, a first advert at 4500 ms has %s', (timesMs, node, verdict) => {
+    const announcements = timesMs.map((ms) => garp(ms, node));
+    expect(evaluate([adverts('lb1', 500), announcements, steady('lb2', 4500)])).toMatch(verdict);
+  });
+  it.each([
     [4000, 4300, 'passed'],
     [4000, 4301, 'failed'],
     [4026, 4100, 'failed'],

@@ -314,10 +314,7 @@ export const DPVS_ONLY_STATEMENTS = [
   'lvs_method FNAT',
 ];
 
-/**
- * Without -G, syslog(3) also writes each line to /dev/console, which is slow in an emulated guest. DPVS cannot
- * forward the first advert of a new master until keepalived is idle again.
- */
+/** Without -G, syslog(3) also writes each line to /dev/console, which is slow in an emulated guest. */
 const FOREGROUND_COMMAND = [KEEPALIVED, '-n', '-l', '-G', '-D', '-p', KEEPALIVED_PID_FILE];
 
 /** The keepalived.conf syntax of DPVS's keepalived fork (DPVS tutorial, Full-NAT with Keepalived). */

@@ -213,14 +213,20 @@ export function minPreemptionMs({ vrrp, from, restarts }: VrrpFailover): number 
  * Returns for how long keepalived had been busy when it sent an advert. It takes over one instance at a time, and serves
  * no other timer while it adds the addresses and sends gratuitous ARP.
  */
-function measureTakeoverBacklogMs(recording: Recording, node: string, advertUs: number): number {
+function measureTakeoverBacklogMs(recording: Recording, taken: VrrpInstance, node: string, advertUs: number): number {
   const { lab, stageStartUs } = recording;
   const logged = recording.logs(node).filter(({ text }) => text.includes('Entering MASTER STATE'));
   // A guest kernel may relay the log only once keepalived is idle again, so first adverts count too.
   const findFirstAdvert = (vrrp: VrrpInstance) =>
     findAdverts(recording, vrrp, [getNode(lab, node)], stageStartUs - 1000 * advertLifetimeMs(vrrp))[0] ?? [];
   const advertised = lab.vrrp.flatMap(findFirstAdvert).filter(({ timeUs }) => timeUs > stageStartUs);
-  const busySinceUs = [...logged, ...advertised]
+  // DPVS sends keepalived's announcements before it forwards the first advert from a KNI device.
+  const announced = findAddressAnnouncements(
+    taken,
+    getNode(lab, node),
+    recording.packets({ startUs: stageStartUs }, 'control'),
+  );
+  const busySinceUs = [...logged, ...advertised, ...announced]
     .flatMap(({ timeUs }) => (timeUs < advertUs ? timeUs : []))
     .sort((a, b) => b - a)
     .reduce((sinceUs, timeUs) => (sinceUs - timeUs <= 1000 * MAX_TAKEOVER_MS ? timeUs : sinceUs), advertUs);
@@ -253,7 +259,7 @@ function evaluateTakeover(
   if (!first || !master)
     return evaluateTimer(recording, timer, undefined, `no adverts from ${formatAlternatives(candidates)}`);
   const rival = senders.find((s) => s !== master);
-  const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, master.node, first.timeUs);
+  const errorMs = (timer.errorMs ?? 0) + measureTakeoverBacklogMs(recording, vrrp, master.node, first.timeUs);
   const result = {
     ...evaluateTimer(recording, { ...timer, errorMs }, first.timeUs, describeFirstAdvert(vrrp, master)),
     ...citeFrames([first, ...senders.map((s) => s.packet)]),
