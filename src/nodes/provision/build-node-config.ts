@@ -120,6 +120,13 @@ function buildSnatTargetConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {
   return isTarget ? { sysctls: { 'net.ipv4.tcp_max_tw_buckets': '0' } } : {};
 }
 
+/** Describes what a test misses because of `buildSnatTargetConfig`. */
+export function describeSnatGaps(lab: Lab): readonly string[] {
+  return lab.snat.some(({ backups }) => backups?.[0])
+    ? ['resets when a new master reuses a SNAT port that is in TIME-WAIT: the outside host skips that state']
+    : [];
+}
+
 /** Builds a node's configuration apart from its links and addresses: its role, routing and servers. */
 export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const source = node.driver ? getDriver(node).announces : 'addresses';

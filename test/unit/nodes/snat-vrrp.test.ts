@@ -3,6 +3,7 @@ import { getNode } from '../../../src/core/model/lookup.ts';
 import { getDirectorSnatRules } from '../../../src/core/model/snat.ts';
 import { findNetworkDifferences } from '../../../src/nodes/drivers/dpvs/network.ts';
 import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
+import { describeSnatGaps } from '../../../src/nodes/provision/build-node-config.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 
 /** A firewall pair with a floating external address. The external interface is named differently on each. */
@@ -20,6 +21,9 @@ const VRRP = `vrrp:
   W: { on: wan, id: 1, priorities: { fw1: 50, fw2: 100 }, addresses: [203.0.113.10] }
   L: { on: lan, id: 2, priorities: { fw1: 50, fw2: 100 }, addresses: [10.0.0.1] }
 `;
+
+it('states that the outside host of a pair skips TIME-WAIT', () =>
+  expect(describeSnatGaps(labFromYaml(labYaml(VRRP)))).toEqual([expect.stringContaining('TIME-WAIT')]));
 
 it('applies SNAT to a VRRP address on whichever director is master', () => {
   const lab = labFromYaml(labYaml(VRRP));

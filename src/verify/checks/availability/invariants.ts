@@ -7,6 +7,7 @@ import { findRoutingDomain, getDirectors, getRoutingDomains, listServices } from
 import { formatMs } from '../../../core/net/duration.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
+import { describeSnatGaps } from '../../../nodes/provision/build-node-config.ts';
 import { formatFirstItems, formatTally } from '../../analysis/requests.ts';
 import { isHeld, type ProbeSeries, readSeries } from '../../analysis/samples.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';
@@ -123,6 +124,7 @@ function buildStabilityCheck(
     const untested = [
       ...omitted,
       ...describeSamplingGaps(lab),
+      ...describeSnatGaps(lab),
       ...recording
         .entries('slowdown')
         .filter(({ timeUs }) => timeUs > startUs)
