@@ -17,7 +17,7 @@ import { ensureLabImages } from './lifecycle.ts';
 
 /** The kernel features that the guest lacks. */
 const MISSING_FEATURES: readonly OptionalKernelFeature[] = ['netfilter', 'processes', 'twos'];
-/** By the text in images/node/src/virtual/features.c. Every other feature is a module. */
+/** By the names that images/node/src/virtual/features.c reports. Every other feature is a module. */
 const NEEDS_BY_FEATURE: Readonly<Record<string, OptionalKernelFeature>> = {
   netfilter: 'netfilter',
   'process events': 'processes',
@@ -97,23 +97,22 @@ export async function startLabGuest(
     const labels = virtual.findLabels(container);
     const node = lab.nodes.find(({ name }) => name === labels?.[LABEL.node]);
     // The fabric filters only bridges.
-    if ((labels && !node) || (node && program === KEEPALIVED && filtersOnlyIgmp(lab, node))) return;
+    if (labels && !node) return;
+    // keepalived moves IGMP reports off a virtual MAC with netfilter, and works without. Its keywords show other needs.
+    const mayFilterIgmp = node && program === KEEPALIVED && hasVirtualMac(lab, node);
+    if (mayFilterIgmp && keepsGeneratedConf(lab, node)) return;
     const message = `${program || 'a program'}${node ? ` on ${node.name}` : ''} asked for ${feature}, which the kernel of virtual time lacks`;
-    // keepalived also asks for netfilter where it can do without. Its keywords show when it cannot, and are `needs` already.
-    virtual.guest.end(
-      new MissingFeatureFailure(message, program === KEEPALIVED ? lab : withFeature(lab, node, feature)),
-    );
+    virtual.guest.end(new MissingFeatureFailure(message, mayFilterIgmp ? lab : withFeature(lab, node, feature)));
   };
   return virtual;
 }
 
-/** Returns whether keepalived wants netfilter only for the rules that move IGMP reports off a virtual MAC. */
-function filtersOnlyIgmp(lab: Lab, node: LabNode): boolean {
-  return (
-    hasGeneratedConf(node) &&
-    !lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile) &&
-    lab.vrrp.some(({ vmac, members }) => members.some((m) => m.node === node.name && (vmac ?? m.ipvlan)))
-  );
+function hasVirtualMac(lab: Lab, node: LabNode): boolean {
+  return lab.vrrp.some(({ vmac, members }) => members.some((m) => m.node === node.name && (vmac ?? m.ipvlan)));
+}
+
+function keepsGeneratedConf(lab: Lab, node: LabNode): boolean {
+  return hasGeneratedConf(node) && !lab.scenario.flatMap(listStepFaults).some(({ configFile }) => configFile);
 }
 
 /**
