@@ -54,6 +54,14 @@ const ospf = (more = '') => `router ospf\n network 0.0.0.0/0 area 7\n${more}\n`;
 const set = (action: string) => `route-map OUT permit 10\n set ${action}`;
 const section = (keys: string) => `bgp: { wan: { on: [link1, link2], as: 64512, ${keys}, addresses: [web] } }`;
 
+it('validates generated files only if a setup script may have changed them', () => {
+  const lab = load({ sections: section('hold: 6s') });
+  const node = getNode(lab, 'lb1');
+  const listChecked = (n: typeof node) => buildNodeConfig(lab, n).checks?.map(({ program }) => program) ?? [];
+  expect(listChecked(node)).not.toContain('bgpd');
+  expect(listChecked({ ...node, setup: { path: './x.sh', base64: '', mode: 0o755 } })).toContain('bgpd');
+});
+
 describe('readFrrConf', () => {
   it('reads what a topology needs', () => {
     const config = readFrrConf(`frr defaults datacenter\r

@@ -87,7 +87,7 @@ describe('a custom keepalived.conf', () => {
       files: { '/etc/keepalived/part.conf': file('./part.conf', includedText) },
     });
   };
-  it.each(['vrrp_strict', 'no_accept', 'strict_mode on'])('requires netfilter for %s', (directive) => {
+  it.each(['vrrp_strict', 'no_accept', 'nftables_ipvs', 'strict_mode on'])('requires netfilter for %s', (directive) => {
     const expected = [{ need: 'netfilter', reason: `./k.conf uses ${directive}` }];
     expect(listRequirements(`global_defs {\n  ${directive}\n}`)).toEqual(expected);
     expect(listRequirements('include part.conf', directive)).toEqual(expected);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { getService } from '../../../src/core/model/lookup.ts';
-import { formatCurlCommand, parseCurlBatch } from '../../../src/verify/actions/requests.ts';
+import { buildRequestCommand, formatCurlCommand, parseCurlBatch } from '../../../src/verify/actions/requests.ts';
 import { oneServerLab } from '../../support/lab-fixtures.ts';
 
 const web = getService(oneServerLab(''), 'web');
@@ -51,3 +51,6 @@ it('formats a request for the shell', () =>
   ).toBe(
     'curl -sS --fail-with-body --interface fd00::9 --max-time 0.5 --insecure --http1.1 --header Connection:close --url "https://[fd00::1]:80/json"',
   ));
+
+it('names another port in the Host header of a request without curl', () =>
+  expect(buildRequestCommand(web, { port: 8080 })).toContain('10.0.0.100:8080'));
