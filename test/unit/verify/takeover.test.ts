@@ -204,13 +204,15 @@ describe('failover.master', () => {
     expect(summarize(buildTransitionChecks(killed)[0], recording)).toMatch(verdict);
   });
   it.each([
-    [[4000, 4250], 'lb2', 'passed'],
-    [[4000, 4250], 'lb1', 'failed'],
-    [[4026, 4250], 'lb2', 'failed'],
-    [[4000], 'lb2', 'failed'],
-  ])('with announcements at %j ms from %s, a first advert at 4500 ms has %s', (timesMs, node, verdict) => {
+    ['virtio', [4000, 4250], 'lb2', 'passed'],
+    ['virtio', [4000, 4250], 'lb1', 'failed'],
+    ['virtio', [4026, 4250], 'lb2', 'failed'],
+    ['virtio', [4000], 'lb2', 'failed'],
+    ['af_packet', [4000, 4250], 'lb2', 'failed'],
+  ] as const)('on %s, with announcements at %j ms from %s, a late advert has %s', (ports, timesMs, node, verdict) => {
+    const phase = { ...killed, lab: { ...killed.lab, nodes: killed.lab.nodes.map((n) => ({ ...n, ports })) } };
     const announcements = timesMs.map((ms) => garp(ms, node));
-    expect(evaluate([adverts('lb1', 500), announcements, steady('lb2', 4500)])).toMatch(verdict);
+    expect(evaluate([adverts('lb1', 500), announcements, steady('lb2', 4500)], phase)).toMatch(verdict);
   });
   it.each([
     [4000, 4300, 'passed'],

@@ -213,19 +213,17 @@ export function minPreemptionMs({ vrrp, from, restarts }: VrrpFailover): number 
  * Returns for how long keepalived had been busy when it sent an advert. It takes over one instance at a time, and serves
  * no other timer while it adds the addresses and sends gratuitous ARP.
  */
-function measureTakeoverBacklogMs(recording: Recording, taken: VrrpInstance, node: string, advertUs: number): number {
+function measureTakeoverBacklogMs(recording: Recording, vrrp: VrrpInstance, node: string, advertUs: number): number {
   const { lab, stageStartUs } = recording;
+  const director = getNode(lab, node);
   const logged = recording.logs(node).filter(({ text }) => text.includes('Entering MASTER STATE'));
   // A guest kernel may relay the log only once keepalived is idle again, so first adverts count too.
-  const findFirstAdvert = (vrrp: VrrpInstance) =>
-    findAdverts(recording, vrrp, [getNode(lab, node)], stageStartUs - 1000 * advertLifetimeMs(vrrp))[0] ?? [];
+  const findFirstAdvert = (instance: VrrpInstance) =>
+    findAdverts(recording, instance, [director], stageStartUs - 1000 * advertLifetimeMs(instance))[0] ?? [];
   const advertised = lab.vrrp.flatMap(findFirstAdvert).filter(({ timeUs }) => timeUs > stageStartUs);
-  // DPVS sends keepalived's announcements before it forwards the first advert from a KNI device.
-  const announced = findAddressAnnouncements(
-    taken,
-    getNode(lab, node),
-    recording.packets({ startUs: stageStartUs }, 'control'),
-  );
+  // DPVS on virtio sends keepalived's announcements before it forwards the first advert. Elsewhere they excuse no delay.
+  const packets = director.ports === 'virtio' ? recording.packets({ startUs: stageStartUs }, 'control') : [];
+  const announced = findAddressAnnouncements(vrrp, director, packets);
   const busySinceUs = [...logged, ...advertised, ...announced]
     .flatMap(({ timeUs }) => (timeUs < advertUs ? timeUs : []))
     .sort((a, b) => b - a)
