@@ -9,19 +9,22 @@ swc.parseFileSync = (file, options) => parseFileSync(file, { ...options, tsx: fi
 const LAYERS = {
   core: [],
   nodes: ['core'],
-  config: ['core', 'nodes'],
+  programs: ['core', 'nodes'],
+  cluster: ['core', 'nodes', 'programs'],
+  config: ['core', 'nodes', 'programs', 'cluster'],
   runtime: ['core', 'nodes'],
-  deploy: ['core', 'nodes', 'runtime'],
-  verify: ['core', 'nodes', 'config', 'runtime', 'deploy'],
-  report: ['core', 'nodes', 'config', 'verify'],
-  app: ['core', 'nodes', 'config', 'runtime', 'deploy', 'verify', 'report'],
+  deploy: ['core', 'nodes', 'programs', 'cluster', 'runtime'],
+  verify: ['core', 'nodes', 'programs', 'cluster', 'config', 'runtime', 'deploy'],
+  report: ['core', 'nodes', 'programs', 'cluster', 'config', 'verify'],
+  app: ['core', 'nodes', 'programs', 'cluster', 'config', 'runtime', 'deploy', 'verify', 'report'],
 };
 
 /** The order of subfolders within a folder: a subfolder must not import those listed after it. */
 const SUBFOLDER_ORDER = {
   core: ['net', 'model', 'modes'],
-  nodes: ['images', 'base|frr', 'apps', 'kernels', 'drivers|keepalived', 'provision', 'faults', 'paths'],
-  config: ['keepalived', 'schema', 'resolve', 'lint'],
+  nodes: ['images', 'base', 'apps', 'kernels'],
+  cluster: ['provision', 'faults', 'paths'],
+  config: ['schema', 'resolve', 'lint'],
   runtime: ['engine|images', 'fabric'],
   verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'scripts', 'scenario'],
   report: ['graph', 'terminal', 'page'],
@@ -51,7 +54,7 @@ const rules = [
   {
     name: 'deployment-is-independent-of-faults',
     from: { path: '^src/deploy/', pathNot: '^src/deploy/faults/' },
-    to: { path: '^src/(nodes|deploy)/faults/' },
+    to: { path: '^src/(cluster|deploy)/faults/' },
   },
   {
     name: 'evaluation-needs-no-lab',
@@ -77,7 +80,7 @@ const rules = [
   {
     name: 'validation-needs-no-engine',
     comment: 'Loading and validating a lab file must not start processes or make requests.',
-    from: { path: '^src/(core|nodes|config)/' },
+    from: { path: '^src/(core|nodes|programs|cluster|config)/' },
     to: { path: '^(node:)?(child_process|http|https)$' },
   },
   { name: 'src-is-self-contained', from: { path: '^src/' }, to: { path: '^(bench|manual|scripts|test|web)/' } },

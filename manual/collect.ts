@@ -1,7 +1,7 @@
 // Collects the manual's pages: the repository's Markdown, the files that it links to, and the generated references.
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, extname, join } from 'node:path';
-import { isFile } from '../src/config/discovery.ts';
+import { isFile } from '../src/core/util/safe-read.ts';
 import { buildGraph } from '../src/report/graph/graph.ts';
 import { renderGraphSvg } from '../src/report/graph/svg.ts';
 import { renderCheckReference } from './checks.ts';

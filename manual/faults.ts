@@ -1,10 +1,10 @@
 import { buildMeasurementStep } from '../src/app/library/measurement.ts';
+import { FAULT_KINDS, faultDefinitions } from '../src/cluster/faults/definitions.ts';
+import type { FaultDefinition } from '../src/cluster/faults/fault.ts';
+import { formatFaultSyntax, parseFault } from '../src/cluster/faults/parse.ts';
 import type { Lab } from '../src/core/model/lab.ts';
 import type { FaultKind } from '../src/core/model/step.ts';
 import { listStepFaults } from '../src/core/model/step.ts';
-import { FAULT_KINDS, faultDefinitions } from '../src/nodes/faults/definitions.ts';
-import type { FaultDefinition } from '../src/nodes/faults/fault.ts';
-import { formatFaultSyntax, parseFault } from '../src/nodes/faults/parse.ts';
 import { declareStepChecks } from '../src/verify/steps/plan.ts';
 import { catalogue, filterCatalogue, renderLabLinks } from './labs.ts';
 import { joinBlocks, linkToCheck, renderCode, renderList, toSentence } from './markdown.ts';

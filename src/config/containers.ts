@@ -6,8 +6,8 @@ import type { LabNode } from '../core/model/node.ts';
 import type { VirtualService } from '../core/model/service.ts';
 import { httpApp, NGINX_CONF } from '../nodes/apps/http.ts';
 import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
-import { runsFrr } from '../nodes/frr/domain.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
+import { runsFrr } from '../programs/frr/domain.ts';
 
 /** IDs of user-provided containers, keyed by the node that each one replaces. */
 export type ContainersByNode = Readonly<Record<string, string>>;

@@ -1,7 +1,7 @@
-import { readdirSync, type Stats, statSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { PACKAGE_ROOT } from '../core/util/folders.ts';
-import { attempt } from './safe-read.ts';
+import { attempt, isFile } from '../core/util/safe-read.ts';
 
 /** The catalogue that comes with lvslab. */
 export const BUNDLED_LABS_FOLDER = join(PACKAGE_ROOT, 'labs');
@@ -19,14 +19,4 @@ export function listLabNames(): readonly string[] {
 /** Lists the names of the subfolders that have a lab.yaml. */
 export function listLabsInFolder(folder: string): string[] {
   return (attempt(() => readdirSync(folder)) ?? []).filter((name) => isFile(join(folder, name, 'lab.yaml'))).sort();
-}
-
-/** Returns whether a path is a regular file, or a link to one. */
-export function isFile(path: string): boolean {
-  return tryStat(path)?.isFile() ?? false;
-}
-
-/** Stats a path, following symlinks. Returns undefined on failure. */
-export function tryStat(path: string): Stats | undefined {
-  return attempt(() => statSync(path));
 }

@@ -1,6 +1,6 @@
 import * as z from 'zod';
+import { DiagnosticCollector } from '../core/errors/diagnostic.ts';
 import { didYouMean } from '../core/text/suggest.ts';
-import { DiagnosticCollector } from './diagnostic.ts';
 import { labFileSchema, NODE_KEYS, type RawLab, splitServices } from './schema/lab.ts';
 import type { Anchor, LabSource, RelatedPath, YamlPath } from './source.ts';
 

@@ -1,20 +1,20 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
+import type { Diagnostic } from '../core/errors/diagnostic.ts';
 import { usageError } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { didYouMean } from '../core/text/suggest.ts';
 import { getStateFolder } from '../core/util/folders.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
+import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
+import { readConfigFile } from '../programs/common/files.ts';
 import { deriveLab } from './derive/derive.ts';
-import type { Diagnostic } from './diagnostic.ts';
-import { BUNDLED_LABS_FOLDER, getLabFolders, isFile, listLabNames, tryStat } from './discovery.ts';
+import { BUNDLED_LABS_FOLDER, getLabFolders, listLabNames } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
-import { readConfigFile } from './keepalived/files.ts';
 import { resolveLab } from './resolve/lab.ts';
 import type { LabOverrides, ReferencedFileReader } from './resolve/resolver.ts';
-import { formatFileSize, locateCustomBuild, readFileSafely } from './safe-read.ts';
 import { LAB_FILE_LIMITS, type LabSource, parseLabSource } from './source.ts';
 
 /** Returns whether an argument is a path rather than a lab name. */

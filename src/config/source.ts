@@ -19,11 +19,16 @@ import {
   visit,
   type YAMLError,
 } from 'yaml';
+import {
+  type Diagnostic,
+  DiagnosticCollector,
+  redactDiagnostic,
+  type SourceLocation,
+} from '../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Step } from '../core/model/step.ts';
 import { PASSWORD_KEYWORD, Redactor } from '../core/text/secrets.ts';
-import { type Diagnostic, DiagnosticCollector, redactDiagnostic, type SourceLocation } from './diagnostic.ts';
-import { attempt, formatFileSize } from './safe-read.ts';
+import { attempt, formatFileSize } from '../core/util/safe-read.ts';
 
 /** The offsets of the start and the end of a part of the text. */
 type Range = readonly [number, number];

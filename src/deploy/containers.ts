@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
+import { buildNodeConfig } from '../cluster/provision/build-node-config.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
 import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { ContainerRequirements, LabNode } from '../core/model/node.ts';
-import { getDriver } from '../nodes/drivers/index.ts';
 import { getImageTag, type Image } from '../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
-import { buildNodeConfig } from '../nodes/provision/build-node-config.ts';
+import { getDriver } from '../programs/drivers/index.ts';
 import { type ContainerSpec, type Engine, UNPRIVILEGED } from '../runtime/engine/engine.ts';
 import { getContainerName, HELPER_KIND } from '../runtime/engine/labels.ts';
 import type { LabExecutor } from './executor.ts';

@@ -1,9 +1,9 @@
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { shellCommand } from '../core/util/shell.ts';
-import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { HOST_KERNEL, kernels } from '../nodes/kernels/index.ts';
+import { getDriver, requiredHugePagesMb } from '../programs/drivers/index.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { getRequestedKernel } from './kernels/choose-kernels.ts';
 

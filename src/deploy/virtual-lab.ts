@@ -1,14 +1,14 @@
+import { getKernelRequirements, hasKernelRequirements } from '../cluster/provision/kernel-requirements.ts';
 import type { EventSink } from '../core/events.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
 import type { OptionalKernelFeature } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { KERNEL_PROGRAM, listStepFaults, type Step } from '../core/model/step.ts';
-import { getDriver, requiredHugePagesMb } from '../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
-import { hasGeneratedConf, KEEPALIVED } from '../nodes/keepalived/conf.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
-import { getKernelRequirements, hasKernelRequirements } from '../nodes/provision/kernel-requirements.ts';
+import { getDriver, requiredHugePagesMb } from '../programs/drivers/index.ts';
+import { hasGeneratedConf, KEEPALIVED } from '../programs/keepalived/conf.ts';
 import type { Engine } from '../runtime/engine/engine.ts';
 import { GuestFailure } from '../runtime/virtual/guest.ts';
 import { type GuestOptions, startVirtualEngine, type VirtualEngine } from '../runtime/virtual/virtual-engine.ts';

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
-import { DPVS_PROGRAMS } from '../../src/nodes/drivers/dpvs/build.ts';
+import { DPVS_PROGRAMS } from '../../src/programs/dpvs/build.ts';
 
 /** Points LAB_DPVS at a folder of stub programs and uses an empty cache for the enclosing test suite. */
 export function useFakeDpvsBuild(): void {

@@ -2,15 +2,15 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach } from 'vitest';
-import { formatDiagnostic } from '../../src/config/diagnostic.ts';
 import type { ImportRequest } from '../../src/config/import/read-input.ts';
 import { importLab } from '../../src/config/import/render-lab.ts';
-import { formatImportWarning } from '../../src/config/keepalived/notes.ts';
 import { readLabFile } from '../../src/config/read.ts';
+import { formatDiagnostic } from '../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../src/core/model/lab.ts';
 import { getNode } from '../../src/core/model/lookup.ts';
 import type { FaultStep } from '../../src/core/model/step.ts';
 import { readFileText } from '../../src/nodes/base/node-config.ts';
+import { formatImportWarning } from '../../src/programs/common/notes.ts';
 
 const folders: string[] = [];
 afterEach(() => {

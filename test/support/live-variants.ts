@@ -1,5 +1,5 @@
 import { it } from 'vitest';
-import { drivers } from '../../src/nodes/drivers/index.ts';
+import { drivers } from '../../src/programs/drivers/index.ts';
 import { setUpLabSuite } from './docker.ts';
 import { type NamedVariant, prepareVariants, recordVariant, testLive } from './variant.ts';
 

@@ -4,8 +4,8 @@ import { expect } from 'vitest';
 import { parse } from 'yaml';
 import { readLab } from '../../src/config/read.ts';
 import { getNode } from '../../src/core/model/lookup.ts';
-import { IPVS_DIALECT } from '../../src/nodes/drivers/ipvs/dialect.ts';
-import { renderKeepalivedConf } from '../../src/nodes/keepalived/conf.ts';
+import { IPVS_DIALECT } from '../../src/programs/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../src/programs/keepalived/conf.ts';
 import { CLOCK_FLAGS, formatOutput, type LabFile, runLab, writeLab } from './cli.ts';
 import type { Outcome, Variant } from './variant.ts';
 

@@ -1,10 +1,10 @@
 /** Predicts the phases of fault steps, and runs their waits and checks on a simulated clock. Times are in milliseconds. */
 import { expect } from 'vitest';
+import { parseFault } from '../../src/cluster/faults/parse.ts';
 import type { Lab } from '../../src/core/model/lab.ts';
 import { getDirectors, requireDefined } from '../../src/core/model/lookup.ts';
 import type { Fault, FaultStep } from '../../src/core/model/step.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
-import { parseFault } from '../../src/nodes/faults/parse.ts';
 import type { Action } from '../../src/verify/actions/action.ts';
 import { createChangeAction } from '../../src/verify/actions/faults.ts';
 import { createOutageEndAction } from '../../src/verify/actions/outage.ts';

@@ -2,7 +2,7 @@
 import type { Lab } from '../../src/core/model/lab.ts';
 import type { Packet } from '../../src/core/net/packet.ts';
 import { PacketStore } from '../../src/core/net/packet-store.ts';
-import type { ServiceTable } from '../../src/nodes/drivers/table-entry.ts';
+import type { ServiceTable } from '../../src/programs/drivers/table-entry.ts';
 import type { RecordingEntry } from '../../src/verify/recording/entries.ts';
 import { type ActionRef, EntryLog, Recording } from '../../src/verify/recording/recording.ts';
 

@@ -1,8 +1,8 @@
 import { expect } from 'vitest';
 import { loadLab } from '../../src/app/library/load-lab.ts';
 import { getNode } from '../../src/core/model/lookup.ts';
-import { IPVS_DIALECT } from '../../src/nodes/drivers/ipvs/dialect.ts';
-import { renderKeepalivedConf } from '../../src/nodes/keepalived/conf.ts';
+import { IPVS_DIALECT } from '../../src/programs/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../src/programs/keepalived/conf.ts';
 import { type LabFile, writeLab } from '../support/cli.ts';
 import type { Outcome, Variant } from '../support/variant.ts';
 

@@ -1,7 +1,7 @@
 import { commandError } from '../../core/errors/failure.ts';
 import { DRIVERS, KERNELS, STOCK_KERNELS } from '../../core/model/keywords.ts';
-import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
+import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import type { LabOptions } from '../library/load-lab.ts';
 
 /** The options that `--matrix` can vary, each with its choices or a description of its values. */

@@ -1,8 +1,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { BUNDLED_LABS_FOLDER, isFile, listLabsInFolder } from '../../config/discovery.ts';
+import { BUNDLED_LABS_FOLDER, listLabsInFolder } from '../../config/discovery.ts';
 import { findLabFile, isBundledLabName } from '../../config/read.ts';
 import { commandError, Failure } from '../../core/errors/failure.ts';
+import { isFile } from '../../core/util/safe-read.ts';
 import { readReports } from '../../report/read.ts';
 import { type LastRun, readLastRuns, toLastRuns } from '../../report/saved-reports.ts';
 import { DURATIONS_FILE, readDurations, type Shard, type ShardManifest, splitIntoShards } from '../../report/shards.ts';

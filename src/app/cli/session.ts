@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { Failure, INTERRUPTED } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
-import { drivers } from '../../nodes/drivers/index.ts';
+import { drivers } from '../../programs/drivers/index.ts';
 import { openDisplay, silentDisplay } from '../../report/terminal/display.ts';
 import type { FormatOptions } from '../../report/terminal/format.ts';
 import type { OutputChannel } from '../../report/terminal/print.ts';

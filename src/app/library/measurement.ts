@@ -1,10 +1,10 @@
+import { parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
 import { usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getPrimaryClient, listServices } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type FaultStep, MAX_FLOWS } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { describeSeries } from '../../verify/analysis/samples.ts';
 import type { Report } from '../../verify/results/history.ts';
 import { type OutageStatistics, summarizeOutages } from '../../verify/results/statistics.ts';

@@ -1,6 +1,8 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { getFaultFiles } from '../../cluster/provision/files.ts';
 import { withContainers } from '../../config/containers.ts';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
 import { listLabNames } from '../../config/discovery.ts';
@@ -26,9 +28,7 @@ import {
 } from '../../deploy/lifecycle.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { diffLabs } from '../../deploy/reconcile.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
-import { getFaultFiles } from '../../nodes/provision/files.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { prepareReloadConfirmation } from '../../verify/actions/confirm-reload.ts';
 import { observeScripts } from '../../verify/scripts/observe.ts';

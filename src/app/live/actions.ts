@@ -1,3 +1,6 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
+import { parseFault } from '../../cluster/faults/parse.ts';
 import type { EventSink } from '../../core/events.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
 import { getDirectors, getRealServerName } from '../../core/model/lookup.ts';
@@ -8,10 +11,7 @@ import { injectPersistentFault } from '../../deploy/faults/active.ts';
 import { healAll } from '../../deploy/faults/heal.ts';
 import { takeDown } from '../../deploy/lifecycle.ts';
 import { requireNodeContainer, requireRunningLab } from '../../deploy/observe.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
-import { parseFault } from '../../nodes/faults/parse.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { forEachLine } from '../../runtime/engine/line-reader.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';

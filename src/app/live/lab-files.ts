@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { closeSync, constants, openSync, realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import type { Diagnostic } from '../../config/diagnostic.ts';
-import { getLabFolders, isFile, listLabNames } from '../../config/discovery.ts';
+import { getLabFolders, listLabNames } from '../../config/discovery.ts';
 import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
-import { readFileSafely } from '../../config/safe-read.ts';
 import { LAB_FILE_LIMITS } from '../../config/source.ts';
+import type { Diagnostic } from '../../core/errors/diagnostic.ts';
+import { isFile, readFileSafely } from '../../core/util/safe-read.ts';
 import type { AvailableLab, EditorDiagnostic, FileView } from './messages.ts';
 
 /**

@@ -8,7 +8,7 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { describeJournalEntry, FOLLOW_JOURNAL_COMMAND, readJournal } from '../../deploy/changes.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
 import type { InstanceMasters, LabMoment, NodeStatus, Timeline } from '../../report/page/data.ts';
 import { toServiceViews } from '../../report/page/tables.ts';
 import { buildTimeline } from '../../report/page/timeline.ts';

@@ -1,7 +1,7 @@
+import { listAllFaults } from '../../cluster/faults/enumerate.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { isLabRunning, type LabDeployment, type RunningLab } from '../../deploy/lab-state.ts';
 import { findDeploymentProblems, inspectDeployment } from '../../deploy/observe.ts';
-import { listAllFaults } from '../../nodes/faults/enumerate.ts';
 import type { TableView } from '../../report/page/data.ts';
 import { buildDiagram } from '../../report/page/diagram.ts';
 import { mapVipsToInstances } from '../../report/page/trace.ts';

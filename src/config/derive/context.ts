@@ -1,11 +1,11 @@
+import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
-import type { NodeExtension } from '../../nodes/stand-ins.ts';
+import type { ConfigFolder } from '../../programs/common/config-folder.ts';
+import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
+import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { Cluster } from '../import/cluster.ts';
-import type { ConfigFolder } from '../import/local-files.ts';
-import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
-import { stripDeviceAlias } from '../keepalived/statements.ts';
 import type { LabSource } from '../source.ts';
 
 /** An entry of a lab file, with the values that a user would write. */

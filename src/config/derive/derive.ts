@@ -1,6 +1,9 @@
 // Completes a lab file from its directors' files. The result passes through the same resolver as a lab that is written by hand.
 
 import { basename } from 'node:path';
+import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import { describeSupply, extendNode, withSupplies } from '../../cluster/stand-ins.ts';
+import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -17,11 +20,18 @@ import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { CUSTOM_BUILD_DRIVER } from '../../nodes/drivers/index.ts';
-import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
-import { describeSupply, extendNode, withSupplies } from '../../nodes/stand-ins.ts';
-import type { Diagnostic } from '../diagnostic.ts';
-import { tryStat } from '../discovery.ts';
+import { tryStat } from '../../core/util/safe-read.ts';
+import { ConfigFolder } from '../../programs/common/config-folder.ts';
+import { tryReadConfigText } from '../../programs/common/files.ts';
+import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import type { ProxyProgram } from '../../programs/common/proxy-config.ts';
+import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../../programs/common/statements.ts';
+import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
+import { readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
+import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import { preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
+import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
+import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
 import {
   buildCluster,
   type Cluster,
@@ -34,17 +44,7 @@ import {
 } from '../import/cluster.ts';
 import { derivePeerConfigs } from '../import/derive-peers.ts';
 import type { MachineFacts } from '../import/facts.ts';
-import { ConfigFolder } from '../import/local-files.ts';
-import { readIpvsadmRules } from '../import/read-rules.ts';
-import { includesAddress, type VirtualServerConfig } from '../keepalived/config-model.ts';
-import { tryReadConfigText } from '../keepalived/files.ts';
-import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
-import { preprocessConfig } from '../keepalived/preprocessor.ts';
-import { createEmptyConfig, readDirectorConfig } from '../keepalived/read-director.ts';
-import type { FirewallMark } from '../keepalived/read-endpoints.ts';
-import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../keepalived/statements.ts';
 import { LabErrors, validateSchema } from '../load.ts';
-import type { ProxyProgram } from '../proxy/proxy-config.ts';
 import { resolveLab, resolveTopology } from '../resolve/lab.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import type { LabOverrides, ReferencedFileReader, Resolver } from '../resolve/resolver.ts';

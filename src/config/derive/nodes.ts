@@ -1,6 +1,14 @@
 // A director runs its files unchanged, so the lab supplies what they refer to: users, devices, ports, pages and peers.
 
 import { posix, resolve } from 'node:path';
+import {
+  extendNode,
+  extendNodes,
+  NOTIFICATION_LOG,
+  type NodeExtension,
+  SAFE_NAME,
+  withSupplies,
+} from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -9,22 +17,14 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { Dependency } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { tryStat } from '../../core/util/safe-read.ts';
 import { MSMTPD_PACKAGE } from '../../nodes/apps/index.ts';
-import {
-  createFile,
-  extendNode,
-  extendNodes,
-  NOTIFICATION_LOG,
-  type NodeExtension,
-  SAFE_NAME,
-  withSupplies,
-} from '../../nodes/stand-ins.ts';
-import { tryStat } from '../discovery.ts';
+import { createFile } from '../../nodes/base/node-config.ts';
+import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
+import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import type { LoadedConfigFile } from '../../programs/keepalived/preprocessor.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
-import { type DirectorConfig, listVips, type VirtualServerConfig } from '../keepalived/config-model.ts';
-import { type ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
-import type { LoadedConfigFile } from '../keepalived/preprocessor.ts';
-import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../keepalived/statements.ts';
 import { toServedProtocol } from '../resolve/app.ts';
 import { parseServedPort } from '../resolve/node.ts';
 import type { DeriveContext, Entry } from './context.ts';

@@ -1,6 +1,14 @@
 // The services of the directors' proxies, and what the lab supplies so that their files run unchanged.
 
 import { posix } from 'node:path';
+import {
+  AUTHORITY,
+  buildWebServer,
+  extendNode,
+  type NodeExtension,
+  SAFE_NAME,
+  SAFE_PATH,
+} from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import {
   findNodeByAddress,
@@ -18,17 +26,8 @@ import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { getPortKind } from '../../nodes/apps/app.ts';
-import {
-  AUTHORITY,
-  buildWebServer,
-  createFile,
-  extendNode,
-  type NodeExtension,
-  SAFE_NAME,
-  SAFE_PATH,
-} from '../../nodes/stand-ins.ts';
-import { type ImportedDirector, withNames } from '../import/cluster.ts';
-import { toUserFile } from '../import/local-files.ts';
+import { createFile } from '../../nodes/base/node-config.ts';
+import { toUserFile } from '../../programs/common/config-folder.ts';
 import {
   type Backend,
   type BackendPort,
@@ -38,7 +37,8 @@ import {
   type ProxyConfig,
   type ProxyRoute,
   type RequiredFile,
-} from '../proxy/proxy-config.ts';
+} from '../../programs/common/proxy-config.ts';
+import { type ImportedDirector, withNames } from '../import/cluster.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
 
 /** A director's certificate, which names every host that its services are asked for. */

@@ -1,5 +1,10 @@
 // The default scenario of a lab that is derived from files. It exercises each mechanism that they configure.
 
+import { listNodePrograms, validateFaultProgram } from '../../cluster/faults/enumerate.ts';
+import { createStopFault } from '../../cluster/faults/fault.ts';
+import { parseFault } from '../../cluster/faults/parse.ts';
+import { findServerProgram, maxServerRemovalMs } from '../../cluster/faults/server-effects.ts';
+import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -22,17 +27,12 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
-import { createStopFault } from '../../nodes/faults/fault.ts';
-import { parseFault } from '../../nodes/faults/parse.ts';
-import { findServerProgram, maxServerRemovalMs } from '../../nodes/faults/server-effects.ts';
-import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
-import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../nodes/stand-ins.ts';
+import type { ImportNotes } from '../../programs/common/notes.ts';
+import { getScriptPath } from '../../programs/common/statements.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import type { CheckerConfig } from '../../programs/keepalived/config-model.ts';
+import { matchesLabService } from '../../programs/keepalived/custom-configs.ts';
 import { type ImportedDirector, listTakeoverPrograms } from '../import/cluster.ts';
-import type { CheckerConfig } from '../keepalived/config-model.ts';
-import { matchesLabService } from '../keepalived/custom-configs.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import { getScriptPath } from '../keepalived/statements.ts';
 import { isOnSegments } from '../resolve/routing.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';

@@ -1,25 +1,30 @@
 // The programs that keepalived runs. A supplied one runs as written, and only a missing one gets a stand-in.
 
 import { basename, dirname, posix } from 'node:path';
+import { canSupplyProgram, LOGGING_SCRIPT, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
-import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
-import { canSupplyProgram, createFile, LOGGING_SCRIPT, SAFE_NAME, SAFE_PATH } from '../../nodes/stand-ins.ts';
-import type { Cluster, ImportedDirector } from '../import/cluster.ts';
-import { isBalancerConfig } from '../import/formats.ts';
-import { type ConfigFolder, toUserFile } from '../import/local-files.ts';
+import { createFile, readFileText } from '../../nodes/base/node-config.ts';
+import { type ConfigFolder, toUserFile } from '../../programs/common/config-folder.ts';
+import type { ImportNotes } from '../../programs/common/notes.ts';
+import type { ProxyConfig } from '../../programs/common/proxy-config.ts';
+import { stripLaunchers } from '../../programs/common/statements.ts';
+import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import type {
   RealServerConfig,
   ReferencedProgram,
   TrackedItemConfig,
   TrackerConfig,
-} from '../keepalived/config-model.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import { getTrackerKey } from '../keepalived/read-vrrp.ts';
-import { explainUnexecutable, needsBashAsSh, SOCKET_REDIRECTION, splitCommand } from '../keepalived/script-format.ts';
-import { stripLaunchers } from '../keepalived/statements.ts';
-import type { ProxyConfig } from '../proxy/proxy-config.ts';
+} from '../../programs/keepalived/config-model.ts';
+import { getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
+import {
+  explainUnexecutable,
+  needsBashAsSh,
+  SOCKET_REDIRECTION,
+  splitCommand,
+} from '../../programs/keepalived/script-format.ts';
+import type { Cluster, ImportedDirector } from '../import/cluster.ts';
+import { isBalancerConfig } from '../import/formats.ts';
 import type { DeriveContext, ScriptPlan } from './context.ts';
 
 /** Programs in the node image that a configuration may call. A Docker test verifies this list. */

@@ -15,11 +15,11 @@ import type { Page } from '../../core/model/node.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, formatSubnet, isLoopback, subnetContains } from '../../core/net/cidr.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
-import { DPVS_OPTION_KEYS } from '../../nodes/drivers/driver.ts';
-import { formatTableEntryKey } from '../../nodes/drivers/table-entry.ts';
-import { type Cluster, describeVirtualServer, type ImportedDirector, isLocalOnlyService } from '../import/cluster.ts';
-import { toUserFile } from '../import/local-files.ts';
-import { getCoveringSubnet, inferSnatRules, isInRange } from '../import/snat.ts';
+import { toUserFile } from '../../programs/common/config-folder.ts';
+import type { ImportNotes } from '../../programs/common/notes.ts';
+import { formatLabDuration } from '../../programs/common/statements.ts';
+import { DPVS_OPTION_KEYS } from '../../programs/drivers/driver.ts';
+import { formatTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import {
   type CheckerConfig,
   type CheckerKind,
@@ -28,11 +28,11 @@ import {
   isVipUnmanaged,
   type RealServerConfig,
   type VirtualServerConfig,
-} from '../keepalived/config-model.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import { getPortDevice } from '../keepalived/read-dpvs.ts';
-import { findTrafficBlocker, getCommonTunnel } from '../keepalived/read-service.ts';
-import { formatLabDuration } from '../keepalived/statements.ts';
+} from '../../programs/keepalived/config-model.ts';
+import { getPortDevice } from '../../programs/keepalived/read-dpvs.ts';
+import { findTrafficBlocker, getCommonTunnel } from '../../programs/keepalived/read-service.ts';
+import { type Cluster, describeVirtualServer, type ImportedDirector, isLocalOnlyService } from '../import/cluster.ts';
+import { getCoveringSubnet, inferSnatRules, isInRange } from '../import/snat.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment } from './context.ts';
 import { findInstanceObstacle } from './vrrp.ts';

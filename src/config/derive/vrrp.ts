@@ -2,15 +2,15 @@ import { getNode } from '../../core/model/lookup.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { formatLabDuration } from '../../programs/common/statements.ts';
+import type { TrackedItemConfig } from '../../programs/keepalived/config-model.ts';
+import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import {
   findHighestPriorityMember,
   getInstanceDevice,
   listTakeoverPrograms,
   type SharedVrrpInstance,
 } from '../import/cluster.ts';
-import type { TrackedItemConfig } from '../keepalived/config-model.ts';
-import { getTrackedWeight, getTrackerKey } from '../keepalived/read-vrrp.ts';
-import { formatLabDuration } from '../keepalived/statements.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment } from './context.ts';
 
 /** RFC 3768 §5.2.2. */

@@ -6,25 +6,25 @@ import type { Mode } from '../../core/model/keywords.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isLinkLocal, isLoopback } from '../../core/net/cidr.ts';
-import { createFile } from '../../nodes/stand-ins.ts';
+import { createFile } from '../../nodes/base/node-config.ts';
+import { ConfigFolder } from '../../programs/common/config-folder.ts';
+import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import type { ProxyConfig, ProxyProgram } from '../../programs/common/proxy-config.ts';
+import { findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
+import { readHaproxyConfig } from '../../programs/haproxy/read.ts';
 import {
   type DirectorConfig,
   includesAddress,
   listVips,
   type VirtualServerConfig,
   type VrrpInstanceConfig,
-} from '../keepalived/config-model.ts';
-import { createNodeFileSource } from '../keepalived/files.ts';
-import { ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
-import { type PreprocessedConfig, preprocessConfigFrom } from '../keepalived/preprocessor.ts';
-import { type HostContext, readDirectorConfig } from '../keepalived/read-director.ts';
-import type { Endpoint } from '../keepalived/read-endpoints.ts';
-import { findLastStatement, getScriptPath, stripDeviceAlias } from '../keepalived/statements.ts';
-import { readHaproxyConfig } from '../proxy/haproxy.ts';
-import { readNginxConfig } from '../proxy/nginx.ts';
-import type { ProxyConfig, ProxyProgram } from '../proxy/proxy-config.ts';
+} from '../../programs/keepalived/config-model.ts';
+import { createNodeFileSource } from '../../programs/keepalived/file-source.ts';
+import { type PreprocessedConfig, preprocessConfigFrom } from '../../programs/keepalived/preprocessor.ts';
+import { type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
+import type { Endpoint } from '../../programs/keepalived/read-endpoints.ts';
+import { readNginxConfig } from '../../programs/nginx/read.ts';
 import type { MachineFacts } from './facts.ts';
-import { ConfigFolder } from './local-files.ts';
 
 export type Cluster = Readonly<ReturnType<typeof buildCluster>>;
 

@@ -1,15 +1,15 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import type { ConfigStatement } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
   includesAddress,
   isVipUnmanaged,
   listVips,
   type VrrpInstanceConfig,
-} from '../keepalived/config-model.ts';
-import { readGroupEntry } from '../keepalived/read-dpvs.ts';
-import { getTrackedWeight } from '../keepalived/read-vrrp.ts';
-import type { ConfigStatement } from '../keepalived/statements.ts';
+} from '../../programs/keepalived/config-model.ts';
+import { readGroupEntry } from '../../programs/keepalived/read-dpvs.ts';
+import { getTrackedWeight } from '../../programs/keepalived/read-vrrp.ts';
 import { findLocalServers } from './cluster.ts';
 import type { MachineFacts } from './facts.ts';
 

@@ -10,10 +10,10 @@ import {
   parseSubnet,
   type Subnet,
 } from '../../core/net/cidr.ts';
-import { describeImportLimit, IMPORT_LIMITS, readConfigFile } from '../keepalived/files.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import type { FirewallMark } from '../keepalived/read-endpoints.ts';
-import { attempt } from '../safe-read.ts';
+import { attempt } from '../../core/util/safe-read.ts';
+import { describeImportLimit, IMPORT_LIMITS, readConfigFile } from '../../programs/common/files.ts';
+import type { ImportNotes } from '../../programs/common/notes.ts';
+import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
 
 /** A machine's addresses, routes and firewall marks. */
 export interface MachineFacts {

@@ -1,7 +1,5 @@
-import { isHaproxyConfig } from '../proxy/haproxy.ts';
-import { isNginxConfig } from '../proxy/nginx.ts';
-import type { ProxyProgram } from '../proxy/proxy-config.ts';
-import { containsIpvsadmRules } from './read-rules.ts';
+import type { ProxyProgram } from '../../programs/common/proxy-config.ts';
+import { detectProgram } from '../../programs/index.ts';
 
 const FOREIGN_FORMATS: readonly (readonly [description: string, pattern: RegExp])[] = [
   ['an ldirectord.cf', /^virtual6?[ \t]*=/m],
@@ -11,7 +9,7 @@ const FOREIGN_FORMATS: readonly (readonly [description: string, pattern: RegExp]
 
 /** Names the format of a file that `lab import` cannot read, or returns undefined if it may be able to. */
 export function describeForeignFormat(text: string): string | undefined {
-  if (/^(frr (version|defaults)|router (bgp|ospf))\b/m.test(text))
+  if (detectProgram(text)?.role === 'router')
     return 'this is a frr.conf, from which no topology can be inferred; name it in `frr` of a director or switch in a lab file';
   if (/^[^#!\n]*<%/m.test(text))
     return 'this is an ERB template, not a configuration; import the rendered file instead';
@@ -23,16 +21,11 @@ export function describeForeignFormat(text: string): string | undefined {
 }
 
 export function detectProxyProgram(text: string): ProxyProgram | undefined {
-  if (isKeepalivedConfig(text)) return undefined;
-  if (isHaproxyConfig(text)) return 'haproxy';
-  return isNginxConfig(text) ? 'nginx' : undefined;
-}
-
-function isKeepalivedConfig(text: string): boolean {
-  return /^[^#!\n]*\b(vrrp_instance|virtual_server|global_defs)\b/m.test(text);
+  const program = detectProgram(text);
+  return program?.role === 'proxy' ? (program.name as ProxyProgram) : undefined;
 }
 
 /** Returns whether a text is the configuration of a load balancer. */
 export function isBalancerConfig(text: string): boolean {
-  return isKeepalivedConfig(text) || containsIpvsadmRules(text) || detectProxyProgram(text) !== undefined;
+  return detectProgram(text) !== undefined;
 }

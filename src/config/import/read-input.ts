@@ -9,19 +9,20 @@ import {
   subnetContains,
 } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { describeKeywordVersions } from '../../nodes/keepalived/versions.ts';
+import { tryReadConfigText } from '../../programs/common/files.ts';
+import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
 import {
   type DirectorConfig,
   includesAddress,
   listVips,
   type VirtualServerConfig,
-} from '../keepalived/config-model.ts';
-import { tryReadConfigText } from '../keepalived/files.ts';
-import { ImportNotes, toDisplayPath } from '../keepalived/notes.ts';
-import { type PreprocessedConfig, preprocessConfig } from '../keepalived/preprocessor.ts';
-import { createEmptyConfig, type HostContext, readDirectorConfig } from '../keepalived/read-director.ts';
-import { toPortAddress } from '../keepalived/read-dpvs.ts';
-import { type FirewallMark, markAnyAddress, toAddress } from '../keepalived/read-endpoints.ts';
+} from '../../programs/keepalived/config-model.ts';
+import { type PreprocessedConfig, preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
+import { createEmptyConfig, type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
+import { toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
+import { type FirewallMark, markAnyAddress, toAddress } from '../../programs/keepalived/read-endpoints.ts';
+import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
 import {
   buildCluster,
   type Cluster,
@@ -36,7 +37,6 @@ import {
 import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, readMachineFacts } from './facts.ts';
 import { describeForeignFormat, detectProxyProgram } from './formats.ts';
-import { containsIpvsadmRules, readIpvsadmRules } from './read-rules.ts';
 import { guessSubnet } from './topology.ts';
 
 /** 192.0.2.0 and 2001:db8::, which are reserved for documentation (RFC 5737, RFC 3849). */

@@ -2,17 +2,17 @@
 
 import { basename, relative, resolve } from 'node:path';
 import { stringify } from 'yaml';
+import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { addsAddressWithDpip } from '../../core/model/dpvs.ts';
 import { MODES } from '../../core/model/keywords.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
+import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
+import { listensOn } from '../../programs/common/proxy-config.ts';
+import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { findServiceObstacle } from '../derive/services.ts';
-import type { Diagnostic } from '../diagnostic.ts';
-import { includesAddress } from '../keepalived/config-model.ts';
-import { ImportNotes, type ImportWarning } from '../keepalived/notes.ts';
-import { listensOn } from '../proxy/proxy-config.ts';
 import { findLimitViolation } from '../source.ts';
 import { type Cluster, describeVirtualServer, findHighestPriorityMember, type ImportedDirector } from './cluster.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';

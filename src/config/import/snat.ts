@@ -1,10 +1,15 @@
 import { type Address, getHostPrefix, type Subnet, subnetContains, toNetwork } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { type AddressRange, type DirectorConfig, isNextTo, type SnatConfig } from '../keepalived/config-model.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import { getPortDevice, toPortAddress } from '../keepalived/read-dpvs.ts';
-import { toAddress } from '../keepalived/read-endpoints.ts';
-import type { ConfiguredAddress } from '../keepalived/statements.ts';
+import type { ImportNotes } from '../../programs/common/notes.ts';
+import type { ConfiguredAddress } from '../../programs/common/statements.ts';
+import {
+  type AddressRange,
+  type DirectorConfig,
+  isNextTo,
+  type SnatConfig,
+} from '../../programs/keepalived/config-model.ts';
+import { getPortDevice, toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
+import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import type { Cluster } from './cluster.ts';
 
 /** An SNAT rule of the lab, with the two hosts that test it. */

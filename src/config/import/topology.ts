@@ -16,15 +16,15 @@ import {
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import type { ImportNotes } from '../../programs/common/notes.ts';
+import { stripDeviceAlias, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import {
   type AddressRange,
   DEFAULT_PREFIX,
   includesAddress,
   type VirtualServerConfig,
-} from '../keepalived/config-model.ts';
-import type { ImportNotes } from '../keepalived/notes.ts';
-import { toAddress } from '../keepalived/read-endpoints.ts';
-import { stripDeviceAlias, TUNNEL_DEVICE } from '../keepalived/statements.ts';
+} from '../../programs/keepalived/config-model.ts';
+import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import {
   type Cluster,
   findUnusedName,

@@ -3,9 +3,9 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { getAdvertFamily } from '../../core/model/lookup.ts';
 import type { VrrpInstance, VrrpMember } from '../../core/model/vrrp.ts';
-import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
-import { getTrackedWeight, getTrackerKey } from '../keepalived/read-vrrp.ts';
-import { stripDeviceAlias } from '../keepalived/statements.ts';
+import { stripDeviceAlias } from '../../programs/common/statements.ts';
+import type { DirectorConfig, TrackedItemConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
+import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import { getEffectivePriority } from '../resolve/vrrp.ts';
 import {
   type ElectionCandidate,

@@ -1,3 +1,4 @@
+import { buildWalkthroughsByMode, type PathLeg } from '../../cluster/paths/packet-path.ts';
 import type { LintRuleId } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getSegmentMtu } from '../../core/model/lookup.ts';
@@ -5,10 +6,13 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import { buildWalkthroughsByMode, type PathLeg } from '../../nodes/paths/packet-path.ts';
-import type { DirectorConfig, VirtualServerConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
-import type { ConfigLocation, ImportNotes } from '../keepalived/notes.ts';
+import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import type {
+  DirectorConfig,
+  VirtualServerConfig,
+  VrrpInstanceConfig,
+} from '../../programs/keepalived/config-model.ts';
 import type { Anchor, YamlPath } from '../source.ts';
 
 /** The input of a lint rule. */

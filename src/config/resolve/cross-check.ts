@@ -1,3 +1,4 @@
+import { listNodePrograms, validateFaultProgram } from '../../cluster/faults/enumerate.ts';
 import { findClientAddress, isClientAdmitted } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -20,9 +21,8 @@ import { KERNEL_PROGRAM, listStepFaults } from '../../core/model/step.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { getHostPrefix } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import type { Driver, UnsupportedServiceFeature } from '../../nodes/drivers/driver.ts';
-import { getDriver, getDriversOrDefault } from '../../nodes/drivers/index.ts';
-import { listNodePrograms, validateFaultProgram } from '../../nodes/faults/enumerate.ts';
+import type { Driver, UnsupportedServiceFeature } from '../../programs/drivers/driver.ts';
+import { getDriver, getDriversOrDefault } from '../../programs/drivers/index.ts';
 import { explainIrreplaceableNode } from '../containers.ts';
 import { getStepPath } from '../source.ts';
 import { NO_CLIENT_MESSAGE } from './app.ts';

@@ -6,10 +6,10 @@ import { findSubnetLink, getLinks, type Link } from '../../core/model/lookup.ts'
 import type { KniAddress, LabNode, Lip, Page, ServedPort, UserFile } from '../../core/model/node.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { NODE_SCRIPTS_FOLDER } from '../../core/util/shell.ts';
-import { DEFAULT_DRIVER, drivers } from '../../nodes/drivers/index.ts';
-import { FRR_CONF } from '../../nodes/frr/domain.ts';
 import { isBuiltInDeviceName } from '../../nodes/kernels/device-names.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
+import { DEFAULT_DRIVER, drivers } from '../../programs/drivers/index.ts';
+import { FRR_CONF } from '../../programs/frr/domain.ts';
 import type { RawLab, RawNode } from '../schema/lab.ts';
 import { resolveDevices, resolveInterfaces, resolveRoutes } from './links.ts';
 import type { Resolver } from './resolver.ts';

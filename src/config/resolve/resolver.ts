@@ -21,9 +21,9 @@ import {
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import { drivers } from '../../nodes/drivers/index.ts';
+import type { FileContent } from '../../core/util/safe-read.ts';
+import { drivers } from '../../programs/drivers/index.ts';
 import type { LabErrors } from '../load.ts';
-import type { FileContent } from '../safe-read.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { Anchor, RelatedPath, YamlPath } from '../source.ts';
 

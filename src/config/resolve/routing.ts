@@ -26,7 +26,7 @@ import { getHostPrefix, isInNetwork, parseAddress, parseDestination, parseSubnet
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { FRR_CONF, getRoutingDaemon } from '../../nodes/frr/domain.ts';
+import { FRR_CONF, getRoutingDaemon } from '../../programs/frr/domain.ts';
 import {
   type BfdTimers,
   type FrrConfig,
@@ -36,7 +36,7 @@ import {
   readFrrConf,
   readOspfInterface,
   readOspfThrottleMs,
-} from '../frr/read-frr-conf.ts';
+} from '../../programs/frr/read-frr-conf.ts';
 import type { RawEntry, RawNode } from '../schema/lab.ts';
 import { listEarlierEntries, type Resolver } from './resolver.ts';
 

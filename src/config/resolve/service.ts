@@ -1,3 +1,4 @@
+import { masqueradesClients } from '../../cluster/provision/kernel-requirements.ts';
 import type { ServedProtocol } from '../../core/model/keywords.ts';
 import {
   findRoute,
@@ -34,8 +35,7 @@ import {
 } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { getDriversOrDefault } from '../../nodes/drivers/index.ts';
-import { masqueradesClients } from '../../nodes/provision/kernel-requirements.ts';
+import { getDriversOrDefault } from '../../programs/drivers/index.ts';
 import type { RawEntry, RawService } from '../schema/lab.ts';
 import { LOOPBACK_ADDRESSES } from '../schema/primitives.ts';
 import { isSameEndpoint, resolveApp, resolveExchange, toServedProtocol, validateApp } from './app.ts';

@@ -1,4 +1,6 @@
 import { isUtf8 } from 'node:buffer';
+import { parseFault } from '../../cluster/faults/parse.ts';
+import { findServerProgram, isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { countExtraClientAddresses } from '../../core/model/client-addresses.ts';
 import { listVipDirectors, withDerivedServices } from '../../core/model/derived-services.ts';
 import type { DriverName, StepKeyword } from '../../core/model/keywords.ts';
@@ -34,10 +36,8 @@ import { isParentLine, normalizeOutputLines, substituteNames, subtractLines } fr
 import { didYouMean } from '../../core/text/suggest.ts';
 import { canHoldIdleConnections, findSeparateHealthProgram, getServiceApp } from '../../nodes/apps/index.ts';
 import { findLoadProblem } from '../../nodes/apps/load.ts';
-import { getDriversOrDefault } from '../../nodes/drivers/index.ts';
-import { parseFault } from '../../nodes/faults/parse.ts';
-import { findServerProgram, isNodeResponsive } from '../../nodes/faults/server-effects.ts';
-import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { getDriversOrDefault } from '../../programs/drivers/index.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { RawStep } from '../schema/step.ts';
 import type { YamlPath } from '../source.ts';

@@ -21,9 +21,9 @@ import {
 } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import type { TrackerConfig, VrrpInstanceConfig } from '../keepalived/config-model.ts';
-import { readCustomConfigs } from '../keepalived/custom-configs.ts';
-import { getTrackerKey } from '../keepalived/read-vrrp.ts';
+import type { TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
+import { readCustomConfigs } from '../../programs/keepalived/custom-configs.ts';
+import { getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import type { RawEntry } from '../schema/lab.ts';
 import { listEarlierEntries, type Resolver, requireAddress } from './resolver.ts';
 

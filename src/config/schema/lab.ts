@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, LINT_RULE_IDS } from '../../core/model/keywords.ts';
-import { parseTableEntryKey } from '../../nodes/drivers/table-entry.ts';
+import { parseTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import { kernelRequirementsSchema, nodeSchema } from './node.ts';
 import {
   arraySchema,

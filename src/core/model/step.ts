@@ -3,14 +3,14 @@ import type { UserFile } from './node.ts';
 import type { Service } from './service.ts';
 
 /**
- * Has a key for each kind of fault. `nodes/faults/definitions.ts` adds them, because core cannot import that table.
+ * Has a key for each kind of fault. `cluster/faults/definitions.ts` adds them, because core cannot import that table.
  * @public
  */
 // biome-ignore lint/suspicious/noEmptyInterface: extended by declaration merging
 export interface FaultKinds {}
 export type FaultKind = keyof FaultKinds;
 
-/** A reversible fault, as named by `lab fault` and scenarios: see src/nodes/faults/definitions.ts. */
+/** A reversible fault, as named by `lab fault` and scenarios: see src/cluster/faults/definitions.ts. */
 export interface Fault {
   /** The fault as written: `kill:lb1/keepalived`. */
   readonly text: string;

@@ -6,7 +6,7 @@ import { getNode } from '../../core/model/lookup.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import type { NodeFile } from '../../nodes/base/node-config.ts';
 import { NODE_IMAGE } from '../../nodes/images/images.ts';
-import { restoreSourcePaths } from '../../nodes/keepalived/source-paths.ts';
+import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
 import { packLab } from '../../runtime/engine/labels.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { buildBridgeCommands, packFiles } from '../../runtime/fabric/wiring.ts';

@@ -1,8 +1,8 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import type { TimestampUs } from '../../cluster/faults/fault.ts';
+import { parseFault } from '../../cluster/faults/parse.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import type { TimestampUs } from '../../nodes/faults/fault.ts';
-import { parseFault } from '../../nodes/faults/parse.ts';
 import { createUndoFailure, type JournalEntry, readJournal, UNDO_TIMEOUT_MS } from '../changes.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { faultInjectors } from './injectors.ts';

@@ -1,6 +1,6 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Fault } from '../../core/model/step.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { createUndoFailure, describeJournalEntry, type JournalEntry, readJournal } from '../changes.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { healFault, parseJournalFaults, reinjectFaults } from './active.ts';

@@ -1,3 +1,10 @@
+import { findReelectingInstances } from '../../cluster/faults/definitions.ts';
+import {
+  getAnnouncingDomains,
+  getDeletedVip,
+  type TimestampUs,
+  targetsEntireNode,
+} from '../../cluster/faults/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -15,10 +22,8 @@ import { macToLinkLocal } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
-import type { BalancerAdmin } from '../../nodes/drivers/driver.ts';
-import { findReelectingInstances } from '../../nodes/faults/definitions.ts';
-import { getAnnouncingDomains, getDeletedVip, type TimestampUs, targetsEntireNode } from '../../nodes/faults/fault.ts';
-import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../nodes/keepalived/conf.ts';
+import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
+import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../programs/keepalived/conf.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { waitFor } from '../wait.ts';
 import {

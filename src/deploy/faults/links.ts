@@ -1,3 +1,6 @@
+import { FAULT_KINDS, faultDefinitions } from '../../cluster/faults/definitions.ts';
+import type { TimestampUs } from '../../cluster/faults/fault.ts';
+import { getNetworkStack } from '../../cluster/provision/files.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import { getFabricPortName } from '../../core/model/dpvs.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
@@ -6,11 +9,8 @@ import { getNode, getRealServerPorts, getSegmentMtu } from '../../core/model/loo
 import type { Interface, LabNode } from '../../core/model/node.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { FAULT_KINDS, faultDefinitions } from '../../nodes/faults/definitions.ts';
-import type { TimestampUs } from '../../nodes/faults/fault.ts';
 import { needsVethInterfaces } from '../../nodes/kernels/guest.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
-import { getNetworkStack } from '../../nodes/provision/files.ts';
 import { getFabricPorts } from '../../runtime/fabric/wiring.ts';
 import { findHopKernel } from '../containers.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';

@@ -1,11 +1,11 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { describeFaultTarget, type TimestampUs, targetsEntireNode } from '../../cluster/faults/fault.ts';
+import { getFaultFilePath } from '../../cluster/provision/files.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { describeFaultTarget, type TimestampUs, targetsEntireNode } from '../../nodes/faults/fault.ts';
-import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../nodes/keepalived/conf.ts';
 import { HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
-import { getFaultFilePath } from '../../nodes/provision/files.ts';
+import { KEEPALIVED, KEEPALIVED_CONF, KEEPALIVED_PID_FILE } from '../../programs/keepalived/conf.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { type LabExecutor, ObservationError } from '../executor.ts';
 import { getRunningKernels } from '../reconcile.ts';

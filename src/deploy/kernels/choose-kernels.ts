@@ -1,19 +1,12 @@
+import { withPackages, withServerImages } from '../../cluster/provision/build-node-config.ts';
+import { needsModules } from '../../cluster/provision/files.ts';
+import { getKernelRequirements, hasKernelRequirements } from '../../cluster/provision/kernel-requirements.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import { getNode, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
-import type { Driver } from '../../nodes/drivers/driver.ts';
-import {
-  DEFAULT_DRIVER,
-  drivers,
-  getDriver,
-  getLabDrivers,
-  listAvailableImages,
-  requiredHugePagesMb,
-} from '../../nodes/drivers/index.ts';
-import { runsFrr } from '../../nodes/frr/domain.ts';
 import { validateCustomFrr, withCustomFrr } from '../../nodes/images/custom-build.ts';
 import {
   getImageTag,
@@ -25,9 +18,16 @@ import {
 import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
 import type { KernelAvailability, KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
 import { buildKernelProbeTarget } from '../../nodes/kernels/kernel.ts';
-import { withPackages, withServerImages } from '../../nodes/provision/build-node-config.ts';
-import { needsModules } from '../../nodes/provision/files.ts';
-import { getKernelRequirements, hasKernelRequirements } from '../../nodes/provision/kernel-requirements.ts';
+import type { Driver } from '../../programs/drivers/driver.ts';
+import {
+  DEFAULT_DRIVER,
+  drivers,
+  getDriver,
+  getLabDrivers,
+  listAvailableImages,
+  requiredHugePagesMb,
+} from '../../programs/drivers/index.ts';
+import { runsFrr } from '../../programs/frr/domain.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import type { KernelsByNode } from '../lab-state.ts';

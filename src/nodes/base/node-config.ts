@@ -48,6 +48,11 @@ export function renderLines(lines: readonly string[]): string {
   return lines.map((line) => `${line}\n`).join('');
 }
 
+/** Returns a file that lvslab has generated, for a node's `files`. */
+export function createFile(text: string, mode = 0o644): UserFile {
+  return { path: 'a stand-in', base64: Buffer.from(text).toString('base64'), mode };
+}
+
 /** Returns an empty string for a missing or external file. */
 export function readFileText(file: NodeFile = ''): string {
   return typeof file === 'string' ? file : Buffer.from(file.base64, 'base64').toString();

@@ -1,4 +1,12 @@
 import stringWidth from 'fast-string-width';
+import {
+  buildWalkthroughsByMode,
+  type PacketWalkthrough,
+  type PathLeg,
+  traceBlackBoxPath,
+  truncateAtNode,
+} from '../../cluster/paths/packet-path.ts';
+import { type HopEndpoint, type PacketAddresses, type TracedPath, tracePacket } from '../../cluster/paths/route.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAddressFamily, getNode, getNodeAddresses, getRealServerName } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
@@ -7,14 +15,6 @@ import { isInNetwork } from '../../core/net/cidr.ts';
 import { escapeToSingleLine, mapStrings } from '../../core/text/escape.ts';
 import { padToWidth } from '../../core/text/format.ts';
 import { groupBy, sum } from '../../core/util/lists.ts';
-import {
-  buildWalkthroughsByMode,
-  type PacketWalkthrough,
-  type PathLeg,
-  traceBlackBoxPath,
-  truncateAtNode,
-} from '../../nodes/paths/packet-path.ts';
-import { type HopEndpoint, type PacketAddresses, type TracedPath, tracePacket } from '../../nodes/paths/route.ts';
 import { declareStepChecks } from '../../verify/steps/plan.ts';
 
 /** Returns one walkthrough per distinct path and forwarding mode, with the contract checks that verify it. */

@@ -1,8 +1,8 @@
+import { buildWalkthroughsByMode, type PathLeg } from '../../cluster/paths/packet-path.ts';
+import type { Hop } from '../../cluster/paths/route.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getLinkSegment, getLinks, getNode } from '../../core/model/lookup.ts';
 import { sum, uniqueBy } from '../../core/util/lists.ts';
-import { buildWalkthroughsByMode, type PathLeg } from '../../nodes/paths/packet-path.ts';
-import type { Hop } from '../../nodes/paths/route.ts';
 import { buildGraph, type Graph } from '../graph/graph.ts';
 import { buildServiceWalkthroughs, buildSnatWalkthrough } from '../graph/walkthrough.ts';
 import type { Diagram, DiagramLabel, DiagramLink, Polyline } from './data.ts';

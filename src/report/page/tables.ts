@@ -1,7 +1,7 @@
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getRealServerName } from '../../core/model/lookup.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { findCandidateEntries, formatTableEntryKey, type ServiceTable } from '../../nodes/drivers/table-entry.ts';
+import { findCandidateEntries, formatTableEntryKey, type ServiceTable } from '../../programs/drivers/table-entry.ts';
 import type { ServiceView } from './data.ts';
 
 /** Labels a table's entries with the lab's service and node names. */

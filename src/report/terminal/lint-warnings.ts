@@ -1,5 +1,5 @@
-import { formatDiagnostic } from '../../config/diagnostic.ts';
 import type { LintWarning } from '../../config/lint/lint.ts';
+import { formatDiagnostic } from '../../core/errors/diagnostic.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { groupBy } from '../../core/util/lists.ts';
 

@@ -1,11 +1,11 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { restartsKeepalived } from '../../cluster/faults/failovers.ts';
 import { getDirectors, getNode, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { VrrpPacket } from '../../core/net/packet.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
 import { copyKeepalived, installKeepalived, readRunningKeepalived } from '../../deploy/upgrade.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { restartsKeepalived } from '../../nodes/faults/failovers.ts';
 import { findKeepalivedReadyUs, findScriptRecoveryUs, findTimerStartUs } from '../analysis/keepalived-startup.ts';
 import { findAdverts, isMuting } from '../analysis/vrrp-sender.ts';
 import type { Testbed } from '../collect/testbed.ts';

@@ -10,7 +10,7 @@ import { scriptCommand } from '../../core/util/shell.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { getServiceApp, speaksHttp } from '../../nodes/apps/index.ts';
-import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
+import { findStartupEndIndex } from '../../programs/keepalived/log.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
 import { getExpectedStatus, getRequestTimeoutMs, parseRequests } from '../analysis/requests.ts';

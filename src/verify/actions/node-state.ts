@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto';
-import { type ConfiguredTable, parseConfiguredTable } from '../../config/keepalived/configured-table.ts';
+import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
+import { getNodeSysctls } from '../../cluster/provision/files.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { type Bond, findBonds, getNode, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import type { NodeConfig, NodeFile } from '../../nodes/base/node-config.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
-import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
-import { getNodeSysctls } from '../../nodes/provision/files.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
+import { type ConfiguredTable, parseConfiguredTable } from '../../programs/keepalived/configured-table.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
 

@@ -1,3 +1,5 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { listDisabledServers, pinsClientsToDeadServers } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -14,8 +16,6 @@ import {
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { type FaultStep, isSelected } from '../../core/model/step.ts';
 import type { Packet } from '../../core/net/packet.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { listDisabledServers, pinsClientsToDeadServers } from '../../nodes/faults/server-effects.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import { hasRecovered, measureHeldConnections, measureOutage, measureStream, readSeries } from '../analysis/samples.ts';

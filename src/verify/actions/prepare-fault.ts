@@ -1,3 +1,5 @@
+import { getPossibleSuccessors, restartsKeepalived, type VrrpFailover } from '../../cluster/faults/failovers.ts';
+import { createStopFault } from '../../cluster/faults/fault.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
@@ -5,10 +7,8 @@ import type { Fault, FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/format.ts';
 import { healFault, injectFault } from '../../deploy/faults/active.ts';
-import type { TableConnection } from '../../nodes/drivers/table-entry.ts';
-import { getPossibleSuccessors, restartsKeepalived, type VrrpFailover } from '../../nodes/faults/failovers.ts';
-import { createStopFault } from '../../nodes/faults/fault.ts';
-import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import type { TableConnection } from '../../programs/drivers/table-entry.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { getCurrentMasters } from '../analysis/directors.ts';
 import { findKeepalivedReadyUs } from '../analysis/keepalived-startup.ts';
 import { readAdverts } from '../analysis/vrrp-sender.ts';

@@ -3,7 +3,7 @@ import { getRealServerName, getRequestPorts } from '../../core/model/lookup.ts';
 import type { RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { formatList } from '../../core/text/format.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
-import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import { clientsToReachAllServers, countAvailableClients, schedulesBySource } from '../analysis/client-addresses.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
 import { isBatchSuccessful, type RequestBatch, type RequestOptions } from '../analysis/requests.ts';

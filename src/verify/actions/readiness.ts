@@ -1,3 +1,4 @@
+import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { getNode, getRealServerPorts, getRoutingDomains, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
@@ -8,9 +9,8 @@ import { groupBy } from '../../core/util/lists.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getListenCondition, type ServerDefinition } from '../../nodes/apps/app.ts';
 import { getServiceApp, serversByProtocol } from '../../nodes/apps/index.ts';
-import { findTableEntry, getTableEntryKey } from '../../nodes/drivers/table-entry.ts';
-import { getSilentServerBudget } from '../../nodes/faults/server-effects.ts';
-import { type CheckerStatus, parseCheckerDump, selectEntryCheckers } from '../../nodes/keepalived/checker-dump.ts';
+import { findTableEntry, getTableEntryKey } from '../../programs/drivers/table-entry.ts';
+import { type CheckerStatus, parseCheckerDump, selectEntryCheckers } from '../../programs/keepalived/checker-dump.ts';
 import { getEligibleMasters, getHealthCheckingDirectors, isSoleMaster } from '../analysis/directors.ts';
 import { findKeepalivedReadyUs, isStartupElectionOver } from '../analysis/keepalived-startup.ts';
 import { readSeries } from '../analysis/samples.ts';

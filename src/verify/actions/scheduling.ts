@@ -1,10 +1,10 @@
+import type { VrrpFailover } from '../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { getLabDrivers, maxConnectionLingerMs } from '../../nodes/drivers/index.ts';
-import { belongsToService, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import type { VrrpFailover } from '../../nodes/faults/failovers.ts';
+import { getLabDrivers, maxConnectionLingerMs } from '../../programs/drivers/index.ts';
+import { belongsToService, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import { getActiveDirector, getActiveDirectors } from '../analysis/directors.ts';
 import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
 import type { Testbed } from '../collect/testbed.ts';

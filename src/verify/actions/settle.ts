@@ -4,7 +4,7 @@ import { isVirtualService, type VirtualService } from '../../core/model/service.
 import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { JITTER_MS, soleMasterConfirmationMs, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
-import type { CheckerStatus } from '../../nodes/keepalived/checker-dump.ts';
+import type { CheckerStatus } from '../../programs/keepalived/checker-dump.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import { isHeld, listHeldConnections, type ProbeSeries, readSeries } from '../analysis/samples.ts';
 import {

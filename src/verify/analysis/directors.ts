@@ -18,7 +18,7 @@ import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
-import { getDomainVips } from '../../nodes/frr/domain.ts';
+import { getDomainVips } from '../../programs/frr/domain.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { findKeepalivedLaunchUs } from './keepalived-startup.ts';
 import { type AdvertSender, findAdvertSenders, isAdvertSentBy, readAdverts } from './vrrp-sender.ts';

@@ -4,7 +4,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getAdvertFamily, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
 import { packetHistoryUs, type Recording } from '../recording/recording.ts';
 import { findAdvertSenders } from './vrrp-sender.ts';
 

@@ -1,5 +1,5 @@
 import { masterDownIntervalMs, type VrrpInstance } from '../../core/model/vrrp.ts';
-import { findStartupEndIndex } from '../../nodes/keepalived/log.ts';
+import { findStartupEndIndex } from '../../programs/keepalived/log.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 

@@ -5,7 +5,7 @@ import type { BlackBoxService, Service, VirtualService } from '../../core/model/
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { findTableEntry } from '../../nodes/drivers/table-entry.ts';
+import { findTableEntry } from '../../programs/drivers/table-entry.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { RequestResult } from './requests.ts';

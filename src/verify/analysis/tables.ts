@@ -1,9 +1,3 @@
-import type {
-  ConfiguredServer,
-  ConfiguredService,
-  ConfiguredSettings,
-  ConfiguredTable,
-} from '../../config/keepalived/configured-table.ts';
 import { getRealServerName, requireDefined } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
@@ -15,8 +9,14 @@ import {
   type TableEntryKey,
   type TableRealServer,
   type TableService,
-} from '../../nodes/drivers/table-entry.ts';
-import { type CheckerStatus, selectEntryCheckers } from '../../nodes/keepalived/checker-dump.ts';
+} from '../../programs/drivers/table-entry.ts';
+import { type CheckerStatus, selectEntryCheckers } from '../../programs/keepalived/checker-dump.ts';
+import type {
+  ConfiguredServer,
+  ConfiguredService,
+  ConfiguredSettings,
+  ConfiguredTable,
+} from '../../programs/keepalived/configured-table.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { getHealthCheckingDirectors } from './directors.ts';

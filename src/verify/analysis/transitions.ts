@@ -6,7 +6,7 @@ import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
+import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 import type { Recording } from '../recording/recording.ts';
 import { advertLifetimeMs, findMasterPeriods, getVipRoutes, type MasterPeriod } from './directors.ts';
 import { findResolvedEntry, findTableAt, getServiceSettings } from './tables.ts';

@@ -1,3 +1,4 @@
+import { parseFault } from '../../cluster/faults/parse.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import {
   ACCESS_SEARCH_SIZE,
@@ -23,9 +24,8 @@ import { getForwardingPath } from '../../core/modes/index.ts';
 import { formatAddressSet, getHostRange, isInNetwork } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import type { AccessLists } from '../../nodes/drivers/driver.ts';
-import { getDriver, getLabDrivers } from '../../nodes/drivers/index.ts';
-import { parseFault } from '../../nodes/faults/parse.ts';
+import type { AccessLists } from '../../programs/drivers/driver.ts';
+import { getDriver, getLabDrivers } from '../../programs/drivers/index.ts';
 import type { Action } from '../actions/action.ts';
 import { createHealAction, createInjectAction } from '../actions/faults.ts';
 import { withServersExcluded } from '../actions/reach-servers.ts';

@@ -1,3 +1,5 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { findServerProgram } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { addBudgets, createBudget } from '../../core/model/budget.ts';
 import { DNS_TYPE_CODES } from '../../core/model/keywords.ts';
@@ -26,8 +28,6 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import type { Packet, TcpPacket } from '../../core/net/packet.ts';
 import { formatList, pluralize } from '../../core/text/format.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { findServerProgram } from '../../nodes/faults/server-effects.ts';
 import type { Action } from '../actions/action.ts';
 import { createInjectAction } from '../actions/faults.ts';
 import { createRestartWaitAction } from '../actions/prepare-fault.ts';

@@ -1,6 +1,6 @@
+import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getServiceApp, getServiceRequest, speaksHttp } from '../../nodes/apps/index.ts';
-import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { getProbeIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';

@@ -1,19 +1,19 @@
-import type {
-  CheckerConfig,
-  DirectorConfig,
-  VirtualServerConfig,
-  VrrpInstanceConfig,
-} from '../../config/keepalived/config-model.ts';
-import { readNodeConfig } from '../../config/keepalived/custom-configs.ts';
-import { KEEPALIVED_CONF_DIR } from '../../config/keepalived/files.ts';
-import { getTrackerKey } from '../../config/keepalived/read-vrrp.ts';
-import { findLastStatement, findStatements, flattenTree, readStringArg } from '../../config/keepalived/statements.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getNodeVrrpInstances, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { KEEPALIVED_CONF } from '../../nodes/keepalived/conf.ts';
+import { findLastStatement, findStatements, flattenTree, readStringArg } from '../../programs/common/statements.ts';
+import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
+import type {
+  CheckerConfig,
+  DirectorConfig,
+  VirtualServerConfig,
+  VrrpInstanceConfig,
+} from '../../programs/keepalived/config-model.ts';
+import { readNodeConfig } from '../../programs/keepalived/custom-configs.ts';
+import { KEEPALIVED_CONF_DIR } from '../../programs/keepalived/file-source.ts';
+import { getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import type { Cause, Suspect } from './causes.ts';
 import { buildReferenceConfig } from './node-settings.ts';
 

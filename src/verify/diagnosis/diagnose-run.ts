@@ -2,7 +2,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult, Diagnosis } from '../../core/events.ts';
 import type { LintRuleId } from '../../core/model/keywords.ts';
 import { formatList } from '../../core/text/format.ts';
-import { parseUnexecutableScript } from '../../nodes/keepalived/log.ts';
+import { parseUnexecutableScript } from '../../programs/keepalived/log.ts';
 import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';

@@ -1,12 +1,12 @@
+import { pinsClientsToDeadServers } from '../../cluster/faults/server-effects.ts';
 import { findEgressLink, getForwardingMode, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import { pinsClientsToDeadServers } from '../../nodes/faults/server-effects.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import {
   findAdvertRejection,
   findFailingTrackScripts,
@@ -15,7 +15,7 @@ import {
   findTrackerWarnings,
   findTroubledScript,
   findUnexecutableScripts,
-} from '../../nodes/keepalived/log.ts';
+} from '../../programs/keepalived/log.ts';
 import { findAdvertSenders } from '../analysis/vrrp-sender.ts';
 import type { Cause, Suspect } from './causes.ts';
 import { DEFAULT_STATUS_CODES } from './config-differences.ts';

@@ -1,9 +1,9 @@
+import { predictFailovers } from '../../cluster/faults/failovers.ts';
 import { findRoutingDomain, getAnyService, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { getDriver, getEffectiveTimeouts } from '../../nodes/drivers/index.ts';
-import { findRealServerRow, findTableEntry } from '../../nodes/drivers/table-entry.ts';
-import { predictFailovers } from '../../nodes/faults/failovers.ts';
+import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
+import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
 import { toHops } from '../analysis/hops.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
 import { getOutageBudget } from '../prediction/damage.ts';

@@ -1,3 +1,5 @@
+import { createStopFault } from '../../cluster/faults/fault.ts';
+import { getNetworkStack } from '../../cluster/provision/files.ts';
 import type { CheckResult } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -13,9 +15,7 @@ import { type Fault, isSelected, type Step } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet } from '../../core/net/packet.ts';
-import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
-import { createStopFault } from '../../nodes/faults/fault.ts';
-import { getNetworkStack } from '../../nodes/provision/files.ts';
+import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
 import {

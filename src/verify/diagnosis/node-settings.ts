@@ -1,3 +1,5 @@
+import { buildNodeConfig } from '../../cluster/provision/build-node-config.ts';
+import { getNetworkStack } from '../../cluster/provision/files.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -10,10 +12,8 @@ import {
 import type { HostAddress, LabNode } from '../../core/model/node.ts';
 import { parseAddress, parseDestination, subnetContains } from '../../core/net/cidr.ts';
 import type { NodeConfig } from '../../nodes/base/node-config.ts';
-import type { KernelNetworkScope } from '../../nodes/drivers/driver.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import { buildNodeConfig } from '../../nodes/provision/build-node-config.ts';
-import { getNetworkStack } from '../../nodes/provision/files.ts';
+import type { KernelNetworkScope } from '../../programs/drivers/driver.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
 import type { Cause, Suspect } from './causes.ts';
 
 type NetworkSection = 'links' | 'addresses' | 'routes' | 'neighbours' | 'sysctls' | 'listeners' | 'programs';

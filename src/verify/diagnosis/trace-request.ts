@@ -1,3 +1,4 @@
+import { getDeletedVip } from '../../cluster/faults/fault.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -14,8 +15,7 @@ import type { SnatRule } from '../../core/model/snat.ts';
 import { modes } from '../../core/modes/index.ts';
 import { formatEndpoint, isInNetwork } from '../../core/net/cidr.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import { getDeletedVip } from '../../nodes/faults/fault.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
 import { findAddressClaims } from '../analysis/directors.ts';
 import {
   type ConnectionHop,

@@ -1,5 +1,20 @@
 // Budgets for the timers of health checks, VRRP, OSPF, BGP and BFD, and their combinations for a service.
 
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import {
+  findMasterlessInstances,
+  getPossibleSuccessors,
+  restartsKeepalived,
+  type VrrpFailover,
+  type Withdrawal,
+} from '../../cluster/faults/failovers.ts';
+import {
+  getRefusingServerBudget,
+  getSilentServerBudget,
+  leavesServerUnaffected,
+  maxServerRemovalMs,
+  pinsClientsToDeadServers,
+} from '../../cluster/faults/server-effects.ts';
 import type { Budget } from '../../core/model/budget.ts';
 import {
   addBudgets,
@@ -27,24 +42,9 @@ import type { Fault } from '../../core/model/step.ts';
 import { getMasterDownBudget, getSkewBudget, masterDownIntervalMs, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { findSeparateHealthProgram, getServiceApp } from '../../nodes/apps/index.ts';
-import { getDriver } from '../../nodes/drivers/index.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import {
-  findMasterlessInstances,
-  getPossibleSuccessors,
-  restartsKeepalived,
-  type VrrpFailover,
-  type Withdrawal,
-} from '../../nodes/faults/failovers.ts';
-import {
-  getRefusingServerBudget,
-  getSilentServerBudget,
-  leavesServerUnaffected,
-  maxServerRemovalMs,
-  pinsClientsToDeadServers,
-} from '../../nodes/faults/server-effects.ts';
-import { ospfRetransmitIntervalMs } from '../../nodes/frr/domain.ts';
-import { BGP_CONNECT_RETRY_SECONDS } from '../../nodes/frr/protocols.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { ospfRetransmitIntervalMs } from '../../programs/frr/domain.ts';
+import { BGP_CONNECT_RETRY_SECONDS } from '../../programs/frr/protocols.ts';
 
 /** Returns how many pages a health check (including a custom one) requests. Each page takes one interval. */
 export function countCheckedPages({ probe }: HealthCheck): number {

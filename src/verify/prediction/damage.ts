@@ -1,5 +1,18 @@
 // The damage that a phase permits for each client and service. Everything else that the probes record is a failure.
 
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import {
+  findMasterlessInstances,
+  findSplitBrainInstances,
+  isOfStandby,
+  type Withdrawal,
+} from '../../cluster/faults/failovers.ts';
+import {
+  affectsOnlyRealServer,
+  isNodeResponsive,
+  leavesServerUnaffected,
+  listDisabledServers,
+} from '../../cluster/faults/server-effects.ts';
 import { addBudgets, type Budget, createBudget, getLongerBudget } from '../../core/model/budget.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -15,20 +28,7 @@ import {
 } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type AllowedOutage, type Fault, type FaultStep, getServiceOutage, isSelected } from '../../core/model/step.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import {
-  findMasterlessInstances,
-  findSplitBrainInstances,
-  isOfStandby,
-  type Withdrawal,
-} from '../../nodes/faults/failovers.ts';
-import {
-  affectsOnlyRealServer,
-  isNodeResponsive,
-  leavesServerUnaffected,
-  listDisabledServers,
-} from '../../nodes/faults/server-effects.ts';
-import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import { schedulesBySource } from '../analysis/client-addresses.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import {

@@ -1,13 +1,13 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import type { VrrpFailover, Withdrawal } from '../../cluster/faults/failovers.ts';
+import { predictFailovers, predictWithdrawals } from '../../cluster/faults/failovers.ts';
+import { listDisabledServers } from '../../cluster/faults/server-effects.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getPreferredMasters, getVrrpMemberNames } from '../../core/model/lookup.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Expectation, Fault, FaultStep } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatList } from '../../core/text/format.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import type { VrrpFailover, Withdrawal } from '../../nodes/faults/failovers.ts';
-import { predictFailovers, predictWithdrawals } from '../../nodes/faults/failovers.ts';
-import { listDisabledServers } from '../../nodes/faults/server-effects.ts';
 
 /** One change that a fault step makes, and the state in which the lab then settles. */
 export interface Phase {

@@ -8,7 +8,7 @@ import { type Fault, isSelected, type Step } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
-import { maxConnectionLingerMs } from '../../nodes/drivers/index.ts';
+import { maxConnectionLingerMs } from '../../programs/drivers/index.ts';
 import { minRequestIntervalMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { PROBE_INTERVAL_MS } from '../recording/entries.ts';

@@ -1,6 +1,6 @@
+import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { type Fault, listStepFaults } from '../../core/model/step.ts';
-import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import type { Damage } from './damage.ts';
 import { describePhase, getAddedLatencyMs, type Phase, withoutDisabledParts } from './phases.ts';

@@ -1,3 +1,11 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import {
+  findMasterlessInstances,
+  findSplitBrainInstances,
+  getPossibleSuccessors,
+  isOfStandby,
+} from '../../cluster/faults/failovers.ts';
+import { getSilentServerBudget, listDisabledServers, losesQuorum } from '../../cluster/faults/server-effects.ts';
 import type { Budget } from '../../core/model/budget.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -13,14 +21,6 @@ import type { HealthTimers, RealServer, VirtualService } from '../../core/model/
 import { type Expectation, type Fault, getServiceOutage } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import { parseDuration } from '../../core/net/duration.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import {
-  findMasterlessInstances,
-  findSplitBrainInstances,
-  getPossibleSuccessors,
-  isOfStandby,
-} from '../../nodes/faults/failovers.ts';
-import { getSilentServerBudget, listDisabledServers, losesQuorum } from '../../nodes/faults/server-effects.ts';
 import type { TransitionPattern } from '../analysis/transitions.ts';
 import {
   countCheckedPages,

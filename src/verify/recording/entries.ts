@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
-import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
+import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 
 /** A line of output of images/node/lib/load.lua. */
 export const LOAD_BATCH_SCHEMA = z.object({

@@ -5,7 +5,7 @@ import { listStepFaults } from '../../core/model/step.ts';
 import { masterDownIntervalMs } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { PacketSelection, PacketStore } from '../../core/net/packet-store.ts';
-import type { ServiceTable } from '../../nodes/drivers/table-entry.ts';
+import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 import type { EntryKind, RecordingEntry } from './entries.ts';
 
 /** A period on the engine's wall clock. */

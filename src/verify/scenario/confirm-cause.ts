@@ -1,5 +1,6 @@
 // Confirms the cause of a failure by experiment: correct a setting, repeat the failed request, and undo the correction.
 
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -22,7 +23,6 @@ import { createCommandChange } from '../../deploy/changes.ts';
 import { injectFault } from '../../deploy/faults/active.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import type { Action } from '../actions/action.ts';
 import { getLargeRequestBytes, getPaddingOptions } from '../actions/large-transfer.ts';
 import { createCacheFlushAction } from '../actions/neighbours.ts';

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { stringify } from 'yaml';
+import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import { describeFaultTarget } from '../../cluster/faults/fault.ts';
+import { parseFault } from '../../cluster/faults/parse.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Fault, FaultStep } from '../../core/model/step.ts';
 import { realClock } from '../../core/util/clock.ts';
-import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
-import { describeFaultTarget } from '../../nodes/faults/fault.ts';
-import { parseFault } from '../../nodes/faults/parse.ts';
 import { listDisconnectedClients } from '../prediction/probe-series.ts';
 import { getRunVerdict, type Report } from '../results/history.ts';
 import { compareTrials, describeImpact, type Trial } from '../results/statistics.ts';

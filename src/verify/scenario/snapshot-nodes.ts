@@ -1,10 +1,10 @@
+import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { lintLab } from '../../config/lint/lint.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { isNodeResponsive } from '../../nodes/faults/server-effects.ts';
 import type { Action } from '../actions/action.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { compareConfigFiles } from '../diagnosis/config-differences.ts';

@@ -4,6 +4,14 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
+import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
+import {
+  buildIdleProgram,
+  extendNode,
+  findListeningProgram,
+  getPortProgram,
+  withSupplies,
+} from '../../cluster/stand-ins.ts';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -19,16 +27,8 @@ import { faultInjectors } from '../../deploy/faults/injectors.ts';
 import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
 import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { listNodePrograms, parseFaultOrThrow } from '../../nodes/faults/enumerate.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
-import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
-import {
-  buildIdleProgram,
-  extendNode,
-  findListeningProgram,
-  getPortProgram,
-  withSupplies,
-} from '../../nodes/stand-ins.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import type { ScriptRun } from './trace.ts';
 import {

@@ -1,6 +1,8 @@
 // Runs a script under strace(1), and reads from its system calls what it looks for.
 
 import { posix } from 'node:path';
+import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import { canSupplyProgram, findListeningProgram, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, findVrrpInstanceByAddress, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -10,9 +12,7 @@ import { findMatchingText } from '../../core/text/patterns.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { withEnvironment } from '../../nodes/base/node-config.ts';
-import { listNodePrograms } from '../../nodes/faults/enumerate.ts';
-import { KEEPALIVED } from '../../nodes/keepalived/conf.ts';
-import { canSupplyProgram, findListeningProgram, SAFE_PATH } from '../../nodes/stand-ins.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 
 /** One run of a script. */
 export interface ScriptRun {

@@ -1,3 +1,4 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices, requireDefined } from '../../core/model/lookup.ts';
 import { keepsClients } from '../../core/model/scheduling.ts';
@@ -5,7 +6,6 @@ import { isVirtualService } from '../../core/model/service.ts';
 import type { Fault, FaultStep, StepOf } from '../../core/model/step.ts';
 import { isSelected } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
 import { createChangeAction, createInjectAction } from '../actions/faults.ts';

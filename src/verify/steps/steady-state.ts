@@ -1,3 +1,5 @@
+import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { findSplitBrainInstances } from '../../cluster/faults/failovers.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findRoutingDomain, getPrimaryClient, getServiceVrrpInstances, listServices } from '../../core/model/lookup.ts';
@@ -5,8 +7,6 @@ import type { Service } from '../../core/model/service.ts';
 import { type BlackBoxService, getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
-import { faultDefinitions } from '../../nodes/faults/definitions.ts';
-import { findSplitBrainInstances } from '../../nodes/faults/failovers.ts';
 import type { Action } from '../actions/action.ts';
 import { recordBaseline } from '../actions/baseline.ts';
 import { createCacheFlushAction } from '../actions/neighbours.ts';

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type LabTemplate, renderTemplate } from '../../../src/config/template.ts';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import { expectDeclaredChecks } from '../../support/catalogue.ts';
 import { listProblems, type TestedLab, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';

@@ -1,7 +1,7 @@
 import { cpSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { checkDpvsBuild, getConfiguredDpvsBuild } from '../../../src/nodes/drivers/dpvs/build.ts';
+import { checkDpvsBuild, getConfiguredDpvsBuild } from '../../../src/programs/dpvs/build.ts';
 import type { ChecklistResult } from '../../../src/report/checklist.ts';
 import { runLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';

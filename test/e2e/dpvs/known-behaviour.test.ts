@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import { listProblems, ONE_AT_A_TIME, type TestedLab, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 

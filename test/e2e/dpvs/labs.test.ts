@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { loadLab } from '../../../src/app/library/load-lab.ts';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import { evaluateChecklist, listChecklistLabFiles, readChecklistItems } from '../../../src/report/checklist.ts';
 import { expectDeclaredChecks } from '../../support/catalogue.ts';
 import { copyBundledLab, listProblems, runLab, type TestedLab, testLabFiles } from '../../support/cli.ts';

@@ -1,7 +1,7 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import type { Report } from '../../../src/verify/results/history.ts';
 import { runLab, runLabOk, writeLab } from '../../support/cli.ts';
 import { dockerExec, setUpLabSuite } from '../../support/docker.ts';

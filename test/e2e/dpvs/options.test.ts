@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import { listProblems, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { DRIVERS } from '../../../src/core/model/keywords.ts';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import { listProblems, runLab, runLabOk, testLabFiles } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { NEGATIVE_TEST_TIMEOUT_MS, runAndCollectChecks, writeBrokenLab } from '../../support/negative.ts';

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { LABEL } from '../../../src/core/model/docker-labels.ts';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import { type LabFile, REAL_TIME, runLab, runLabOk, spawnLab, writeLab } from '../../support/cli.ts';
 import { docker, dockerExec, setUpLabSuite } from '../../support/docker.ts';
 

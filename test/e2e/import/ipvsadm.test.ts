@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { toPrefixLength } from '../../../src/config/keepalived/read-service.ts';
+import { toPrefixLength } from '../../../src/programs/keepalived/read-service.ts';
 import { runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 import { IPVSADM_RULES, toIpvsadmScript } from '../../support/ipvsadm-rules.ts';

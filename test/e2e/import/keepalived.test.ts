@@ -3,11 +3,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { DirectorConfig } from '../../../src/config/keepalived/config-model.ts';
-import { ImportNotes } from '../../../src/config/keepalived/notes.ts';
-import { preprocessConfig } from '../../../src/config/keepalived/preprocessor.ts';
-import { readDirectorConfig } from '../../../src/config/keepalived/read-director.ts';
-import { toPrefixLength } from '../../../src/config/keepalived/read-service.ts';
+import { ImportNotes } from '../../../src/programs/common/notes.ts';
+import type { DirectorConfig } from '../../../src/programs/keepalived/config-model.ts';
+import { preprocessConfig } from '../../../src/programs/keepalived/preprocessor.ts';
+import { readDirectorConfig } from '../../../src/programs/keepalived/read-director.ts';
+import { toPrefixLength } from '../../../src/programs/keepalived/read-service.ts';
 import { runLabOk, writeLab } from '../../support/cli.ts';
 import { setUpLabSuite } from '../../support/docker.ts';
 

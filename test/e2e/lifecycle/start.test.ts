@@ -3,8 +3,8 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import { type LabFile, runLab, runLabOk, withoutFileSteps, writeLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
 

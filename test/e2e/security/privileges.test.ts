@@ -1,4 +1,4 @@
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import { definePrivilegeTests } from '../../support/privilege-tests.ts';
 
 definePrivilegeTests([

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type LabOptions, loadLab } from '../../../src/app/library/load-lab.ts';
+import { parseFaultOrThrow } from '../../../src/cluster/faults/enumerate.ts';
 import { getDirectors, getRoutingDomains } from '../../../src/core/model/lookup.ts';
 import { healFault } from '../../../src/deploy/faults/active.ts';
 import { bringUp, takeDown } from '../../../src/deploy/lifecycle.ts';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
-import type { ServiceTable } from '../../../src/nodes/drivers/table-entry.ts';
-import { parseFaultOrThrow } from '../../../src/nodes/faults/enumerate.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
+import type { ServiceTable } from '../../../src/programs/drivers/table-entry.ts';
 import { createDockerEngine } from '../../../src/runtime/engine/docker.ts';
 import { startPacketCapture } from '../../../src/runtime/fabric/capture.ts';
 import { createInjectAction } from '../../../src/verify/actions/faults.ts';

@@ -4,8 +4,8 @@ import { cliCommands } from '../../../src/app/cli/commands.ts';
 import { findCompletionTarget } from '../../../src/app/cli/completion/complete.ts';
 import { completeValue } from '../../../src/app/cli/completion/complete-values.ts';
 import type { CliCommand } from '../../../src/app/cli/define-command.ts';
-import { faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
+import { faultDefinitions } from '../../../src/cluster/faults/definitions.ts';
+import { parseFault } from '../../../src/cluster/faults/parse.ts';
 import { fnatLab, proxyPairLab } from '../../support/lab-fixtures.ts';
 
 const completionFor = (...argv: string[]) => findCompletionTarget(argv);

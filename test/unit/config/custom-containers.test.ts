@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { parseFault } from '../../../src/cluster/faults/parse.ts';
+import { buildNodeFiles } from '../../../src/cluster/provision/files.ts';
 import { withContainers } from '../../../src/config/containers.ts';
 import { findLabFile, readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
-import { buildNodeFiles } from '../../../src/nodes/provision/files.ts';
 
 function loadCatalogueLab(name: string) {
   const parsed = readLab(findLabFile(name));

@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { fail, ok } from '../../../src/core/errors/result.ts';
 import { DRIVERS, type DriverName } from '../../../src/core/model/keywords.ts';
 

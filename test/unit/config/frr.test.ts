@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { readFrrConf } from '../../../src/config/frr/read-frr-conf.ts';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { ok } from '../../../src/core/errors/result.ts';
@@ -10,7 +10,7 @@ import { getNode, getRoutingDomains } from '../../../src/core/model/lookup.ts';
 import { listNextHops } from '../../../src/core/model/routing-protocols.ts';
 import { buildPreferenceCommands, buildVipCommands } from '../../../src/deploy/faults/node.ts';
 import { readFileText } from '../../../src/nodes/base/node-config.ts';
-import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
+import { readFrrConf } from '../../../src/programs/frr/read-frr-conf.ts';
 
 const VIP = '198.51.100.7';
 const BASE = readFileSync('labs/dr-static/lab.yaml', 'utf8').replace(/^scenario:[\s\S]*/m, '');

@@ -1,12 +1,12 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: this is keepalived.conf parameter syntax
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
-import { IMPORT_LIMITS } from '../../../src/config/keepalived/files.ts';
-import { ImportNotes } from '../../../src/config/keepalived/notes.ts';
-import { parseConfigTree, stripConfigComment, tokenizeConfigLine } from '../../../src/config/keepalived/parser.ts';
-import { preprocessConfig } from '../../../src/config/keepalived/preprocessor.ts';
-import type { ConfigStatement } from '../../../src/config/keepalived/statements.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
+import { IMPORT_LIMITS } from '../../../src/programs/common/files.ts';
+import { ImportNotes } from '../../../src/programs/common/notes.ts';
+import type { ConfigStatement } from '../../../src/programs/common/statements.ts';
+import { parseConfigTree, stripConfigComment, tokenizeConfigLine } from '../../../src/programs/keepalived/parser.ts';
+import { preprocessConfig } from '../../../src/programs/keepalived/preprocessor.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
 
 /** Parses files from a temporary folder, starting with the first. Returns the syntax tree and diagnostics as text. */

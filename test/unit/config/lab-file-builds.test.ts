@@ -11,8 +11,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { readLab } from '../../../src/config/read.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { LIBRARY_CHECK_FILES, NODE_IMAGE } from '../../../src/nodes/images/images.ts';

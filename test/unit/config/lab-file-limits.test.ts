@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { LAB_FILE_LIMITS, parseLabSource } from '../../../src/config/source.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 
 /** Returns all errors in a lab file. bench/validation.mjs reports how long these inputs take. */

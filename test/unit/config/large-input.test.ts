@@ -2,11 +2,11 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
+import { getKernelRequirements } from '../../../src/cluster/provision/kernel-requirements.ts';
 import { lintLab } from '../../../src/config/lint/lint.ts';
 import { readLabFile } from '../../../src/config/read.ts';
 import { matchWithTimeout } from '../../../src/core/text/patterns.ts';
-import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
-import { getKernelRequirements } from '../../../src/nodes/provision/kernel-requirements.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-text-'));
 

@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { listLabNames } from '../../../src/config/discovery.ts';
 import { lintLab, renderLintReference } from '../../../src/config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../../src/config/read.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { LINT_RULE_IDS, type LintRuleId } from '../../../src/core/model/keywords.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-lint-'));

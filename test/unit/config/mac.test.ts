@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { listLabNames } from '../../../src/config/discovery.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
+import { buildNodeFiles } from '../../../src/cluster/provision/files.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { labFileSchema } from '../../../src/config/schema/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { ok } from '../../../src/core/errors/result.ts';
 import { LINT_RULE_IDS } from '../../../src/core/model/keywords.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { listServices } from '../../../src/core/model/lookup.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
-import { buildNodeFiles } from '../../../src/nodes/provision/files.ts';
 import { writeTempFiles } from '../../support/import-fixtures.ts';
 import { renderInstance, renderPair } from '../../support/keepalived-configs.ts';
 import { listOptionalKeys } from '../../support/optional-keys.ts';

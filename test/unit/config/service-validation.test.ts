@@ -3,8 +3,8 @@ import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { buildKeepalivedSetup, KEEPALIVED_CONF } from '../../../src/nodes/keepalived/conf.ts';
+import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
+import { buildKeepalivedSetup, KEEPALIVED_CONF } from '../../../src/programs/keepalived/conf.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 import { editValidLab, errorsAfterEdit, VALID_LAB_YAML } from '../../support/validation-fixtures.ts';
 

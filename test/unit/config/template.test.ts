@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
@@ -13,6 +12,7 @@ import {
   TEMPLATE_PROTOCOLS,
   validateTemplate,
 } from '../../../src/config/template.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { estimateLabMemoryMb, estimateResourceDemand, runWithinCapacity } from '../../../src/deploy/pool.ts';
 import { buildGraph } from '../../../src/report/graph/graph.ts';

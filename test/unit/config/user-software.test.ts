@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { getImageTag } from '../../../src/nodes/images/images.ts';
-import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 function buildLab(settings: string) {

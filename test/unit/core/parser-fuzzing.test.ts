@@ -4,6 +4,7 @@ import { isIP } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { parseFault } from '../../../src/cluster/faults/parse.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { parseAddress, parseSubnet, subnetContains, toNetwork } from '../../../src/core/net/cidr.ts';
 import { parseDuration } from '../../../src/core/net/duration.ts';
@@ -18,8 +19,7 @@ import {
   parseRealServerRows,
   parseThresholdColumns,
   parseTimeouts,
-} from '../../../src/nodes/drivers/ipvsadm.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
+} from '../../../src/programs/drivers/ipvsadm.ts';
 import { packLab, unpackLab } from '../../../src/runtime/engine/labels.ts';
 import { splitLogFrames } from '../../../src/runtime/engine/streams.ts';
 import { parseRequests } from '../../../src/verify/analysis/requests.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { probeKernel } from '../../../src/deploy/kernels/choose-kernels.ts';
-import { DEFAULT_DRIVER, drivers } from '../../../src/nodes/drivers/index.ts';
+import { DEFAULT_DRIVER, drivers } from '../../../src/programs/drivers/index.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 
 it('gives a reason if a kernel probe fails without output', async () => {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { buildServersConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { serverDefinitions } from '../../../src/nodes/apps/index.ts';
-import { buildServersConfig } from '../../../src/nodes/provision/build-node-config.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 
 /** A lab file with the given services on one real server. */

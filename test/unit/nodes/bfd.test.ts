@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { buildRoutingConfig } from '../../../src/nodes/frr/frr-conf.ts';
+import { buildRoutingConfig } from '../../../src/programs/frr/frr-conf.ts';
 import { createBfdAction } from '../../../src/verify/actions/routing.ts';
 import { planRoutingChecks } from '../../../src/verify/checks/redundancy/routes.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';

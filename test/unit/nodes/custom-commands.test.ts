@@ -2,11 +2,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { readLab } from '../../../src/config/read.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-commands-'));

@@ -2,12 +2,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getLabImages, getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { getCustomFrrChecks, validateCustomFrr, withCustomFrr } from '../../../src/nodes/images/custom-build.ts';
 import { getImageTag, LIBRARY_CHECK_FILES, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
-import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

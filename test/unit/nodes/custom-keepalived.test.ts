@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
 import { getImageTag, LIBRARY_CHECK_FILES, NODE_IMAGE, sortInBuildOrder } from '../../../src/nodes/images/images.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { formatAddressSet } from '../../../src/core/net/cidr.ts';
-import { parseAccessLists } from '../../../src/nodes/drivers/dpvs/services.ts';
+import { parseAccessLists } from '../../../src/programs/dpvs/services.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 
 const DENY = `PROTO    VIP:VPORT                      BLACKLIST

@@ -9,15 +9,15 @@ import { EXIT_CODES } from '../../../src/core/errors/failure.ts';
 import type { Event } from '../../../src/core/events.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { chooseKernels, getLabImages, UnsupportedLabError } from '../../../src/deploy/kernels/choose-kernels.ts';
+import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
 import {
   checkDpvsBuild,
   DPVS_PROGRAMS,
   getConfiguredDpvsBuild,
   inspectDpvsBuild,
-} from '../../../src/nodes/drivers/dpvs/build.ts';
-import { dpvs } from '../../../src/nodes/drivers/dpvs/driver.ts';
-import { drivers, listAvailableImages } from '../../../src/nodes/drivers/index.ts';
-import { getImageTag, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
+} from '../../../src/programs/dpvs/build.ts';
+import { dpvs } from '../../../src/programs/dpvs/driver.ts';
+import { drivers, listAvailableImages } from '../../../src/programs/drivers/index.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { testLab } from '../../../src/verify/scenario/test-lab.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';

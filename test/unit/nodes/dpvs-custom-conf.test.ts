@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { applyHardwareSettings, describeOverrides, findSetting } from '../../../src/nodes/drivers/dpvs/conf.ts';
+import { applyHardwareSettings, describeOverrides, findSetting } from '../../../src/programs/dpvs/conf.ts';
 
 const text = readFileSync('test/fixtures/dpvs/dpvs.conf', 'utf8');
 const toFile = (content: string) => ({ path: 'dpvs.conf', base64: btoa(content), mode: 0o644 });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { explainDpvsStartFailure } from '../../../src/nodes/drivers/dpvs/build.ts';
+import { explainDpvsStartFailure } from '../../../src/programs/dpvs/build.ts';
 
 describe('DPVS startup failure explanations', () => {
   it.each([

@@ -5,7 +5,7 @@ import {
   parseDpvsRoutes,
   parseLips,
   sumPortAllocationFailures,
-} from '../../../src/nodes/drivers/dpvs/network.ts';
+} from '../../../src/programs/dpvs/network.ts';
 import {
   mergeTableDetails,
   parseConnections,
@@ -13,7 +13,7 @@ import {
   parseIpvsadmTable,
   parseRealServerRows,
   parseThresholdColumns,
-} from '../../../src/nodes/drivers/ipvsadm.ts';
+} from '../../../src/programs/drivers/ipvsadm.ts';
 
 // These outputs were recorded from DPVS 1.10.2, and tests substitute values as needed. Two lines were not recorded: the
 // IPv6 connection uses the endpoints from the table, and the IPv6 default route comes from `DPVS fullnat mode

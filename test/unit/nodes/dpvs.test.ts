@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest';
-import type { Diagnostic } from '../../../src/config/diagnostic.ts';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
+import type { Diagnostic } from '../../../src/core/errors/diagnostic.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Result } from '../../../src/core/errors/result.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import type { NodeConfig } from '../../../src/nodes/base/node-config.ts';
-import { DPVS_CONF, renderDpvsConf } from '../../../src/nodes/drivers/dpvs/conf.ts';
-import { dpvs } from '../../../src/nodes/drivers/dpvs/driver.ts';
-import { buildDpvsSetupCommands } from '../../../src/nodes/drivers/dpvs/services.ts';
-import { getDriver } from '../../../src/nodes/drivers/index.ts';
-import { KEEPALIVED_CONF } from '../../../src/nodes/keepalived/conf.ts';
+import { DPVS_CONF, renderDpvsConf } from '../../../src/programs/dpvs/conf.ts';
+import { dpvs } from '../../../src/programs/dpvs/driver.ts';
+import { buildDpvsSetupCommands } from '../../../src/programs/dpvs/services.ts';
+import { getDriver } from '../../../src/programs/drivers/index.ts';
+import { KEEPALIVED_CONF } from '../../../src/programs/keepalived/conf.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 
 function unwrapLab(result: Result<Lab, readonly Diagnostic[]>): Lab {

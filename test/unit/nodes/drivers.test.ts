@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { DRIVERS, MODES, PROTOCOLS, SCHEDULERS } from '../../../src/core/model/keywords.ts';
 import { getDirectors } from '../../../src/core/model/lookup.ts';
-import type { Driver } from '../../../src/nodes/drivers/driver.ts';
-import { drivers, getLabDrivers } from '../../../src/nodes/drivers/index.ts';
+import type { Driver } from '../../../src/programs/drivers/driver.ts';
+import { drivers, getLabDrivers } from '../../../src/programs/drivers/index.ts';
 import { collectLabErrors, fnatLab } from '../../support/lab-fixtures.ts';
 
 const LAB = `lab: x

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
+import { FAULT_KINDS, faultDefinitions } from '../../../src/cluster/faults/definitions.ts';
+import { parseFault } from '../../../src/cluster/faults/parse.ts';
 import { buildRandomDrop } from '../../../src/deploy/faults/injectors.ts';
-import { FAULT_KINDS, faultDefinitions } from '../../../src/nodes/faults/definitions.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
 import { buildPool, FAULT_RANGES } from '../../support/scheduling.ts';
 
 const { lab } = buildPool('scheduler: rr');

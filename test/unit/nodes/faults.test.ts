@@ -1,4 +1,11 @@
 import { describe, expect, it } from 'vitest';
+import { FAULT_KINDS } from '../../../src/cluster/faults/definitions.ts';
+import {
+  findSplitBrainInstances,
+  predictFailovers,
+  predictWithdrawals,
+} from '../../../src/cluster/faults/failovers.ts';
+import { formatFaultSyntax, parseFault } from '../../../src/cluster/faults/parse.ts';
 import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getService } from '../../../src/core/model/lookup.ts';
@@ -8,9 +15,6 @@ import type { Fault } from '../../../src/core/model/step.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
 import { describeRedundancy } from '../../../src/deploy/faults/active.ts';
 import { buildNetemArgs } from '../../../src/deploy/faults/links.ts';
-import { FAULT_KINDS } from '../../../src/nodes/faults/definitions.ts';
-import { findSplitBrainInstances, predictFailovers, predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
-import { formatFaultSyntax, parseFault } from '../../../src/nodes/faults/parse.ts';
 import {
   findMasterIntervals,
   hasAnnouncementRace,

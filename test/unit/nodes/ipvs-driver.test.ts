@@ -1,8 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { configureFullNat } from '../../../src/nodes/drivers/ipvs/translation.ts';
 import {
   mergeTableDetails,
   parseConnections,
@@ -11,8 +9,10 @@ import {
   parseRealServerRows,
   parseThresholdColumns,
   parseTimeouts,
-} from '../../../src/nodes/drivers/ipvsadm.ts';
-import { getKeepalivedPidFiles, KEEPALIVED_CONF, renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+} from '../../../src/programs/drivers/ipvsadm.ts';
+import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
+import { configureFullNat } from '../../../src/programs/ipvs/translation.ts';
+import { getKeepalivedPidFiles, KEEPALIVED_CONF, renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
 
 const lab = fnatLab();

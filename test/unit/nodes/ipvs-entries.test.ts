@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
@@ -9,9 +10,7 @@ import {
   getService,
   splitServiceByMode,
 } from '../../../src/core/model/lookup.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
-import { parseConnections, parseIpvsadmTable } from '../../../src/nodes/drivers/ipvsadm.ts';
+import { parseConnections, parseIpvsadmTable } from '../../../src/programs/drivers/ipvsadm.ts';
 import {
   belongsToService,
   deduplicateByTableEntry,
@@ -20,9 +19,10 @@ import {
   formatTableEntryKey,
   getRowsWithEffectivePorts,
   getTableEntryKey,
-} from '../../../src/nodes/drivers/table-entry.ts';
-import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
-import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
+} from '../../../src/programs/drivers/table-entry.ts';
+import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
+import { ipvs } from '../../../src/programs/ipvs/driver.ts';
+import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import { findMatchedEntry } from '../../../src/verify/checks/configuration/table.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 

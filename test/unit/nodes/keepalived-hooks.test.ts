@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { expect, it } from 'vitest';
-import { collectHooks } from '../../../src/nodes/keepalived/hooks.ts';
+import { collectHooks } from '../../../src/programs/keepalived/hooks.ts';
 
 const FILES = {
   'keepalived.conf': `$DEVICE=eth0

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import type { Lab } from '../../../src/core/model/lab.ts';
-import type { LabNode } from '../../../src/core/model/node.ts';
-import { chooseKernels } from '../../../src/deploy/kernels/choose-kernels.ts';
 import {
   getKernelRequirements,
   hasKernelRequirements,
   masqueradesClients,
-} from '../../../src/nodes/provision/kernel-requirements.ts';
+} from '../../../src/cluster/provision/kernel-requirements.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import type { LabNode } from '../../../src/core/model/node.ts';
+import { chooseKernels } from '../../../src/deploy/kernels/choose-kernels.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { fnatLab, labFromYaml } from '../../support/lab-fixtures.ts';
 

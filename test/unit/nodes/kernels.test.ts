@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { buildNodeFiles } from '../../../src/cluster/provision/files.ts';
 import { KERNELS, type KernelName } from '../../../src/core/model/keywords.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { estimateLabMemoryMb } from '../../../src/deploy/pool.ts';
 import { getDeviceNameConflict } from '../../../src/nodes/kernels/device-names.ts';
 import { HOST_KERNEL, kernels } from '../../../src/nodes/kernels/index.ts';
 import type { Kernel } from '../../../src/nodes/kernels/kernel.ts';
-import { buildNodeFiles } from '../../../src/nodes/provision/files.ts';
 import { collectLabErrors, fnatLab } from '../../support/lab-fixtures.ts';
 
 /** An extra kernel. Adding one should take only a definition and a registry entry. */

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
+import { buildNodeFiles } from '../../../src/cluster/provision/files.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
-import { buildNodeFiles } from '../../../src/nodes/provision/files.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 
 it('repeats the default IPv4 sysctls for each link without a value of its own', () => {

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { dpvs } from '../../../src/nodes/drivers/dpvs/driver.ts';
-import { buildDpvsSetupCommands } from '../../../src/nodes/drivers/dpvs/services.ts';
-import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
-import { KEEPALIVED_CONF } from '../../../src/nodes/keepalived/conf.ts';
+import { dpvs } from '../../../src/programs/dpvs/driver.ts';
+import { buildDpvsSetupCommands } from '../../../src/programs/dpvs/services.ts';
+import { ipvs } from '../../../src/programs/ipvs/driver.ts';
+import { KEEPALIVED_CONF } from '../../../src/programs/keepalived/conf.ts';
 import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
 import { collectLabErrors, NO_FILES } from '../../support/lab-fixtures.ts';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { getMissingFeatureHint } from '../../../src/nodes/provision/kernel-requirements.ts';
+import { getMissingFeatureHint } from '../../../src/cluster/provision/kernel-requirements.ts';
 
 it('suggests another kernel when a script needs a missing kernel feature', () => {
   expect(getMissingFeatureHint('rs1| Error: Unknown device type.', { isGuest: false })).toContain('`kernel: uml`');

@@ -8,8 +8,8 @@ import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getLabImages, getNodeImage, getPrerequisiteImages } from '../../../src/deploy/kernels/choose-kernels.ts';
-import { listCurrentImages, listProjectImages } from '../../../src/nodes/drivers/index.ts';
 import { getImageTag, type Image } from '../../../src/nodes/images/images.ts';
+import { listCurrentImages, listProjectImages } from '../../../src/programs/drivers/index.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
 writeFileSync(join(folder, 'keepalived'), '\x7fELF, a program');

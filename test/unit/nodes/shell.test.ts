@@ -4,13 +4,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { buildNodeFiles } from '../../../src/cluster/provision/files.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
 import { ok } from '../../../src/core/errors/result.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { shellCommand, userShellCommand } from '../../../src/core/util/shell.ts';
 import { kernels } from '../../../src/nodes/kernels/index.ts';
-import { buildNodeFiles } from '../../../src/nodes/provision/files.ts';
 
 /** A lab file with placeholders for every user-controlled string. */
 const LAB_TEMPLATE = `lab: NAME
@@ -126,7 +126,7 @@ describe('shell scripts', () => {
     const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((f) => f.endsWith('.ts'));
     const shellCallers = sources.filter((f) => /'(ba|da)?sh',\s*'-\w*c'/.test(readFileSync(join('src', f), 'utf8')));
     // script-format.ts repeats how keepalived runs a command of the user.
-    expect(shellCallers.sort()).toEqual(['config/keepalived/script-format.ts', 'core/util/shell.ts']);
+    expect(shellCallers.sort()).toEqual(['core/util/shell.ts', 'programs/keepalived/script-format.ts']);
   });
 });
 

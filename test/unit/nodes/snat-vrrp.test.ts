@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
+import { describeSnatGaps } from '../../../src/cluster/provision/build-node-config.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getDirectorSnatRules } from '../../../src/core/model/snat.ts';
-import { findNetworkDifferences } from '../../../src/nodes/drivers/dpvs/network.ts';
-import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
-import { describeSnatGaps } from '../../../src/nodes/provision/build-node-config.ts';
+import { findNetworkDifferences } from '../../../src/programs/dpvs/network.ts';
+import { ipvs } from '../../../src/programs/ipvs/driver.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 
 /** A firewall pair with a floating external address. The external interface is named differently on each. */

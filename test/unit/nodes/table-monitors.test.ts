@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { dpvs } from '../../../src/nodes/drivers/dpvs/driver.ts';
-import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
+import { dpvs } from '../../../src/programs/dpvs/driver.ts';
+import { ipvs } from '../../../src/programs/ipvs/driver.ts';
 
 /** What `monitor` prints (images/node/src/monitor/ipvs.c). */
 const IPVS_OUTPUT = `TCP 10.0.0.100:80 wrr persistent 50

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { getNode, getService } from '../../../src/core/model/lookup.ts';
 import { parsePacket } from '../../../src/core/net/parse-packet.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
-import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
-import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
+import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
+import { ipvs } from '../../../src/programs/ipvs/driver.ts';
+import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import { importFixture } from '../../support/import-fixtures.ts';
 import { collectLabErrors, labFromYaml } from '../../support/lab-fixtures.ts';
 

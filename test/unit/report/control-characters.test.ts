@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import type { CheckResult, Event } from '../../../src/core/events.ts';
 import { escapeToSingleLine, escapeUnprintable, mapStrings, toPrintableJson } from '../../../src/core/text/escape.ts';
 import { formatColumns } from '../../../src/core/text/format.ts';

@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
+import type { PacketWalkthrough } from '../../../src/cluster/paths/packet-path.ts';
 import { listLabNames } from '../../../src/config/discovery.ts';
 import { findLabFile, readLab } from '../../../src/config/read.ts';
 import { MODES } from '../../../src/core/model/keywords.ts';
@@ -10,7 +11,6 @@ import { listServices } from '../../../src/core/model/lookup.ts';
 import { formatEndpoint } from '../../../src/core/net/cidr.ts';
 import { parsePacket } from '../../../src/core/net/parse-packet.ts';
 import { PcapReader } from '../../../src/core/net/pcap.ts';
-import type { PacketWalkthrough } from '../../../src/nodes/paths/packet-path.ts';
 import {
   buildServiceWalkthroughs,
   buildSnatWalkthrough,

@@ -5,8 +5,8 @@ import { getNode, getNodeAddresses, getPrimaryClient, requireDefined } from '../
 import type { VirtualService } from '../../../src/core/model/service.ts';
 import { formatEndpoint } from '../../../src/core/net/cidr.ts';
 import type { ClientAddress, Packet } from '../../../src/core/net/packet.ts';
-import type { ClientOption } from '../../../src/nodes/drivers/driver.ts';
-import { drivers } from '../../../src/nodes/drivers/index.ts';
+import type { ClientOption } from '../../../src/programs/drivers/driver.ts';
+import { drivers } from '../../../src/programs/drivers/index.ts';
 import type { RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { type Traffic, traceService } from '../../../src/verify/analysis/traffic.ts';
 import type { Check } from '../../../src/verify/checks/check.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { getNode, getNodeMacs, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { IcmpPacket, Packet, TcpPacket } from '../../../src/core/net/packet.ts';
-import type { ServiceTable } from '../../../src/nodes/drivers/table-entry.ts';
+import type { ServiceTable } from '../../../src/programs/drivers/table-entry.ts';
 import type { RequestBatch, RequestResult } from '../../../src/verify/analysis/requests.ts';
 import { toRequestResult } from '../../../src/verify/analysis/requests.ts';
 import { readBatchPackets } from '../../../src/verify/analysis/traffic.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { parseIpvsadmTable } from '../../../src/nodes/drivers/ipvsadm.ts';
+import { parseIpvsadmTable } from '../../../src/programs/drivers/ipvsadm.ts';
 import { buildConfigurationChecks } from '../../../src/verify/checks/configuration/configuration.ts';
 import { buildSnatTableChecks } from '../../../src/verify/checks/configuration/table.ts';
 import { importFixture } from '../../support/import-fixtures.ts';

@@ -4,13 +4,13 @@ import { readLab } from '../../../src/config/read.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { HealthCheck, HealthProbe } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import type { ServiceTable } from '../../../src/nodes/drivers/table-entry.ts';
+import type { ServiceTable } from '../../../src/programs/drivers/table-entry.ts';
 import {
   findAdvertRejection,
   findFaultStateMessages,
   findServerRemovalMessage,
   parseConfigLoads,
-} from '../../../src/nodes/keepalived/log.ts';
+} from '../../../src/programs/keepalived/log.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
 import {
   buildHealthTrafficChecks,

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { formatDiagnostic } from '../../../src/config/diagnostic.ts';
 import { resolveLab } from '../../../src/config/resolve/lab.ts';
 import { parseLabSource } from '../../../src/config/source.ts';
+import { formatDiagnostic } from '../../../src/core/errors/diagnostic.ts';
 import { getNode, getNodeMacs, getService } from '../../../src/core/model/lookup.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import type { TableService } from '../../../src/nodes/drivers/table-entry.ts';
-import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+import type { TableService } from '../../../src/programs/drivers/table-entry.ts';
+import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import { getServerWeights } from '../../../src/verify/analysis/tables.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
 import { buildHealthTrafficChecks } from '../../../src/verify/checks/health.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { requireDefined } from '../../../src/core/model/lookup.ts';
-import { findStartupEndIndex } from '../../../src/nodes/keepalived/log.ts';
+import { findStartupEndIndex } from '../../../src/programs/keepalived/log.ts';
 import { findKeepalivedReadyUs, isStartupElectionOver } from '../../../src/verify/analysis/keepalived-startup.ts';
 import { fnatLab } from '../../support/lab-fixtures.ts';
 import { buildRecording, logEntry } from '../../support/recording.ts';

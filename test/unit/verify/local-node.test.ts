@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode, getNodeMacs, getPrimaryClient, getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { buildBackupOnlyScript } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { buildNodeConfig } from '../../../src/nodes/provision/build-node-config.ts';
+import { buildBackupOnlyScript } from '../../../src/programs/ipvs/dialect.ts';
 import { type ServiceHop, type Traffic, traceService, wasServerReached } from '../../../src/verify/analysis/traffic.ts';
 import {
   buildLocalNodeChecks,

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
+import { getNodeSysctls } from '../../../src/cluster/provision/files.ts';
 import { getNode, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
-import { KEEPALIVED_CONF } from '../../../src/nodes/keepalived/conf.ts';
-import { getNodeSysctls } from '../../../src/nodes/provision/files.ts';
+import { KEEPALIVED_CONF } from '../../../src/programs/keepalived/conf.ts';
 import type { InspectedNode, LinkState } from '../../../src/verify/actions/node-state.ts';
 import { buildConfigurationChecks } from '../../../src/verify/checks/configuration/configuration.ts';
 import { getStepsBeforeContract, planNodeStateCheck } from '../../../src/verify/checks/configuration/node-state.ts';

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { predictWithdrawals, type Withdrawal } from '../../../src/cluster/faults/failovers.ts';
 import type { Budget } from '../../../src/core/model/budget.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getRoutingDomains, getService, requireDefined } from '../../../src/core/model/lookup.ts';
@@ -7,7 +8,6 @@ import type { LabNode } from '../../../src/core/model/node.ts';
 import type { HealthCheck, HealthProbe, VirtualService } from '../../../src/core/model/service.ts';
 import { formatMs } from '../../../src/core/net/duration.ts';
 import type { Packet } from '../../../src/core/net/packet.ts';
-import { predictWithdrawals, type Withdrawal } from '../../../src/nodes/faults/failovers.ts';
 import { createInjectAction } from '../../../src/verify/actions/faults.ts';
 import {
   planArpRepliesCheck,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { parseConfiguredTable } from '../../../src/config/keepalived/configured-table.ts';
-import type { ServiceTable } from '../../../src/nodes/drivers/table-entry.ts';
-import type { CheckerStatus } from '../../../src/nodes/keepalived/checker-dump.ts';
+import type { ServiceTable } from '../../../src/programs/drivers/table-entry.ts';
+import type { CheckerStatus } from '../../../src/programs/keepalived/checker-dump.ts';
+import { parseConfiguredTable } from '../../../src/programs/keepalived/configured-table.ts';
 import { planReloadChecks } from '../../../src/verify/checks/configuration/configuration.ts';
 import { getPhases } from '../../support/phases.ts';
 import { actionEntry, buildRecording, tableEntry } from '../../support/recording.ts';

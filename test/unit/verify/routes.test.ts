@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
+import { predictWithdrawals } from '../../../src/cluster/faults/failovers.ts';
+import { parseFault } from '../../../src/cluster/faults/parse.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode, getRoutingDomains, requireDefined } from '../../../src/core/model/lookup.ts';
 import { macToLinkLocal } from '../../../src/core/net/cidr.ts';
-import { predictWithdrawals } from '../../../src/nodes/faults/failovers.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
-import { buildRoutingConfig } from '../../../src/nodes/frr/frr-conf.ts';
+import { buildRoutingConfig } from '../../../src/programs/frr/frr-conf.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
 import { createBfdAction } from '../../../src/verify/actions/routing.ts';
 import { buildInvariantChecks } from '../../../src/verify/checks/availability/invariants.ts';

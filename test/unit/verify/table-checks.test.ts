@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getService, requireDefined } from '../../../src/core/model/lookup.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
-import type { ServiceTable, TableRealServer, TableService } from '../../../src/nodes/drivers/table-entry.ts';
+import type { ServiceTable, TableRealServer, TableService } from '../../../src/programs/drivers/table-entry.ts';
 import { findRealServer, getServerWeights } from '../../../src/verify/analysis/tables.ts';
 import { buildTableChecks } from '../../../src/verify/checks/configuration/table.ts';
 import { evaluateFirstCheck, expectVerdicts, withNode } from '../../support/check-cases.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { VirtualService } from '../../../src/core/model/service.ts';
-import type { TableService } from '../../../src/nodes/drivers/table-entry.ts';
+import type { TableService } from '../../../src/programs/drivers/table-entry.ts';
 import { planTableEntryChecks } from '../../../src/verify/checks/configuration/table.ts';
 import { planPortAffinityChecks } from '../../../src/verify/checks/scheduling/persistence.ts';
 import { evaluateFirstCheck, expectVerdicts, USER_FILE, withNode } from '../../support/check-cases.ts';

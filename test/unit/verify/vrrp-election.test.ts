@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import { resolveLab } from '../../../src/config/resolve/lab.ts';
-import { parseLabSource } from '../../../src/config/source.ts';
-import type { Lab } from '../../../src/core/model/lab.ts';
-import { getNode, requireDefined } from '../../../src/core/model/lookup.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
 import {
   findMasterlessInstances,
   findSplitBrainInstances,
   getPossibleSuccessors,
   predictFailovers,
-} from '../../../src/nodes/faults/failovers.ts';
-import { parseFault } from '../../../src/nodes/faults/parse.ts';
-import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+} from '../../../src/cluster/faults/failovers.ts';
+import { parseFault } from '../../../src/cluster/faults/parse.ts';
+import { resolveLab } from '../../../src/config/resolve/lab.ts';
+import { parseLabSource } from '../../../src/config/source.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode, requireDefined } from '../../../src/core/model/lookup.ts';
+import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import { getRequiredMaster } from '../../../src/verify/actions/prepare-fault.ts';
 import { buildVrrpMasterCheck } from '../../../src/verify/checks/redundancy/adverts.ts';
 import { getPreemptionBudget, getServiceRecoveryBudget } from '../../../src/verify/prediction/budget.ts';

@@ -9,9 +9,9 @@ import {
 } from '../../../src/core/model/lookup.ts';
 import { macToLinkLocal } from '../../../src/core/net/cidr.ts';
 import type { Packet, VrrpPacket } from '../../../src/core/net/packet.ts';
-import { IPVS_DIALECT } from '../../../src/nodes/drivers/ipvs/dialect.ts';
-import { ipvs } from '../../../src/nodes/drivers/ipvs/driver.ts';
-import { renderKeepalivedConf } from '../../../src/nodes/keepalived/conf.ts';
+import { IPVS_DIALECT } from '../../../src/programs/ipvs/dialect.ts';
+import { ipvs } from '../../../src/programs/ipvs/driver.ts';
+import { renderKeepalivedConf } from '../../../src/programs/keepalived/conf.ts';
 import {
   findAddressAnnouncements,
   findAdvertSenders,

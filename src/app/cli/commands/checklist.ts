@@ -1,7 +1,7 @@
 import { commandError, EXIT_CODES, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
-import { requiredHugePagesMb } from '../../../nodes/drivers/index.ts';
+import { requiredHugePagesMb } from '../../../programs/drivers/index.ts';
 import {
   type ChecklistResult,
   evaluateChecklist,

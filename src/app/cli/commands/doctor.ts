@@ -14,10 +14,10 @@ import {
   probeKernel,
 } from '../../../deploy/kernels/choose-kernels.ts';
 import { bringUp, takeDown } from '../../../deploy/lifecycle.ts';
-import type { Driver } from '../../../nodes/drivers/driver.ts';
-import { DEFAULT_DRIVER, drivers, listAvailableImages } from '../../../nodes/drivers/index.ts';
 import { getImageTag, NODE_IMAGE } from '../../../nodes/images/images.ts';
 import { kernels } from '../../../nodes/kernels/index.ts';
+import type { Driver } from '../../../programs/drivers/driver.ts';
+import { DEFAULT_DRIVER, drivers, listAvailableImages } from '../../../programs/drivers/index.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import { ensureImages, getImageStates } from '../../../runtime/images/ensure-images.ts';

@@ -1,8 +1,8 @@
+import type { PacketWalkthrough } from '../../../cluster/paths/packet-path.ts';
 import { commandError } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { listServices } from '../../../core/model/lookup.ts';
 import { didYouMean } from '../../../core/text/suggest.ts';
-import type { PacketWalkthrough } from '../../../nodes/paths/packet-path.ts';
 import {
   buildServiceWalkthroughs,
   buildSnatWalkthrough,

@@ -1,3 +1,6 @@
+import { FAULT_KINDS, faultDefinitions } from '../../../cluster/faults/definitions.ts';
+import { parseFaultOrThrow } from '../../../cluster/faults/enumerate.ts';
+import { formatFaultSyntax } from '../../../cluster/faults/parse.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatColumns } from '../../../core/text/format.ts';
 import { describeJournalEntry, readJournal } from '../../../deploy/changes.ts';
@@ -5,9 +8,6 @@ import { LabExecutor } from '../../../deploy/executor.ts';
 import { injectPersistentFault } from '../../../deploy/faults/active.ts';
 import { healAll } from '../../../deploy/faults/heal.ts';
 import { requireRunningLab } from '../../../deploy/observe.ts';
-import { FAULT_KINDS, faultDefinitions } from '../../../nodes/faults/definitions.ts';
-import { parseFaultOrThrow } from '../../../nodes/faults/enumerate.ts';
-import { formatFaultSyntax } from '../../../nodes/faults/parse.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { commonArguments, commonFlags, defineCommand, positional } from '../define-command.ts';
 import { readLabName } from '../select.ts';

@@ -1,7 +1,7 @@
 import { commandError, environmentError } from '../../../core/errors/failure.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
-import { listAvailableImages, listCurrentImages, listProjectImages } from '../../../nodes/drivers/index.ts';
 import { BASE_TAG, getImageTag, type Image, isCustomImage } from '../../../nodes/images/images.ts';
+import { listAvailableImages, listCurrentImages, listProjectImages } from '../../../programs/drivers/index.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import {

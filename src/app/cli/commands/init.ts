@@ -1,7 +1,6 @@
 import { lstatSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { formatDiagnostic } from '../../../config/diagnostic.ts';
 import { readLab } from '../../../config/read.ts';
 import {
   DEFAULT_TEMPLATE,
@@ -16,6 +15,7 @@ import {
   TEMPLATE_PROTOCOLS,
   validateTemplate,
 } from '../../../config/template.ts';
+import { formatDiagnostic } from '../../../core/errors/diagnostic.ts';
 import { commandError } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import { createFileExistsFailure, ensureFolder } from '../../../core/util/safe-files.ts';

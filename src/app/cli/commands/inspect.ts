@@ -18,8 +18,8 @@ import {
   requireRunningLab,
 } from '../../../deploy/observe.ts';
 import { includesAddress, parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../../nodes/base/devices.ts';
-import { getDriver } from '../../../nodes/drivers/index.ts';
-import { formatTableEntryKey, type ServiceTable } from '../../../nodes/drivers/table-entry.ts';
+import { getDriver } from '../../../programs/drivers/index.ts';
+import { formatTableEntryKey, type ServiceTable } from '../../../programs/drivers/table-entry.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { CommandLimitError, type Container, type Engine } from '../../../runtime/engine/engine.ts';
 import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error.ts';

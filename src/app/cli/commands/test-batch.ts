@@ -5,7 +5,7 @@ import { pluralize } from '../../../core/text/format.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
 import { getLabImages, UnsupportedLabError } from '../../../deploy/kernels/choose-kernels.ts';
 import { estimateResourceDemand, measureCapacity, runWithinCapacity } from '../../../deploy/pool.ts';
-import { describeAbsentDriver } from '../../../nodes/drivers/index.ts';
+import { describeAbsentDriver } from '../../../programs/drivers/index.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { hasRunFailed, testRepeatedly } from '../../../verify/scenario/repeat.ts';
 import type { TestOutcome, TestRun } from '../../../verify/scenario/test-lab.ts';

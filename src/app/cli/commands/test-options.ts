@@ -7,7 +7,7 @@ import { listNodesStoppedByTest } from '../../../deploy/faults/heal.ts';
 import { acquireLabLock } from '../../../deploy/lab-lock.ts';
 import { isLabRunning } from '../../../deploy/lab-state.ts';
 import { formatUpCommand } from '../../../deploy/observe.ts';
-import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
+import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
 import { parseShard, type Shard } from '../../../report/shards.ts';
 import { grepLab } from '../../../verify/scenario/select-steps.ts';
 import { observeScripts } from '../../../verify/scripts/observe.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { commandError, EXIT_CODES, Failure, INTERRUPTED } from '../../../core/errors/failure.ts';
 import { DRIVERS } from '../../../core/model/keywords.ts';
 import { prepareOutputPath } from '../../../core/util/safe-files.ts';
-import { DEFAULT_DRIVER } from '../../../nodes/drivers/index.ts';
+import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { type ShardManifest, writeShardManifest } from '../../../report/shards.ts';
 import { writeSummaryFile } from '../../../report/summary.ts';

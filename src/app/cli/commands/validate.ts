@@ -1,6 +1,6 @@
-import { formatDiagnostic } from '../../../config/diagnostic.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../../config/read.ts';
+import { formatDiagnostic } from '../../../core/errors/diagnostic.ts';
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import { listServices } from '../../../core/model/lookup.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';

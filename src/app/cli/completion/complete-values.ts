@@ -1,7 +1,7 @@
+import { FAULT_KINDS, faultDefinitions } from '../../../cluster/faults/definitions.ts';
+import { listFaultsOfKind, listNodePrograms } from '../../../cluster/faults/enumerate.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getLinks, listServices } from '../../../core/model/lookup.ts';
-import { FAULT_KINDS, faultDefinitions } from '../../../nodes/faults/definitions.ts';
-import { listFaultsOfKind, listNodePrograms } from '../../../nodes/faults/enumerate.ts';
 import type { CompletionSource } from '../define-command.ts';
 
 /** A completion offered to the shell, with its description. */

@@ -16,10 +16,10 @@ import { modes } from '../../../core/modes/index.ts';
 import { stripShellComments } from '../../../core/util/shell.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { IPV4_FORWARDING_SYSCTLS, readFileText } from '../../../nodes/base/node-config.ts';
-import { countDevices, DPVS_CONF, findSetting } from '../../../nodes/drivers/dpvs/conf.ts';
-import { isVirtio } from '../../../nodes/drivers/dpvs/scope.ts';
-import { getDriver } from '../../../nodes/drivers/index.ts';
-import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
+import { countDevices, DPVS_CONF, findSetting } from '../../../programs/dpvs/conf.ts';
+import { isVirtio } from '../../../programs/dpvs/scope.ts';
+import { getDriver } from '../../../programs/drivers/index.ts';
+import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
 import { findHiddenPathMtu, type LintRules, listDrainedNodes } from '../rule.ts';
 
 const FORWARDING_SYSCTLS = [...IPV4_FORWARDING_SYSCTLS, 'net.ipv6.conf.all.forwarding'];

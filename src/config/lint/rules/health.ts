@@ -1,5 +1,6 @@
 // Rules about health checks, quorums and sorry servers.
 
+import { getSilentServerBudget, pinsClientsToDeadServers } from '../../../cluster/faults/server-effects.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
@@ -13,10 +14,9 @@ import { describeMasterDownInterval, masterDownIntervalMs } from '../../../core/
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { getSilentServerBudget, pinsClientsToDeadServers } from '../../../nodes/faults/server-effects.ts';
-import type { CheckerKind } from '../../keepalived/config-model.ts';
-import { matchesLabService } from '../../keepalived/custom-configs.ts';
-import { findLastStatement, findStatements, readStringArg } from '../../keepalived/statements.ts';
+import { findLastStatement, findStatements, readStringArg } from '../../../programs/common/statements.ts';
+import type { CheckerKind } from '../../../programs/keepalived/config-model.ts';
+import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
 import { type LintFinding, type LintRules, type LintSubject, locateValue } from '../rule.ts';
 
 /** Ordinary checks, such as one every 2 s with a retry, are slower than a failover too, but stay below this. */

@@ -1,5 +1,6 @@
 // Rules about a keepalived.conf that differs from the lab file, or that keepalived reads otherwise than it appears.
 
+import { getSilentServerBudget } from '../../../cluster/faults/server-effects.ts';
 import { getForwardingMode, getPreferredMasters, getVrrpMember } from '../../../core/model/lookup.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
@@ -7,9 +8,6 @@ import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
-import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
-import type { VirtualServerConfig } from '../../keepalived/config-model.ts';
-import { matchesLabService } from '../../keepalived/custom-configs.ts';
 import {
   type ConfigStatement,
   findLastStatement,
@@ -20,7 +18,9 @@ import {
   listChildren,
   mentionsKeyword,
   readStringArg,
-} from '../../keepalived/statements.ts';
+} from '../../../programs/common/statements.ts';
+import type { VirtualServerConfig } from '../../../programs/keepalived/config-model.ts';
+import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
 import { compareAdverts, readLabCandidate } from '../elections.ts';
 import type { LintFinding, LintLocation, LintRules, VrrpElection } from '../rule.ts';
 

@@ -1,5 +1,7 @@
 // Rules about the paths of requests, replies and ICMP errors.
 
+import { buildWalkthroughsByMode } from '../../../cluster/paths/packet-path.ts';
+import { buildNodeConfig } from '../../../cluster/provision/build-node-config.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findRoute,
@@ -24,10 +26,8 @@ import { getForwardingPath, modes, requiresDirectorAsGateway } from '../../../co
 import { getHostPrefix } from '../../../core/net/cidr.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
-import { buildWalkthroughsByMode } from '../../../nodes/paths/packet-path.ts';
-import { buildNodeConfig } from '../../../nodes/provision/build-node-config.ts';
-import { parseStatements } from '../../frr/read-frr-conf.ts';
-import { flattenTree, listChildren } from '../../keepalived/statements.ts';
+import { flattenTree, listChildren } from '../../../programs/common/statements.ts';
+import { parseStatements } from '../../../programs/frr/read-frr-conf.ts';
 import {
   findHiddenPathMtu,
   findSysctls,

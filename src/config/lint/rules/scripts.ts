@@ -3,10 +3,10 @@
 import { getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
-import { listKeepalivedScripts } from '../../../nodes/keepalived/conf.ts';
-import { getTrackerKey } from '../../keepalived/read-vrrp.ts';
-import { explainUnexecutable } from '../../keepalived/script-format.ts';
-import { getCommandProgram, getScriptPath, listChildren, readStringArg } from '../../keepalived/statements.ts';
+import { getCommandProgram, getScriptPath, listChildren, readStringArg } from '../../../programs/common/statements.ts';
+import { listKeepalivedScripts } from '../../../programs/keepalived/conf.ts';
+import { getTrackerKey } from '../../../programs/keepalived/read-vrrp.ts';
+import { explainUnexecutable } from '../../../programs/keepalived/script-format.ts';
 import type { YamlPath } from '../../source.ts';
 import type { LintLocation, LintRules } from '../rule.ts';
 

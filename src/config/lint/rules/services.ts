@@ -23,13 +23,13 @@ import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { findDoubleBalancedInstances } from '../../../nodes/base/realserver.ts';
-import { maxConnectionLingerMs } from '../../../nodes/drivers/index.ts';
-import { getServiceModes } from '../../../nodes/drivers/table-entry.ts';
-import type { DirectorConfig } from '../../keepalived/config-model.ts';
-import { matchesLabService } from '../../keepalived/custom-configs.ts';
-import { findStatements, flattenTree, readStringArg } from '../../keepalived/statements.ts';
-import { listHaproxyServers } from '../../proxy/haproxy.ts';
-import { parseDirectives } from '../../proxy/nginx.ts';
+import { findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
+import { maxConnectionLingerMs } from '../../../programs/drivers/index.ts';
+import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
+import { listHaproxyServers } from '../../../programs/haproxy/read.ts';
+import type { DirectorConfig } from '../../../programs/keepalived/config-model.ts';
+import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
+import { parseDirectives } from '../../../programs/nginx/read.ts';
 import {
   findSysctls,
   getUpstreamDirectors,

@@ -1,5 +1,6 @@
 // Rules about VRRP elections, the addresses that they move, and BFD.
 
+import { getPossibleSuccessors, predictFailovers } from '../../../cluster/faults/failovers.ts';
 import { listDeclaredPorts } from '../../../core/model/derived-services.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
@@ -21,9 +22,13 @@ import { masterDownIntervalMs, VRRP_OWNER_PRIORITY } from '../../../core/model/v
 import { modes } from '../../../core/modes/index.ts';
 import { parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
-import { getPossibleSuccessors, predictFailovers } from '../../../nodes/faults/failovers.ts';
-import { isVipUnmanaged } from '../../keepalived/config-model.ts';
-import { findLastStatement, findStatements, isKeywordEnabled, readStringArg } from '../../keepalived/statements.ts';
+import {
+  findLastStatement,
+  findStatements,
+  isKeywordEnabled,
+  readStringArg,
+} from '../../../programs/common/statements.ts';
+import { isVipUnmanaged } from '../../../programs/keepalived/config-model.ts';
 import { getStepPath } from '../../source.ts';
 import { compareAdverts } from '../elections.ts';
 import { type ElectionCandidate, forwardsInKernel, type LintRules, locateKey, locateValue } from '../rule.ts';

@@ -1,13 +1,13 @@
 // The two invariants of a whole run. Each is checked window by window. Only the windows in which lvslab waits for the lab to
 // come up, or moves a master itself, are left out.
 
+import { getSilentServerBudget } from '../../../cluster/faults/server-effects.ts';
+import { describeSnatGaps } from '../../../cluster/provision/build-node-config.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { findRoutingDomain, getDirectors, getRoutingDomains, listServices } from '../../../core/model/lookup.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { pluralize } from '../../../core/text/format.ts';
-import { getSilentServerBudget } from '../../../nodes/faults/server-effects.ts';
-import { describeSnatGaps } from '../../../nodes/provision/build-node-config.ts';
 import { formatFirstItems, formatTally } from '../../analysis/requests.ts';
 import { isHeld, type ProbeSeries, readSeries } from '../../analysis/samples.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';

@@ -1,3 +1,4 @@
+import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import type { Lab } from '../../../core/model/lab.ts';
@@ -10,7 +11,6 @@ import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
-import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import {
   explainIncompleteRecovery,
   mustRecover,

@@ -1,3 +1,4 @@
+import { losesQuorum } from '../../../cluster/faults/server-effects.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
 import { getDirectors, getNode, getRealServerName } from '../../../core/model/lookup.ts';
 import { getSchedulableServers } from '../../../core/model/scheduling.ts';
@@ -10,7 +11,6 @@ import {
 } from '../../../core/model/service.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
-import { losesQuorum } from '../../../nodes/faults/server-effects.ts';
 import type { Action } from '../../actions/action.ts';
 import { findCertificateProblems } from '../../actions/baseline.ts';
 import { sendFromNewClients } from '../../actions/reach-servers.ts';

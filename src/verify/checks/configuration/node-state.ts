@@ -1,3 +1,4 @@
+import { getNetworkStack } from '../../../cluster/provision/files.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
@@ -10,7 +11,6 @@ import {
 } from '../../../core/model/lookup.ts';
 import type { Device, Interface, LabNode, Route } from '../../../core/model/node.ts';
 import type { Step } from '../../../core/model/step.ts';
-import { getNetworkStack } from '../../../nodes/provision/files.ts';
 import {
   createInspectAction,
   getExpectedConfig,

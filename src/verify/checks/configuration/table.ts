@@ -11,8 +11,8 @@ import type { VirtualService } from '../../../core/model/service.ts';
 import { getDirectorSnatRules, type SnatRule } from '../../../core/model/snat.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatList } from '../../../core/text/format.ts';
-import type { ExpectedSnatEntry } from '../../../nodes/drivers/driver.ts';
-import { getDriver, getEffectiveTimeouts } from '../../../nodes/drivers/index.ts';
+import type { ExpectedSnatEntry } from '../../../programs/drivers/driver.ts';
+import { getDriver, getEffectiveTimeouts } from '../../../programs/drivers/index.ts';
 import {
   deduplicateByTableEntry,
   findCandidateEntries,
@@ -23,7 +23,7 @@ import {
   type TableRealServer,
   type TableService,
   type TableTimeouts,
-} from '../../../nodes/drivers/table-entry.ts';
+} from '../../../programs/drivers/table-entry.ts';
 import { createEntryCountersAction } from '../../actions/scheduling.ts';
 import { getHealthCheckingDirectors, getMaster } from '../../analysis/directors.ts';
 import { explainFailedRequests, formatFirstItems } from '../../analysis/requests.ts';

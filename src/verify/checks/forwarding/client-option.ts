@@ -5,8 +5,8 @@ import { formatEndpoint } from '../../../core/net/cidr.ts';
 import type { ClientAddress, TcpPacket } from '../../../core/net/packet.ts';
 import { parseProxyHeader } from '../../../core/net/parse-packet.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
-import type { ClientOption } from '../../../nodes/drivers/driver.ts';
-import { getDriver } from '../../../nodes/drivers/index.ts';
+import type { ClientOption } from '../../../programs/drivers/driver.ts';
+import { getDriver } from '../../../programs/drivers/index.ts';
 import type { Hop, TransportPacket } from '../../analysis/hops.ts';
 import { formatFirstItems } from '../../analysis/requests.ts';
 import {

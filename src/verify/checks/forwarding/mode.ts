@@ -20,7 +20,7 @@ import type { ForwardingPath } from '../../../core/modes/mode.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { getDriver } from '../../../nodes/drivers/index.ts';
+import { getDriver } from '../../../programs/drivers/index.ts';
 import { createLipPortsAction, withoutServers } from '../../actions/scheduling.ts';
 import type { Hop, TransportPacket } from '../../analysis/hops.ts';
 import { explainFailedRequests, formatTally, getRespondingServers } from '../../analysis/requests.ts';

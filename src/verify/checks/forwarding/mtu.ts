@@ -1,3 +1,4 @@
+import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { CheckExpectation } from '../../../core/model/check-summary.ts';
 import type { Lab } from '../../../core/model/lab.ts';
@@ -14,7 +15,6 @@ import type { Service, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { IpPacket, Packet } from '../../../core/net/packet.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
 import type { Action } from '../../actions/action.ts';
 import {
   createAllPathsTransferAction,

@@ -1,3 +1,4 @@
+import { isOfStandby, type Withdrawal } from '../../../cluster/faults/failovers.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
@@ -15,8 +16,7 @@ import type { VirtualService } from '../../../core/model/service.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
-import { isOfStandby, type Withdrawal } from '../../../nodes/faults/failovers.ts';
-import { getDomainVips } from '../../../nodes/frr/domain.ts';
+import { getDomainVips } from '../../../programs/frr/domain.ts';
 import type { Action } from '../../actions/action.ts';
 import { createHealAction, createInjectAction } from '../../actions/faults.ts';
 import { sendFromClients } from '../../actions/requests.ts';

@@ -1,3 +1,10 @@
+import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
+import {
+  findSplitBrainInstances,
+  getPossibleSuccessors,
+  isOfStandby,
+  type VrrpFailover,
+} from '../../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { getAddressFamily, getNode, getVrrpMember, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
@@ -5,13 +12,6 @@ import { masterDownIntervalMs, skewTimeMs, VRRP_OWNER_PRIORITY, type VrrpInstanc
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
-import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
-import {
-  findSplitBrainInstances,
-  getPossibleSuccessors,
-  isOfStandby,
-  type VrrpFailover,
-} from '../../../nodes/faults/failovers.ts';
 import type { Action } from '../../actions/action.ts';
 import {
   createChangeAction,

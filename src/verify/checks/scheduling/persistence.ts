@@ -1,3 +1,4 @@
+import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import { SOURCE_ADDRESS_COUNT } from '../../../core/model/client-addresses.ts';
 import type { Lab } from '../../../core/model/lab.ts';
@@ -12,8 +13,7 @@ import type { VirtualService } from '../../../core/model/service.ts';
 import { isInNetwork } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { getLabDrivers } from '../../../nodes/drivers/index.ts';
-import { faultDefinitions } from '../../../nodes/faults/definitions.ts';
+import { getLabDrivers } from '../../../programs/drivers/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { createBatchAction } from '../../actions/requests.ts';
 import { createAffinityActions, createNewTemplateAction, createTemplateCountAction } from '../../actions/scheduling.ts';

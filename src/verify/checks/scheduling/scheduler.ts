@@ -13,7 +13,7 @@ import {
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
-import { maxConnectionLingerMs } from '../../../nodes/drivers/index.ts';
+import { maxConnectionLingerMs } from '../../../programs/drivers/index.ts';
 import { createSchedulerAction, type SchedulerLoad } from '../../actions/scheduling.ts';
 import { countAvailableClients, describeEachClient, groupServersBySource } from '../../analysis/client-addresses.ts';
 import {

@@ -1,8 +1,8 @@
 import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { formatDiagnostic } from '../../../../src/config/diagnostic.ts';
 import { readLab, recordImport } from '../../../../src/config/read.ts';
+import { formatDiagnostic } from '../../../../src/core/errors/diagnostic.ts';
 import { writeTempFiles } from '../../../support/import-fixtures.ts';
 import { renderVirtualServer } from '../../../support/keepalived-configs.ts';
 

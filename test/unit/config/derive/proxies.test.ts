@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { readProxy } from '../../../../src/config/import/cluster.ts';
 import { detectProxyProgram } from '../../../../src/config/import/formats.ts';
-import { ImportNotes } from '../../../../src/config/keepalived/notes.ts';
-import type { ProxyConfig, ProxyProgram } from '../../../../src/config/proxy/proxy-config.ts';
 import { getNode } from '../../../../src/core/model/lookup.ts';
+import { ImportNotes } from '../../../../src/programs/common/notes.ts';
+import type { ProxyConfig, ProxyProgram } from '../../../../src/programs/common/proxy-config.ts';
 import {
   findFaultStep,
   importFixture,

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { addsAddressWithDpip } from '../../../../src/core/model/dpvs.ts';
 import { getDirectors, getForwardingMode, getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
-import { planDpvsNetwork } from '../../../../src/nodes/drivers/dpvs/network.ts';
+import { planDpvsNetwork } from '../../../../src/programs/dpvs/network.ts';
 import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 const readFixture = (name: string) => readFileSync(`test/fixtures/dpvs/${name}`, 'utf8');

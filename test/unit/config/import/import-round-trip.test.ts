@@ -5,8 +5,8 @@ import type { Lab } from '../../../../src/core/model/lab.ts';
 import { getDirectors } from '../../../../src/core/model/lookup.ts';
 import type { VirtualService } from '../../../../src/core/model/service.ts';
 import { formatEndpoint } from '../../../../src/core/net/cidr.ts';
-import { IPVS_DIALECT } from '../../../../src/nodes/drivers/ipvs/dialect.ts';
-import { renderKeepalivedConf } from '../../../../src/nodes/keepalived/conf.ts';
+import { IPVS_DIALECT } from '../../../../src/programs/ipvs/dialect.ts';
+import { renderKeepalivedConf } from '../../../../src/programs/keepalived/conf.ts';
 import { type ImportedFixture, importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 /** Returns the part of a health check that survives an import. Each real server has a script of its own. */

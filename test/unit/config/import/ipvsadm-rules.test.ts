@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { getAddressFamily, getForwardingMode } from '../../../../src/core/model/lookup.ts';
 import { modes } from '../../../../src/core/modes/index.ts';
 import { formatEndpoint } from '../../../../src/core/net/cidr.ts';
-import { getForwardingMethod } from '../../../../src/nodes/drivers/methods.ts';
+import { getForwardingMethod } from '../../../../src/programs/drivers/methods.ts';
 import { importFixture, tryImportFixture } from '../../../support/import-fixtures.ts';
 import { IPVSADM_RULES, toIpvsadmScript } from '../../../support/ipvsadm-rules.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
 import { getNode, listServices } from '../../../../src/core/model/lookup.ts';
-import { buildNodeConfig } from '../../../../src/nodes/provision/build-node-config.ts';
 import { formatCaveats } from '../../../../src/report/terminal/verdict.ts';
 import { listProbeSeries } from '../../../../src/verify/prediction/probe-series.ts';
 import { declareStepChecks } from '../../../../src/verify/steps/plan.ts';

@@ -1,0 +1,502 @@
+import { type Budget, findLongestBudget, withReason } from '../../core/model/budget.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findVrrpInstanceByAddress,
+  getNode,
+  getPreferredMasters,
+  getService,
+  getServiceVrrpInstances,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
+import { isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import type { Service } from '../../core/model/service.ts';
+import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
+import { getMasterDownBudget, getSkewBudget, getSyncGroup, type VrrpInstance } from '../../core/model/vrrp.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
+import { parseDuration } from '../../core/net/duration.ts';
+import type { DataPlane } from '../../programs/drivers/driver.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { getRoutingDaemon } from '../../programs/frr/domain.ts';
+import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import {
+  type AdvertEffect,
+  describeFaultTarget,
+  type FaultDefinition,
+  type FaultParameter,
+  getDeletedVip,
+  type RoutingEffect,
+  targetsEntireNode,
+} from './fault.ts';
+
+/**
+ * Returns the director's data plane if the fault targets that program. Without it, the director drops out of VRRP and
+ * OSPF.
+ */
+export function getTargetedDataPlane(lab: Lab, fault: Fault): DataPlane | undefined {
+  const dataPlane = getNodeDataPlane(lab, fault);
+  return fault.program !== undefined && dataPlane?.program === fault.program ? dataPlane : undefined;
+}
+
+export function getNodeDataPlane(lab: Pick<Lab, 'nodes'>, fault: Fault): DataPlane | undefined {
+  const node = getNode(lab, fault.node);
+  return node.driver ? getDriver(node).dataPlane?.(node) : undefined;
+}
+
+/**
+ * Returns the effect of a blocked link on an instance's adverts. Backups only take over if adverts stop for every
+ * instance in the sync group.
+ */
+function getBlockedLinkAdvertEffect(fault: Fault, vrrp: VrrpInstance, lab: Lab): AdvertEffect {
+  return getSyncGroup(lab.vrrp, vrrp).every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'continue';
+}
+
+/** Returns the effect of a failed link on a director in a routing domain. */
+function getLinkRoutingEffect(fault: Fault, domain: RoutingDomain): RoutingEffect {
+  return fault.segments.some((s) => domain.segments.includes(s)) ? 'silent' : 'unchanged';
+}
+
+/**
+ * Returns the effect of carrier loss on an instance's adverts. Instances that track the link stop too, along with their
+ * sync groups.
+ */
+function getCarrierLossAdvertEffect(fault: Fault, vrrp: VrrpInstance, lab: Lab): AdvertEffect {
+  const isAffected = (v: VrrpInstance) =>
+    fault.segments.includes(v.segment) ||
+    v.track.some((t) => 'segment' in t && t.weight === 0 && fault.segments.includes(t.segment));
+  return getSyncGroup(lab.vrrp, vrrp).some(isAffected) ? 'stop' : 'continue';
+}
+
+/**
+ * Returns the effect on adverts when a director's program exits or hangs. `direct` applies to keepalived and the
+ * kernel. `dataPlane` applies if keepalived monitors the data plane; otherwise it simply cannot send.
+ */
+function getProgramAdvertEffect(lab: Lab, fault: Fault, effect: Record<'direct' | 'dataPlane', AdvertEffect>) {
+  const { program } = fault;
+  if (program === undefined || program === KEEPALIVED || program === KERNEL_PROGRAM) return effect.direct;
+  const dataPlane = getTargetedDataPlane(lab, fault);
+  if (!dataPlane) return 'continue';
+  return dataPlane.detection ? effect.dataPlane : 'stop';
+}
+
+/**
+ * Returns what routing neighbours observe when a director or one of its programs exits or hangs. A failed node goes
+ * silent. A routing daemon has `daemonEffect`, and keeps announcing its routes without zebra. Without its
+ * data plane, the director withdraws its routes or goes silent.
+ */
+function getProgramRoutingEffect(lab: Lab, fault: Fault, domain: RoutingDomain, daemonEffect: RoutingEffect) {
+  if (isStatic(domain)) return targetsEntireNode(fault) || fault.program === 'bfdd' ? 'silent' : 'unchanged';
+  // A graceful shutdown stops the routing daemon too, but possibly after the data plane that it sends through.
+  if (fault.kind === 'stop' && fault.program === undefined && !getNodeDataPlane(lab, fault)) return 'notified';
+  if (targetsEntireNode(fault)) return 'silent';
+  const dataPlane = getTargetedDataPlane(lab, fault);
+  if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
+  const daemon = (isBgp(domain) && domain.program) || getRoutingDaemon(domain);
+  if (fault.program !== daemon) return 'unchanged';
+  // When bgpd exits, the kernel closes its connections.
+  return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;
+}
+
+/**
+ * Returns the instances that drop their addresses and elect a master again: the one with the VIP, and its sync group
+ * (set_vrrp_backup in keepalived's core/keepalived_netlink.c).
+ */
+export function findReelectingInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
+  const vrrp = findVrrpInstanceByAddress(lab, getDeletedVip(fault));
+  if (!vrrp || !getDriver(getNode(lab, fault.node)).restoresDeletedVips) return [];
+  return getSyncGroup(lab.vrrp, vrrp);
+}
+
+/**
+ * Returns how long a service may be down after a VIP is deleted. The master resigns and then waits for its skew time,
+ * as the backups do, so any of them may win.
+ */
+function getReelectionBudget(fault: Fault, service: Service, lab: Lab): Budget | undefined {
+  const instances = findReelectingInstances(lab, fault);
+  if (!getServiceVrrpInstances(lab, service).some((vrrp) => instances.includes(vrrp))) return undefined;
+  return getNewElectionBudget(instances, getSkewBudget);
+}
+
+/**
+ * Returns how long a service may be down after a director's links were restarted. A master cannot resign over a link that
+ * is down, and returns as a backup, so every member waits for its master down interval.
+ */
+function getNetworkRestartBudget({ node }: Fault, service: Service, lab: Lab): Budget | undefined {
+  const instances = getServiceVrrpInstances(lab, service).filter((vrrp) => getVrrpMemberNames(vrrp).includes(node));
+  const led = instances.filter((vrrp) => getPreferredMasters(vrrp).some((m) => m.node === node));
+  const lossless = instances[0] && { ms: 0, description: 'a backup carries no traffic' };
+  return getNewElectionBudget(led, getMasterDownBudget) ?? lossless;
+}
+
+/** Returns the longest time that any member of these instances waits before it takes over. */
+function getNewElectionBudget(instances: readonly VrrpInstance[], getWait: typeof getSkewBudget): Budget | undefined {
+  const longest = findLongestBudget(instances.flatMap((v) => v.members.map((m) => getWait(v, m.priority))));
+  return longest && withReason('new election', longest);
+}
+
+/** The predictions for a fault that causes no failover, and whose effect no configured timer bounds. */
+const DEFAULTS = {
+  getAdvertEffect: () => 'continue',
+  getRoutingEffect: () => 'unchanged',
+  getServerEffect: () => 'unbounded',
+  isHarmlessOnBackup: false,
+  maySkipGarpOnRecovery: () => false,
+  staysMaster: () => true,
+  getNodeEffect: () => 'running',
+} satisfies Partial<FaultDefinition>;
+
+function define(definition: Omit<FaultDefinition, keyof typeof DEFAULTS> & Partial<FaultDefinition>): FaultDefinition {
+  return { ...DEFAULTS, ...definition };
+}
+
+/** Returns the `describe` of a fault on links, from clauses about "lb1 on lan" and the amount. */
+function describeLinks(describe: (links: string, amount: string) => readonly [injected: string, healed: string]) {
+  return ({ node, segments, amount = '' }: Fault) => describe(`${node} on ${segments.join(' and ')}`, amount);
+}
+
+/**
+ * Defines a fault that shapes a node's outgoing traffic. `effectTemplate` completes "traffic from NODE on SEGMENT ...",
+ * with `%` for the amount.
+ */
+function defineShapingFault(
+  effectTemplate: string,
+  definition: Required<Pick<FaultDefinition, 'summary' | 'amount' | 'netem'>> & Partial<FaultDefinition>,
+): FaultDefinition {
+  const describe = describeLinks((links, amount) => [
+    `traffic from ${links} ${effectTemplate.replace('%', amount)}`,
+    `traffic from ${links} is no longer shaped`,
+  ]);
+  return define({ ...definition, targetKind: 'links', describe });
+}
+
+const BITS_PER_UNIT: Readonly<Record<string, number>> = { bit: 1, kbit: 1e3, mbit: 1e6, gbit: 1e9 };
+
+/** Each parser returns NaN for invalid text. */
+const PARSERS = {
+  duration: (text: string) => parseDuration(text) ?? Number.NaN,
+  size: (text: string) => Number(/^\d+$/.exec(text)?.[0]),
+  percentage: (text: string) => Number(/^(\d+(?:\.\d+)?)%$/.exec(text)?.[1]),
+  rate: (text: string) => {
+    const [, value, unit = ''] = /^(\d+)([kmg]?bit)$/.exec(text) ?? [];
+    return Number(value) * Number(BITS_PER_UNIT[unit]);
+  },
+};
+
+/** Defines a numeric fault parameter with an inclusive range. */
+function defineRange(
+  quantity: keyof typeof PARSERS,
+  range: Record<'defaultValue' | 'min' | 'max', string>,
+): FaultParameter {
+  const { defaultValue, min, max } = range;
+  const parse = PARSERS[quantity];
+  return {
+    expects: `a ${quantity} such as ${defaultValue} (${min} to ${max})`,
+    defaultValue,
+    isValid: (text) => parse(text) >= parse(min) && parse(text) <= parse(max),
+  };
+}
+
+const validateTcpServer: NonNullable<FaultDefinition['validate']> = ({ kind, node }, { services }) =>
+  services.some((s) => s.protocol === 'tcp' && s.realServers.some((r) => r.node === node))
+    ? undefined
+    : `${kind} only affects TCP, and "${node}" is not a real server of a TCP service`;
+
+/** What `kill` and `stop` have in common: the node or the program exits, and is restarted. */
+const EXIT = {
+  targetKind: 'node or program',
+  getServerEffect: (f) => (f.program === undefined ? 'silent' : 'refusing'),
+  isHarmlessOnBackup: true,
+  staysMaster: () => false,
+  getNodeEffect: (f) => (targetsEntireNode(f) ? 'exited' : 'running'),
+} satisfies Partial<FaultDefinition>;
+
+/** The definition of every kind of fault. Each also needs an injector in `deploy/faults/injectors.ts`. */
+export const faultDefinitions = {
+  kill: define({
+    ...EXIT,
+    summary: 'power off the node, or send SIGKILL to the program',
+    describe: (f) => [`${describeFaultTarget(f)} is killed`, `${describeFaultTarget(f)} is restarted`],
+    getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'resign' }),
+    getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent'),
+  }),
+  stop: define({
+    ...EXIT,
+    summary: 'shut down the node gracefully, or send SIGTERM to the program',
+    describe: (f) => [`${describeFaultTarget(f)} is stopped`, `${describeFaultTarget(f)} is restarted`],
+    getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'resign', dataPlane: 'resign' }),
+    // On SIGTERM, ospfd and ospf6d flush their LSAs, and bgpd closes its sessions.
+    getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'notified'),
+  }),
+  hang: define({
+    targetKind: 'program',
+    summary: 'suspend the program (SIGSTOP); NODE/kernel targets the guest kernel',
+    describe: (f) => [`${describeFaultTarget(f)} hangs`, `${describeFaultTarget(f)} resumes`],
+    // keepalived blocks on a hung data plane, so it goes silent instead of resigning.
+    getAdvertEffect: (f, _, lab) => getProgramAdvertEffect(lab, f, { direct: 'stop', dataPlane: 'stop' }),
+    getRoutingEffect: (f, domain, lab) => getProgramRoutingEffect(lab, f, domain, 'silent-bfd-up'),
+    getServerEffect: () => 'unresponsive',
+    isHarmlessOnBackup: true,
+    // Client traffic can fill a hung kernel's receive queue, so that it never sees an advert from the other master.
+    maySkipGarpOnRecovery: (f) => f.program === KERNEL_PROGRAM,
+    getNodeEffect: (f) => (f.program === KERNEL_PROGRAM ? 'stalled' : 'running'),
+  }),
+  disable: define({
+    targetKind: 'program',
+    summary: 'kill the program, and keep scripts from starting it again',
+    validate: ({ program = '' }) =>
+      [KERNEL_PROGRAM, KEEPALIVED].includes(program) ? `disable does not apply to ${program}; use kill` : undefined,
+    describe: (f) => [
+      `${describeFaultTarget(f)} is killed and cannot restart`,
+      `${describeFaultTarget(f)} is restarted`,
+    ],
+    getServerEffect: () => 'refusing',
+    isHarmlessOnBackup: true,
+    staysMaster: () => false,
+  }),
+  remove: define({
+    targetKind: 'director',
+    amount: {
+      placeholder: 'PATH|ADDRESS',
+      expects: 'an absolute path or an address',
+      isValid: (t) => t.startsWith('/') || !!parseAddress(t),
+    },
+    summary: 'take a file, or the route to an address, away from the scripts of the director',
+    describe: ({ node, amount }) => [`${node} loses ${amount}`, `${node} has ${amount} again`],
+    isHarmlessOnBackup: true,
+  }),
+  write: define({
+    targetKind: 'director',
+    amount: { placeholder: 'PATH[:TEXT]', expects: 'an absolute path', isValid: (text) => text.startsWith('/') },
+    summary: 'write a file that a script or track_file of the director reads',
+    describe: ({ node, amount = '' }) => {
+      const [path] = amount.split(':');
+      return [`${path} is written on ${node}`, `${path} is restored on ${node}`];
+    },
+    isHarmlessOnBackup: true,
+  }),
+  pause: define({
+    targetKind: 'node',
+    summary: 'freeze all processes of the node, including its guest kernel',
+    describe: ({ node }) => [`${node} is paused`, `${node} is resumed`],
+    getAdvertEffect: () => 'stop',
+    getRoutingEffect: () => 'silent',
+    getServerEffect: () => 'unresponsive',
+    isHarmlessOnBackup: true,
+    // Client traffic can fill a frozen node's receive queue, so the other master's adverts may be dropped.
+    maySkipGarpOnRecovery: () => true,
+    getNodeEffect: () => 'stalled',
+  }),
+  starve: define({
+    isErratic: true,
+    targetKind: 'node',
+    // The smallest CPU quota is 1 ms in each period of 100 ms.
+    amount: defineRange('percentage', { defaultValue: '5%', min: '1%', max: '100%' }),
+    summary: 'limit the node to a percentage of one CPU',
+    describe: ({ node, amount }) => [`${node} is limited to ${amount} of a CPU`, `the CPU limit on ${node} is removed`],
+    isHarmlessOnBackup: true,
+    getNodeEffect: () => 'stalled',
+  }),
+  cut: define({
+    targetKind: 'links',
+    summary: 'take the link down in both directions',
+    describe: describeLinks((links) => [`the link of ${links} is cut`, `the link of ${links} is restored`]),
+    getAdvertEffect: getCarrierLossAdvertEffect,
+    dropsPeerCarrier: true,
+    getRoutingEffect: getLinkRoutingEffect,
+    getServerEffect: () => 'silent',
+    isHarmlessOnBackup: true,
+    maySkipGarpOnRecovery: (f, lab) => !getNode(lab, f.node).carrier,
+    staysMaster: (f, lab) => !getNode(lab, f.node).carrier,
+  }),
+  mute: define({
+    targetKind: 'links',
+    summary: 'drop all traffic from the node; incoming traffic is unaffected',
+    describe: describeLinks((links) => [`traffic from ${links} is dropped`, `traffic from ${links} is restored`]),
+    getAdvertEffect: getBlockedLinkAdvertEffect,
+    getRoutingEffect: getLinkRoutingEffect,
+    getServerEffect: () => 'silent',
+    isHarmlessOnBackup: true,
+    maySkipGarpOnRecovery: () => true,
+  }),
+  deaf: define({
+    targetKind: 'links',
+    summary: 'drop all traffic to the node; outgoing traffic is unaffected',
+    describe: describeLinks((links) => [`traffic to ${links} is dropped`, `traffic to ${links} is restored`]),
+    getRoutingEffect: getLinkRoutingEffect,
+    getServerEffect: () => 'silent',
+    maySkipGarpOnRecovery: () => true,
+  }),
+  flap: define({
+    isErratic: true,
+    targetKind: 'links',
+    amount: defineRange('duration', { defaultValue: '500ms', min: '1ms', max: '1440m' }),
+    summary: 'toggle the link down and up at the given interval',
+    describe: describeLinks((links, amount) => [
+      `the link of ${links} flaps every ${amount}`,
+      `the link of ${links} stops flapping`,
+    ]),
+    maySkipGarpOnRecovery: () => true,
+  }),
+  partition: define({
+    targetKind: 'pair',
+    validate({ node, other = '' }, lab) {
+      const segments = getNode(lab, node).interfaces.map((i) => i.segment);
+      const mayBeBridged = lab.nodes.some((n) => n.devices.some((d) => d.kind === 'bridge'));
+      return mayBeBridged || getNode(lab, other).interfaces.some((i) => segments.includes(i.segment))
+        ? undefined
+        : `"${node}" and "${other}" share no segment, and partition does not block routed traffic`;
+    },
+    summary: 'block traffic between two nodes; all other nodes can still reach both',
+    describe: (f) => [`${f.node} and ${f.other} are partitioned`, `${f.node} and ${f.other} are reconnected`],
+    getAdvertEffect: (f, vrrp) => {
+      const pair = vrrp.members.filter((m) => [f.node, f.other].includes(m.node));
+      // Two partitioned backups both still receive the master's adverts.
+      return pair.length === 2 && getPreferredMasters(vrrp).some((m) => pair.includes(m)) ? 'split' : 'continue';
+    },
+    maySkipGarpOnRecovery: () => true,
+  }),
+  loss: define({
+    isErratic: true,
+    targetKind: 'links',
+    amount: defineRange('percentage', { defaultValue: '10%', min: '0.0001%', max: '100%' }),
+    summary: 'drop a percentage of the frames to and from the node',
+    describe: describeLinks((links, amount) => [
+      `${links} has ${amount} packet loss`,
+      `${links} no longer has packet loss`,
+    ]),
+  }),
+  mtu: define({
+    targetKind: 'links',
+    amount: defineRange('size', { defaultValue: '1400', min: '576', max: '9000' }),
+    summary: 'drop packets of more bytes than this to and from the node, without an ICMP error',
+    describe: describeLinks((links, amount) => [
+      `${links} loses packets over ${amount} bytes`,
+      `${links} no longer loses large packets`,
+    ]),
+  }),
+  duplicate: defineShapingFault('has % of its frames duplicated', {
+    summary: 'duplicate a percentage of the frames from the node',
+    amount: defineRange('percentage', { defaultValue: '10%', min: '0.0001%', max: '100%' }),
+    netem: (percentage) => `duplicate ${percentage}`,
+  }),
+  delay: defineShapingFault('is delayed by %', {
+    // A request takes two round trips, and each can pass the node twice.
+    getAddedLatencyMs: ({ amount = '' }) => 4 * PARSERS.duration(amount),
+    summary: 'delay traffic from the node',
+    // Older versions of tc pass the delay as 32-bit ticks, which overflow at 274 s.
+    amount: defineRange('duration', { defaultValue: '50ms', min: '1ms', max: '4m' }),
+    netem: (time) => `delay ${parseDuration(time)}ms`,
+  }),
+  rate: defineShapingFault('is limited to %', {
+    isErratic: true,
+    summary: "limit the node's outgoing bandwidth",
+    // netem counts bytes per second, and treats 0 as unlimited.
+    amount: defineRange('rate', { defaultValue: '1mbit', min: '8bit', max: '1000gbit' }),
+    netem: (rate) => `rate ${rate}`,
+  }),
+  poison: define({
+    isErratic: true,
+    targetKind: 'node',
+    amount: {
+      placeholder: 'ADDRESS',
+      expects: 'the IPv4 address to claim',
+      isValid: (t) => parseAddress(t)?.family === 4,
+    },
+    summary: "claim another node's address with gratuitous ARP",
+    describe: ({ node, amount }) => [`${node} claims ${amount}`, `${node} no longer claims ${amount}`],
+  }),
+  drain: define({
+    targetKind: 'server or routing director',
+    summary:
+      'set a real server to weight 0 on every director, keeping open connections; or give a director the maximum OSPF metric',
+    describe: ({ node }) => [`${node} is drained`, `${node} is returned to service`],
+    getRoutingEffect: () => 'notified',
+    getServerEffect: () => 'draining',
+  }),
+  withdraw: define({
+    targetKind: 'routing director',
+    summary: "withdraw the director's VIPs from OSPF while it keeps running",
+    describe: ({ node }) => [`${node} withdraws its VIPs`, `${node} announces its VIPs again`],
+    getRoutingEffect: () => 'notified',
+  }),
+  reload: define({
+    targetKind: 'program',
+    validate({ node, program }, lab) {
+      const { kind, programs = [] } = getNode(lab, node);
+      const canReload =
+        program === KEEPALIVED ? kind === 'director' : programs.some((p) => p.name === program && p.configPaths);
+      if (canReload) return undefined;
+      return 'reload only applies to keepalived on a director, and to programs that have `reload`';
+    },
+    isOneShot: true,
+    summary:
+      'reload keepalived or a program; for keepalived in a scenario, `with: FILE` supplies a different configuration',
+    describe({ node, program, configFile }) {
+      if (!configFile) return [`${program} on ${node} is reloaded`, `${program} on ${node} is reloaded again`];
+      const reloaded = `keepalived on ${node} is reloaded with`;
+      return [`${reloaded} ${configFile.path}`, `${reloaded} its original configuration`];
+    },
+    losslessReason: 'a reload must not interrupt the service',
+    isHarmlessOnBackup: true,
+  }),
+  'restart-network': define({
+    targetKind: 'node',
+    isOneShot: true,
+    summary: "take the node's interfaces down, and bring them up with only the addresses and routes of the lab file",
+    describe: ({ node }) => [`the network of ${node} is restarted`, `the network of ${node} is left as it is`],
+    getRepairBudget: getNetworkRestartBudget,
+    validate(fault, lab) {
+      const refusal = `cannot restart the network of "${fault.node}"`;
+      if (getNode(lab, fault.node).container)
+        return `${refusal} because it is a custom container, with routes that the lab does not know`;
+      const program = getNodeDataPlane(lab, fault)?.program;
+      return program && `${refusal} because ${program} drives its interfaces; use stop:${fault.node}/${program}`;
+    },
+  }),
+  delvip: define({
+    targetKind: 'director',
+    amount: { placeholder: 'VIP', expects: 'the VIP to delete', isValid: (text) => parseAddress(text) !== undefined },
+    summary: 'delete a VIP from the director, as `ip address del` does',
+    describe: ({ node, amount }) => [`${amount} is deleted from ${node}`, `${amount} is restored`],
+    getRoutingEffect: (fault, domain, lab) =>
+      getDriver(getNode(lab, fault.node)).announces === 'addresses' &&
+      domain.services.every((name) => getService(lab, name).vip === getDeletedVip(fault))
+        ? 'notified'
+        : 'unchanged',
+    getRepairBudget: getReelectionBudget,
+  }),
+  // keepalived does not notice, so the director keeps its VIPs and routes.
+  flush: define({
+    targetKind: 'director',
+    summary: "delete all services from the director's table, as `ipvsadm -C` does",
+    describe: ({ node }) => [`the table of ${node} is flushed`, `the table of ${node} is restored`],
+    healsByRestart: (fault, lab) => getNodeDataPlane(lab, fault) !== undefined,
+    isHarmlessOnBackup: true,
+  }),
+  slow: define({
+    getAddedLatencyMs: ({ amount = '' }) => PARSERS.duration(amount),
+    targetKind: 'server',
+    amount: defineRange('duration', { defaultValue: '200ms', min: '1ms', max: '1440m' }),
+    summary: "delay the real server's responses by up to this long, by repeatedly suspending its programs",
+    describe: ({ node, amount }) => [`${node} responds up to ${amount} late`, `${node} responds normally again`],
+  }),
+  reset: define({
+    targetKind: 'server',
+    validate: validateTcpServer,
+    summary: 'make the real server refuse new connections and reset open ones',
+    describe: ({ node }) => [`${node} resets connections`, `${node} accepts connections again`],
+    getServerEffect: () => 'refusing',
+  }),
+  halfopen: define({
+    targetKind: 'server',
+    validate: validateTcpServer,
+    summary: 'let connections to the real server open, but drop their data',
+    describe: ({ node }) => [`${node} accepts connections but receives no data`, `${node} receives data again`],
+    getServerEffect: () => 'unresponsive',
+  }),
+} as const;
+
+declare module '../../core/model/step.ts' {
+  interface FaultKinds extends Record<keyof typeof faultDefinitions, true> {}
+}
+
+export const FAULT_KINDS = Object.keys(faultDefinitions) as readonly (keyof typeof faultDefinitions)[];

@@ -1,0 +1,208 @@
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findSubnetLink,
+  getNode,
+  getPreferredMasters,
+  getRoutingDomains,
+  getService,
+  isPointToPoint,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
+import { getSyncGroup, skewTimeMs, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
+import type { DataPlane } from '../../programs/drivers/driver.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { faultDefinitions, getNodeDataPlane, getTargetedDataPlane } from './definitions.ts';
+import { targetsEntireNode } from './fault.ts';
+
+/** The expected failover of a VRRP instance during a fault. */
+export interface VrrpFailover {
+  readonly vrrp: VrrpInstance;
+  /** The instances that move together, including `vrrp`. keepalived waits for the slowest (vrrp_sync_can_goto_master). */
+  readonly syncGroup: readonly VrrpInstance[];
+  readonly from: LabNode;
+  readonly to: LabNode;
+  /** Other directors that may take over instead, because their priority or timer is about the same. */
+  readonly alternatives: readonly LabNode[];
+  /** Whether the original master takes over again after the fault is healed. */
+  readonly failsBack: boolean;
+  /** Whether the original master still sends adverts after the fault is healed, until it hears a preferred master. */
+  readonly yields: boolean;
+  /** Whether the original master's keepalived restarts when the fault is healed. */
+  readonly restarts: boolean;
+  /** The master sends a priority 0 advert, so the backups do not wait for the master down interval. */
+  readonly resigned: boolean;
+  /** Set if the fault targets the master's data plane, whose failure the master must detect itself. */
+  readonly dataPlane?: DataPlane;
+  /** How long the master takes to detect the restored link. Absent if detection is immediate or no link was cut. */
+  readonly linkUpDetection?: DataPlane['detection'];
+}
+
+/**
+ * Returns whether a director still considers itself master when the fault is healed, because it was merely unreachable.
+ */
+function isStillMaster(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
+  const { getAdvertEffect, staysMaster } = faultDefinitions[fault.kind];
+  return getAdvertEffect(fault, vrrp, lab) !== 'resign' && staysMaster(fault, lab);
+}
+
+/** Returns whether healing the fault restarts keepalived. */
+export function restartsKeepalived(lab: Lab, fault: Fault, vrrp: VrrpInstance): boolean {
+  const exits = fault.program !== undefined || faultDefinitions[fault.kind].getNodeEffect(fault) === 'exited';
+  return exits && !isStillMaster(lab, fault, vrrp);
+}
+
+/** Timers that expire closer together than this may fire in either order. */
+const TIMER_JITTER_MS = 100;
+
+/**
+ * Returns whether another backup may take over instead of the preferred one: either their priorities are equal, or
+ * preemption is off and their skew times (RFC 5798 §6.1) are close enough to race.
+ */
+function mayWinElection(vrrp: VrrpInstance, best: VrrpMember, other: VrrpMember): boolean {
+  const skewDifferenceMs = skewTimeMs(vrrp, other.priority) - skewTimeMs(vrrp, best.priority);
+  return skewDifferenceMs === 0 || (!vrrp.preempt && skewDifferenceMs < TIMER_JITTER_MS);
+}
+
+/**
+ * Returns whether a director leaves an instance because it is the peer on a point-to-point link that the fault cuts.
+ */
+function losesCarrierAsPeer(lab: Lab, fault: Fault, vrrp: VrrpInstance, other: string): boolean {
+  const { dropsPeerCarrier, getAdvertEffect } = faultDefinitions[fault.kind];
+  if (!dropsPeerCarrier || !getNode(lab, other).carrier) return false;
+  const segments = fault.segments.filter((s) => isPointToPoint(lab, s, [fault.node, other]));
+  return segments.length > 0 && getAdvertEffect({ ...fault, segments }, vrrp, lab) === 'stop';
+}
+
+/**
+ * Predicts which VRRP instances fail over during a fault, and to which director. The master is the director with the
+ * highest priority. In a tie it is the fault's target, which is made master beforehand.
+ */
+export function predictFailovers(lab: Lab, fault: Fault): readonly VrrpFailover[] {
+  return lab.vrrp.flatMap((vrrp): VrrpFailover | [] => {
+    const best = getPreferredMasters(vrrp).find((m) => m.node === fault.node);
+    const candidates = vrrp.members.filter((m) => m !== best && !losesCarrierAsPeer(lab, fault, vrrp, m.node));
+    const [successor, ...others] = candidates;
+    if (!best || !successor) return [];
+    const adverts = faultDefinitions[fault.kind].getAdvertEffect(fault, vrrp, lab);
+    if (adverts !== 'stop' && adverts !== 'resign') return [];
+    const dataPlane = getTargetedDataPlane(lab, fault);
+    const linkUpDetection = faultDefinitions[fault.kind].dropsPeerCarrier && getNodeDataPlane(lab, fault)?.detection;
+    // A restarted director begins as a backup and only preempts a lower priority. Between two masters, the higher
+    // priority wins, then the higher address (RFC 5798 §6.4.3).
+    const remainsMaster = isStillMaster(lab, fault, vrrp);
+    const failsBack = remainsMaster
+      ? vrrp.members.indexOf(best) < vrrp.members.indexOf(successor)
+      : vrrp.preempt && getPreferredMasters(vrrp).length === 1;
+    return {
+      ...(dataPlane ? { dataPlane } : {}),
+      ...(linkUpDetection ? { linkUpDetection } : {}),
+      vrrp,
+      syncGroup: getSyncGroup(lab.vrrp, vrrp).filter((v) => v.members.some((m) => m.node === best.node)),
+      from: getNode(lab, best.node),
+      to: getNode(lab, successor.node),
+      alternatives: others.filter((m) => mayWinElection(vrrp, successor, m)).map((m) => getNode(lab, m.node)),
+      failsBack,
+      yields: remainsMaster && !failsBack,
+      restarts: restartsKeepalived(lab, fault, vrrp),
+      resigned: adverts === 'resign',
+    };
+  });
+}
+
+/**
+ * Returns the instances left without a master during a fault, because their only director fails or both lose their
+ * shared link.
+ */
+export function findMasterlessInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
+  return lab.vrrp.filter(
+    (vrrp) =>
+      vrrp.members.every((m) => m.node === fault.node || losesCarrierAsPeer(lab, fault, vrrp, m.node)) &&
+      ['stop', 'resign'].includes(faultDefinitions[fault.kind].getAdvertEffect(fault, vrrp, lab)),
+  );
+}
+
+/** Returns the directors that may take over an instance. */
+export function getPossibleSuccessors({ to, alternatives }: VrrpFailover): readonly LabNode[] {
+  return [to, ...alternatives];
+}
+
+/** Returns the instances that end up with two masters because the fault blocks adverts between them. */
+export function findSplitBrainInstances(lab: Lab, fault: Fault): readonly VrrpInstance[] {
+  return lab.vrrp.filter((vrrp) => faultDefinitions[fault.kind].getAdvertEffect(fault, vrrp, lab) === 'split');
+}
+
+/** A director that stops announcing a VIP because of a fault. */
+export interface Withdrawal {
+  readonly domain: RoutingDomain;
+  readonly from: string;
+  /** The neighbours are notified; otherwise they must notice the silence. */
+  readonly notified: boolean;
+  /** Whether BFD detects the failure or is notified of it. False if the routing daemon is merely suspended. */
+  readonly detectedByBfd: boolean;
+  /** Set if the fault targets the director's data plane, whose failure the director must detect itself. */
+  readonly dataPlane?: DataPlane;
+  /** The services whose VIPs the director removes because they lose quorum, if any. */
+  readonly quorum?: readonly VirtualService[];
+  /** Set if the director redistributes its VIPs, which makes them external routes in OSPF. */
+  readonly redistributes?: boolean;
+  /** Set if the routers keep the routes for this long after the session has ended, because of graceful restart. */
+  readonly restartTimeMs?: number;
+  /** Set if only the routing daemon has exited, so that the director forwards what it gets in that time. */
+  readonly keepsForwarding?: boolean;
+}
+
+/** Returns whether a withdrawal moves no traffic. */
+export function isOfStandby({ domain, from }: Withdrawal): boolean {
+  return listStandbys(domain).includes(from);
+}
+
+/**
+ * Returns the services that lose quorum because a fault cuts the director off from all their real servers. The effect
+ * on routing is only predictable if the quorum-down commands remove every VIP of the domain, so the list is empty
+ * otherwise.
+ */
+function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain): readonly VirtualService[] {
+  const definition = faultDefinitions[fault.kind];
+  if (definition.targetKind !== 'links' || definition.getServerEffect(fault) !== 'silent') return [];
+  const node = getNode(lab, fault.node);
+  const services = domain.services.map((s) => getService(lab, s));
+  const findInterfaceTo = (address: string) =>
+    node.interfaces.find((i) => i.name === findSubnetLink(node, address)?.name);
+  const isLost = ({ vip, realServers, health, quorum }: VirtualService) =>
+    health !== undefined &&
+    quorum?.down?.includes(vip) === true &&
+    realServers.every((r) => fault.segments.includes(findInterfaceTo(r.address)?.segment ?? ''));
+  const lost = services.filter(isLost);
+  return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
+}
+
+/** Predicts the route withdrawals that a fault causes. */
+export function predictWithdrawals(lab: Lab, fault: Fault): readonly Withdrawal[] {
+  return getRoutingDomains(lab).flatMap((domain): Withdrawal | [] => {
+    if (!domain.members.includes(fault.node)) return [];
+    const routing = faultDefinitions[fault.kind].getRoutingEffect(fault, domain, lab);
+    // A director cannot withdraw a static route, and without BFD the router does not notice its failure either.
+    if (isStatic(domain) && (!domain.bfd || routing !== 'silent')) return [];
+    if (routing === 'unchanged') {
+      const quorum = findServicesLosingQuorum(lab, fault, domain);
+      return quorum.length === 0 ? [] : { domain, from: fault.node, notified: true, detectedByBfd: true, quorum };
+    }
+    const dataPlane = getTargetedDataPlane(lab, fault);
+    const exits = ['kill', 'stop'].includes(fault.kind) && !dataPlane;
+    // bgpd keeps the routes after a closed connection or an expired hold time (RFC 8538 §4), but not if BFD ends the session.
+    const timesOut = routing === 'silent-bfd-up' || (routing === 'silent' && !domain.bfd);
+    const restartTimeMs = isBgp(domain) && (exits || timesOut) ? domain.restartTimeMs : undefined;
+    return {
+      ...(dataPlane ? { dataPlane } : {}),
+      ...(restartTimeMs && { restartTimeMs, keepsForwarding: exits && !targetsEntireNode(fault) }),
+      domain,
+      from: fault.node,
+      notified: routing === 'notified',
+      detectedByBfd: routing !== 'silent-bfd-up',
+      ...(getDriver(getNode(lab, fault.node)).announces === 'routes' && { redistributes: true }),
+    };
+  });
+}

@@ -1,0 +1,85 @@
+import type { Budget } from '../../core/model/budget.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, getEgressLinkOrFirst, getLinkSegment, getNode } from '../../core/model/lookup.ts';
+import type { HealthTimers, RealServer, VirtualService } from '../../core/model/service.ts';
+import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import { pluralize } from '../../core/text/format.ts';
+import { getServiceApp } from '../../nodes/apps/index.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { faultDefinitions } from './definitions.ts';
+
+/** Returns the program that serves a service on one of its real servers, if the node's supervisor runs it. */
+export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualService, node: string): string | undefined {
+  const conditions = service.realServers.flatMap((r) => (r.node === node ? `${service.protocol}:${r.port}` : []));
+  const own = getNode(lab, node).programs?.find(({ ready }) => conditions.some((c) => ready.includes(c)));
+  return own?.name ?? getServiceApp(service).program;
+}
+
+/** Returns whether a fault targets a program other than the one that serves the service. */
+export function leavesServerUnaffected(lab: Lab, service: VirtualService, { node, program }: Fault): boolean {
+  return program !== undefined && program !== KERNEL_PROGRAM && program !== findServerProgram(lab, service, node);
+}
+
+/** Returns whether a fault affects a real server, but not the load balancer if that runs on the same node. */
+export function affectsOnlyRealServer(lab: Lab, service: VirtualService, { kind, node, program }: Fault): boolean {
+  if (!service.realServers.some((r) => r.node === node)) return false;
+  if (getNode(lab, node).kind !== 'director' || faultDefinitions[kind].targetKind === 'server') return true;
+  return program !== undefined && program === findServerProgram(lab, service, node);
+}
+
+/** Returns the real servers of a service that cannot serve new connections while a fault is active. */
+export function listDisabledServers(lab: Lab, service: VirtualService, fault: Fault): readonly RealServer[] {
+  const { getServerEffect, targetKind } = faultDefinitions[fault.kind];
+  const effect = getServerEffect(fault);
+  const node = getNode(lab, fault.node);
+  const isCutOff = ({ address }: RealServer) =>
+    fault.segments.includes(getLinkSegment(node, getEgressLinkOrFirst(node, address)));
+  if (effect === 'unbounded' || leavesServerUnaffected(lab, service, fault)) return [];
+  if (targetKind === 'server' && service.protocol !== 'tcp') return [];
+  return service.realServers.filter((r) => r.node === node.name && (targetKind !== 'links' || isCutOff(r)));
+}
+
+/** Returns whether the real servers other than those on a node weigh less than the service's quorum. */
+export function losesQuorum({ realServers, quorum }: VirtualService, node: string): boolean {
+  const others = realServers.filter((r) => r.node !== node);
+  return others.length < realServers.length && others.reduce((sum, r) => sum + r.weight, 0) < (quorum?.weight ?? 1);
+}
+
+/** Returns whether commands can run in a node while a fault is active on it. */
+export function isNodeResponsive(fault: Fault): boolean {
+  return faultDefinitions[fault.kind].getNodeEffect(fault) === 'running';
+}
+
+/**
+ * Returns whether persistence keeps sending clients to a failed real server that stays in the table with weight 0
+ * (inhibit).
+ */
+export function pinsClientsToDeadServers(lab: Lab, { health, persistence }: VirtualService): boolean {
+  if (!health?.inhibit || !persistence) return false;
+  return getDirectors(lab).some((d) => getDriver(d).persistsToDrainedServers(d));
+}
+
+/** Returns how long a health check may take to remove a server that refuses connections. */
+export function getRefusingServerBudget(health: HealthTimers): Budget {
+  const description = `interval ${formatMs(health.intervalMs)} + ${pluralize(health.retry, 'retry')} × ${formatMs(health.retryDelayMs)}`;
+  return { ms: maxServerRemovalMs(health), description };
+}
+
+/** Returns how long a health check may take to remove an unresponsive server. */
+export function getSilentServerBudget(health: HealthTimers): Budget {
+  const { ms, description } = getRefusingServerBudget(health);
+  const attempts = health.retry + 1;
+  return {
+    ms: ms + attempts * health.timeoutMs,
+    description: `${description} + ${pluralize(attempts, 'timeout')} × ${formatMs(health.timeoutMs)}`,
+  };
+}
+
+/**
+ * Returns how long a stopped server can stay in the table: one full interval plus the retries. The host refuses
+ * connections immediately, so the connect timeout does not apply.
+ */
+export function maxServerRemovalMs(health: HealthTimers): number {
+  return health.intervalMs + health.retry * health.retryDelayMs;
+}

@@ -1,0 +1,203 @@
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findEgressLink,
+  findNodeByAddress,
+  findRoute,
+  findSubnetLink,
+  getAddressFamily,
+  getLinkSegment,
+  getLinks,
+  getNode,
+  getRoutingDomains,
+  getVirtualMacs,
+  hasAddress,
+  type Link,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { findAddressOwners } from '../../core/model/routing.ts';
+import { isBgp, isStatic, listNextHops } from '../../core/model/routing-protocols.ts';
+import { getDomainVips } from '../../programs/frr/domain.ts';
+
+const MAX_HOPS = 16;
+
+/** A packet's addresses (with ports where relevant) and its tunnel header, if any. */
+export interface PacketAddresses {
+  readonly src: string;
+  readonly dst: string;
+  readonly outer?: { readonly kind: string; readonly src: string; readonly dst: string };
+}
+
+/** One end of a hop: a node, its link there, and the MAC address of that link. */
+export interface HopEndpoint {
+  readonly node: string;
+  readonly link: string;
+  readonly mac: string;
+}
+
+/** A frame on one segment. */
+export interface Hop {
+  readonly from: HopEndpoint;
+  readonly to: HopEndpoint;
+  /** The segment on which the frame is sent. */
+  readonly segment: string;
+  /** Nodes that bridge the frame to the receiver's segment. */
+  readonly bridged: readonly string[];
+  readonly packet: PacketAddresses;
+  /** Why this next hop is chosen. */
+  readonly reason: string;
+}
+
+/** The path of a packet through a lab, as far as the lab file determines it. */
+export interface TracedPath {
+  readonly hops: readonly Hop[];
+  /** Why the trace is incomplete, if it is. */
+  readonly open?: string;
+  /** Set if the trace stops at a node with no route to the destination. */
+  readonly unrouted?: { readonly node: string; readonly to: string };
+}
+
+/** Run-time state that affects routing, in addition to the static routes. */
+export interface RoutingState {
+  /** The active director, which owns the floating addresses. */
+  readonly active: LabNode | undefined;
+  /** The VIP, which routers may only learn through a routing protocol. */
+  readonly vip: string | undefined;
+}
+
+/** Traces a packet from a node to the owner of the address `to`. */
+export function tracePacket(
+  lab: Lab,
+  state: RoutingState,
+  from: LabNode,
+  to: string,
+  packet: PacketAddresses,
+): TracedPath {
+  const hops: Hop[] = [];
+  let current = from;
+  while (hops.length < MAX_HOPS) {
+    if (findAddressOwner(lab, state, to, current)?.name === current.name) return { hops };
+    const next = findNextHop(lab, state, current, to);
+    if (!next) {
+      const open = `the lab file does not define how ${current.name} reaches ${to}; a setup script may add the route`;
+      return findEgressLink(current, to) ? { hops, open } : { hops, open, unrouted: { node: current.name, to } };
+    }
+    const { link, node, address, reason } = next;
+    if ('remote' in link) {
+      const encapsulated = { ...packet, outer: { kind: link.kind, src: link.local, dst: link.remote } };
+      const tunnel = tracePacket(lab, { active: undefined, vip: undefined }, current, link.remote, encapsulated);
+      const [first, ...others] = tunnel.hops;
+      if (first) hops.push({ ...first, reason: `${reason}, through ${link.name}; ${first.reason}` }, ...others);
+      if (tunnel.open !== undefined || !first) return { ...tunnel, hops, open: tunnel.open ?? '' };
+      current = getNode(lab, (others.at(-1) ?? first).to.node);
+      continue;
+    }
+    const segment = getLinkSegment(current, link);
+    const ingress = findIngressLink(node, segment, address);
+    const mac = findVirtualMac(lab, address) ?? ingress?.mac ?? '';
+    hops.push({
+      from: { node: current.name, link: link.name, mac: link.mac },
+      to: { node: node.name, link: ingress?.name ?? '', mac },
+      segment,
+      bridged: ingress && getLinkSegment(node, ingress) !== segment ? findBridgeNodes(lab, segment) : [],
+      packet,
+      reason,
+    });
+    current = node;
+  }
+  return { hops, open: `routing loop at ${current.name} on the path to ${to}` };
+}
+
+/** Returns the node that has an address. Among several candidates, prefers the active director, then the first. */
+function findAddressOwner(lab: Lab, { active, vip }: RoutingState, address: string, sender: LabNode) {
+  if (address === vip && active) return active;
+  // A local address wins, even if another subnet reuses it.
+  if (hasAddress(sender, address)) return sender;
+  const owner = findNodeByAddress(lab, address) ?? lab.nodes.find((n) => n.lips.some((l) => l.address === address));
+  if (owner) return owner;
+  const holders = findAddressOwners(lab, address);
+  const holder = holders.length > 1 && active && holders.some((n) => n.name === active.name) ? active : holders[0];
+  const snatRule = lab.snat.find((s) => s.to === address);
+  return holder ?? lab.nodes.find((n) => n.name === snatRule?.director);
+}
+
+interface NextHop {
+  readonly node: LabNode;
+  readonly link: Link;
+  /** The address that is resolved to the destination MAC. */
+  readonly address: string;
+  readonly reason: string;
+}
+
+function findNextHop(lab: Lab, state: RoutingState, current: LabNode, to: string): NextHop | undefined {
+  const connectedLink = findSubnetLink(current, to);
+  const announced = connectedLink ? undefined : findDynamicNextHop(lab, state, current, to);
+  if (announced) return announced;
+  const route = connectedLink ? undefined : findRoute(current, to);
+  const link = connectedLink ?? findEgressLink(current, to);
+  if (!link) return undefined;
+  const address = route?.via ?? to;
+  const node = findAddressOwner(lab, state, address, current);
+  if (!node || node.name === current.name) return undefined;
+  const resolution = getAddressFamily(address) === 4 ? 'ARP' : 'neighbour discovery';
+  const delivery = 'remote' in link ? 'is the remote end of the tunnel' : `answers ${resolution} for ${address}`;
+  const routeLabel = route?.to === 'default' ? 'the default route' : `the route to ${route?.to}`;
+  const nextHop = route?.via === undefined ? `uses ${link.name}` : `goes via ${address}`;
+  const choice = connectedLink ? `${to} is directly connected` : `${routeLabel} ${nextHop}`;
+  return { node, link, address, reason: `${choice}; ${node.name} ${delivery}` };
+}
+
+/** Returns the next hop to a VIP on a router that learns it through OSPF or BGP. */
+function findDynamicNextHop(lab: Lab, { active, vip }: RoutingState, current: LabNode, to: string) {
+  if (to !== vip || !active) return undefined;
+  const domain = getRoutingDomains(lab).find(
+    (d) => d.routers.includes(current.name) && getDomainVips(lab, d).includes(to) && d.members.includes(active.name),
+  );
+  if (!domain) return undefined;
+  const shared = current.interfaces.find(
+    (i) => domain.segments.includes(i.segment) && active.interfaces.some((o) => o.segment === i.segment),
+  );
+  const link =
+    shared && getLinks(current).find((l) => l.addresses.length > 0 && getLinkSegment(current, l) === shared.segment);
+  if (!link || !shared) return undefined;
+  const family = getAddressFamily(to);
+  const directorLink = findIngressLink(active, shared.segment);
+  const address = directorLink?.addresses.find((a) => getAddressFamily(a.address) === family)?.address ?? '';
+  let protocol = 'BGP';
+  if (!isBgp(domain)) protocol = domain.family === 4 ? 'OSPF' : 'OSPFv3';
+  const origin = isStatic(domain)
+    ? `the static route to ${to} goes via ${address}`
+    : `${active.name} announces ${to} via ${protocol}`;
+  const nextHops = listNextHops(domain);
+  const ecmpNote = nextHops.length > 1 ? `; the router picks one of ${nextHops.join(', ')} by hash` : '';
+  return { node: active, link, address, reason: `${origin}${ecmpNote}` };
+}
+
+/**
+ * Returns the link on which a node receives a frame for `address`, preferring one on the segment with a matching
+ * subnet. For a node that is only reachable through bridges, matches by subnet alone.
+ */
+function findIngressLink(node: LabNode, segment: string, address?: string): Link | undefined {
+  const isOnSegment = (link: Link) => getLinkSegment(node, link) === segment;
+  const attached = {
+    ...node,
+    interfaces: node.interfaces.filter(isOnSegment),
+    devices: node.devices.filter(isOnSegment),
+  };
+  const fallback = getLinks(attached).find((l) => l.addresses.length > 0) ?? getLinks(attached).at(-1);
+  if (address === undefined) return fallback;
+  return findSubnetLink(attached, address) ?? fallback ?? findSubnetLink(node, address);
+}
+
+/** Returns the nodes that bridge a segment to others. */
+function findBridgeNodes(lab: Lab, segment: string): readonly string[] {
+  return lab.nodes.flatMap((node) => {
+    const ports = node.devices.flatMap((d) => (d.kind === 'bridge' ? d.over : []));
+    return getLinks(node).some((l) => ports.includes(l.name) && getLinkSegment(node, l) === segment) ? node.name : [];
+  });
+}
+
+/** Returns the virtual MAC for a VRRP address, if its instance uses one. */
+function findVirtualMac(lab: Lab, address: string): string | undefined {
+  const instance = lab.vrrp.find((v) => v.vmac !== undefined && v.addresses.some((a) => a.address === address));
+  return instance && getVirtualMacs(instance)[getAddressFamily(address) === 4 ? 0 : 1];
+}

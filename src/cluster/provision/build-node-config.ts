@@ -1,0 +1,191 @@
+import { hasOwnServer } from '../../core/model/derived-services.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getForwardingMode, getRealServerPorts } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { runsCustomCommand } from '../../core/model/step.ts';
+import { modes } from '../../core/modes/index.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { getPortKind, type ServerDefinition, type ServerPort } from '../../nodes/apps/app.ts';
+import { getAppServer, getServiceApp, serverDefinitions, serversByProtocol } from '../../nodes/apps/index.ts';
+import {
+  FORWARDING_SYSCTLS,
+  mergeNodeConfigs,
+  type NodeConfig,
+  type NodeProgram,
+  withEnvironment,
+} from '../../nodes/base/node-config.ts';
+import { buildHiddenVipConfig, buildRealServerConfig } from '../../nodes/base/realserver.ts';
+import { addPackages, type Image, insertBelowCustomFiles } from '../../nodes/images/images.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { buildRoutingConfig } from '../../programs/frr/frr-conf.ts';
+
+/** A port and the server that listens on it. */
+interface Listener extends ServerPort {
+  readonly server: ServerDefinition;
+}
+
+/** Returns a node's listeners: those behind a service, which have addresses, and then the node's `serve` list. */
+function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
+  const balanced = (node.container === undefined ? lab.services : []).flatMap((service) => {
+    const app = getServiceApp(service);
+    const realServers = service.realServers.filter((r) => r.node === node.name);
+    return realServers.flatMap((r) => {
+      const addresses = [
+        modes[getForwardingMode(service, r)].forwardingPath.target === 'vip' ? service.vip : r.address,
+      ];
+      const ports = getRealServerPorts(service, r).filter((port) => !hasOwnServer(node, service.protocol, port));
+      return ports.map((port) => ({ server: getAppServer(app), port, portKind: app.portKind, addresses }));
+    });
+  });
+  const listed = node.serve.map(({ port, protocol, expectsProxyHeader }) => {
+    const portKind = getPortKind(protocol, expectsProxyHeader);
+    return { server: serversByProtocol[protocol], port, portKind, addresses: [] };
+  });
+  return [...balanced, ...listed];
+}
+
+/** Adds the image layers that a node's servers require. */
+export function withServerImages(baseImage: Image, lab: Lab, node: LabNode): Image {
+  const needed = new Set(getListeners(lab, node).map(({ server }) => server));
+  const images = serverDefinitions.flatMap((server) => (needed.has(server) && server.image ? [server.image] : []));
+  return images.reduce(insertBelowCustomFiles, baseImage);
+}
+
+/** Configures the servers for a node's services and its `serve` list. */
+export function buildServersConfig(lab: Lab, node: LabNode): NodeConfig {
+  const listeners = getListeners(lab, node);
+  const backsService = (server: ServerDefinition) => listeners.some((l) => l.server === server && l.addresses[0]);
+  const buildConfig = (server: ServerDefinition) => {
+    const ports = mergePorts(listeners.filter((l) => l.server === server));
+    return ports.length > 0 ? server.buildConfig(node, ports) : {};
+  };
+  const balanced = mergeNodeConfigs(serverDefinitions.filter(backsService).map(buildConfig));
+  const listed = mergeNodeConfigs(serverDefinitions.filter((s) => !backsService(s)).map(buildConfig));
+  // A health check on a separate port must not pass before the real server can respond.
+  const after = Object.keys(balanced.programs);
+  const delayed = Object.entries(listed.programs).map(([name, program]) => [name, { ...program, after }] as const);
+  return mergeNodeConfigs([balanced, { ...listed, programs: Object.fromEntries(delayed) }]);
+}
+
+/** Merges duplicate ports, combining their addresses. */
+function mergePorts(ports: readonly ServerPort[]): readonly ServerPort[] {
+  const getKey = ({ portKind, port }: ServerPort) => `${portKind} ${port}`;
+  return uniqueBy(ports, getKey).map((p) => {
+    const matching = ports.filter((other) => getKey(other) === getKey(p));
+    const isWildcard = matching.some((o) => o.addresses.length === 0);
+    return { ...p, addresses: isWildcard ? [] : [...new Set(matching.flatMap((o) => o.addresses))] };
+  });
+}
+
+/** Configures a node's `programs`. Each command is stored as a script, because it may have several lines. */
+function buildUserProgramsConfig(node: LabNode): Partial<NodeConfig> {
+  const { programs = [] } = node;
+  const getPath = (name: string) => `/lab/programs/${name}.sh`;
+  const entries = programs.map(({ name, ready, configPaths }): [string, NodeProgram] => {
+    const command = withEnvironment(node, ['sh', '-e', getPath(name)]);
+    return [name, { command, ready, after: [], ...(configPaths && { configPaths }) }];
+  });
+  return {
+    files: Object.fromEntries(programs.map(({ name, command }) => [getPath(name), `${toForeground(command)}\n`])),
+    programs: Object.fromEntries(entries),
+    checks: programs.flatMap(({ name, check, configPaths: [file = ''] = [] }) =>
+      check ? { program: name, file, command: check.split(' ') } : [],
+    ),
+  };
+}
+
+/** Makes a simple command replace its shell, so that signals reach the program itself. */
+function toForeground(command: string): string {
+  const unquoted = command.trim().replaceAll(/'[^']*'|"[^"]*"/g, '');
+  return /[;&|(\n]|^(exec\s|\w+=)/.test(unquoted) ? command : `exec ${command}`;
+}
+
+/** Adds the layer with a node's `packages` to its image. */
+export function withPackages(image: Image, { packages }: LabNode): Image {
+  return packages ? insertBelowCustomFiles(image, (parent) => addPackages(parent, packages)) : image;
+}
+
+/**
+ * A network namespace inherits forwarding from the host. A client that used many source addresses would then forward
+ * late replies back onto the segment, causing ICMP errors and redirects.
+ */
+const NO_FORWARDING_SYSCTLS: Readonly<Record<string, string>> = { 'net.ipv4.ip_forward': '0' };
+
+/**
+ * A director that takes over a SNAT address hands out its ports again. The lab's earlier requests must not have left
+ * them in TIME-WAIT on the outside host, whose reply to the SYN would cause a reset (RFC 9293, section 3.5.1).
+ */
+function buildSnatTargetConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {
+  const isTarget = lab.snat.some(({ outside, backups }) => backups?.[0] && outside === node.name);
+  return isTarget ? { sysctls: { 'net.ipv4.tcp_max_tw_buckets': '0' } } : {};
+}
+
+/** Describes what a test misses because of `buildSnatTargetConfig`. */
+export function describeSnatGaps(lab: Lab): readonly string[] {
+  return lab.snat.some(({ backups }) => backups?.[0])
+    ? ['resets when a new master reuses a SNAT port that is in TIME-WAIT: the outside host skips that state']
+    : [];
+}
+
+/** Builds a node's configuration apart from its links and addresses: its role, routing and servers. */
+export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
+  const source = node.driver ? getDriver(node).announces : 'addresses';
+  const servers = buildServersConfig(lab, node);
+  const userPrograms = buildUserProgramsConfig(node);
+  const role = buildRoleConfig(lab, node);
+  const root = { capabilities: getRootCapabilities(lab, node) };
+  const routing = buildRoutingConfig(lab, node, source);
+  const config = mergeNodeConfigs([role, routing, buildSnatTargetConfig(lab, node), servers, userPrograms, root]);
+  if (!node.keepalived) return config;
+  return startKeepalivedAfter(config, Object.keys({ ...servers.programs, ...userPrograms.programs }));
+}
+
+/** Returns whether a node is left for the user to configure in a shell. */
+export function isBlank({ manual, setup, preparation, container }: LabNode): boolean {
+  return manual && !setup && !preparation && container === undefined;
+}
+
+/** A user's configuration may track a program on the director. Its first check must not race with that program's start. */
+function startKeepalivedAfter(config: NodeConfig, programs: readonly string[]): NodeConfig {
+  const { keepalived, ...others } = config.programs;
+  if (!keepalived || programs.length === 0) return config;
+  // A program can only wait for those listed before it.
+  const after = [...keepalived.after, ...programs];
+  return { ...config, programs: { ...others, keepalived: { ...keepalived, after } } };
+}
+
+/**
+ * Lets root write any file, as users expect in a shell. Nodes that run user scripts, programs or commands also get full
+ * control of files, processes and ports.
+ */
+function getRootCapabilities(lab: Lab, node: LabNode): readonly string[] {
+  const runsUserCode = node.manual || node.setup || node.programs || node.preparation;
+  if (!runsUserCode && !runsCustomCommand(node, lab.scenario)) return ['DAC_OVERRIDE'];
+  const capabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
+  // HAProxy's `chroot` needs this one.
+  if (node.packages?.includes('haproxy')) capabilities.push('SYS_CHROOT');
+  // Without this one, `ss -p` in a tracked script cannot name a program that has dropped root (proc_pid_fd(5)).
+  if (node.kind === 'director' && node.programs) capabilities.push('SYS_PTRACE');
+  return capabilities;
+}
+
+function buildRoleConfig(lab: Lab, node: LabNode): Partial<NodeConfig> {
+  switch (node.kind) {
+    case 'director':
+      return mergeNodeConfigs([
+        getDriver(node).configureDirector(lab, node),
+        node.manual ? {} : buildHiddenVipConfig(lab, node),
+      ]);
+    case 'realserver': {
+      const config = buildRealServerConfig(lab, node);
+      // If the user's own script sets up the node, the kernel must still have the modules.
+      return node.manual ? { modules: config.modules } : config;
+    }
+    case 'switch':
+      return { sysctls: FORWARDING_SYSCTLS };
+    case 'client':
+      return node.container === undefined ? { sysctls: NO_FORWARDING_SYSCTLS } : {};
+    case 'host':
+      return {};
+  }
+}

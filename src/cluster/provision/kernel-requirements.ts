@@ -1,0 +1,97 @@
+import { OPTIONAL_KERNEL_FEATURES, type OptionalKernelFeature } from '../../core/model/keywords.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import { findCustomStatement } from '../../programs/keepalived/conf.ts';
+import { needsModules } from './files.ts';
+
+/** A kernel feature that a node needs in addition to its modules, and the reason. */
+export interface KernelRequirement {
+  readonly need: OptionalKernelFeature;
+  readonly reason: string;
+}
+
+/** Matches a netfilter command that must succeed. Commands guarded by `||`, `&&` or `if` are optional. */
+const NETFILTER_COMMAND = /^\s*(?:sudo\s+)?(?:\/\S*\/)?(ip6?tables(?:-[a-z-]+)?|nft)\s(?!.*(?:\|\||&&))/;
+
+/**
+ * keepalived.conf(5) keywords that have no effect without a kernel feature: netfilter to drop or mark packets,
+ * process events to track processes, or the right to enter a network namespace.
+ */
+const KEEPALIVED_KEYWORDS: Readonly<Partial<Record<OptionalKernelFeature, RegExp>>> = {
+  netfilter: /^[ \t]*(vrrp_strict|no_accept|nftables_ipvs|strict_mode[ \t]+(?:on|yes|true))\b/m,
+  processes: /^[ \t]*(vrrp_track_process)\b/m,
+  namespaces: /^[ \t]*(net_namespace)\b/m,
+};
+
+const DUMMY_COMMAND = /^[^#]*\btype\s+dummy\b/;
+
+/** Returns whether a node needs modules or features that not every kernel has. */
+export function hasKernelRequirements(lab: Lab, node: LabNode): boolean {
+  return needsModules(lab, node) || getKernelRequirements(lab, node).length > 0;
+}
+
+/**
+ * Collects a node's kernel requirements from its services, its `needs` list, its keepalived configuration and its setup
+ * script.
+ */
+export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelRequirement[] {
+  const requirements: KernelRequirement[] = [];
+  const add = (need: OptionalKernelFeature, reason: string) => requirements.push({ need, reason });
+  // An SCTP service requires SCTP on its clients, directors and real servers.
+  const handlesAll = node.kind === 'client' || node.kind === 'director';
+  const services = lab.services.filter((s) => handlesAll || s.realServers.some((r) => r.node === node.name));
+  for (const { name, protocol } of services) if (protocol === 'sctp') add('sctp', `service ${name} uses SCTP`);
+  if (node.serve.some(({ protocol }) => protocol === 'sctp')) add('sctp', 'it serves a port over SCTP');
+  const twosService = lab.services.find((s) => s.scheduler === 'twos');
+  if (twosService && node.kind === 'director') add('twos', `service ${twosService.name} uses it`);
+  for (const need of node.needs) add(need, 'the lab file requires it');
+  for (const need of OPTIONAL_KERNEL_FEATURES) {
+    const keyword = KEEPALIVED_KEYWORDS[need] && findCustomStatement(node, KEEPALIVED_KEYWORDS[need]);
+    if (keyword) add(need, `${node.keepalived?.path} uses ${keyword}`);
+  }
+  const commands = getSetupCommands(node);
+  if (commands.some((line) => DUMMY_COMMAND.test(line))) add('dummy', `${node.setup?.path} creates a dummy device`);
+  // A node that needs nothing else runs on the host kernel, and its script has to cope with that kernel's features.
+  const [netfilterCommand] = commands.flatMap((line) => NETFILTER_COMMAND.exec(line)?.[1] ?? []);
+  if (netfilterCommand && (requirements.length > 0 || needsModules(lab, node)))
+    add('netfilter', `${node.setup?.path} calls ${netfilterCommand}`);
+  return uniqueBy(requirements, ({ need }) => need);
+}
+
+/** Errors from ip, tc and nft about a missing kernel feature. */
+const UNSUPPORTED_ERROR = /Unknown device type|Operation not supported|Protocol not supported/;
+
+/** Suggests another kernel if a node's log reports a missing kernel feature. */
+export function getMissingFeatureHint(log: string, { isGuest }: { readonly isGuest: boolean }): string | undefined {
+  const [error] = UNSUPPORTED_ERROR.exec(log) ?? [];
+  if (error === undefined) return undefined;
+  const umlHint = isGuest ? '' : '`kernel: uml` for a guest kernel, or ';
+  return `"${error}": the node's kernel is missing a feature that its script needs. Set ${umlHint}\`kernel: qemu\` for a kernel with all of Debian's modules`;
+}
+
+/** Returns the lines of a node's setup script, with continuation lines joined. */
+function getSetupCommands({ setup }: LabNode): readonly string[] {
+  return readFileText(setup).replaceAll('\\\n', ' ').split('\n');
+}
+
+/** The parts of an iptables source NAT rule, in order. */
+const SNAT_RULE_PATTERNS = [/\bip6?tables\b/, /\bPOSTROUTING\b/, /-j\s+(?:MASQUERADE|SNAT)\b/];
+/** The VIP to which a rule is limited. */
+const VADDR_OPTION = /--vaddr\s+([0-9a-fA-F.:]+)/;
+
+/** Returns whether a director's setup script applies source NAT to the clients of a VIP. */
+export function masqueradesClients(director: LabNode, vip: string): boolean {
+  return getSetupCommands(director).some((line) => isSnatRule(line) && (VADDR_OPTION.exec(line)?.[1] ?? vip) === vip);
+}
+
+/** Matches the patterns one at a time, because a single regular expression would take cubic time. */
+function isSnatRule(line: string): boolean {
+  let [rest = ''] = line.split('#', 1);
+  return SNAT_RULE_PATTERNS.every((pattern) => {
+    const match = pattern.exec(rest);
+    rest = rest.slice((match?.index ?? 0) + (match?.[0].length ?? 0));
+    return match !== null;
+  });
+}

@@ -1,0 +1,273 @@
+// Stand-ins for what the user's files need: processes, servers, hosts, files and programs.
+
+import { posix } from 'node:path';
+import { findFreeAddresses } from '../core/model/client-addresses.ts';
+import type { Lab } from '../core/model/lab.ts';
+import {
+  findSubnetLink,
+  getAddressFamily,
+  getDirectors,
+  getLinkSegment,
+  hasAddress,
+  type Link,
+} from '../core/model/lookup.ts';
+import type { LabNode, Page, UserProgram } from '../core/model/node.ts';
+import { findAddressOwners } from '../core/model/routing.ts';
+import type { Supply } from '../core/model/user-files.ts';
+import { getHostPrefix } from '../core/net/cidr.ts';
+import { uniqueBy } from '../core/util/lists.ts';
+import { buildPageFiles, type NginxPort, renderNginxConf } from '../nodes/apps/http.ts';
+import { createFile } from '../nodes/base/node-config.ts';
+import { HOST_KERNEL } from '../nodes/kernels/index.ts';
+import { listNodePrograms } from './faults/enumerate.ts';
+import { buildNodeConfig } from './provision/build-node-config.ts';
+
+const FOLDER = '/lab/stand-ins';
+
+/** The lab's certificate authority. Every node has it. */
+export const AUTHORITY = { certificate: '/lab/tls/cert.pem', key: '/lab/tls/key.pem' };
+
+/** Only names and paths that match these patterns go into generated commands. */
+export const SAFE_NAME = /^\w[\w.-]*$/;
+export const SAFE_PATH = /^(\/(?!\.\.(\/|$))[\w.@+-]+)+$/;
+
+/** The Debian packages of programs that scripts call, and that the node image lacks. */
+const PACKAGES_BY_PROGRAM: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    bc: 'bc',
+    dig: 'bind9-dnsutils',
+    jq: 'jq',
+    lsof: 'lsof',
+    ncat: 'ncat',
+    nslookup: 'bind9-dnsutils',
+    python: 'python-is-python3',
+    python3: 'python3',
+    socat: 'socat',
+    wget: 'wget',
+  }),
+);
+
+/** The file to which stand-ins append their command line, and the mail sink its mail. */
+export const NOTIFICATION_LOG = '/tmp/notifications';
+
+export const LOGGING_SCRIPT = `#!/bin/sh\necho "$0 $*" >> ${NOTIFICATION_LOG}\n`;
+
+const SUDO_REQUESTS = '/run/sudo-requests';
+
+/** Runs a command as root. Nodes have no-new-privileges, so for another user `SUDO_SERVER` runs it. */
+const SUDO_SCRIPT = String.raw`#!/bin/bash
+while getopts :g:u: option; do :; done
+shift $((OPTIND - 1))
+[ $EUID != 0 ] || exec "$@"
+umask 077 # keepalived's 0177 would make the folder unusable
+request=$(mktemp -d) && mkfifo $request/code && printf '%s\0' "$@" > $request/argv || exit
+exec 7<&0 8>&1 9>&2 # the next two lines redirect the standard streams while the server opens them
+echo $$ $request > ${SUDO_REQUESTS}
+read -r code < $request/code
+rm -r $request
+exit $code
+`;
+
+const SUDO_SERVER: UserProgram = {
+  name: 'sudod',
+  command: `[ -p ${SUDO_REQUESTS} ] || mkfifo -m 622 ${SUDO_REQUESTS}
+while read -r pid request; do
+  bash -c 'mapfile -d "" argv < $1/argv; "\${argv[@]}" < $2/7 >> $2/8 2>> $2/9; echo $? > $1/code' sudo $request /proc/$pid/fd &
+done <> ${SUDO_REQUESTS}`,
+  ready: [SUDO_REQUESTS],
+};
+
+/** Programs whose effect lies outside a lab. */
+const SCRIPTS_BY_PROGRAM: ReadonlyMap<string, string> = new Map([
+  ['sudo', SUDO_SCRIPT],
+  ...['mail', 'mailx', 'sendmail'].map((name) => [name, LOGGING_SCRIPT] as const),
+]);
+
+export function canSupplyProgram(name: string): boolean {
+  return PACKAGES_BY_PROGRAM.has(name) || SCRIPTS_BY_PROGRAM.has(name);
+}
+
+/** The parts of a node that `extendNode` adds to. */
+export type NodeExtension = Partial<
+  Pick<LabNode, 'files' | 'packages' | 'pages' | 'pageTexts' | 'preparation' | 'programs' | 'routes' | 'serve'>
+>;
+
+/** Adds to a node. What it has already takes precedence. */
+export function extendNode(node: LabNode, { files, ...lists }: NodeExtension): LabNode {
+  const getKey = (item: unknown) => {
+    const { name, path, port } = item as Partial<UserProgram & Page>;
+    return name ?? (path ? `${path} ${port}` : JSON.stringify(item));
+  };
+  const merged = Object.entries(lists).flatMap(([key, items]) => {
+    const unique = uniqueBy([...(node[key as keyof typeof lists] ?? []), ...items], getKey);
+    return items.length === 0 ? [] : [[key, key === 'packages' ? unique.sort() : unique]];
+  });
+  return { ...node, ...Object.fromEntries(merged), files: { ...files, ...node.files } };
+}
+
+/** Returns the lab with additions to some of its nodes. */
+export function extendNodes(lab: Lab, getExtension: (node: LabNode) => NodeExtension | false | undefined): Lab {
+  return { ...lab, nodes: lab.nodes.map((node) => extendNode(node, getExtension(node) || {})) };
+}
+
+/** Returns a lab that has these stand-ins. */
+export function withSupplies(lab: Lab, supplies: readonly Supply[]): Lab {
+  // A server's configuration has the texts, and a port may be on a new host.
+  const order = (supply: Supply) => ['text', 'host'].includes(supply.kind);
+  return supplies.toSorted((a, b) => Number(order(b)) - Number(order(a))).reduce(withSupply, lab);
+}
+
+function withSupply(lab: Lab, supply: Supply): Lab {
+  const onDirectors = (build: (node: LabNode) => NodeExtension | false) =>
+    extendNodes(lab, (node) => node.kind === 'director' && build(node));
+  switch (supply.kind) {
+    case 'process':
+      return onDirectors(
+        (node) => !listNodePrograms(lab, node).includes(supply.name) && { programs: [buildIdleProgram(supply)] },
+      );
+    case 'port': {
+      const { port, usesTls, address } = supply;
+      const ports = [{ port, portKind: usesTls ? 'tls' : 'tcp' }] as const;
+      const isTarget = (node: LabNode) => (address ? hasAddress(node, address) : node.kind === 'director');
+      return extendNodes(lab, (node) => {
+        if (!isTarget(node) || findListeningProgram(lab, node, port)) return undefined;
+        if (node.kind === 'director') return buildWebServer(node, getPortProgram(port), ports);
+        return { serve: [{ port, protocol: ports[0].portKind }] };
+      });
+    }
+    case 'host':
+      return withHost(lab, supply.address);
+    case 'text':
+      return extendNodes(lab, () => ({ pageTexts: [supply.text] }));
+    case 'file': {
+      const { path, text, linkTo } = supply;
+      if (!linkTo) return onDirectors(() => ({ files: { [path]: createFile(text) } }));
+      // /var/run is a link to /run.
+      const link = `[ "$(realpath -m ${path})" = ${linkTo} ] || ln -sf ${linkTo} ${path}`;
+      return onDirectors(() => ({ preparation: [`mkdir -p ${posix.dirname(path)}; ${link}`] }));
+    }
+    case 'certificate': {
+      const copy = `cat ${AUTHORITY.certificate} ${AUTHORITY.key} > ${supply.path}`;
+      return onDirectors(() => ({ preparation: [`mkdir -p ${posix.dirname(supply.path)}; ${copy}`] }));
+    }
+    case 'folder':
+      return onDirectors(() => ({ preparation: [`mkdir -p ${supply.path}`] }));
+    case 'program':
+      return onDirectors(() => buildProgram(supply.path));
+  }
+}
+
+/** Describes a stand-in for the caveats of a verdict. */
+export function describeSupply(supply: Supply): string {
+  switch (supply.kind) {
+    case 'process':
+      return `${supply.name}, by an idle process of that name`;
+    case 'port':
+      return `the program on port ${supply.port}${supply.address ? ` of ${supply.address}` : ''}, by a web server`;
+    case 'host':
+      return `the host ${supply.address}, by a node next to the directors`;
+    case 'text':
+      return `the page with "${supply.text}", by the lab's page with that text`;
+    case 'file':
+      if (supply.linkTo) return `${supply.path}, by a link to ${supply.linkTo}`;
+      return `${supply.path}, by a file with ${supply.text.trim() === '' ? 'no content' : `"${supply.text.trim()}"`}`;
+    case 'certificate':
+      return `${supply.path}, by a test certificate and its key`;
+    case 'folder':
+      return `${supply.path}, by an empty folder`;
+    case 'program':
+      return `${supply.path}, by ${SCRIPTS_BY_PROGRAM.has(posix.basename(supply.path)) ? 'a script' : "the lab's program of that name"}`;
+  }
+}
+
+/** Returns the name of the web server that stands in on a port of the directors. */
+export function getPortProgram(port: number): string {
+  return `port-${port}`;
+}
+
+/** Returns the program that the lab starts on a TCP port of a node. */
+export function findListeningProgram(lab: Lab, node: LabNode, port: number): string | undefined {
+  const { programs } = buildNodeConfig(lab, node);
+  return Object.keys(programs).find((name) => programs[name]?.ready.includes(`tcp:${port}`));
+}
+
+/** Installs a program if Debian has it, and links it to the path at which a script expects it. */
+function buildProgram(path: string): NodeExtension {
+  const name = posix.basename(path);
+  const script = SCRIPTS_BY_PROGRAM.get(name);
+  const target = path.startsWith('/etc/init.d/') ? 'systemctl' : name;
+  const link = `mkdir -p ${posix.dirname(path)} && ln -sf "$(command -v ${target})" ${path}`;
+  const isReplaced = target === name ? `[ -e ${path} ] || ` : '';
+  return {
+    packages: [PACKAGES_BY_PROGRAM.get(name) ?? []].flat(),
+    programs: name === 'sudo' ? [SUDO_SERVER] : [],
+    files: script ? { [`/usr/local/bin/${name}`]: createFile(script, 0o755) } : {},
+    preparation: path === name ? [] : [`${isReplaced}! command -v ${target} > /dev/null || { ${link}; }`],
+  };
+}
+
+/** A daemon runs as the user of its name, if there is one. A `script_user` of that name may then signal it. */
+export function buildIdleProgram(supply: Omit<Extract<Supply, { kind: 'process' }>, 'kind'>): UserProgram {
+  const { name, title = name, count = 1 } = supply;
+  const path = `${FOLDER}/${name}`;
+  const start = `setpriv --reuid=$(id -u ${name} 2> /dev/null || echo 0) bash -c 'exec -a "${title}" ${path} infinity'`;
+  const pidFile = `/run/${name}.pid`;
+  // A script can find the process only once it has its name, of which the kernel keeps 15 characters (proc_pid_comm(5)).
+  const awaitName = `until grep -qxF -e ${name.slice(0, 15)} /proc/$$/comm; do sleep 0.01; done`;
+  const command = [
+    `mkdir -p ${FOLDER} && ln -sf /usr/bin/sleep ${path}`,
+    `({ ${awaitName}; echo $$ > ${pidFile}; } &)`,
+    ...Array.from({ length: count - 1 }, () => `${start} &`),
+    `exec ${start}`,
+  ];
+  return { name, command: command.join('\n'), ready: [pidFile] };
+}
+
+/** Builds a web server for a director. It is a copy of nginx, so that no script takes it for the user's nginx. */
+export function buildWebServer(node: LabNode, name: string, ports: readonly NginxPort[]): NodeExtension {
+  const path = `${FOLDER}/${name}`;
+  const files = { ...buildPageFiles(node), [`${path}.conf`]: renderNginxConf(node, ports, `/run/${name}.pid`) };
+  const command = `${path} -c ${path}.conf -g 'daemon off; master_process off;'`;
+  return {
+    files: Object.fromEntries(
+      Object.entries(files).map(([to, file]) => [to, typeof file === 'string' ? createFile(file) : file]),
+    ),
+    preparation: [`[ -e ${path} ] || cp /usr/sbin/nginx ${path}`],
+    programs: [{ name, command, ready: ports.map(({ port }) => `tcp:${port}`) }],
+  };
+}
+
+/** Adds a host on the directors' link. If the address is on none of their subnets, they get a route to it through that host. */
+function withHost(lab: Lab, address: string): Lab {
+  const [director] = getDirectors(lab);
+  if (!director || findAddressOwners(lab, address)[0]) return lab;
+  const family = getAddressFamily(address);
+  const findOwn = ({ addresses }: Link) => addresses.find((a) => getAddressFamily(a.address) === family);
+  const subnetLink = findSubnetLink(director, address);
+  const link = subnetLink ?? director.interfaces.find(findOwn);
+  const own = link && findOwn(link);
+  const via = subnetLink ? address : own && findFreeAddresses(lab, own, 1)[0];
+  if (!link || !own || !via) return lab;
+  const number = lab.nodes.length;
+  const addresses = [{ address: via, prefix: own.prefix }];
+  if (!subnetLink) addresses.push({ address, prefix: getHostPrefix(family) });
+  const mac = `02:ff:00:00:${[number >> 8, number & 255].map((byte) => byte.toString(16).padStart(2, '0')).join(':')}`;
+  const host: LabNode = {
+    name: `host${number}`,
+    kind: 'host',
+    kernel: HOST_KERNEL,
+    needs: [],
+    interfaces: [{ name: 'eth0', segment: getLinkSegment(director, link), addresses, mac }],
+    carrier: false,
+    devices: [],
+    routes: [],
+    lips: [],
+    sysctls: {},
+    serve: [],
+    manual: false,
+    files: {},
+  };
+  const routes = subnetLink ? [] : [{ to: address, via }];
+  const routed = extendNodes(lab, (node) => node.kind === 'director' && { routes });
+  return { ...routed, nodes: [...routed.nodes, host] };
+}

@@ -1,0 +1,63 @@
+import { basename, join, posix, resolve } from 'node:path';
+import { ok, type Result } from '../../core/errors/result.ts';
+import type { UserFile } from '../../core/model/node.ts';
+import type { FileContent } from '../../core/util/safe-read.ts';
+import { tryStat } from '../../core/util/safe-read.ts';
+import { expandGlob, readConfigFile, resolveConfigFolder } from './files.ts';
+import { toDisplayPath } from './notes.ts';
+
+/** A file on this machine. */
+export interface LocalFile extends FileContent {
+  /** The absolute path. */
+  readonly path: string;
+}
+
+/** Reads the files next to one of the user's configuration files. Others need `allowOutside`. */
+export class ConfigFolder {
+  readonly #folder: string;
+  readonly #allowOutside: boolean;
+
+  constructor(file: string, allowOutside: boolean) {
+    this.#folder = resolveConfigFolder(file);
+    this.#allowOutside = allowOutside;
+  }
+
+  read(path: string): Result<LocalFile, string> {
+    const result = readConfigFile(path, this.#allowOutside ? undefined : this.#folder);
+    return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
+  }
+
+  /** Finds the user's copy of a director's file: under its full path, or ever shorter ends of it, down to its name. */
+  find(path: string): LocalFile | undefined {
+    return this.#readAll(this.#listPlaces(path))[0];
+  }
+
+  /** Like `find`, for a path whose last part may have wildcards. The keys are the paths on the director. */
+  findAll(pattern: string): ReadonlyMap<string, LocalFile> {
+    const places = this.#listPlaces(pattern);
+    const found = pattern.includes('*') ? this.#readAll(places.flatMap(expandGlob)) : this.#readAll(places).slice(0, 1);
+    return new Map(found.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
+  }
+
+  /** Returns why a file that is there cannot be read, such as a link that leads out of the folder. */
+  explainUnreadable(path: string): string | undefined {
+    const place = this.#listPlaces(path).find((candidate) => tryStat(candidate)?.isFile());
+    const result = place === undefined ? undefined : this.read(place);
+    return result?.ok === false ? `${toDisplayPath(place ?? '')} ${result.error}` : undefined;
+  }
+
+  #listPlaces(path: string): readonly string[] {
+    const parts = posix.normalize(path).split('/').filter(Boolean);
+    // A wildcard alone would match the configuration's own folder.
+    const count = parts.length - Number(path.includes('*'));
+    return parts.slice(0, count).map((_, i) => join(this.#folder, ...parts.slice(i)));
+  }
+
+  #readAll(paths: readonly string[]): readonly LocalFile[] {
+    return paths.map((path) => this.read(path)).flatMap((result) => (result.ok ? result.value : []));
+  }
+}
+
+export function toUserFile({ path, bytes, mode }: LocalFile): UserFile {
+  return { path: toDisplayPath(path), base64: bytes.toString('base64'), mode };
+}

@@ -1,0 +1,85 @@
+import { existsSync, readdirSync, realpathSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import type { Result } from '../../core/errors/result.ts';
+import { attempt, type FileContent, readFileSafely } from '../../core/util/safe-read.ts';
+
+/** Input limits for `lab import`. A configuration with 300 services uses about 5% of them. */
+export const IMPORT_LIMITS = {
+  /** Bytes per file. */
+  bytes: 1024 * 1024,
+  /** Files per configuration, counting every inclusion. */
+  files: 500,
+  /** Include nesting depth. */
+  includes: 16,
+  /** Lines per configuration, after expanding variables and repetitions. */
+  lines: 100_000,
+  /** Characters per line, after expanding variables. */
+  line: 64 * 1024,
+  /** Total characters, after expanding variables. */
+  characters: 4 * 1024 * 1024,
+  /** Block nesting depth. */
+  depth: 32,
+  /** Addresses per range in a virtual_server_group. */
+  range: 256,
+  /** Real servers per configuration. A lab file allows at most 1,000 nodes. */
+  realServers: 900,
+  /** Services per lab, which is the maximum size of a lab file mapping. */
+  services: 1000,
+} as const;
+
+/** Returns the message for an exceeded limit. */
+export function describeImportLimit(max: number, unit: string): string {
+  return `more than ${max.toLocaleString('en')} ${unit}, which is the limit for lab import`;
+}
+
+/** Reads one of the user's configuration files, which must be in `rootDir` if that is given. */
+export function readConfigFile(path: string, rootDir: string | undefined): Result<FileContent, string> {
+  return readFileSafely(path, { rootDir, maxBytes: IMPORT_LIMITS.bytes });
+}
+
+/** Returns the text of a file that the user has named. If it is unreadable, that is reported when it is parsed. */
+export function tryReadConfigText(file: string, { allowOutside }: { readonly allowOutside: boolean }) {
+  const result = readConfigFile(file, allowOutside ? undefined : resolveConfigFolder(file));
+  return result.ok ? result.value.bytes.toString() : undefined;
+}
+
+/** Returns a file's folder with symlinks resolved, or unresolved if it does not exist. */
+export function resolveConfigFolder(file: string): string {
+  const folder = dirname(resolve(file));
+  return attempt(() => realpathSync(folder)) ?? folder;
+}
+
+export const WILDCARD = /[*?[{]/;
+
+/** Expands wildcards in the last path component, in shell order. */
+export function expandGlob(path: string): readonly string[] {
+  if (!WILDCARD.test(basename(path))) return existsSync(path) ? [path] : [];
+  const pattern = compileGlob(basename(path));
+  return (attempt(() => readdirSync(dirname(path), { withFileTypes: true })) ?? [])
+    .filter((entry) => !entry.isDirectory() && pattern?.test(entry.name) && !entry.name.startsWith('.'))
+    .map((entry) => join(dirname(path), entry.name))
+    .sort();
+}
+
+/**
+ * Compiles a glob(7) pattern for one path component. Returns undefined if it is invalid. The text after each star is
+ * matched atomically at its first occurrence, to avoid catastrophic backtracking.
+ */
+export function compileGlob(glob: string): RegExp | undefined {
+  const parts = glob.match(/\*+|\?|\[[^\]]+\]|\{[^{}]*\}|[^*?[{]+|./g) ?? [];
+  const escapeLiteral = (text: string) => text.replaceAll(/[.+^$()|[\]{}\\*?]/g, '\\$&');
+  const translatePart = (part: string) => {
+    if (part === '?') return '[^/]';
+    if (/^\[.+\]$/.test(part)) return `[${part.slice(1, -1).replace(/^!/, '^').replaceAll('\\', '\\\\')}]`;
+    if (/^\{.*\}$/.test(part)) return `(?:${part.slice(1, -1).split(',').map(escapeLiteral).join('|')})`;
+    return escapeLiteral(part);
+  };
+  const pieces = [''];
+  for (const part of parts)
+    if (part.startsWith('*')) pieces.push('');
+    else pieces.push(`${pieces.pop() ?? ''}${translatePart(part)}`);
+  const [first = '', ...others] = pieces;
+  const end = others.pop();
+  const middle = others.map((piece, i) => `(?=([^/]*?${piece}))\\${i + 1}`).join('');
+  return attempt(() => new RegExp(`^${first}${middle}${end === undefined ? '' : `[^/]*${end}`}$`));
+}

@@ -1,0 +1,118 @@
+import { relative } from 'node:path';
+import { type Diagnostic, DiagnosticCollector, redactDiagnostic } from '../../core/errors/diagnostic.ts';
+import { Redactor } from '../../core/text/secrets.ts';
+
+/** A location in an imported file. Line numbers start at 1. */
+export interface ConfigLocation {
+  readonly file: string;
+  readonly line: number;
+}
+
+/** Returns the path relative to the working directory if the file is inside it. */
+export function toDisplayPath(file: string): string {
+  const relativePath = relative('', file);
+  return relativePath === '' || relativePath.startsWith('..') ? file : relativePath;
+}
+
+/** A note on a part of the configuration. */
+export interface ImportWarning {
+  /** The lab leaves it `untested`, has `replaced` it with a stand-in, has `assumed` something about it, or only has a `remark` on how it is read. */
+  readonly kind: 'untested' | 'replaced' | 'assumed' | 'remark';
+  readonly location: ConfigLocation | undefined;
+  readonly text: string;
+}
+
+/** Formats `FILE:LINE`. */
+export function formatConfigLocation({ file, line }: ConfigLocation): string {
+  return `${toDisplayPath(file)}:${line}`;
+}
+
+/** Creates a diagnostic that spans a line of a file, whose text is `source`. */
+export function createLineDiagnostic({ file, line }: ConfigLocation, message: string, source?: string): Diagnostic {
+  const text = source?.trimEnd() ?? '';
+  const indent = text.length - text.trimStart().length;
+  const location = { line, column: indent + 1, length: Math.max(1, text.length - indent) };
+  return { file: toDisplayPath(file), message, location, ...(source !== undefined && { source: text }) };
+}
+
+/**
+ * Why keepalived does not accept a keyword: it is the second on its line and silently ignored, or it is unknown in its
+ * block.
+ */
+type KeywordRejection = 'multiple' | 'unknown';
+
+/** Collects an import's fatal errors and its warnings about what was left out. */
+export class ImportNotes {
+  readonly diagnostics = new DiagnosticCollector('import');
+  /** Keywords that keepalived does not accept. */
+  readonly rejectedKeywords: { reason: KeywordRejection; at: ConfigLocation; message: string }[] = [];
+  /** The text of every file that was read, by path. */
+  readonly inputs = new Map<string, string>();
+  readonly #warnings = new Map<string, ImportWarning>();
+
+  /** Adds an error at a specific line. */
+  addError(location: ConfigLocation, message: string, source?: string): void {
+    this.diagnostics.add(() => createLineDiagnostic(location, message, source));
+  }
+
+  /** Adds an error about an entire file. */
+  addFileError(file: string, message: string): void {
+    this.diagnostics.add(() => ({ file: toDisplayPath(file), message }));
+  }
+
+  /** Records a note. Duplicates are ignored. */
+  #add(note: ImportWarning): void {
+    this.#warnings.set(`${note.location ? formatConfigLocation(note.location) : ''} ${note.text}`, note);
+  }
+
+  /** Records something that the lab does not test. */
+  warn(location: ConfigLocation | undefined, text: string): void {
+    this.#add({ kind: 'untested', location, text });
+  }
+
+  /** Records something that a stand-in replaces. */
+  replace(location: ConfigLocation | undefined, text: string): void {
+    this.#add({ kind: 'replaced', location, text });
+  }
+
+  /** Records something that the lab assumes about the user's machines. */
+  assume(location: ConfigLocation | undefined, text: string): void {
+    this.#add({ kind: 'assumed', location, text });
+  }
+
+  /** Records how keepalived or ipvsadm reads a line, where that may be unexpected. */
+  remark(location: ConfigLocation | undefined, text: string): void {
+    this.#add({ kind: 'remark', location, text });
+  }
+
+  /** Records a keyword that keepalived does not accept. */
+  rejectKeyword(reason: KeywordRejection, location: ConfigLocation, text: string): void {
+    this.remark(location, text);
+    this.rejectedKeywords.push({ reason, at: location, message: text });
+  }
+
+  /** Removes the secrets of the files from a text. */
+  redact(text: string): string {
+    return new Redactor().scan([...this.inputs.values()]).redact(text);
+  }
+
+  /** Returns the errors, without the secrets of the files. */
+  listErrors(): readonly Diagnostic[] {
+    const redactor = new Redactor().scan([...this.inputs.values()]);
+    return this.diagnostics.list().map((diagnostic) => redactDiagnostic(diagnostic, redactor));
+  }
+
+  /** Returns the warnings, sorted by file and line, and without the secrets of the files. */
+  getWarnings(): readonly ImportWarning[] {
+    const redactor = new Redactor().scan([...this.inputs.values()]);
+    const files = [...new Set([...this.#warnings.values()].map((l) => l.location?.file))];
+    const rank = ({ location }: ImportWarning) => files.indexOf(location?.file);
+    return [...this.#warnings.values()]
+      .map((note) => ({ ...note, text: redactor.redact(note.text) }))
+      .sort((a, b) => rank(a) - rank(b) || (a.location?.line ?? 0) - (b.location?.line ?? 0));
+  }
+}
+
+export function formatImportWarning({ location, text }: ImportWarning): string {
+  return location ? `${formatConfigLocation(location)} ${text}` : text;
+}

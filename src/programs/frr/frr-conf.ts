@@ -1,0 +1,143 @@
+import { posix } from 'node:path';
+import type { Lab } from '../../core/model/lab.ts';
+import { getRoutingDomains } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { announcesVip, isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { mergeNodeConfigs, type NodeConfig, type NodeProgram } from '../../nodes/base/node-config.ts';
+import { getCustomFrrChecks, hasMgmtd, resolveCustomBuild } from '../../nodes/images/custom-build.ts';
+import {
+  type AnnouncementSource,
+  FRR_CONF,
+  getDomainVips,
+  getNodeDomains,
+  getRoutingDaemon,
+  runsFrr,
+} from './domain.ts';
+import {
+  getBgpAnnouncements,
+  getOspfAnnouncements,
+  renderBfdConf,
+  renderBgpConf,
+  renderMonitoredRoutes,
+  renderOspfConf,
+} from './protocols.ts';
+
+const START_SCRIPT_PATH = '/lab/start-frr-daemon.sh';
+
+/** Returns the file that shows that a daemon has accepted frr.conf. */
+function getLoadedMarker(daemon: string): string {
+  return `/run/frr/${daemon}.loaded`;
+}
+
+/**
+ * Runs a daemon and loads frr.conf into it with vtysh, as FRR's frrcommon.sh does after every start. Unlike that script,
+ * it stops a daemon that rejects a statement, so that the node does not start.
+ */
+const START_SCRIPT = `# Usage: start-frr-daemon.sh DAEMON 'DAEMON_TO_CONFIGURE...' COMMAND...
+name=$1 targets=$2
+shift 2
+# The daemons run as root without DAC_OVERRIDE, and could not write to Debian's folder.
+[ -O /var/log/frr ] || { rm -rf /var/log/frr && mkdir -p /var/log/frr; }
+rm -f "/run/frr/$name.vty"
+{
+  until [ -S "/run/frr/$name.vty" ]; do kill -0 $$ || exit; sleep 0.02; done
+  for target in $targets; do
+    vtysh -d "$target" -f ${FRR_CONF} || { kill -KILL $$; exit; }
+  done
+  echo loaded > "${getLoadedMarker('$name')}"
+} &
+exec "$@"
+`;
+
+/** Returns a director's VIP announcements across all its domains, without duplicates. */
+export function getVipAnnouncements(lab: Lab, node: LabNode, source: AnnouncementSource): readonly VipAnnouncement[] {
+  const all = getNodeDomains(lab, node).flatMap((domain): readonly VipAnnouncement[] => {
+    if (isStatic(domain) || !domain.members.includes(node.name)) return [];
+    if (node.frr)
+      return node.frr.announcements.filter(
+        (a) => a.daemon === getRoutingDaemon(domain) && getDomainVips(lab, domain).some((vip) => announcesVip(a, vip)),
+      );
+    return isBgp(domain) ? getBgpAnnouncements(lab, domain, source) : getOspfAnnouncements(lab, domain, node, source);
+  });
+  return uniqueBy(all, (a) => [...a.parentBlocks, a.line].join('\n'));
+}
+
+/** Renders the configuration of each FRR daemon on a node, keyed by daemon name. */
+function renderDaemonConfs(lab: Lab, node: LabNode, source: AnnouncementSource): Readonly<Record<string, string>> {
+  const announcements = getVipAnnouncements(lab, node, source);
+  const confs = Object.entries({
+    zebra: `hostname ${node.name}\n`,
+    bfdd: getNodeDomains(lab, node).some((domain) => domain.bfd) && renderBfdConf(lab, node),
+    ospfd: renderOspfConf(lab, node, 4, announcements),
+    ospf6d: renderOspfConf(lab, node, 6, announcements),
+    bgpd: renderBgpConf(lab, node, announcements),
+  });
+  return Object.fromEntries(confs.flatMap(([daemon, conf]) => (conf ? [[daemon, conf]] : [])));
+}
+
+/** Configures a node's routing: FRR if it runs there, and the ECMP hash of a router. */
+export function buildRoutingConfig(lab: Lab, node: LabNode, source: AnnouncementSource): NodeConfig {
+  const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(node.name));
+  const files = isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {};
+  return mergeNodeConfigs([runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : {}, { files }]);
+}
+
+/**
+ * Configures zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra constantly logs errors. Each
+ * reads its own generated file. A user's file, and static routes, which only mgmtd accepts, are loaded from frr.conf.
+ */
+function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Partial<NodeConfig> {
+  const confs = node.frr ? {} : renderDaemonConfs(lab, node, source);
+  const routes = renderMonitoredRoutes(node);
+  const integrated = node.frr?.file ?? (routes[0] && [...routes, ...Object.values(confs)].join('\n'));
+  const others = node.frr?.daemons ?? Object.keys(confs).filter((name) => name !== 'zebra');
+  const mgmtd = hasMgmtd(lab.builds) ? ['mgmtd'] : [];
+  const daemons = ['zebra', ...(integrated ? ['staticd'] : []), ...others];
+  const files = integrated
+    ? { [FRR_CONF]: integrated }
+    : Object.fromEntries(Object.entries(confs).map(([name, conf]) => [`/etc/frr/${name}.conf`, conf]));
+  const buildProgram = (name: string): NodeProgram => {
+    const options = ['-u', 'root', '-g', 'frr', '--log', 'stdout'];
+    const command = ['env', 'LD_PRELOAD=/usr/local/lib/frrcaps.so', `/usr/lib/frr/${name}`, ...options];
+    // The vtysh socket.
+    const ready = [`/run/frr/${name}.vty`];
+    if (name === 'mgmtd') return { command, ready, after: [] };
+    // zebra gets its configuration from mgmtd, the others get their interfaces and routes from zebra.
+    const after = name === 'zebra' ? mgmtd : ['zebra'];
+    if (!integrated) return { command: [...command, '-f', `/etc/frr/${name}.conf`], ready, after };
+    // mgmtd has zebra and staticd validate their statements, so it is configured once both are running.
+    const targets = name === 'staticd' ? [name, ...mgmtd] : [name];
+    return {
+      command: ['sh', START_SCRIPT_PATH, name, targets.join(' '), ...command],
+      ready: [getLoadedMarker(name)],
+      after: [...mgmtd, ...daemons.slice(0, daemons.indexOf(name))],
+    };
+  };
+  // The bundled FRR is known to accept the generated files.
+  const isCustom = node.frr || node.setup || resolveCustomBuild('frr', lab.builds);
+  const toValidate = Object.keys(files).filter((file) => isCustom || node.files[file]);
+  const checks = toValidate.map((file) => ({
+    program: integrated ? 'FRR' : posix.basename(file, '.conf'),
+    file,
+    command: ['vtysh', '-C', '-f', file],
+  }));
+  return {
+    checks: [...getCustomFrrChecks(['mgmtd', ...daemons], lab.builds), ...checks],
+    // bgpd listens on port 179.
+    capabilities: daemons.includes('bgpd') ? ['NET_BIND_SERVICE'] : [],
+    files: { ...files, ...(integrated && { [START_SCRIPT_PATH]: START_SCRIPT }) },
+    programs: Object.fromEntries([...mgmtd, ...daemons].map((name) => [name, buildProgram(name)])),
+  };
+}
+
+/**
+ * Makes a router hash addresses, protocol and ports (fields 0x37). Policy 1 is only the fallback for kernels before
+ * 5.14: it reuses the hash of the client's socket, which crosses a veth and changes at every retransmission timeout
+ * (fib_multipath_hash in net/ipv4/route.c).
+ */
+function renderEcmpSysctls(family: number): string {
+  return ['policy = 1', 'fields = 55', 'policy = 3']
+    .map((line) => `net.ipv${family}.fib_multipath_hash_${line}\n`)
+    .join('');
+}

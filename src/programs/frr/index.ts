@@ -1,0 +1,8 @@
+import type { RoutingProgram } from '../program.ts';
+
+export const frr: RoutingProgram = {
+  name: 'frr',
+  role: 'router',
+  fileName: 'frr.conf',
+  recognizes: (text) => /^(frr (version|defaults)|router (bgp|ospf))\b/m.test(text),
+};

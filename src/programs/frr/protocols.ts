@@ -1,0 +1,277 @@
+// The statements of FRR for BGP, OSPF and BFD.
+
+import type { Lab } from '../../core/model/lab.ts';
+import { findSubnetLink, getAddressFamily, getDirectors, getNode } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import {
+  type Bfd,
+  type BgpDomain,
+  isBgp,
+  isOspf,
+  type OspfDomain,
+  type RoutingDomain,
+  type VipAnnouncement,
+} from '../../core/model/routing-protocols.ts';
+import { getHostPrefix, parseDestination, toNetworkCidr } from '../../core/net/cidr.ts';
+import { renderLines } from '../../nodes/base/node-config.ts';
+import { type AnnouncementSource, getDomainVips, getNodeDomains, ospfRetransmitIntervalMs } from './domain.ts';
+
+/** The value of `timers connect`. FRR defaults to 10 s. */
+export const BGP_CONNECT_RETRY_SECONDS = 1;
+/** The maximum that Debian's FRR supports. */
+const MAX_ECMP_PATHS = 64;
+
+/** Returns the MED or OSPF cost with which a director announces a domain's VIPs. It is 0 unless it is a standby. */
+function getStandbyMetric({ standbyRanks }: RoutingDomain, { name }: LabNode): number {
+  return 100 * (standbyRanks?.[name] ?? 0);
+}
+
+/**
+ * Returns a router ID that is unique in the lab: a director's LIP (as in the DPVS tutorial), the node's first IPv4
+ * address, or an ID derived from its position in the node list.
+ */
+function getRouterId(lab: Lab, node: LabNode): string {
+  const address = node.interfaces
+    .flatMap((i) => i.addresses.map((a) => a.address))
+    .find((a) => getAddressFamily(a) === 4);
+  const lip = getDirectors(lab).includes(node)
+    ? node.lips.find((l) => getAddressFamily(l.address) === 4)?.address
+    : undefined;
+  const position = lab.nodes.indexOf(node) + 1;
+  return lip ?? address ?? `0.0.${position >> 8}.${position & 255}`;
+}
+
+/**
+ * Returns the sessions of a node in a domain: each director has one with each router on each of their links. `iface`
+ * is the local interface, `neighbour` the address at the other end, and `peer` its node.
+ */
+function getSessions<D extends RoutingDomain>(lab: Lab, node: LabNode, domain: D) {
+  const peers = (domain.members.includes(node.name) ? domain.routers : domain.members).map((n) => getNode(lab, n));
+  const getEndpoints = ({ interfaces }: LabNode, segment: string) =>
+    interfaces.flatMap((i) => {
+      const address = i.addresses.find((a) => getAddressFamily(a.address) === domain.family)?.address;
+      return i.segment === segment && address ? { iface: i.name, address } : [];
+    });
+  return domain.segments.flatMap((segment) =>
+    getEndpoints(node, segment).flatMap(({ iface, address: localAddress }) =>
+      peers.flatMap((peer) =>
+        getEndpoints(peer, segment).map(({ address: neighbour }) => ({ domain, iface, localAddress, neighbour, peer })),
+      ),
+    ),
+  );
+}
+
+/**
+ * Renders a director's BFD sessions as static bfdd peers. bgpd would recreate each session twice while it learns the
+ * address and interface. A router that responded to the first one would then refuse connections until its detection
+ * time expires, which takes several one-second intervals (RFC 5880 §6.8.3).
+ */
+function renderBfdPeers(lab: Lab, node: LabNode, domain: RoutingDomain): readonly string[] {
+  if (!domain.bfd || !domain.members.includes(node.name)) return [];
+  return getSessions(lab, node, domain).flatMap(({ iface, localAddress, neighbour }) => [
+    ` peer ${neighbour} local-address ${localAddress} interface ${iface}`,
+    `  profile ${domain.name}`,
+    ' exit',
+  ]);
+}
+
+function renderBfdProfile(name: string, { multiplier, intervalMs }: Bfd): readonly string[] {
+  return [
+    ` profile ${name}`,
+    `  detect-multiplier ${multiplier}`,
+    `  receive-interval ${intervalMs}`,
+    `  transmit-interval ${intervalMs}`,
+    ' exit',
+  ];
+}
+
+/** Renders the lab file's routes that BFD monitors. staticd installs each gateway while its session is up. */
+export function renderMonitoredRoutes(node: LabNode): readonly string[] {
+  return node.routes.flatMap(({ to, gateways = [], bfd }, i) => {
+    const target = parseDestination(to, 4);
+    if (!bfd || !target) return [];
+    const route = `${target.address.family === 4 ? 'ip' : 'ipv6'} route ${target.address.text}/${target.prefix}`;
+    const routes = gateways.map((gateway) => `${route} ${gateway} bfd profile route${i}`);
+    return ['bfd', ...renderBfdProfile(`route${i}`, bfd), 'exit', ...routes];
+  });
+}
+
+/** Renders bfdd.conf: one profile per domain that uses BFD, followed by the static peers. */
+export function renderBfdConf(lab: Lab, node: LabNode): string {
+  const domains = getNodeDomains(lab, node);
+  const profiles = domains.flatMap(({ name, bfd }) => (bfd ? renderBfdProfile(name, bfd) : []));
+  const peers = domains.flatMap((domain) => (isOspf(domain) ? [] : renderBfdPeers(lab, node, domain)));
+  return renderLines(['bfd', ...profiles, ...peers]);
+}
+
+function getLocalAs(node: LabNode, domain: BgpDomain): number {
+  return node.frr?.localAs ?? (domain.members.includes(node.name) ? domain.as : domain.peer);
+}
+
+/** Returns the blocks that enclose the statements for an address family of BGP. */
+function getFamilyBlocks(as: number, family: 4 | 6) {
+  return [`router bgp ${as}`, `address-family ipv${family} unicast`] as const;
+}
+
+/** Renders bgpd.conf with a session per neighbour. Each VIP is announced only while it is assigned to an interface. */
+export function renderBgpConf(lab: Lab, node: LabNode, announcements: readonly VipAnnouncement[]): string {
+  const domains = getNodeDomains(lab, node).filter(isBgp);
+  if (!domains[0]) return '';
+  const localAs = getLocalAs(node, domains[0]);
+  const sessions = domains.flatMap((domain) => getSessions(lab, node, domain));
+  const peerSystems = new Set(sessions.map(({ peer, domain }) => getLocalAs(peer, domain)));
+  const announced = domains.filter(({ members }) => members.includes(node.name));
+  const restartTimeMs = announced.find((domain) => domain.restartTimeMs)?.restartTimeMs;
+  // Routers are helpers by default. They keep stale routes only if the director says that it kept forwarding (RFC 4724 §4.2).
+  const restartOptions = restartTimeMs ? ['', ` restart-time ${restartTimeMs / 1000}`, ' preserve-fw-state'] : [];
+  const standby = announced.filter((domain) => getStandbyMetric(domain, node) > 0);
+  return renderLines([
+    // bgpd opens no session until this timer has expired, which takes 5 s by default.
+    ...(standby[0] ? ['bgp route-map delay-timer 1'] : []),
+    ...standby.flatMap((d) => [`route-map ${d.name} permit 10`, ` set metric ${getStandbyMetric(d, node)}`, 'exit']),
+    `router bgp ${localAs}`,
+    ` bgp router-id ${getRouterId(lab, node)}`,
+    ' bgp log-neighbor-changes',
+    // Labs have no route policies, which RFC 8212 requires by default.
+    ' no bgp ebgp-requires-policy',
+    ' no bgp default ipv4-unicast',
+    ' bgp network import-check',
+    ...(peerSystems.size > 1 ? [' bgp bestpath as-path multipath-relax'] : []),
+    ...restartOptions.map((option) => ` bgp graceful-restart${option}`),
+    ...sessions.flatMap(({ domain, neighbour, peer }) => {
+      const settings = [
+        `remote-as ${getLocalAs(peer, domain)}`,
+        `timers ${domain.keepaliveMs / 1000} ${domain.holdTimeMs / 1000}`,
+        `timers connect ${BGP_CONNECT_RETRY_SECONDS}`,
+        'advertisement-interval 0',
+        ...(domain.bfd && domain.routers.includes(node.name) ? [`bfd profile ${domain.name}`] : []),
+      ];
+      return settings.map((setting) => ` neighbor ${neighbour} ${setting}`);
+    }),
+    ...[...new Set(domains.map((d) => d.family))].flatMap((family) => {
+      const [router, block] = getFamilyBlocks(localAs, family);
+      const own = sessions.filter((s) => s.domain.family === family);
+      const mapped = own.filter((s) => standby.includes(s.domain));
+      const statements = announcements.filter((a) => a.parentBlocks[0] === router && a.parentBlocks[1] === block);
+      return [
+        ` ${block}`,
+        ...statements.map((a) => `  ${a.line}`),
+        ...own.map((s) => `  neighbor ${s.neighbour} activate`),
+        ...mapped.map((s) => `  neighbor ${s.neighbour} route-map ${s.domain.name} out`),
+        `  maximum-paths ${MAX_ECMP_PATHS}`,
+        `  maximum-paths ibgp ${MAX_ECMP_PATHS}`,
+        ' exit-address-family',
+      ];
+    }),
+  ]);
+}
+
+/** Returns the announcements for a domain's VIPs. Draining uses graceful shutdown (RFC 8326). */
+export function getBgpAnnouncements(lab: Lab, domain: BgpDomain, source: AnnouncementSource): VipAnnouncement[] {
+  const parentBlocks = getFamilyBlocks(domain.as, domain.family);
+  const drainCommands = [parentBlocks[0], 'bgp graceful-shutdown'];
+  const restoreCommands = [parentBlocks[0], 'no bgp graceful-shutdown'];
+  const networks = getDomainVips(lab, domain).map((vip) => `network ${vip}/${getHostPrefix(domain.family)}`);
+  const lines = source === 'routes' ? ['redistribute kernel'] : networks;
+  return lines.map((line) => ({ parentBlocks, drainCommands, restoreCommands, line }));
+}
+
+/** Reference bandwidth of link costs in Mbit/s, as in the DPVS tutorial. */
+const REFERENCE_BANDWIDTH_MBPS = 1000;
+
+/** How FRR's commands name OSPFv2 and OSPFv3 (RFC 5340): in the router's block, and in that of an interface. */
+const SYNTAX = {
+  4: { protocol: 'ospf', router: 'router ospf', prefix: 'ip ospf' },
+  6: { protocol: 'ospf6', router: 'router ospf6', prefix: 'ipv6 ospf6' },
+} as const;
+
+/**
+ * Renders ospfd.conf or ospf6d.conf, which is empty without such domains. OSPFv2 has network statements for the links
+ * and VIPs. In OSPFv3, each interface joins its area, and those that hold VIPs are passive.
+ */
+export function renderOspfConf(lab: Lab, node: LabNode, family: 4 | 6, announcements: readonly VipAnnouncement[]) {
+  const domains = getNodeDomains(lab, node).flatMap((d) => (isOspf(d) && d.family === family ? d : []));
+  if (domains.length === 0) return '';
+  const { protocol, router, prefix } = SYNTAX[family];
+  const links = domains.flatMap((domain) =>
+    node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((iface) => ({ domain, iface })),
+  );
+  const networks = links.flatMap(({ domain, iface }) =>
+    iface.addresses
+      .filter((a) => family === 4 && getAddressFamily(a.address) === 4)
+      .map((a) => ` network ${toNetworkCidr(a.address, a.prefix)} area ${domain.area}`),
+  );
+  const renderAnnouncements = (block: string) =>
+    announcements.filter((a) => a.parentBlocks[0] === block).map((a) => ` ${a.line}`);
+  const vipBlocks = new Set(announcements.flatMap((a) => (a.line.startsWith(`${prefix} `) ? a.parentBlocks : [])));
+  return renderLines([
+    ...links.flatMap(({ domain, iface }) => [
+      `interface ${iface.name}`,
+      ...(family === 6 ? [` ${prefix} area ${domain.area}`] : []),
+      ` ${prefix} hello-interval ${domain.helloIntervalMs / 1000}`,
+      ` ${prefix} dead-interval ${domain.deadIntervalMs / 1000}`,
+      ` ${prefix} retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
+      // A link with only two routers needs no designated router.
+      ` ${prefix} network ${domain.multiAccessSegments.includes(iface.segment) ? 'broadcast' : 'point-to-point'}`,
+      ...(domain.bfd && family === 4 ? [` ${prefix} bfd`] : []),
+      ...(domain.bfd ? [` ${prefix} bfd profile ${domain.name}`] : []),
+    ]),
+    ...[...vipBlocks].flatMap((block) => [block, ...renderAnnouncements(block), ` ${prefix} passive`]),
+    // The costs of a standby's VIP interfaces are the ones to restore after draining it.
+    ...announcements.flatMap(({ restoreCommands: [block = '', line = ''] }) =>
+      line.startsWith(`${prefix} cost`) ? [block, ` ${line}`] : [],
+    ),
+    router,
+    ` ${protocol} router-id ${getRouterId(lab, node)}`,
+    ' log-adjacency-changes',
+    ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
+    ...renderThrottleTimers(family, Math.min(...domains.map((o) => o.throttleMs))),
+    ...networks,
+    ...renderAnnouncements(router),
+  ]);
+}
+
+export function keepsDefaultOspfTimers(throttleMs: number): boolean {
+  return throttleMs >= 5000;
+}
+
+/**
+ * Renders the LSA and SPF throttle timers, unless FRR's default of five seconds applies. MinLSArrival is 0 because FRR
+ * was observed to send two updates 9 ms apart. The receiver would drop the second and wait for its retransmission.
+ */
+function renderThrottleTimers(family: 4 | 6, throttleMs: number): string[] {
+  const arrival = ' timers lsa min-arrival 0';
+  if (keepsDefaultOspfTimers(throttleMs)) return family === 6 ? [arrival] : [];
+  const lsa = family === 4 ? [` timers throttle lsa all ${throttleMs}`] : [];
+  return [...lsa, arrival, ` timers throttle spf 0 ${throttleMs} ${throttleMs}`];
+}
+
+/** The highest metric of a redistributed route (ospfd and ospf6d of FRR). */
+const MAX_METRIC = 'metric 16777214';
+/** The highest cost of a link. */
+const MAX_COST = 'cost 65535';
+
+/** Returns the announcements for a domain's VIPs. OSPFv3 is enabled per interface and announces its addresses. */
+export function getOspfAnnouncements(lab: Lab, domain: OspfDomain, node: LabNode, source: AnnouncementSource) {
+  const { router, prefix } = SYNTAX[domain.family];
+  const cost = getStandbyMetric(domain, node);
+  if (source === 'routes') {
+    // Metric type 1 includes the path cost, so routers prefer the nearest directors.
+    const statement = 'redistribute kernel metric-type 1';
+    const line = cost > 0 ? `${statement} metric ${cost}` : statement;
+    const drainCommands = [router, `${statement} ${MAX_METRIC}`];
+    return [{ parentBlocks: [router], line, drainCommands, restoreCommands: [router, line] }];
+  }
+  const links = node.interfaces.filter((i) => domain.segments.includes(i.segment)).map((i) => i.name);
+  return getDomainVips(lab, domain).flatMap((vip): VipAnnouncement | [] => {
+    const device = (domain.family === 6 && findSubnetLink(node, vip)?.name) || 'lo';
+    const block = `interface ${device}`;
+    const commands = {
+      drainCommands: [block, `${prefix} ${MAX_COST}`],
+      restoreCommands: [block, cost > 0 ? `${prefix} cost ${cost}` : `no ${prefix} ${MAX_COST}`],
+    };
+    if (domain.family === 4)
+      return { ...commands, parentBlocks: [router], line: `network ${vip}/32 area ${domain.area}` };
+    return links.includes(device) ? [] : { ...commands, parentBlocks: [block], line: `${prefix} area ${domain.area}` };
+  });
+}

@@ -1,0 +1,9 @@
+import type { ProxyProgram } from '../program.ts';
+import { isHaproxyConfig } from './read.ts';
+
+export const haproxy: ProxyProgram = {
+  name: 'haproxy',
+  role: 'proxy',
+  fileName: 'haproxy.cfg',
+  recognizes: isHaproxyConfig,
+};

@@ -1,0 +1,607 @@
+import { type ParseArgsConfig, parseArgs } from 'node:util';
+import { formatKniName } from '../../core/model/dpvs.ts';
+import { requireDefined } from '../../core/model/lookup.ts';
+import { modes } from '../../core/modes/index.ts';
+import { type Address, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { pluralize } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { stripShellComments } from '../../core/util/shell.ts';
+import { IMPORT_LIMITS } from '../common/files.ts';
+import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
+import { type ConfiguredAddress, readOption } from '../common/statements.ts';
+import { CUSTOM_BUILD_DRIVER } from '../drivers/index.ts';
+import { findModeByMethodName, getForwardingMethod } from '../drivers/methods.ts';
+import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
+import { stripConfigComment, tokenizeConfigLine } from '../keepalived/parser.ts';
+import { createEmptyConfig } from '../keepalived/read-director.ts';
+import { toDpvsOptions, toPortAddress, toSnatConfig } from '../keepalived/read-dpvs.ts';
+import {
+  type Endpoint,
+  explainUnresolvedMark,
+  type FirewallMark,
+  listMarkedEndpoints,
+} from '../keepalived/read-endpoints.ts';
+import {
+  LIMIT_TOO_LOW_REASON,
+  parseTunnelOptions,
+  readHashFlags,
+  toConnectionLimit,
+  toPrefixLength,
+} from '../keepalived/read-service.ts';
+
+/** One command of a script or transcript. */
+interface ScriptLine {
+  /** The line number, starting at 1. */
+  readonly line: number;
+  readonly text: string;
+}
+
+/** An assignment of a literal, which has spaces only if it is quoted. */
+const ASSIGNMENT = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(?:"([^"$`]*)"|'([^']*)'|([^"'\s$`]*))$/;
+const FOR_LOOP = /^for\s+(\w+)\s+in\s+(.*)$/;
+const LOOP_START = /^(for|while|until)\b/;
+const NUMBER_RANGE = /^(?:\{(\d+)\.\.(\d+)\}|\$\(seq (\d+) (\d+)\)|`seq (\d+) (\d+)`)$/;
+
+/** Returns the values of a `for` loop, or undefined if only a shell can tell. */
+function listLoopValues(words: string): readonly string[] | undefined {
+  const [first, last] = (NUMBER_RANGE.exec(words) ?? []).slice(1).flatMap((bound) => (bound ? Number(bound) : []));
+  if (first === undefined || last === undefined) return /^[\w\s.:/[\]-]+$/.test(words) ? words.split(/\s+/) : undefined;
+  const length = last - first + 1;
+  return length > IMPORT_LIMITS.range ? undefined : Array.from({ length }, (_, i) => String(first + i));
+}
+
+/** Returns the index of the `done` that ends the loop at `start`, or -1. */
+function findLoopEnd(lines: readonly ScriptLine[], start: number): number {
+  let depth = 0;
+  for (let i = start; i < lines.length; i++) {
+    const text = lines[i]?.text ?? '';
+    depth += Number(LOOP_START.test(text)) - Number(/^done\b/.test(text));
+    if (depth === 0) return i;
+  }
+  return -1;
+}
+
+/** Expands the variables and `for` loops that have literal values, and drops their assignments. */
+function expandScript(script: readonly ScriptLine[]): readonly ScriptLine[] {
+  const values = new Map<string, string>();
+  const commands: ScriptLine[] = [];
+  let remainingLines: number = IMPORT_LIMITS.lines;
+  const substitute = (text: string) =>
+    text.replace(/\$(?:(\w+)|\{(\w+)\})/g, (match, a, b) => values.get(a ?? b) ?? match).slice(0, IMPORT_LIMITS.line);
+  const expand = (lines: readonly ScriptLine[], depth: number) => {
+    for (let i = 0; i < lines.length; i++) {
+      const { line = 0, text: original = '' } = lines[i] ?? {};
+      const text = substitute(original);
+      const [, name, ...value] = ASSIGNMENT.exec(text) ?? [];
+      const [, variable = '', words = ''] = FOR_LOOP.exec(text) ?? [];
+      const items = depth < IMPORT_LIMITS.depth && remainingLines > 0 ? listLoopValues(words) : undefined;
+      const end = items ? findLoopEnd(lines, i) : -1;
+      if (name !== undefined) values.set(name, value.join(''));
+      else if (items && end > i && remainingLines >= items.length * (end - i)) {
+        remainingLines -= items.length * (end - i);
+        for (const item of items) {
+          values.set(variable, item);
+          expand(lines.slice(i + 1, end), depth + 1);
+        }
+        i = end;
+      } else {
+        values.delete(variable || (/^(\w+)=/.exec(text)?.[1] ?? ''));
+        // Searching for the end of each further loop would take quadratic time.
+        if (items) remainingLines = 0;
+        commands.push({ line, text });
+      }
+    }
+  };
+  const withoutDo = script.map(({ line, text }) => ({ line, text: text.replace(/^do\b\s*/, '') }));
+  expand(withoutDo, 0);
+  return commands;
+}
+
+/** A shell prompt in a pasted transcript. */
+const PROMPT = /^(?:(?:\[[^\]]*\]|[\w-]+@[\w.-]+(?::\S*)?)\s?)?[$#]\s?/;
+/** A line that no transcript has. In a script, `#` starts a comment instead of being root's prompt. */
+const SCRIPT_LINE = /^[ \t]*(?:#!|(?:\S*\/)?(?:ipvsadm|dpip) |-[Aa]|\w+=\S*(?:ipvsadm|dpip))/m;
+const SUDO = /^sudo\s+(?:-\S+\s+)*/;
+/** The rows of `ipvsadm -Ln`: a service with its scheduler and flags, and a real server with its method and weight. */
+const SERVICE = /^(TCP|UDP|SCTP|FWM)\s+(\S+)(\s+IPv6)?\s+([a-z]+)\b(.*)$/;
+const SERVER = /^->\s+(\S+)\s+([A-Z]\w+)\s+(\d+)\s/;
+const LINE_OPTIONS: Readonly<Record<string, string>> = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service', FWM: '-f' };
+
+/**
+ * Converts text to ipvsadm commands by stripping prompts, expanding variables and loops and translating `ipvsadm -Ln`
+ * rows. Assignments and headers are dropped.
+ */
+function normalizeRuleLines(text: string): readonly ScriptLine[] {
+  let service = '';
+  return expandScript(splitCommands(text)).flatMap(({ line, text: command }) => {
+    if (/^(IP Virtual Server version |Prot LocalAddress|-> RemoteAddress|#!)/.test(command)) return [];
+    const [, protocol, endpoint, ipv6, scheduler, flags = ''] = SERVICE.exec(command) ?? [];
+    if (protocol !== undefined) {
+      service = `${LINE_OPTIONS[protocol]} ${endpoint}${ipv6 ? ' -6' : ''}`;
+      return [{ line, text: `-A ${service} -s ${scheduler}${toServiceOptions(flags)}` }];
+    }
+    const [, address, method, weight] = SERVER.exec(`${command} `) ?? [];
+    const mode = findModeByMethodName(method ?? '');
+    const option = mode ? getForwardingMethod(modes[mode].forwardingPath).longOption : '';
+    if (address !== undefined) return [{ line, text: `-a ${service} -r ${address} ${option} -w ${weight}` }];
+    return [{ line, text: command }];
+  });
+}
+
+/** Returns whether a shell can run the text, unlike a transcript with prompts or the output of ipvsadm. */
+function isShellScript(text: string): boolean {
+  return /^[ \t]*(?:\S*\/)?(?:ipvsadm|dpip) /m.test(text) || text.startsWith('#!');
+}
+
+/** Splits a script or a transcript into commands, without prompts and `sudo`. */
+function splitCommands(text: string): readonly ScriptLine[] {
+  const isScript = SCRIPT_LINE.test(text);
+  const commands: ScriptLine[] = [];
+  let continued: ScriptLine | undefined;
+  const lines = text.split('\n').map((line) => line.trim());
+  for (const [index, raw] of lines.entries()) {
+    if (isScript && raw.startsWith('#')) continue;
+    const { line, text: start } = continued ?? { line: index + 1, text: '' };
+    const hasPrompt = !continued && !(isScript && /^\$[\w{]/.test(raw));
+    const joined = stripShellComments(start + (hasPrompt ? raw.replace(PROMPT, '') : raw));
+    continued = joined.endsWith('\\') ? { line, text: `${joined.slice(0, -1)} ` } : undefined;
+    if (!continued)
+      commands.push(...joined.split(/&&|;/).map((part) => ({ line, text: part.trim().replace(SUDO, '') })));
+  }
+  return commands;
+}
+
+/** Converts the flags at the end of a service row to ipvsadm options. */
+function toServiceOptions(text: string): string {
+  const [, seconds] = /\bpersistent (\d+)/.exec(text) ?? [];
+  const [, mask] = /\bmask (\S+)/.exec(text) ?? [];
+  const [, flags] = /\(([\w,-]+)\)/.exec(text) ?? [];
+  const options = [seconds && ` -p ${seconds}`, mask && ` -M ${mask}`, flags && ` -b ${flags}`];
+  return `${options.join('')}${/\bops\b/.test(text) ? ' -o' : ''}`;
+}
+
+const flag = (short: string) => ({ type: 'boolean', short }) as const;
+const value = (short: string) => ({ type: 'string', short }) as const;
+
+/** The options of ipvsadm that only DPVS has. */
+const DPVS_OPTIONS = {
+  fullnat: flag('b'),
+  snat: flag('J'),
+  match: value('H'),
+  'add-laddr': flag('P'),
+  'del-laddr': flag('Q'),
+  laddr: value('z'),
+  ifname: value('F'),
+  'add-blklst': flag('U'),
+  'del-blklst': flag('V'),
+  blklst: value('k'),
+  'add-whtlst': flag('O'),
+  'del-whtlst': flag('Y'),
+  whtlst: value('2'),
+  synproxy: value('j'),
+  'conn-timeout': { type: 'string' },
+  'proxy-protocol': { type: 'string' },
+  'dest-check': { type: 'string' },
+  'expire-quiescent': { type: 'boolean' },
+  'hash-target': { type: 'string' },
+  quic: { type: 'boolean' },
+} as const satisfies ParseArgsConfig['options'];
+
+/** The options of ipvsadm(8) that build a table. */
+const OPTIONS = {
+  ...DPVS_OPTIONS,
+  'add-service': flag('A'),
+  'edit-service': flag('E'),
+  'delete-service': flag('D'),
+  'add-server': flag('a'),
+  'edit-server': flag('e'),
+  'delete-server': flag('d'),
+  clear: flag('C'),
+  'tcp-service': value('t'),
+  'udp-service': value('u'),
+  'sctp-service': { type: 'string' },
+  'fwmark-service': value('f'),
+  ipv6: flag('6'),
+  scheduler: value('s'),
+  'sched-flags': { type: 'string' },
+  persistent: value('p'),
+  netmask: value('M'),
+  pe: { type: 'string' },
+  ops: flag('o'),
+  'real-server': value('r'),
+  gatewaying: flag('g'),
+  ipip: flag('i'),
+  masquerading: flag('m'),
+  weight: value('w'),
+  'u-threshold': value('x'),
+  'l-threshold': value('y'),
+  'tun-type': { type: 'string' },
+  'tun-port': { type: 'string' },
+} as const satisfies ParseArgsConfig['options'];
+
+/** The options of one ipvsadm command, by long name. An option without a value is the empty string. */
+type RuleOptions = Readonly<Partial<Record<keyof typeof OPTIONS | 'tun-csum' | 'tun-remcsum', string>>>;
+
+/** The timeout of `-p` without a value (IPVS_SVC_PERSISTENT_TIMEOUT). */
+const DEFAULT_PERSISTENCE_SECONDS = '360';
+
+/** Parses the arguments of ipvsadm in all of their forms: `-At VIP`, `-w3`, `-w=3`, `--weight=3` and `--weight 3`. */
+function parseRuleOptions(words: readonly string[]): RuleOptions {
+  // parseArgs has no optional values.
+  const args = words.flatMap((word, i) =>
+    /^(-[AE6o]*p|--persistent)$/.test(word) && (words[i + 1] ?? '-').startsWith('-')
+      ? [word, DEFAULT_PERSISTENCE_SECONDS]
+      : word,
+  );
+  const parse = (options: ParseArgsConfig['options']) => parseArgs({ args, options, strict: false }).values;
+  // For a real server, -b is DPVS's forwarding method. For a service, it has the scheduler flags of kernel LVS.
+  const asServer = parse(OPTIONS);
+  const values =
+    'real-server' in asServer
+      ? asServer
+      : parse({ ...OPTIONS, fullnat: { type: 'boolean' }, 'sched-flags': value('b') });
+  return Object.fromEntries(
+    Object.entries(values).map(([name, text]) => [name, typeof text === 'string' ? text.replace(/^=/, '') : '']),
+  );
+}
+
+function usesDpvsOption(options: RuleOptions): boolean {
+  return Object.keys(options).some((name) => name in DPVS_OPTIONS);
+}
+
+/** Long options that change nothing in a lab's model. */
+const IGNORED_OPTIONS = /^(tun-(no|rem)?csum|numeric)$/;
+
+/** Returns why ipvsadm would refuse the options of a command that adds or edits something, if it would. */
+function findUsageError(options: RuleOptions): string | undefined {
+  const names = Object.keys(options);
+  if (!names.some((name) => /^(add|edit)-(service|server)$/.test(name))) return undefined;
+  const unknown = names.find((name) => name.length > 1 && !(name in OPTIONS) && !IGNORED_OPTIONS.test(name));
+  if (unknown !== undefined) return `ipvsadm has no option --${unknown}; see ipvsadm(8)`;
+  const methods = names.filter((name) => ['gatewaying', 'ipip', 'masquerading'].includes(name));
+  return methods.length > 1 ? 'ipvsadm accepts only one of -g, -i and -m' : undefined;
+}
+
+/** The names in services(5) of ports that are commonly balanced. ipvsadm accepts them in place of numbers. */
+const PORTS: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    ftp: 21,
+    ssh: 22,
+    telnet: 23,
+    smtp: 25,
+    domain: 53,
+    http: 80,
+    www: 80,
+    pop3: 110,
+    ntp: 123,
+    imap: 143,
+    imap2: 143,
+    ldap: 389,
+    https: 443,
+    syslog: 514,
+    submission: 587,
+    ldaps: 636,
+    imaps: 993,
+    pop3s: 995,
+    radius: 1812,
+    nfs: 2049,
+    mysql: 3306,
+    sip: 5060,
+    postgres: 5432,
+    postgresql: 5432,
+    amqp: 5672,
+    redis: 6379,
+    'http-alt': 8080,
+    webcache: 8080,
+  }),
+);
+
+/** Turns `10.0.0.1:http` into `10.0.0.1:80`. Returns any other text unchanged. */
+function resolvePortName(endpoint: string): string {
+  return endpoint.replace(/(?<=:)[\w-]+$/, (name) => String(PORTS.get(name) ?? name));
+}
+
+/** Returns the words after `dpip`, without flags, or undefined for another command. */
+function parseDpipCommand(command: string): readonly string[] | undefined {
+  const [program = '', ...words] = command.replaceAll(/["']/g, '').split(/\s+/);
+  return /(^|\/)dpip$/.test(program) ? words.filter((word) => !word.startsWith('-')) : undefined;
+}
+
+/** Reads what the dpip commands of a script set up. `networks` are directly connected, and `ipsets` has each one's entries. */
+function readDpipCommands(commands: readonly Rule[]) {
+  const addresses: ConfiguredAddress[] = [];
+  const networks: ConfiguredAddress[] = [];
+  const gateways: Address[] = [];
+  const ipsets = new Map<string, string[]>();
+  for (const { text, location } of commands) {
+    const [object, action, target = '', ...words] = parseDpipCommand(text) ?? [];
+    if (action !== 'add') continue;
+    const getValue = (keyword: string) => readOption(words, keyword) ?? '';
+    const subnet = parseSubnet(target);
+    const address = subnet?.address ?? parseAddress(target);
+    const gateway = parseAddress(getValue('via'));
+    const onPort = (value: Address, prefix?: number) =>
+      toPortAddress(value, formatKniName(getValue('dev')), location, prefix);
+    const member = words.includes('nomatch') ? words.join(' ') : (words[0] ?? '');
+    if (object === 'ipset') ipsets.set(target, [...(ipsets.get(target) ?? []), member]);
+    else if (object === 'addr' && address) addresses.push(onPort(address, subnet?.prefix));
+    else if (object === 'route' && gateway) {
+      gateways.push(gateway);
+      networks.push(onPort(gateway));
+    } else if (object === 'route' && address) networks.push(onPort(address, subnet?.prefix));
+  }
+  return { addresses, networks, gateways, ipsets };
+}
+
+/** The arguments of an ipvsadm command, in a script or in `ipvsadm-save` output. */
+const COMMAND = /^(?:\S*ipvsadm\s+)?(-.*)$/;
+/** ipvsadm(8) defaults to direct routing (-g). */
+const DEFAULT_MODE = requireDefined(findModeByMethodName('-g'), 'mode of ipvsadm -g');
+const SERVICE_OPTIONS = [
+  ['tcp', 'tcp-service'],
+  ['udp', 'udp-service'],
+  ['sctp', 'sctp-service'],
+  ['mark', 'fwmark-service'],
+  ['match', 'match'],
+] as const;
+
+/** An ipvsadm command. `service` is the value of `-t`, `-u` or `-f`. */
+interface Rule {
+  readonly text: string;
+  readonly location: ConfigLocation;
+  readonly options: RuleOptions;
+  readonly service: { readonly protocol: string; readonly target: string } | undefined;
+}
+
+/** The last rules for a service and for each of its real servers. */
+interface TableEntry {
+  rule: Rule;
+  readonly servers: Map<string, Rule>;
+  /** The rules that added its LIPs and the entries of its access lists, by option and value. */
+  readonly lists: Map<string, Rule>;
+}
+
+/** The DPVS options that name a LIP, a denied client and an allowed one. */
+const LIST_OPTIONS = ['laddr', 'blklst', 'whtlst'] as const;
+
+function parseRules(file: string, text: string): readonly Rule[] {
+  return normalizeRuleLines(text).flatMap(({ line, text: command }) => {
+    const code = stripConfigComment(command).trim();
+    const { tokens } = tokenizeConfigLine(COMMAND.exec(code)?.[1] ?? '');
+    const options = parseRuleOptions(tokens.flatMap((t) => ('word' in t ? t.word : [])));
+    const [service] = SERVICE_OPTIONS.flatMap(([protocol, name]) => {
+      const target = options[name];
+      return target === undefined ? [] : { protocol, target: resolvePortName(target) };
+    });
+    return code === '' ? [] : { text: code, location: { file, line }, options, service };
+  });
+}
+
+/** Distinguishes ipvsadm rules from a keepalived.conf. */
+export function containsIpvsadmRules(text: string): boolean {
+  const rules = parseRules('', text.split('\n', 200).join('\n'));
+  return (
+    rules.some((rule) => rule.service) &&
+    !rules.some((r) => /^(virtual_server|vrrp_instance|global_defs)\b/.test(r.text))
+  );
+}
+
+/**
+ * Reads a director from `ipvsadm-save -n`, `ipvsadm -Sn` or `ipvsadm -Ln` output, or from a list or script of ipvsadm
+ * commands.
+ */
+export function readIpvsadmRules(
+  file: string,
+  text: string,
+  marks: readonly FirewallMark[],
+  notes: ImportNotes,
+): DirectorConfig {
+  const rules = parseRules(file, text);
+  const needsDpvs = rules.some((rule) => usesDpvsOption(rule.options) || parseDpipCommand(rule.text));
+  // A transcript runs without its prompts and output. The output of ipvsadm-save has no commands.
+  const commands = rules.filter((rule) => /^(\S*\/)?(ipvsadm|dpip) /.test(rule.text));
+  const script = needsDpvs && (isShellScript(text) ? text : joinCommands(commands));
+  const isRun = Boolean(script);
+  const table = new Map<string, TableEntry>();
+  // An init script removes the table again in its `stop` branch.
+  const hasStopBranch = /^\s*(function\s+)?["']?\w*stop\w*["']?\s*[(){|]/m.test(text);
+  for (const rule of rules) {
+    const usageError = findUsageError(rule.options);
+    if (usageError !== undefined) notes.addError(rule.location, usageError);
+    const error =
+      hasStopBranch && isDeletion(rule) ? 'deletions in an init script are ignored' : applyRule(table, rule, needsDpvs);
+    if (error !== undefined) notes.warn(rule.location, `${rule.text}: ${error}`);
+  }
+  const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isRun);
+  const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
+  if (first)
+    notes.warn(first.location, `ignored "${first.text.slice(0, 60)}"${subject} not add a service or real server`);
+  const { addresses, networks, gateways, ipsets } = readDpipCommands(rules);
+  const isSnat = ({ rule }: TableEntry) => rule.service?.protocol === 'match';
+  const entries = [...table.values()];
+  const services = entries
+    .filter((entry) => !isSnat(entry))
+    .flatMap((entry) => readServices(entry, marks, ipsets, notes));
+  const lips = entries.flatMap(readLips);
+  const isVip = ({ address }: ConfiguredAddress) => services.some(({ vip }) => vip.text === address.text);
+  return {
+    ...createEmptyConfig(file),
+    services,
+    staticAddresses: addresses.filter((address) => !isVip(address)),
+    gateways,
+    lips: uniqueBy(lips, ({ address }) => address.text).map(({ address }) => address),
+    portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
+    snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
+    script: script || undefined,
+    driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
+  };
+}
+
+/** Joins commands to a script in which each keeps its line number, so that messages about the script fit the user's file. */
+function joinCommands(commands: readonly Rule[]): string {
+  const lines: string[] = [];
+  for (const { text, location } of commands) lines[Math.max(lines.length, location.line - 1)] = text;
+  return Array.from(lines, (line = '') => `${line}\n`).join('');
+}
+
+function readLips({ lists }: TableEntry): readonly ConfiguredAddress[] {
+  return [...lists.values()].flatMap(({ options: { laddr = '', ifname = 'dpdk0' }, location }) => {
+    const address = parseEndpoint(laddr)?.address;
+    return address ? toPortAddress(address, formatKniName(ifname), location) : [];
+  });
+}
+
+function readSnat({ rule, servers }: TableEntry, notes: ImportNotes) {
+  const fields = new Map((rule.options.match ?? '').split(',').map((field) => field.split('=') as [string, string]));
+  const targets = [...servers.values()].map((server) => parseServerEndpoint(server, 0)?.address.text ?? '');
+  return toSnatConfig((key) => fields.get(key), targets, rule.location, notes);
+}
+
+/** Reads the DPVS options of a service, and finds an option or access list that a lab file cannot state. */
+function readDpvsOptions({ rule: { options, service, location }, lists }: TableEntry, ipsets: Map<string, string[]>) {
+  const readList = (name: 'blklst' | 'whtlst') =>
+    [...lists.values()]
+      .flatMap((rule) => rule.options[name] ?? [])
+      .flatMap((entry) => (entry.startsWith('ipset:') ? (ipsets.get(entry.slice('ipset:'.length)) ?? []) : entry));
+  const stated = { ...options, protocol: service?.protocol };
+  const { dpvs, importBlocker } = toDpvsOptions(location, stated, readList('blklst'), readList('whtlst'));
+  const blockers = [...lists.values()].flatMap(({ options, location }) => {
+    const [, name] = /^ipset:(.*)/.exec(options.blklst ?? options.whtlst ?? '') ?? [];
+    if (name === undefined || ipsets.get(name)?.every((entry) => parseSubnet(entry) ?? parseAddress(entry))) return [];
+    return { location, text: `this file does not define the ipset ${name} as a list of addresses and subnets` };
+  });
+  const { 'dest-check': check = 'default' } = options;
+  if (!['default', 'disable'].includes(check))
+    blockers.push({ location, text: `the lab tests --dest-check default, not ${check}` });
+  return { dpvs, importBlocker: blockers[0] ?? importBlocker };
+}
+
+/** Unlike that of kernel LVS, DPVS's `ipvsadm -E` keeps the options that it does not name, except for two. */
+function mergeDpvsEdit({ options: { 'conn-timeout': _, 'proxy-protocol': __, ...kept } }: Rule, edit: Rule): Rule {
+  return { ...edit, options: { ...kept, ...edit.options } };
+}
+
+function isDeletion({ options }: Rule): boolean {
+  return ['clear', 'delete-service', 'delete-server'].some((name) => name in options);
+}
+
+/** Changes the table as ipvsadm would, and returns the error if it would refuse. */
+function applyRule(table: Map<string, TableEntry>, rule: Rule, isDpvs: boolean): string | undefined {
+  const { options, service } = rule;
+  if ('clear' in options) table.clear();
+  if (!service) return undefined;
+  const variable = Object.values(options).find((value) => value.includes('$'));
+  if (variable !== undefined) return `the value of ${variable} is not known`;
+  const key = `${service.protocol} ${service.target}${service.protocol === 'mark' && 'ipv6' in options ? ' IPv6' : ''}`;
+  const entry = table.get(key);
+  if ('add-service' in options) {
+    if (entry) return 'the service already exists';
+    table.set(key, { rule, servers: new Map(), lists: new Map() });
+  } else if (!entry) return 'there is no such service';
+  else if ('delete-service' in options) table.delete(key);
+  else if ('edit-service' in options) entry.rule = isDpvs ? mergeDpvsEdit(entry.rule, rule) : rule;
+  else if (options['real-server'] !== undefined) {
+    const endpoint = parseServerEndpoint(rule, parseEndpoint(service.target)?.port ?? 0);
+    if (!endpoint) return 'the real server is not an IP address';
+    const serverKey = `${endpoint.address.text} ${endpoint.port}`;
+    if (entry.servers.has(serverKey) === 'add-server' in options)
+      return entry.servers.has(serverKey) ? 'the real server already exists' : 'there is no such real server';
+    if ('delete-server' in options) entry.servers.delete(serverKey);
+    else entry.servers.set(serverKey, rule);
+  } else
+    for (const name of LIST_OPTIONS)
+      if (`add-${name}` in options) entry.lists.set(`${name} ${options[name]}`, rule);
+      else entry.lists.delete(`${name} ${options[name]}`);
+  return undefined;
+}
+
+function parseEndpoint(text: string): { readonly address: Address; readonly port: number } | undefined {
+  const [, ipv6, ipv4, port] = /^(?:\[([^\]]+)\]|([^:]+)|[0-9a-f:]+)(?::(\d+))?$/i.exec(text) ?? [];
+  const address = parseAddress(ipv6 ?? ipv4 ?? text);
+  return address && { address, port: Number(port ?? 0) };
+}
+
+function readMode({ options }: Rule) {
+  return Object.keys(options).flatMap((name) => findModeByMethodName(`--${name}`) ?? [])[0] ?? DEFAULT_MODE;
+}
+
+/** Returns a real server as the table lists it. In a mode that does not map ports, it has the service's port. */
+function parseServerEndpoint(rule: Rule, servicePort: number) {
+  const endpoint = parseEndpoint(resolvePortName(rule.options['real-server'] ?? ''));
+  if (!endpoint) return undefined;
+  const port = modes[readMode(rule)].mapsPorts || isDeletion(rule) ? endpoint.port || servicePort : servicePort;
+  return { address: endpoint.address, port, declaredPort: endpoint.port };
+}
+
+/** Returns a service's address and port, or the endpoints that its firewall mark covers. */
+function listEndpoints({ service, options }: Rule, marks: readonly FirewallMark[]): readonly Endpoint[] {
+  const { target = '', protocol = '' } = service ?? {};
+  if (protocol === 'mark') {
+    const ownFamily = marks.filter(({ vip }) => (vip.family === 6) === 'ipv6' in options);
+    return listMarkedEndpoints(ownFamily, Number(target));
+  }
+  const endpoint = parseEndpoint(target);
+  return endpoint ? [{ vip: endpoint.address, port: endpoint.port, protocol, mark: undefined }] : [];
+}
+
+/** Reads a table entry as one service for each of its endpoints. */
+function readServices(
+  entry: TableEntry,
+  marks: readonly FirewallMark[],
+  ipsets: Map<string, string[]>,
+  notes: ImportNotes,
+): readonly VirtualServerConfig[] {
+  const { rule, servers } = entry;
+  const { options, location, service } = rule;
+  const endpoints = listEndpoints(rule, marks);
+  if (endpoints.length === 0) {
+    const markReason = explainUnresolvedMark(marks, Number(service?.target));
+    const reason =
+      service?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
+    notes.warn(location, `${rule.text} was not imported: ${reason}`);
+  }
+  if (options.pe !== undefined)
+    notes.warn(location, '--pe was not imported: the lab identifies connections by address');
+  const { scheduler = 'wlc', persistent, netmask } = options;
+  return endpoints.map((endpoint) => {
+    const realServers = [...servers.values()].map((server) => readRealServer(server, endpoint.port, notes));
+    return {
+      location,
+      ...endpoint,
+      // IPVS stores the method per real server.
+      mode: realServers[0]?.mode ?? DEFAULT_MODE,
+      scheduler,
+      ...readHashFlags(scheduler, options['sched-flags']?.split(',') ?? []),
+      persistence: persistent ? { timeoutMs: 1000 * Number(persistent), mask: toPrefixLength(netmask) } : undefined,
+      ops: 'ops' in options,
+      ...readDpvsOptions(entry, ipsets),
+      lips: readLips(entry).map(({ address }) => address),
+      realServers,
+      intervalMs: 0,
+      alpha: false,
+      omega: false,
+    };
+  });
+}
+
+function readRealServer(rule: Rule, servicePort: number, notes: ImportNotes): RealServerConfig {
+  const { options, location } = rule;
+  const endpoint = requireDefined(parseServerEndpoint(rule, servicePort), 'real server');
+  const mode = readMode(rule);
+  const text = `${mode.toUpperCase()} does not rewrite ports, so ipvsadm replaces port ${endpoint.declaredPort} with ${endpoint.port} (mapped-port)`;
+  if (![0, endpoint.port].includes(endpoint.declaredPort)) notes.remark(location, text);
+  const upper = Number(options['u-threshold'] ?? 0);
+  const limit = toConnectionLimit(upper, Number(options['l-threshold'] ?? 0));
+  if (upper && !limit) notes.warn(location, `-x ${upper} was not imported: ${LIMIT_TOO_LOW_REASON}`);
+  const checksum = ['csum', 'remcsum'].find((name) => `tun-${name}` in options);
+  return {
+    ...endpoint,
+    statement: { tokens: [], location },
+    weight: Number(options.weight ?? 1),
+    limit,
+    inhibit: false,
+    checkers: [],
+    tunnel: parseTunnelOptions(options['tun-type'], options['tun-port'], checksum),
+    mode,
+  };
+}

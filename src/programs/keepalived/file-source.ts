@@ -1,0 +1,70 @@
+import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
+import { fail, ok, type Result } from '../../core/errors/result.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { compileGlob, expandGlob, readConfigFile, resolveConfigFolder, WILDCARD } from '../common/files.ts';
+import { toDisplayPath } from '../common/notes.ts';
+import { KEEPALIVED_CONF } from './conf.ts';
+
+/** keepalived's configuration folder on the original machine. It maps to the folder of the imported file. */
+export const KEEPALIVED_CONF_DIR = '/etc/keepalived';
+
+/** A configuration file's path on this machine and on the original machine. */
+export interface ConfigFilePath {
+  readonly localPath: string;
+  readonly originalPath: string;
+}
+
+/** Provides the files that a configuration includes. */
+export interface ConfigFileSource {
+  /** Returns the files matching an original path, in shell order. The last component may contain wildcards. */
+  find(path: string): readonly ConfigFilePath[];
+  /** Reads a file. The error is phrased to follow the file name, as in "does not exist". */
+  read(file: ConfigFilePath): Result<Buffer, string>;
+  /** Explains why `find` matched nothing and how to fix it. */
+  describeMissing(path: string): string;
+}
+
+/** Reads from the folder of the main configuration file, or from anywhere with `allowOutside`. */
+export function createDiskFileSource(main: string, allowOutside: boolean): ConfigFileSource {
+  const folder = resolveConfigFolder(main);
+  const toLocalPath = (path: string) =>
+    path.startsWith(`${KEEPALIVED_CONF_DIR}/`) ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1)) : path;
+  return {
+    find: (path) =>
+      expandGlob(toLocalPath(path)).map((localPath) => ({
+        localPath,
+        originalPath: WILDCARD.test(basename(path)) ? join(dirname(path), basename(localPath)) : path,
+      })),
+    read: ({ localPath }) => {
+      const result = readConfigFile(localPath, allowOutside ? undefined : folder);
+      if (result.ok) return ok(result.value.bytes);
+      const isOutside = result.error.startsWith('is outside the lab');
+      return isOutside ? fail('is outside the configuration folder; use --allow-outside to permit this') : result;
+    },
+    describeMissing: (path) => `file not found at ${toDisplayPath(toLocalPath(path))}; copy it there to import it`,
+  };
+}
+
+/** Reads from a director's custom keepalived.conf and `files`. `folder` contains the lab file. */
+export function createNodeFileSource(
+  { keepalived, files }: Pick<LabNode, 'keepalived' | 'files'>,
+  folder: string,
+): ConfigFileSource {
+  const nodeFiles: typeof files = { ...files, ...(keepalived && { [KEEPALIVED_CONF]: keepalived }) };
+  return {
+    find: (path) => {
+      const pattern = compileGlob(basename(path));
+      const matches = (other: string) => dirname(other) === dirname(path) && pattern?.test(basename(other));
+      return Object.entries(nodeFiles).flatMap(([originalPath, file]) => {
+        const localPath = isAbsolute(file.path) ? file.path : join(folder, file.path);
+        return originalPath === path || matches(originalPath) ? { originalPath, localPath } : [];
+      });
+    },
+    read: ({ originalPath }) => {
+      const file = Object.hasOwn(nodeFiles, originalPath) ? nodeFiles[originalPath] : undefined;
+      if (file?.external) return fail('is too large for a configuration file');
+      return file ? ok(Buffer.from(file.base64, 'base64')) : fail('does not exist');
+    },
+    describeMissing: (path) => `the lab does not provide ${path} to the node`,
+  };
+}

@@ -1,0 +1,135 @@
+import {
+  type Address,
+  formatAddress,
+  getHostPrefix,
+  parseAddress,
+  parseSubnet,
+  toNetwork,
+} from '../../core/net/cidr.ts';
+import { describeImportLimit, IMPORT_LIMITS } from '../common/files.ts';
+import type { ImportNotes } from '../common/notes.ts';
+import { type Block, type ConfigStatement, findStatements, listChildren, readStringArg } from '../common/statements.ts';
+import type { AddressRange, VirtualServerConfig } from './config-model.ts';
+
+/** A firewall rule that marks packets to an address. */
+export interface FirewallMark {
+  readonly mark: number;
+  readonly vip: Address;
+  /** Undefined if the rule marks packets to all ports. */
+  readonly port: number | undefined;
+  /** Undefined if the rule marks packets of all protocols. */
+  readonly protocol: string | undefined;
+}
+
+/** Returns a placeholder rule, with which a mark's service can be read although its address is unknown. */
+export function markAnyAddress(mark: number, port: number | undefined): FirewallMark {
+  return { mark, vip: { text: '0.0.0.0', value: 0n, family: 4 }, port, protocol: undefined };
+}
+
+/** What a virtual server matches. With `mark`, that comes from a firewall rule. */
+export type Endpoint = Pick<VirtualServerConfig, 'vip' | 'port' | 'mark' | 'protocol'>;
+
+/** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
+const DEFAULT_PROTOCOL = 'udp';
+
+/** Returns the endpoints of a mark. Those of the service, `defaults`, apply where a rule matches all ports or protocols. */
+export function listMarkedEndpoints(
+  marks: readonly FirewallMark[],
+  mark: number,
+  defaults: Partial<Pick<FirewallMark, 'port' | 'protocol'>> = {},
+): readonly Endpoint[] {
+  return marks
+    .filter((m) => m.mark === mark)
+    .flatMap(({ vip, port = defaults.port, protocol = defaults.protocol ?? 'tcp' }) =>
+      port === undefined ? [] : { vip, port, mark, protocol },
+    );
+}
+
+/** Explains why a mark has no endpoints. */
+export function explainUnresolvedMark(marks: readonly FirewallMark[], mark: number): string {
+  return marks.some((m) => m.mark === mark)
+    ? 'the firewall marks packets to all ports, and no real server or health check specifies a port'
+    : 'its address and port are defined only by firewall rules; add the output of iptables-save or nft list ruleset to the --facts folder (rules that match only some clients are ignored)';
+}
+
+/** What a virtual server can refer to, and where its reader reports. */
+export type ServiceScope = {
+  readonly tree: Block;
+  readonly marks: readonly FirewallMark[];
+  readonly notes: ImportNotes;
+};
+
+/** Returns the endpoints of a virtual server: its own, or those of its group or firewall mark. */
+export function readEndpoints(statement: ConfigStatement, { tree, marks, notes }: ServiceScope): readonly Endpoint[] {
+  const { tokens, location, block = [] } = statement;
+  const [, first, name = ''] = tokens;
+  if (first === 'match') return []; // see readDpvsNetwork
+  const group = findStatements(tree, 'virtual_server_group').findLast((g) => (g.tokens[1] ?? '') === name);
+  if (first === 'group' && !group)
+    notes.warn(location, `virtual_server_group "${name}" is not defined; the service was not imported`);
+  const protocol = readStringArg(block, 'protocol')?.toLowerCase();
+  const entries = first === 'group' ? (group?.block ?? []) : [{ tokens: tokens.slice(1), location }];
+  return entries.flatMap((entry) => {
+    if (entry.tokens[0] !== 'fwmark') return parseEndpoints(entry, protocol ?? DEFAULT_PROTOCOL, notes);
+    const [mark, port] = [Number(entry.tokens[1]), findServerPort(block)];
+    const endpoints = listMarkedEndpoints(marks, mark, { port, protocol });
+    const allPorts = marks.find((m) => m.mark === mark && m.port === undefined);
+    const warn = (text: string) => notes.warn(entry.location, `fwmark ${mark} ${text}`);
+    if (endpoints.length === 0) warn(`was not imported: ${explainUnresolvedMark(marks, mark)}`);
+    else if (allPorts) warn(`covers all ports of ${allPorts.vip.text}; the lab uses only port ${port}`);
+    return endpoints;
+  });
+}
+
+/** Returns the first port that a real server of a service names, or else one of their health checks. */
+function findServerPort(block: Block): number | undefined {
+  const serverPorts = findStatements(block, 'real_server').map((server) => server.tokens[2]);
+  const checkPorts = listChildren(block, 'real_server').map(({ block = [] }) => readStringArg(block, 'connect_port'));
+  return [...serverPorts, ...checkPorts].map(Number).find((port) => port > 0);
+}
+
+/** Parses `ADDRESS [PORT]`, where the address may be a range. Like keepalived, skips an invalid one with a warning. */
+function parseEndpoints({ tokens, location }: ConfigStatement, protocol: string, notes: ImportNotes): Endpoint[] {
+  const [text = '', port = '0'] = tokens;
+  const range = parseAddressRange(text);
+  const addresses = range ? expandAddressRange(range) : [];
+  const limit = describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range');
+  if (!/^\d+$/.test(port) || Number(port) > 65535)
+    notes.warn(location, `"${port}" is not a port; the service was not imported`);
+  else if (!range) notes.warn(location, `"${text}" is not an address; the service was not imported`);
+  else if (!addresses[0]) notes.warn(location, `range ${text} was not imported: ${limit}`);
+  else return addresses.map((vip) => ({ vip, port: Number(port), mark: undefined, protocol }));
+  return [];
+}
+
+/** Returns the addresses of a range, or none if it is reversed or too large. */
+export function expandAddressRange({ first, last }: AddressRange): readonly Address[] {
+  const size = last.value - first.value + 1n;
+  return Array.from({ length: size > IMPORT_LIMITS.range ? 0 : Number(size) }, (_, i) =>
+    toAddress(first.value + BigInt(i), first),
+  );
+}
+
+/** Returns the address with this value in the family of another. */
+export function toAddress(value: bigint, { family }: Address): Address {
+  return { value, family, text: formatAddress(value, family) };
+}
+
+/** Parses `A.B.C.D`, `A.B.C.D-E`, `A.B.C.D-E.F.G.H` or `A.B.C.D/N`. */
+export function parseAddressRange(text: string): AddressRange | undefined {
+  const subnet = parseSubnet(text);
+  if (subnet) {
+    const { address } = toNetwork(subnet);
+    const size = 1n << BigInt(getHostPrefix(address.family) - subnet.prefix);
+    return { first: address, last: toAddress(address.value + size - 1n, address) };
+  }
+  const [from = '', to = from, extra] = text.split('-');
+  const first = parseAddress(from);
+  if (!first || extra !== undefined) return undefined;
+  const last = parseAddress(to);
+  if (last) return last.family === first.family ? { first, last } : undefined;
+  const [bits, base] = first.family === 4 ? [8n, 10] : [16n, 16];
+  const end = Number.parseInt(to, base);
+  if (!/^[0-9a-f]+$/i.test(to) || !(end < 2 ** Number(bits))) return undefined;
+  return { first, last: toAddress(((first.value >> bits) << bits) + BigInt(end), first) };
+}

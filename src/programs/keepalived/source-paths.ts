@@ -1,0 +1,30 @@
+import type { LabNode } from '../../core/model/node.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import { FRR_CONF } from '../frr/domain.ts';
+import { KEEPALIVED_CONF } from './conf.ts';
+
+/** Replaces the in-node paths of user files in a message with the paths written in the lab file. */
+export function restoreSourcePaths(node: LabNode, message: string): string {
+  const replacements = Object.entries(node.files).map(([nodePath, file]): [string, string] => [nodePath, file.path]);
+  if (node.keepalived) replacements.push([KEEPALIVED_CONF, node.keepalived.path]);
+  if (node.frr) replacements.push([FRR_CONF, node.frr.file.path]);
+  return replacements.reduce((text, [nodePath, sourcePath]) => text.replaceAll(nodePath, () => sourcePath), message);
+}
+
+/** Statements that keepalived 2.3.3 rejects, but whose loss changes nothing. */
+const INEFFECTIVE_STATEMENTS = [
+  // The default is no delay.
+  /^(vrrp_)?(garp|gna)_interval\s+0(\.0*)?$/,
+  // Removed keywords that only named something: the director in mail, and a netmask that IPVS never got.
+  /^(lvs_id|nat_mask)\s/,
+  // Only HTTP_GET and SSL_GET know the old name of `retry`, whose default is 1.
+  /^nb_(get|sock)_retry\s+1$/,
+];
+
+/** Returns whether a warning of keepalived is about a line of a director's files that it ignores without effect. */
+export function concernsIneffectiveStatement(node: LabNode, warning: string): boolean {
+  const [, path = KEEPALIVED_CONF, line] = /^\((?:(.+): )?Line (\d+)\) /.exec(warning) ?? [];
+  const lines = readFileText(path === KEEPALIVED_CONF ? node.keepalived : node.files[path]).split('\n');
+  const text = lines[Number(line) - 1];
+  return INEFFECTIVE_STATEMENTS.some((pattern) => pattern.test(text?.replace(/[#!].*/, '').trim() ?? ''));
+}
