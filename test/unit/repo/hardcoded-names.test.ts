@@ -5,12 +5,13 @@ import { DRIVERS, KERNELS, MODES } from '../../../src/core/model/keywords.ts';
 
 /** Files that may name a mode, driver or kernel: its implementation, its lint rules, its registry and the keyword lists. */
 const DEFINING_FILES =
-  /^src\/(core\/modes\/|nodes\/drivers\/(\w+\/|index\.ts)|nodes\/kernels\/|core\/model\/keywords\.ts|config\/lint\/rules\/dpvs\.ts)/;
+  /^src\/(core\/modes\/|programs\/((ipvs|dpvs)\/|(drivers\/)?index\.ts)|nodes\/kernels\/|core\/model\/keywords\.ts|config\/lint\/rules\/dpvs\.ts)/;
 
 /** Locations where the name means something else or is part of an example. */
 const EXCEPTIONS: readonly RegExp[] = [
   /^src\/app\/cli\/(commands\/[\w.-]+|matrix\.ts): '(dpvs|qemu)'$/, // command-line options
   /^src\/config\/schema\/service\.ts: 'dr'$/, // an example service
+  /^src\/config\/import\/(read-input|formats)\.ts: '[./]+programs\/ipvs\/$|^src\/config\/derive\/derive\.ts: '[./]+programs\/ipvs\/$/, // ipvsadm rules, for either driver
   /^src\/nodes\/base\/node-config\.ts: 'tun'$/, // a kernel module
 ];
 
@@ -21,7 +22,7 @@ const NAME_REFERENCE = new RegExp(
   [
     `'(?:${NAMES})'`,
     `\\b(?:modes|drivers|kernels)\\.(?:${NAMES}|host)\\b`,
-    `'[./]+/(?:nodes/)?(?:drivers/\\w+/|kernels/(?:${NAMES}|host)\\.ts)`,
+    `'[./]+/(?:nodes/|programs/)?(?:(?:ipvs|dpvs)/|kernels/(?:${NAMES}|host)\\.ts)`,
   ].join('|'),
   'g',
 );
