@@ -9,7 +9,7 @@ import { didYouMean } from '../core/text/suggest.ts';
 import { getStateFolder } from '../core/util/folders.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
-import { readConfigFile } from '../programs/common/files.ts';
+import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
 import { deriveLab } from './derive/derive.ts';
 import { BUNDLED_LABS_FOLDER, getLabFolders, listLabNames } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
@@ -114,7 +114,9 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
     findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
   };
   const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
-  const derived = deriveLab(source.value, readFile, overrides, { locate, allowOutside: !rootDir });
+  const locateInput = (name: string, configs: readonly string[]) =>
+    locateInputFile(resolvePath(folder, name), file, [rootDir, ...configs.map(resolveConfigFolder)]);
+  const derived = deriveLab(source.value, readFile, overrides, { locate, locateInput, allowOutside: !rootDir });
   if (derived) return derived.ok ? ok({ ...derived.value, source: source.value, folder }) : derived;
   const lab = resolveLab(source.value, readFile, overrides);
   return lab.ok ? ok({ lab: lab.value, remarks: [], source: source.value, folder }) : lab;
@@ -128,8 +130,20 @@ function locateConfig(path: string, labFile: string, rootDir: string | undefined
   const read = (root: string | undefined) => readConfigFile(path, root);
   const inside = read(rootDir);
   if (inside.ok) return ok(path);
-  const outside = [realpathSync('.'), ...listImportedFolders(labFile)].map(read).find((result) => result.ok);
+  const outside = [realpathSync('.'), ...listImportedFiles(labFile).map(dirname)].map(read).find((result) => result.ok);
   return outside?.ok && isBalancerConfig(outside.value.bytes.toString()) ? ok(path) : inside;
+}
+
+/** Returns the path of a file if it is in one of `folders`, or was given to the import of this lab. */
+function locateInputFile(
+  path: string,
+  labFile: string,
+  folders: readonly (string | undefined)[],
+): Result<string, string> {
+  const isImported = isFile(path) && listImportedFiles(labFile).includes(realpathSync(path));
+  const results = (isImported ? [undefined] : folders).map((folder) => readConfigFile(path, folder));
+  const [failure] = results.flatMap((result) => (result.ok ? [] : result));
+  return failure && !results.some((result) => result.ok) ? failure : ok(path);
 }
 
 function getImportRecord(labFile: string): string {
@@ -137,7 +151,7 @@ function getImportRecord(labFile: string): string {
   return join(getStateFolder(), 'imports', digest.slice(0, 32));
 }
 
-function listImportedFolders(labFile: string): readonly string[] {
+function listImportedFiles(labFile: string): readonly string[] {
   const record = getImportRecord(labFile);
   return isFile(record) ? readFileSync(record, 'utf8').split('\n') : [];
 }
@@ -146,7 +160,7 @@ function listImportedFolders(labFile: string): readonly string[] {
 export function recordImport(labFile: string, files: readonly string[]): void {
   const record = getImportRecord(labFile);
   ensureFolder(dirname(record), 0o700);
-  writeFileSync(record, files.map((path) => dirname(realpathSync(path))).join('\n'));
+  writeFileSync(record, files.map((path) => realpathSync(path)).join('\n'));
 }
 
 /** Creates a reader for the files that a lab references, which keeps track of their total size. */

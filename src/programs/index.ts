@@ -12,3 +12,8 @@ const PROGRAMS: readonly Program[] = [keepalived, haproxy, nginx, ipvs, frr];
 export function detectProgram(text: string): Program | undefined {
   return PROGRAMS.find((program) => program.recognizes(text));
 }
+
+/** Returns how messages call the program that a node's key names. Any other key stands for itself. */
+export function getProgramTitle(key: string): string {
+  return PROGRAMS.find(({ name }) => name === key)?.title ?? key;
+}

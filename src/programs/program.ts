@@ -3,6 +3,8 @@
 interface ProgramBase {
   /** Its name in messages, and the key under which a node in a lab file names its files. */
   readonly name: string;
+  /** How its makers write its name, if that differs. */
+  readonly title?: string;
   /** The usual name of its main file, such as `haproxy.cfg`. */
   readonly fileName: string;
   /** Returns whether a text is one of its files. The first program in the registry that does so reads it. */

@@ -98,7 +98,8 @@ describe.each(['validate', 'lint'])('lab %s', (command) => {
     const cwd = mkdtempSync(join(folder, 'files-'));
     for (const priority of [100, 90]) writeFileSync(join(cwd, `${priority}.conf`), conf(priority));
     const { code, stderr } = await runLab([command, '100.conf', '90.conf'], { ...NO_ENGINE, cwd });
-    expect([code, stderr, readdirSync(cwd)]).toEqual([0, '', ['100.conf', '90.conf']]);
+    const roles = '100.conf: keepalived on lb1\n90.conf: keepalived on lb2\n';
+    expect([code, stderr, readdirSync(cwd)]).toEqual([0, roles, ['100.conf', '90.conf']]);
   });
 
   it('reports an error in such a file at its line', async () => {

@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach } from 'vitest';
+import { describeInputRoles } from '../../src/config/import/input-roles.ts';
 import type { ImportRequest } from '../../src/config/import/read-input.ts';
 import { importLab } from '../../src/config/import/render-lab.ts';
 import { readLabFile } from '../../src/config/read.ts';
@@ -34,6 +35,8 @@ export interface ImportedFixture {
   readonly folder: string;
   readonly yaml: string;
   readonly lab: Lab;
+  /** The role of each given file, or else the errors for those that have none. */
+  readonly roles: readonly string[];
   /** What the lab assumes. */
   readonly guesses: readonly string[];
   /** Everything else that `lab import` lists: remarks, stand-ins, what is not tested, and findings. */
@@ -53,8 +56,9 @@ export function tryImportFixture(
   { confs = Object.keys(files), facts = false, environment, edit = (yaml) => yaml }: FixtureOptions = {},
 ): ImportedFixture | string {
   const folder = writeTempFiles(files);
+  const paths = confs.map((c) => join(folder, c));
   const imported = importLab({
-    files: confs.map((c) => join(folder, c)),
+    files: paths,
     facts: facts ? join(folder, 'facts') : undefined,
     lab: 'made',
     folder,
@@ -68,12 +72,14 @@ export function tryImportFixture(
   const loaded = readLabFile(join(folder, 'lab.yaml'));
   if (!loaded.ok) return stripFolder(loaded.error.map(formatDiagnostic).join('\n'));
   const { lab, remarks } = loaded.value;
+  const described = describeInputRoles(loaded.value, paths);
+  const roles = (described.ok ? described.value : described.error.map(formatDiagnostic)).map(stripFolder);
   const { assumed = [], replaced = [], untested = [] } = lab.caveats ?? {};
   const known = [...remarks, ...replaced, ...untested];
   const own = imported.value.warnings.filter(({ text }) => ![...known, ...assumed].some((k) => k.endsWith(text)));
   const findings = (lab.findings ?? []).map(({ subject, actual }) => `${subject}: ${actual}`);
   const warnings = [...known, ...own.map(formatImportWarning), ...findings];
-  return { folder, yaml, lab, guesses: assumed.map(stripFolder), warnings: warnings.map(stripFolder) };
+  return { folder, yaml, lab, roles, guesses: assumed.map(stripFolder), warnings: warnings.map(stripFolder) };
 }
 
 /** Like `tryImportFixture`, but throws if the import fails. */

@@ -72,6 +72,8 @@ export interface DeriveContext {
   readonly notes: ImportNotes;
   /** By director. Filled in while the nodes are resolved. */
   readonly plans: Map<string, ScriptPlan>;
+  /** The absolute paths of the lab file's `inputs`. */
+  readonly inputs: readonly string[];
   /** Opens the folder of one of the user's files. */
   readonly openFolder: (file: string) => ConfigFolder;
 }

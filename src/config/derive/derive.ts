@@ -27,6 +27,7 @@ import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath }
 import type { ProxyProgram } from '../../programs/common/proxy-config.ts';
 import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../../programs/common/statements.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
+import { detectProgram } from '../../programs/index.ts';
 import { readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
@@ -61,7 +62,7 @@ import {
 import { deriveDirectorKeys, listBfdDependencies, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
 import { buildBackend, deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
-import { getStandInPath, planScripts } from './scripts.ts';
+import { getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
 import { deriveInstances, findLoneInstances } from './vrrp.ts';
 
@@ -69,6 +70,8 @@ import { deriveInstances, findLoneInstances } from './vrrp.ts';
 export interface FileAccess {
   /** Returns the absolute path of a file, or why the lab may not read it. */
   readonly locate: (name: string) => Result<string, string>;
+  /** The same for a file of any kind, which may also be next to one of these configuration files. */
+  readonly locateInput: (name: string, configs: readonly string[]) => Result<string, string>;
   readonly allowOutside: boolean;
 }
 
@@ -95,8 +98,8 @@ function derivesFromFiles(file: unknown): file is Entry {
 }
 
 /** Resolves only the segments and nodes. Their errors are reported later, with all others. */
-function previewTopology(source: LabSource, { lab, segments, nodes, driver }: Entry, overrides: LabOverrides) {
-  const errors = new LabErrors(source.withValue({ lab, segments, nodes, driver }));
+function previewTopology(source: LabSource, { lab, segments, nodes, driver, inputs }: Entry, overrides: LabOverrides) {
+  const errors = new LabErrors(source.withValue({ lab, segments, nodes, driver, inputs }));
   const raw = validateSchema(errors);
   if (!raw || errors.count > 0) return undefined;
   return resolveTopology(raw, errors, () => ok({ bytes: Buffer.alloc(0), mode: 0 }), overrides);
@@ -107,10 +110,25 @@ function toMachineFacts(name: string, links: readonly Link[]): MachineFacts {
   return { name, addresses, routes: [], onLink: [], marks: [] };
 }
 
+/** Leaves out the files of other programs, which a wildcard must not include. */
+function selectInputs(inputs: readonly string[], program: string): readonly string[] {
+  const detect = (file: string) => detectProgram(tryReadConfigText(file, { allowOutside: true }) ?? '');
+  return inputs.filter((file) => (detect(file)?.name ?? program) === program);
+}
+
 /** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
 function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: FileAccess, notes: ImportNotes) {
   const errors: Diagnostic[] = [];
   const { allowOutside } = access;
+  const configs = Object.values(raw.nodes)
+    .flatMap(({ keepalived, ipvsadm, haproxy, nginx }) => [keepalived, ipvsadm, haproxy, nginx].flat())
+    .flatMap((name) => (name === undefined ? [] : access.locate(name)))
+    .flatMap((path) => (path.ok ? path.value : []));
+  const inputs = [raw.inputs ?? []].flat().flatMap((file) => {
+    const path = access.locateInput(file, configs);
+    if (!path.ok) errors.push(source.createDiagnostic(['inputs'], `the file "${file}" ${path.error}`));
+    return path.ok ? path.value : [];
+  });
   const marks = toEntries((source.value as Entry)['services']).flatMap(([, { mark, vip, port, protocol = 'tcp' }]) => {
     const address = parseAddress(String(vip));
     return typeof mark === 'number' && address ? ({ mark, vip: address, port, protocol } as FirewallMark) : [];
@@ -125,13 +143,17 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
     const [[keepalived], [rules]] = [locate('keepalived'), locate('ipvsadm')];
     const program = raw.nodes[name]?.nginx ? 'nginx' : 'haproxy';
     const conf = keepalived
-      ? preprocessConfig(keepalived, { allowOutside, host: configId ?? name, environment }, notes)
+      ? preprocessConfig(
+          keepalived,
+          { allowOutside, inputs: selectInputs(inputs, 'keepalived'), host: configId ?? name, environment },
+          notes,
+        )
       : undefined;
     const text = rules && (tryReadConfigText(rules, access) ?? '');
     const config =
       (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
       (rules ? readIpvsadmRules(rules, text ?? '', marks, notes) : createEmptyConfig(''));
-    const proxy = readProxy(program, locate(program), allowOutside, notes);
+    const proxy = readProxy(program, locate(program), { allowOutside, inputs: selectInputs(inputs, program) }, notes);
     return { conf, config: { ...config, host: name }, proxy, configId, environment };
   };
   const directors = getDirectors({ nodes });
@@ -168,7 +190,7 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
     toMachineFacts(name, [...interfaces.filter(({ segment }) => !isGuessedLink(source, name, segment)), ...devices]),
   );
   const hasErrors = errors.length + notes.diagnostics.count > 0;
-  return { errors, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes) };
+  return { errors, inputs, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes) };
 }
 
 /** Returns a node for each server that the files name and the lab file does not, if it is on a segment of the lab. */
@@ -252,7 +274,7 @@ export function deriveLab(
   const declared = previewTopology(source, original, overrides);
   if (!declared) return undefined;
   const notes = new ImportNotes();
-  const { cluster, errors } = readDirectors(source, declared, access, notes);
+  const { cluster, inputs, errors } = readDirectors(source, declared, access, notes);
   if (!cluster) return fail([...errors, ...notes.listErrors()]);
   const file: Entry = {
     ...original,
@@ -266,7 +288,8 @@ export function deriveLab(
     proxyProcess: /^\w[\w.-]*$/.exec(String(file['proxy_process'] ?? ''))?.[0],
     notes,
     plans: new Map(),
-    openFolder: (path) => new ConfigFolder(path, access.allowOutside),
+    inputs,
+    openFolder: (path) => new ConfigFolder(path, { allowOutside: access.allowOutside, inputs }),
   };
   const balanced = [...deriveVirtualServices(context), ...deriveSnatRules(context)];
   const hasProxy = cluster.directors.some(({ proxy }) => proxy);
@@ -305,8 +328,9 @@ export function deriveLab(
   const lab = completeLab(resolved.value, trial.vetted, context);
   const remarks = notes.getWarnings().filter(({ kind }) => kind === 'remark');
   if (lab.scenario[0] || file['scenario']) return ok({ lab, remarks: remarks.map(formatImportWarning) });
+  const origin = toDisplayPath(cluster.directors[0]?.config.file || source.file);
   const reasons = (lab.findings ?? []).map(({ subject, actual }) => ({
-    file: source.file,
+    file: origin,
     message: `${subject}: ${actual}`,
   }));
   // Without a lab, no lint rule can name this cause.
@@ -317,7 +341,7 @@ export function deriveLab(
       message: 'keepalived ignores this line and any other that is indented with no-break spaces (U+00A0)',
     });
   const message = "nothing to test: the directors' files have no service or VRRP instance that a lab supports";
-  return fail([{ file: source.file, message }, ...reasons]);
+  return fail([{ file: origin, message }, ...reasons]);
 }
 
 /** Adds what the directors' files need on a node. `services` are those that the lab tests. */
@@ -337,7 +361,7 @@ function supplyNode(
   context.plans.set(node.name, plan);
   const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
   const balancer = withBalancerFiles(extendNode(backend, { ...plan.extension, serve }), director, own);
-  return director.proxy ? withProxy(balancer, director.proxy, context) : balancer;
+  return withNamedInputs(director.proxy ? withProxy(balancer, director.proxy, context) : balancer, director, context);
 }
 
 function getEntryKey({ section, name }: DerivedEntry): string {

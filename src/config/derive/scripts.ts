@@ -1,7 +1,7 @@
 // The programs that keepalived runs. A supplied one runs as written, and only a missing one gets a stand-in.
 
 import { basename, dirname, posix } from 'node:path';
-import { canSupplyProgram, LOGGING_SCRIPT, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import { canSupplyProgram, extendNode, LOGGING_SCRIPT, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
@@ -102,6 +102,16 @@ function collectFiles(
     collectFiles(paths, folder, found);
   }
   return found;
+}
+
+/** Puts each of the lab's `inputs` wherever a file of the director names it, whichever statement that is. */
+export function withNamedInputs(node: LabNode, { config }: ImportedDirector, context: DeriveContext): LabNode {
+  const names = context.inputs.map((file) => basename(file));
+  if (!names[0]) return node;
+  const paths = [node.keepalived, node.setup, ...Object.values(node.files)]
+    .flatMap((file) => listNamedPaths(readFileText(file).replaceAll(/^\s*#.*/gm, '')))
+    .filter((path) => names.includes(basename(path)));
+  return extendNode(node, { files: collectFiles(paths, context.openFolder(config.file)) });
 }
 
 /** A use of a program, with the real server that a health check is for. */

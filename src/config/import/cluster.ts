@@ -8,6 +8,7 @@ import { modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isLinkLocal, isLoopback } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { ConfigFolder } from '../../programs/common/config-folder.ts';
+import type { InputAccess } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import type { ProxyConfig, ProxyProgram } from '../../programs/common/proxy-config.ts';
 import { findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
@@ -56,8 +57,8 @@ export function buildCluster(
 }
 
 /** Reads the files of a proxy. Returns undefined if one is unreadable, which `notes` then says. */
-export function readProxy(program: ProxyProgram, paths: readonly string[], allowOutside: boolean, notes: ImportNotes) {
-  const openFolder = (path: string) => new ConfigFolder(path, allowOutside);
+export function readProxy(program: ProxyProgram, paths: readonly string[], access: InputAccess, notes: ImportNotes) {
+  const openFolder = (path: string) => new ConfigFolder(path, access);
   const files = paths.flatMap((path) => {
     const result = openFolder(path).read(path);
     if (result.ok) notes.inputs.set(path, result.value.bytes.toString());

@@ -20,6 +20,15 @@ export function describeForeignFormat(text: string): string | undefined {
   );
 }
 
+/** Explains why a lab has no use for a file that the user has given. */
+export function describeUnusedFile(text: string): string {
+  const program = detectProgram(text);
+  const reason = program
+    ? `it is for ${program.title ?? program.name}, but no director runs or includes it`
+    : 'it is not the configuration of a program that lvslab knows, and no other file refers to it';
+  return describeForeignFormat(text) ?? `this file has no role: ${reason}; leave it out, or see \`lab docs import\``;
+}
+
 export function detectProxyProgram(text: string): ProxyProgram | undefined {
   const program = detectProgram(text);
   return program?.role === 'proxy' ? (program.name as ProxyProgram) : undefined;

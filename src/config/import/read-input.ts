@@ -1,4 +1,4 @@
-import { dirname, relative, resolve, sep } from 'node:path';
+import { basename, dirname, relative, resolve, sep } from 'node:path';
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
 import {
   type Address,
@@ -9,8 +9,10 @@ import {
   subnetContains,
 } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { tryReadConfigText } from '../../programs/common/files.ts';
+import type { InputAccess } from '../../programs/common/files.ts';
+import { readReferencedFile, resolveConfigFolder, tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import { detectProgram } from '../../programs/index.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
 import {
   type DirectorConfig,
@@ -18,11 +20,13 @@ import {
   listVips,
   type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
+import { keepalived } from '../../programs/keepalived/index.ts';
 import { type PreprocessedConfig, preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
 import { createEmptyConfig, type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import { toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
 import { type FirewallMark, markAnyAddress, toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
+import type { Program } from '../../programs/program.ts';
 import {
   buildCluster,
   type Cluster,
@@ -36,7 +40,7 @@ import {
 } from './cluster.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, readMachineFacts } from './facts.ts';
-import { describeForeignFormat, detectProxyProgram } from './formats.ts';
+import { describeForeignFormat, describeUnusedFile, detectProxyProgram } from './formats.ts';
 import { guessSubnet } from './topology.ts';
 
 /** 192.0.2.0 and 2001:db8::, which are reserved for documentation (RFC 5737, RFC 3849). */
@@ -47,7 +51,7 @@ const FIRST_FREE_HOST = 100n;
  * Assumes a firewall rule for each `fwmark` service. It marks the port of the real servers, on a VRRP address if there
  * is one.
  */
-function assumeFirewallMarks(request: ImportRequest): readonly FirewallMark[] {
+function assumeFirewallMarks(request: ProgramRequest): readonly FirewallMark[] {
   const readConfigs = (marks: FirewallMark[]) => readSources(request, marks, new ImportNotes()).map((s) => s.config);
   const unknown = [...new Set(readConfigs([]).flatMap(({ marks }) => marks))];
   if (unknown.length === 0) return [];
@@ -84,7 +88,7 @@ function listCandidateVips(service: VirtualServerConfig, configs: readonly Direc
 
 /** The input files and options of an import. */
 export interface ImportRequest {
-  /** keepalived configurations, ipvsadm rules and the files of proxies, ordered by director role if roles were specified. */
+  /** The configurations and the files that they refer to, ordered by director role if roles were specified. */
   readonly files: readonly string[];
   readonly facts: string | undefined;
   readonly lab: string;
@@ -101,10 +105,55 @@ export interface EnvironmentValue {
   readonly value: string;
 }
 
+/** A request whose `files` are those that one kind of program reads itself. */
+type ProgramRequest = ImportRequest & InputAccess;
+
+/**
+ * Sorts the given files by the program that reads them. A file that another one refers to is only an `input`, whatever it
+ * contains, and so is one that no program recognizes.
+ */
+function sortFiles(request: ImportRequest, notes: ImportNotes) {
+  const { allowOutside } = request;
+  const files = request.files.map((file) => {
+    const content = readReferencedFile(file, resolveConfigFolder(file), request);
+    if (!content.ok) notes.addFileError(file, content.error);
+    return { file, text: content.ok ? content.value.bytes.toString() : '' };
+  });
+  const isCalledScript = ({ file, text }: (typeof files)[number]) =>
+    /^#! ?\//.test(text) && files.some((other) => other.file !== file && other.text.includes(`/${basename(file)}`));
+  const detected = files.map((one) => ({ ...one, program: isCalledScript(one) ? undefined : detectProgram(one.text) }));
+  const listPaths = (some: typeof detected) => some.map(({ file }) => resolve(file));
+  const fragments = listPaths(detected.filter(({ program }) => !program || program === keepalived));
+  const included = detected
+    .filter(({ program }) => program === keepalived)
+    .flatMap(({ file }) => {
+      const read = (host?: string) =>
+        preprocessConfig(file, { allowOutside, inputs: fragments, host }, new ImportNotes());
+      const base = read();
+      return [base, ...base.hosts.map(read)].flatMap((conf) => conf.files.slice(1).map((f) => resolve(f.localPath)));
+    });
+  // A file that includes itself has an error to report.
+  const [first] = detected;
+  const isIncluded = (file: string) => included.includes(resolve(file));
+  const mains = detected.filter(({ file, program }) => program && !isIncluded(file));
+  if (!mains[0] && first?.program) mains.push(first);
+  const inputs = listPaths(detected.filter((one) => !mains.includes(one)));
+  /** Returns the request for the programs with a role. Their files may include each other, as with nginx. */
+  return (role: Program['role']): ProgramRequest => {
+    const own = mains.filter(({ program }) => program?.role === role);
+    return {
+      ...request,
+      files: own.map(({ file }) => file),
+      inputs: [...inputs, ...(role === 'proxy' ? listPaths(own) : [])],
+    };
+  };
+}
+
 /** Reads the files of an import. Returns undefined if they have errors, which `notes` then lists. */
 export function readImportInput(request: ImportRequest, notes: ImportNotes): Cluster | undefined {
-  const findProgram = (file: string) => detectProxyProgram(tryReadConfigText(file, request) ?? '');
-  const own = { ...request, files: request.files.filter((file) => !findProgram(file)) };
+  const selectFiles = sortFiles(request, notes);
+  if (notes.diagnostics.count > 0) return undefined;
+  const own = selectFiles('director');
   const machines = request.facts === undefined ? [] : readMachineFacts(request.facts, notes);
   // Directors in a cluster usually have the same rules.
   const allMarks = machines.flatMap((machine) => machine.marks);
@@ -112,11 +161,11 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   // A rule that is missing from the facts may be the user's bug, so the lab must not supply it.
   const marks = request.facts === undefined ? assumeFirewallMarks(own) : distinctMarks;
   const sources = readSources(own, marks, notes);
-  // An included file is not a separate director.
-  const included = new Set(sources.flatMap((s) => s.conf?.files.slice(1).map((f) => resolve(f.localPath)) ?? []));
-  const topLevel = sources.filter((s) => !included.has(resolve(s.config.file)));
-  reportSplitDirector(topLevel, notes);
-  const given = addProxies(selectDirectors(topLevel, notes), request, notes);
+  reportSplitDirector(sources, notes);
+  const given = addProxies(selectDirectors(sources, notes), selectFiles('proxy'), notes);
+  if (!given[0] && notes.diagnostics.count === 0)
+    for (const file of request.files)
+      notes.addFileError(file, describeUnusedFile(tryReadConfigText(file, request) ?? ''));
   if (notes.diagnostics.count > 0) return undefined;
   const [first, second] = given;
   const texts = first && !second ? derivePeerConfigs(first.config, machines) : [];
@@ -146,7 +195,7 @@ const DEFAULT_PROXY_ADDRESS = '192.0.2.10';
  * Gives each director the proxy files that are closest to its keepalived.conf. If each director would get one main file
  * for every director, they are assigned in order. Without a keepalived.conf, a single director has the listeners' addresses.
  */
-function addProxies(sources: readonly DirectorSource[], request: ImportRequest, notes: ImportNotes) {
+function addProxies(sources: readonly DirectorSource[], request: ProgramRequest, notes: ImportNotes) {
   const getText = (path: string) => tryReadConfigText(path, request) ?? '';
   const paths = request.files.filter((path) => detectProxyProgram(getText(path)));
   const [first] = paths;
@@ -165,7 +214,7 @@ function addProxies(sources: readonly DirectorSource[], request: ImportRequest, 
     if (mains[1] !== undefined && mains.length !== directors.length) notes.addFileError(mains[1], text);
     const program = main && detectProxyProgram(getText(main));
     const others = program === 'haproxy' ? near.filter((path) => path !== main && !mains.includes(path)) : [];
-    const proxy = program ? readProxy(program, [main, ...others], request.allowOutside, notes) : undefined;
+    const proxy = program ? readProxy(program, [main, ...others], request, notes) : undefined;
     if (sources[0] || !proxy) return { ...source, proxy };
     const bound = proxy.listeners.flatMap(({ address }) => (address && !isLoopback(address) ? address : []));
     const addresses = bound[0] ? bound : [parseAddress(DEFAULT_PROXY_ADDRESS) ?? []].flat();
@@ -174,7 +223,7 @@ function addProxies(sources: readonly DirectorSource[], request: ImportRequest, 
   });
 }
 
-function readSources(request: ImportRequest, marks: readonly FirewallMark[], notes: ImportNotes): DirectorSource[] {
+function readSources(request: ProgramRequest, marks: readonly FirewallMark[], notes: ImportNotes): DirectorSource[] {
   const sources: DirectorSource[] = [];
   for (const file of request.files) sources.push(...readDirectorsFromFile(file, sources, { ...request, marks }, notes));
   return sources;
@@ -186,7 +235,7 @@ const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
 function readDirectorsFromFile(
   file: string,
   earlier: readonly DirectorSource[],
-  { allowOutside, environment: values = [], marks }: ImportRequest & Pick<HostContext, 'marks'>,
+  { allowOutside, inputs, environment: values = [], marks }: ProgramRequest & Pick<HostContext, 'marks'>,
   notes: ImportNotes,
 ): readonly DirectorSource[] {
   const text = tryReadConfigText(file, { allowOutside }) ?? '';
@@ -215,7 +264,7 @@ function readDirectorsFromFile(
       environment: environment.filter((pair) => conf.environmentUses.has(pair.replace(/=.*/s, ''))),
     };
   };
-  const baseConfig = preprocessConfig(file, { allowOutside, host: undefined, environment }, notes);
+  const baseConfig = preprocessConfig(file, { allowOutside, inputs, host: undefined, environment }, notes);
   if (notes.diagnostics.count > 0) return [];
   if (baseConfig.hosts.length === 0) return [toSource(baseConfig)];
   // The machines of a cluster often have copies of one file.
@@ -230,7 +279,7 @@ function readDirectorsFromFile(
     const isUsable = NODE_NAME.test(lowerCase) && (lowerCase === host || !taken.includes(lowerCase));
     const node = isUsable ? lowerCase : findUnusedName('lb', taken);
     taken.push(node);
-    return toSource(preprocessConfig(file, { allowOutside, host, environment }, notes), host, node);
+    return toSource(preprocessConfig(file, { allowOutside, inputs, host, environment }, notes), host, node);
   });
 }
 

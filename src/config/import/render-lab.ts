@@ -67,7 +67,9 @@ function toMapping(entries: readonly (readonly [string, unknown])[]): object | u
 function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: ImportNotes): string {
   const services = cluster.services.filter((service) => !findServiceObstacle(service, cluster));
   const topology = new TopologyBuilder(cluster, services).build(notes);
+  const referred = new Set<string>();
   const refer = (file: string) => {
+    referred.add(resolve(file));
     const path = relative(request.folder ?? '/', resolve(file));
     if (request.folder === undefined) return resolve(file);
     return path.startsWith('../') ? path : `./${path}`;
@@ -83,10 +85,13 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
     return mark === undefined ? [] : renderEntry(name, { vip: vip.text, port, protocol, mark }, guesses);
   });
   const source = request.files.map((file) => basename(file)).join(', ');
+  const nodes = renderNodes(context);
+  const inputs = request.files.filter((file) => !referred.has(resolve(file))).map(refer);
+  const header = { lab: request.lab, source, from_files: true, inputs: inputs[0] && inputs };
   const sections = [
-    [...renderEntry('lab', request.lab), ...renderEntry('source', source), 'from_files: true'],
+    Object.entries(header).flatMap(([key, value]) => renderEntry(key, value)),
     renderSection('segments', segments),
-    renderSection('nodes', renderNodes(context)),
+    renderSection('nodes', nodes),
     renderSection('services', marked),
   ];
   return `${sections.flatMap((lines) => (lines[0] ? lines.join('\n') : [])).join('\n\n')}\n`;

@@ -13,6 +13,8 @@ import {
   mappingSchema,
   mtuSchema,
   nodeNameSchema,
+  oneOrMore,
+  pathSchema,
   recordSchema,
   stringSchema,
   subnetSchema,
@@ -88,6 +90,11 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   source: z.string(expecting('a string')).describe('Source of the topology').optional(),
   from_files: booleanSchema(
     "Derive the services, VRRP instances and default scenario from the directors' files, and supply what those need. Values in this file are then assertions (default: true with `haproxy`, `nginx`, `ipvsadm` or `backup_of`, or if every director has `keepalived` and this file has no `vrrp`, `scenario` or service with a mode)",
+  ).optional(),
+  inputs: oneOrMore(
+    pathSchema('A file'),
+    'a path',
+    "Scripts, included files, maps and certificates that the directors' files refer to. They are found by name if they are not next to those files",
   ).optional(),
   proxy_process: stringSchema(
     'a process name of up to 15 characters',

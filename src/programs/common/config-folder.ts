@@ -1,9 +1,10 @@
-import { basename, join, posix, resolve } from 'node:path';
+import { basename, dirname, join, posix, resolve } from 'node:path';
 import { ok, type Result } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
 import type { FileContent } from '../../core/util/safe-read.ts';
 import { tryStat } from '../../core/util/safe-read.ts';
-import { expandGlob, readConfigFile, resolveConfigFolder } from './files.ts';
+import type { InputAccess } from './files.ts';
+import { expandGlob, findInputs, readReferencedFile, resolveConfigFolder } from './files.ts';
 import { toDisplayPath } from './notes.ts';
 
 /** A file on this machine. */
@@ -12,30 +13,36 @@ export interface LocalFile extends FileContent {
   readonly path: string;
 }
 
-/** Reads the files next to one of the user's configuration files. Others need `allowOutside`. */
+/** Reads the files next to one of the user's configuration files, and then those that the user has given. */
 export class ConfigFolder {
   readonly #folder: string;
-  readonly #allowOutside: boolean;
+  readonly #access: InputAccess;
 
-  constructor(file: string, allowOutside: boolean) {
+  constructor(file: string, access: InputAccess) {
     this.#folder = resolveConfigFolder(file);
-    this.#allowOutside = allowOutside;
+    this.#access = access;
   }
 
   read(path: string): Result<LocalFile, string> {
-    const result = readConfigFile(path, this.#allowOutside ? undefined : this.#folder);
+    const result = readReferencedFile(path, this.#folder, this.#access);
     return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
   }
 
   /** Finds the user's copy of a director's file: under its full path, or ever shorter ends of it, down to its name. */
   find(path: string): LocalFile | undefined {
-    return this.#readAll(this.#listPlaces(path))[0];
+    return this.#readAll([...this.#listPlaces(path), ...findInputs(path, this.#folder, this.#access)])[0];
   }
 
   /** Like `find`, for a path whose last part may have wildcards. The keys are the paths on the director. */
   findAll(pattern: string): ReadonlyMap<string, LocalFile> {
-    const places = this.#listPlaces(pattern);
-    const found = pattern.includes('*') ? this.#readAll(places.flatMap(expandGlob)) : this.#readAll(places).slice(0, 1);
+    const matches = this.#listPlaces(pattern).flatMap(expandGlob);
+    // A wildcard alone would match every given file.
+    const given = findInputs(pattern, this.#folder, this.#access).filter(
+      (file) => basename(pattern) !== '*' || basename(dirname(file)) === basename(dirname(pattern)),
+    );
+    const found = pattern.includes('*')
+      ? this.#readAll(matches[0] ? matches : given)
+      : [this.find(pattern) ?? []].flat();
     return new Map(found.map((file) => [posix.join(posix.dirname(pattern), basename(file.path)), file]));
   }
 

@@ -1,6 +1,8 @@
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { Result } from '../../core/errors/result.ts';
+import { fail } from '../../core/errors/result.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { attempt, type FileContent, readFileSafely } from '../../core/util/safe-read.ts';
 
 /** Input limits for `lab import`. A configuration with 300 services uses about 5% of them. */
@@ -41,6 +43,42 @@ export function readConfigFile(path: string, rootDir: string | undefined): Resul
 export function tryReadConfigText(file: string, { allowOutside }: { readonly allowOutside: boolean }) {
   const result = readConfigFile(file, allowOutside ? undefined : resolveConfigFolder(file));
   return result.ok ? result.value.bytes.toString() : undefined;
+}
+
+/** Where the files that a configuration refers to may be, apart from its own folder. */
+export interface InputAccess {
+  readonly allowOutside: boolean;
+  /** The absolute paths of further files that the user has given. */
+  readonly inputs?: readonly string[] | undefined;
+}
+
+/** Reads a file that a configuration in `folder` refers to. */
+export function readReferencedFile(path: string, folder: string, { allowOutside, inputs }: InputAccess) {
+  const result = readConfigFile(path, allowOutside || inputs?.includes(resolve(path)) ? undefined : folder);
+  const isOutside = !result.ok && result.error.startsWith('is outside the lab');
+  return isOutside ? fail('is outside the configuration folder; use --allow-outside to permit this') : result;
+}
+
+/**
+ * Finds the given files that stand for a path on a director, whose last part may have wildcards. Of several with one name, it
+ * takes the one whose folders match best, and then the one closest to `folder`. A wildcard never matches the file that has it.
+ */
+export function findInputs(pattern: string, folder: string, { inputs = [] }: InputAccess): readonly string[] {
+  const name = compileGlob(basename(pattern));
+  const wanted = dirname(pattern).split('/').reverse();
+  const countMatches = (file: string) =>
+    [...dirname(file).split('/').reverse(), undefined].findIndex((part, i) => !part || part !== wanted[i]);
+  const getDistance = (file: string) => relative(folder, file).split('../').length;
+  const hasPattern = (file: string) => {
+    const text = tryReadConfigText(file, { allowOutside: true }) ?? '';
+    return text.split('\n').some((line) => /^\s*include/.test(line) && line.includes(basename(pattern)));
+  };
+  const ranked = inputs
+    .filter((file) => name?.test(basename(file)) && !hasPattern(file))
+    .sort((a, b) => countMatches(b) - countMatches(a) || getDistance(a) - getDistance(b));
+  const [best] = ranked;
+  const candidates = ranked.filter((file) => countMatches(file) > 0 === countMatches(best ?? '') > 0);
+  return uniqueBy(candidates, (file) => basename(file)).sort((a, b) => (basename(a) < basename(b) ? -1 : 1));
 }
 
 /** Returns a file's folder with symlinks resolved, or unresolved if it does not exist. */

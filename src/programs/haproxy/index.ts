@@ -3,6 +3,7 @@ import { isHaproxyConfig } from './read.ts';
 
 export const haproxy: ProxyProgram = {
   name: 'haproxy',
+  title: 'HAProxy',
   role: 'proxy',
   fileName: 'haproxy.cfg',
   recognizes: isHaproxyConfig,

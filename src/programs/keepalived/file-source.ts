@@ -1,7 +1,15 @@
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { compileGlob, expandGlob, readConfigFile, resolveConfigFolder, WILDCARD } from '../common/files.ts';
+import type { InputAccess } from '../common/files.ts';
+import {
+  compileGlob,
+  expandGlob,
+  findInputs,
+  readReferencedFile,
+  resolveConfigFolder,
+  WILDCARD,
+} from '../common/files.ts';
 import { toDisplayPath } from '../common/notes.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 
@@ -24,22 +32,22 @@ export interface ConfigFileSource {
   describeMissing(path: string): string;
 }
 
-/** Reads from the folder of the main configuration file, or from anywhere with `allowOutside`. */
-export function createDiskFileSource(main: string, allowOutside: boolean): ConfigFileSource {
+/** Reads from the folder of the main configuration file, then from the given files, or from anywhere with `allowOutside`. */
+export function createDiskFileSource(main: string, access: InputAccess): ConfigFileSource {
   const folder = resolveConfigFolder(main);
   const toLocalPath = (path: string) =>
     path.startsWith(`${KEEPALIVED_CONF_DIR}/`) ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1)) : path;
+  const findLocalPaths = (path: string) =>
+    [expandGlob(toLocalPath(path)), findInputs(path, folder, access)].find((paths) => paths[0]) ?? [];
   return {
     find: (path) =>
-      expandGlob(toLocalPath(path)).map((localPath) => ({
+      findLocalPaths(path).map((localPath) => ({
         localPath,
         originalPath: WILDCARD.test(basename(path)) ? join(dirname(path), basename(localPath)) : path,
       })),
     read: ({ localPath }) => {
-      const result = readConfigFile(localPath, allowOutside ? undefined : folder);
-      if (result.ok) return ok(result.value.bytes);
-      const isOutside = result.error.startsWith('is outside the lab');
-      return isOutside ? fail('is outside the configuration folder; use --allow-outside to permit this') : result;
+      const result = readReferencedFile(localPath, folder, access);
+      return result.ok ? ok(result.value.bytes) : result;
     },
     describeMissing: (path) => `file not found at ${toDisplayPath(toLocalPath(path))}; copy it there to import it`,
   };

@@ -1,4 +1,5 @@
 import { dirname, isAbsolute, join } from 'node:path';
+import type { InputAccess } from '../common/files.ts';
 import { describeImportLimit, IMPORT_LIMITS } from '../common/files.ts';
 import { type ConfigLocation, type ImportNotes, toDisplayPath } from '../common/notes.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
@@ -116,10 +117,10 @@ const INCLUDE = /^include[rmwba]?\s+(\S.*)$/;
  */
 export function preprocessConfig(
   file: string,
-  options: ConfigContext & { readonly allowOutside: boolean },
+  options: ConfigContext & InputAccess,
   notes: ImportNotes,
 ): PreprocessedConfig {
-  return preprocessConfigFrom(createDiskFileSource(file, options.allowOutside), file, options, notes);
+  return preprocessConfigFrom(createDiskFileSource(file, options), file, options, notes);
 }
 
 /** Like `preprocessConfig`, but reads from the given file source. */

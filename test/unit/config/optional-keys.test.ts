@@ -666,6 +666,7 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
 const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: string]>> = {
   from_files: ['keepalived: b.conf', 'from_files: false'],
   proxy_process: ['keepalived: b.conf, nginx: nginx.conf', 'proxy_process: l4lb'],
+  inputs: ['keepalived: b.conf, haproxy: haproxy.cfg', 'inputs: [lua/a.lua]'],
   'nodes.*.backup_of': ['backup_of: lb1'],
   'nodes.*.ipvsadm': ['ipvsadm: rules'],
   'nodes.*.haproxy': ['keepalived: b.conf, haproxy: haproxy.cfg'],
@@ -676,7 +677,8 @@ function readDerivedLab(director: string, keys = ''): Lab {
   const folder = writeTempFiles({
     ...renderPair(renderInstance),
     rules: '-A -t 10.40.0.100:81 -s rr\n-a -t 10.40.0.100:81 -r 10.40.0.21 -g\n',
-    'haproxy.cfg': 'listen web\n  bind :82\n  server one 10.40.0.21:80\n',
+    'lua/a.lua': '',
+    'haproxy.cfg': 'global\n  lua-load /etc/a.lua\nlisten web\n  bind :82\n  server one 10.40.0.21:80\n',
     'nginx.conf': 'server { listen 83; location / { proxy_pass http://10.40.0.21; } }\n',
     'lab.yaml': `lab: x
 segments: { lan: 10.40.0.0/24 }
@@ -719,8 +721,14 @@ describe('optional lab file keys', () => {
     expect(generateArtifacts(buildTestLab(part, variant))).not.toEqual(generateArtifacts(buildTestLab(part, baseline))),
   );
   it.each(Object.entries(DERIVED_CASES))('%s changes what is derived from the files', (_key, [director, keys]) => {
-    const summarize = (lab: Lab) => [listServices(lab).map(({ port }) => port), lab.vrrp.map(({ members }) => members)];
-    expect(summarize(readDerivedLab(director, keys))).not.toEqual(summarize(readDerivedLab('keepalived: b.conf')));
+    const summarize = (lab: Lab) => [
+      listServices(lab).map(({ port }) => port),
+      lab.vrrp.map(({ members }) => members),
+      lab.nodes.map(({ files, preparation }) => [Object.keys(files), preparation]),
+    ];
+    expect(summarize(readDerivedLab(director, keys))).not.toEqual(
+      summarize(readDerivedLab(keys ? director : 'keepalived: b.conf')),
+    );
   });
   it.each(Object.entries(MODEL_CASES))('%s changes the resolved lab', (_key, [part, baseline, variant]) =>
     expect(buildTestLab(part, variant)).not.toEqual(buildTestLab(part, baseline)),

@@ -2,13 +2,14 @@ import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { listLabNames } from '../../../config/discovery.ts';
+import { describeInputRoles } from '../../../config/import/input-roles.ts';
 import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { importLab } from '../../../config/import/render-lab.ts';
 import { lintLab } from '../../../config/lint/lint.ts';
+import type { LabFile } from '../../../config/read.ts';
 import { readLabFile, recordImport } from '../../../config/read.ts';
 import { formatSchemaComment } from '../../../config/template.ts';
-import { formatDiagnostic } from '../../../core/errors/diagnostic.ts';
-import { commandError, EXIT_CODES } from '../../../core/errors/failure.ts';
+import { commandError, EXIT_CODES, environmentError, Failure } from '../../../core/errors/failure.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import { listCaveats } from '../../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
@@ -18,7 +19,7 @@ import { uniqueBy } from '../../../core/util/lists.ts';
 import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
 import { isFile } from '../../../core/util/safe-read.ts';
 import { tryReadConfigText } from '../../../programs/common/files.ts';
-import { formatImportWarning, type ImportWarning } from '../../../programs/common/notes.ts';
+import { formatImportWarning } from '../../../programs/common/notes.ts';
 import { formatLintWarnings } from '../../../report/terminal/lint-warnings.ts';
 import { print, printError } from '../../../report/terminal/print.ts';
 import { createInvalidLabFailure } from '../../library/load-lab.ts';
@@ -30,7 +31,7 @@ export const importCommand = defineCommand({
   arguments: {
     confs: positional(
       '<confs...>',
-      "Each director's keepalived.conf and the files of its proxy, or ipvsadm rules",
+      "Each director's keepalived.conf and the files of its proxy, or ipvsadm rules, and the files that they refer to",
       'file',
     ),
   },
@@ -64,14 +65,16 @@ export const importCommand = defineCommand({
     // A dangling symlink could point outside the folder.
     if (lstatSync(file, { throwIfNoEntry: false })) throw createFileExistsFailure(file);
     const isNewFolder = !existsSync(dir);
-    const warnings = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
-    const loaded = readLabFile(file, { allowOutside });
-    if (!loaded.ok) {
-      rmSync(isNewFolder ? dir : file, { recursive: true });
-      printError(loaded.error.map(formatDiagnostic).join('\n'));
-      return EXIT_CODES.usage;
+    const { files, warnings } = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
+    let loaded: LabFile;
+    try {
+      loaded = readImportedLab(file, files, options, print);
+    } catch (error) {
+      // The user can correct a guess in the lab file, but must import other files again.
+      if (error instanceof Failure && error.kind === 'usage') rmSync(isNewFolder ? dir : file, { recursive: true });
+      throw error;
     }
-    const { lab, remarks } = loaded.value;
+    const { lab, remarks } = loaded;
     print(
       `wrote ${file}: ${pluralize(getDirectors(lab).length, 'director')}, ${pluralize(listServices(lab).length, 'service')}`,
     );
@@ -88,7 +91,7 @@ export const importCommand = defineCommand({
     ];
     for (const { heading, texts } of lists)
       if (texts[0]) print(`\n${heading}:\n${texts.map((text) => `  ${escapeToSingleLine(text)}`).join('\n')}`);
-    const lintWarnings = lintLab(loaded.value);
+    const lintWarnings = lintLab(loaded);
     if (lintWarnings.length > 0) print(`\n${formatLintWarnings(lintWarnings)}`);
     const flag = allowOutside ? ' --allow-outside' : '';
     print(`\n  lab up ${file}${flag}     start the lab\n  lab test ${file}${flag}   test the lab`);
@@ -108,7 +111,7 @@ function writeLab(
   confs: readonly string[],
   { file, lab, isMovable }: { readonly file: string; readonly lab: string; readonly isMovable: boolean },
   options: ImportOptions,
-): readonly ImportWarning[] {
+) {
   const files = sortByRole(confs, options.role);
   const folder = dirname(resolve(file));
   const { facts, env: environment, allowOutside = false } = options;
@@ -123,12 +126,31 @@ function writeLab(
   const header = isMovable ? formatSchemaComment(folder) : '';
   writeFileSync(file, header + imported.value.yaml, { mode: modes.file & 0o644 });
   recordImport(file, files);
-  return imported.value.warnings;
+  return { files, warnings: imported.value.warnings };
 }
 
 /**
- * Replaces the arguments that are configuration files, rather than labs, by one lab file that is imported from them. That is
- * kept with lvslab's state, so that the same files give the same lab in a later command.
+ * Reads a lab that has just been imported from `files`, and prints the role of each.
+ * @throws Failure if they have errors, one has no role, or the inferred topology is invalid.
+ */
+function readImportedLab(file: string, files: readonly string[], { allowOutside }: ImportOptions, write: typeof print) {
+  const loaded = readLabFile(file, { allowOutside });
+  if (!loaded.ok) {
+    const own = loaded.error.filter((error) => resolve(error.file) !== resolve(file));
+    if (own[0]) throw createInvalidLabFailure(own, formatList(files));
+    const reasons = loaded.error.map(({ message }) => `\n  ${escapeToSingleLine(message)}`).join('');
+    const message = `lvslab's guess of the network around ${formatList(files)} is invalid, which is no error in your files:${reasons}`;
+    throw environmentError('invalid-guess', message, `correct the guess in ${file}, and test that file`);
+  }
+  const roles = describeInputRoles(loaded.value, files);
+  if (!roles.ok) throw createInvalidLabFailure(roles.error, formatList(files));
+  write(roles.value.map((line) => escapeToSingleLine(line)).join('\n'));
+  return loaded.value;
+}
+
+/**
+ * Replaces the arguments that are configuration files, rather than labs, by one lab file that is imported from them, and prints
+ * their roles. The lab file is kept with lvslab's state, so that the same files give the same lab in a later command.
  * @throws Failure if the files have errors.
  */
 export function importArguments(args: readonly string[], options: ImportOptions): readonly string[] {
@@ -141,7 +163,7 @@ export function importArguments(args: readonly string[], options: ImportOptions)
     .slice(0, 6);
   const lab = `${deriveLabName('.').slice(0, 20).replace(/-$/, '')}-${id}`;
   const file = join(getStateFolder(), 'imports', lab, 'lab.yaml');
-  writeLab(files, { file, lab, isMovable: false }, options);
+  readImportedLab(file, writeLab(files, { file, lab, isMovable: false }, options).files, options, printError);
   return [file, ...args.filter((arg) => !files.includes(arg))];
 }
 

@@ -15,7 +15,7 @@ import { renderInstance, renderPair } from '../../../support/keepalived-configs.
 
 function read(program: ProxyProgram, text: string, others: Readonly<Record<string, string>> = {}): ProxyConfig {
   const folder = writeTempFiles({ main: text, ...others });
-  return readProxy(program, [`${folder}/main`], false, new ImportNotes()) ?? expect.fail();
+  return readProxy(program, [`${folder}/main`], { allowOutside: false }, new ImportNotes()) ?? expect.fail();
 }
 
 const renderHaproxy = (frontend = '', backend = '', bind = '10.40.0.100:80') => `global

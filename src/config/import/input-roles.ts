@@ -1,0 +1,72 @@
+// The role of each file that the user has given. It is read from the finished lab, so a file that any reader drops has none.
+
+import { realpathSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { Diagnostic } from '../../core/errors/diagnostic.ts';
+import { fail, ok, type Result } from '../../core/errors/result.ts';
+import { formatList } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import { attempt } from '../../core/util/safe-read.ts';
+import { tryReadConfigText } from '../../programs/common/files.ts';
+import { toDisplayPath } from '../../programs/common/notes.ts';
+import { getProgramTitle } from '../../programs/index.ts';
+import { toEntries } from '../derive/context.ts';
+import type { LabFile } from '../read.ts';
+import { describeUnusedFile } from './formats.ts';
+
+/** A use of a file on this machine. `role` is a program, or a path on the node. */
+interface FileUse {
+  readonly file: string;
+  readonly role: string;
+  readonly node: string;
+}
+
+function toRealPath(file: string): string {
+  return attempt(() => realpathSync(file)) ?? resolve(file);
+}
+
+/** Lists the files that the keys of the nodes name. A derived backup has those of its original. */
+function listNamedFiles({ source, folder }: LabFile): readonly FileUse[] {
+  const nodes = new Map(toEntries((source.value as { nodes?: unknown }).nodes));
+  return [...nodes].flatMap(([node, own]) =>
+    Object.entries({ ...nodes.get(String(own['backup_of'])), ...own }).flatMap(([key, value]) =>
+      [value]
+        .flat()
+        .filter((path): path is string => typeof path === 'string' && /^\.{0,2}\//.test(path))
+        .map((path) => ({ file: toRealPath(resolve(folder, path)), role: getProgramTitle(key), node })),
+    ),
+  );
+}
+
+function listCopiedFiles({ lab }: LabFile): readonly FileUse[] {
+  return lab.nodes.flatMap(({ name: node, files, pages = [] }) => [
+    ...Object.entries(files).map(([role, { path }]) => ({ file: toRealPath(path), role, node })),
+    ...pages.flatMap(({ path, content }) =>
+      typeof content === 'string' ? [] : { file: toRealPath(content.path), role: `the page ${path}`, node },
+    ),
+  ]);
+}
+
+/** Returns a line for each file, such as `haproxy.cfg: HAProxy on lb1 and lb2`. Fails if the lab does not use one of them. */
+export function describeInputRoles(
+  labFile: LabFile,
+  files: readonly string[],
+): Result<readonly string[], readonly Diagnostic[]> {
+  const [named, copied] = [listNamedFiles(labFile), listCopiedFiles(labFile)];
+  const inputs = files.map((file) => {
+    const path = toRealPath(file);
+    const uses = [named, copied].map((all) => all.filter((use) => use.file === path)).find((some) => some[0]) ?? [];
+    const roles = [...groupBy(uses, ({ role }) => role)].map(
+      ([role, same]) => `${role} on ${formatList([...new Set(same.map(({ node }) => node))])}`,
+    );
+    return { file: toDisplayPath(file), text: tryReadConfigText(file, { allowOutside: true }), role: roles.join('; ') };
+  });
+  const errors: Diagnostic[] = [];
+  const lines = inputs.map(({ file, text, role }) => {
+    // The machines of a cluster often have copies of one file.
+    const original = role ? undefined : inputs.find((other) => other.role && other.text === text);
+    if (!role && !original) errors.push({ file, message: describeUnusedFile(text ?? '') });
+    return `${file}: ${original ? `a copy of ${original.file}` : role}`;
+  });
+  return errors[0] ? fail(errors) : ok(lines);
+}

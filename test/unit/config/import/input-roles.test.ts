@@ -1,0 +1,59 @@
+import { expect, it } from 'vitest';
+import { importFixture, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
+import { renderVirtualServer } from '../../../support/keepalived-configs.ts';
+
+const renderInstance = (extra = '') => `vrrp_instance A {
+  interface eth0
+  virtual_router_id 1
+  virtual_ipaddress {
+    10.7.0.100/24
+  }
+  ${extra}
+}
+`;
+const HAPROXY = 'global\n  lua-load /etc/haproxy/hello.lua\nlisten web\n  bind :80\n  server a 10.7.0.21:80\n';
+
+it('names the role of each file, wherever it is', () => {
+  const imported = importFixture({
+    'lb/keepalived.conf': renderInstance('notify_master /etc/keepalived/up.sh'),
+    'proxy/haproxy.cfg': HAPROXY,
+    'scripts/up.sh': '#!/bin/sh\nipvsadm -A -t 10.7.0.100:81 -s rr\n',
+    'lua/hello.lua': '-- nothing\n',
+  });
+  expect(imported.roles).toEqual([
+    'lb/keepalived.conf: keepalived on lb1 and lb2',
+    'proxy/haproxy.cfg: HAProxy on lb1 and lb2',
+    'scripts/up.sh: /etc/keepalived/up.sh on lb1 and lb2',
+    'lua/hello.lua: /etc/haproxy/hello.lua on lb1 and lb2',
+  ]);
+  expect(readNodeFile(imported, 'lb2', '/etc/keepalived/up.sh')).toContain('ipvsadm');
+});
+
+it('includes a given file from another folder, but not the file that has the wildcard', () => {
+  const { roles, lab } = importFixture({
+    'lb/keepalived.conf': 'include /opt/lvs/*.conf\n',
+    'other/web.conf': renderVirtualServer(),
+  });
+  expect(roles).toEqual(['lb/keepalived.conf: keepalived on lb1', 'other/web.conf: /opt/lvs/web.conf on lb1']);
+  expect(lab.services).toHaveLength(1);
+});
+
+it('prefers the script next to each director', () => {
+  const conf = renderInstance('notify_master /etc/keepalived/up.sh');
+  const { roles } = importFixture({
+    'a/keepalived.conf': conf,
+    'b/keepalived.conf': conf,
+    'a/up.sh': '#!/bin/sh\n',
+    'b/up.sh': '#!/bin/sh\n:\n',
+  });
+  expect(roles.slice(2)).toEqual(['a/up.sh: /etc/keepalived/up.sh on lb1', 'b/up.sh: /etc/keepalived/up.sh on lb2']);
+});
+
+it('rejects a file that nothing uses', () => {
+  const { roles } = importFixture({ 'keepalived.conf': renderInstance(), 'notes.txt': 'to do\n' });
+  expect(roles).toEqual([expect.stringMatching(/^notes.txt: this file has no role/)]);
+});
+
+it('does not take an unknown file for a keepalived.conf', () => {
+  expect(tryImportFixture({ 'my.cnf': '[mysqld]\n' })).toMatch(/^my.cnf: this file has no role/);
+});
