@@ -36,6 +36,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'one-slow-server': [0, /^passed failover.outage web/m],
   'own-site-without-json': [0, /^passed dr.bypass web/m],
   'partial-with-overlap': [1, /^failed service.integrity web/m],
+  'proxy-behind-lvs': [0, /^passed service.responds web: .*proxy2 ×20/m],
   'proxy-dead-backend': [1, /^failed service.responds 10.20.0.10:8443: .*status 503/m, /no available server/],
   'proxy-default-scenario': [1, /^failed service.responds 10.60.0.100:80: .*status 502/m],
   'proxy-maintenance-page': [1, /^failed failover.outage .*status 200 with other content/m],

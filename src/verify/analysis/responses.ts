@@ -134,7 +134,7 @@ export function describeRequestFailure(
 }
 
 /** The page of lvslab's own server shows the addresses of each connection, so it has no stable digest. */
-function isBuiltInServer({ nodes }: Lab, name: string): boolean {
+export function isBuiltInServer({ nodes }: Lab, name: string): boolean {
   const node = nodes.find((n) => n.name === parseRealServerKey(name).node);
   return (
     node !== undefined &&

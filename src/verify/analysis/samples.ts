@@ -50,7 +50,8 @@ function groupSamples(recording: Recording, startUs: number): ReadonlyMap<string
 }
 
 /** Marks a sample with an unexpected response as failed. */
-export function evaluateSample(recording: Recording, service: Service, sample: ProbeSample): ProbeSample {
+export function evaluateSample(recording: Recording, service: Service, reported: ProbeSample): ProbeSample {
+  const sample = attributeSample(recording, service, reported);
   const { ok, why, status, server, digest, kind, at } = sample;
   if (why === 'status') return { ...sample, why: formatStatus(service, status ?? 0) };
   if (why === 'content') return { ...sample, why: `status ${status} without "${service.response?.contains}"` };

@@ -343,14 +343,18 @@ export function readRequests(
   const sent = hops.flatMap(({ from, frame }) =>
     from === batch.client && isServiceRequest(service, frame) ? frame : [],
   );
-  return batch.requests.map((request) => {
+  const serving = service.hasCustomServers ? findServingHops(recording, service, packets) : undefined;
+  return batch.requests.map((reported) => {
+    const hop = serving?.get(reported.port)?.at(-1);
+    const request = hop && reported.server ? attributeResponse(recording.lab, service, reported, hop) : reported;
     const i = sent.findIndex((p) => p.srcPort === request.port);
     const [packet] = i < 0 ? [] : sent.splice(i, 1);
     const source = request.source || (packet?.src ?? '');
     const arrival = packet && arrivalsByKey.get(getFlowKey(packet));
     const isReceived = arrival && (service.hasCustomServers || receipts.has(getFlowKey(arrival.frame)));
     if (oneWay && !isReceived) return { ...request, ok: false, status: 0 };
-    if (!arrival) return { ...request, source };
+    // A proxy on the director has passed on the endpoints that its backend saw.
+    if (!arrival) return { ...request, source, ...(request.server !== reported.server && { peerEndpoint: '' }) };
     return {
       ...request,
       source,
