@@ -33,6 +33,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'limit-with-outage': [1, /^failed failover.outage web: outage [23]\./m],
   'link-drops-large-packets': [1, /^passed service.integrity web.*^failed service.integrity web: 0 of 1 responses/ms],
   'load-errors-on-backup': [1, /^failed (failover.outage|load.requests) .*status 503/m],
+  'masquerade-by-nft': [0, /^passed nat.source web: 10.63.0.1 to 10.63.0.21/m],
   'one-slow-server': [0, /^passed failover.outage web/m],
   'own-site-without-json': [0, /^passed dr.bypass web/m],
   'partial-with-overlap': [1, /^failed service.integrity web/m],

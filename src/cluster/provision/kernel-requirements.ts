@@ -75,23 +75,3 @@ export function getMissingFeatureHint(log: string, { isGuest }: { readonly isGue
 function getSetupCommands({ setup }: LabNode): readonly string[] {
   return readFileText(setup).replaceAll('\\\n', ' ').split('\n');
 }
-
-/** The parts of an iptables source NAT rule, in order. */
-const SNAT_RULE_PATTERNS = [/\bip6?tables\b/, /\bPOSTROUTING\b/, /-j\s+(?:MASQUERADE|SNAT)\b/];
-/** The VIP to which a rule is limited. */
-const VADDR_OPTION = /--vaddr\s+([0-9a-fA-F.:]+)/;
-
-/** Returns whether a director's setup script applies source NAT to the clients of a VIP. */
-export function masqueradesClients(director: LabNode, vip: string): boolean {
-  return getSetupCommands(director).some((line) => isSnatRule(line) && (VADDR_OPTION.exec(line)?.[1] ?? vip) === vip);
-}
-
-/** Matches the patterns one at a time, because a single regular expression would take cubic time. */
-function isSnatRule(line: string): boolean {
-  let [rest = ''] = line.split('#', 1);
-  return SNAT_RULE_PATTERNS.every((pattern) => {
-    const match = pattern.exec(rest);
-    rest = rest.slice((match?.index ?? 0) + (match?.[0].length ?? 0));
-    return match !== null;
-  });
-}

@@ -1,4 +1,3 @@
-import { masqueradesClients } from '../../cluster/provision/kernel-requirements.ts';
 import type { ServedProtocol } from '../../core/model/keywords.ts';
 import {
   findRoute,
@@ -92,7 +91,7 @@ export function resolveService(scope: Resolver, name: string, raw: RawService): 
     ...(entry && { entry }),
     ...(raw.ops && { ops: true }),
     ...resolveTunnel(scope.at('tunnel'), raw),
-    ...(resolveMasquerade(scope.at('masquerade'), raw) && { masquerades: true }),
+    ...resolveMasquerade(scope.at('masquerade'), raw),
     ...resolveHealthMonitoring(raw),
     ...(raw.suspend && { suspends: raw.suspend === 'table' ? raw.suspend : 'checks' }),
     ...(persistence && { persistence: { timeoutMs: durationToMs(persistence.time), mask: persistence.mask } }),
@@ -217,21 +216,18 @@ function resolveSorryServer(scope: Resolver, raw: RawService, protocol: ServedPr
   return address === undefined ? undefined : { node: sorry, address, port };
 }
 
-/**
- * Returns whether the directors masquerade clients, according to the lab file or else a director's setup script. This
- * requires a mode in which replies pass through the director.
- */
-function resolveMasquerade(scope: Resolver, { mode, masquerade, vip }: RawService): boolean {
+/** Resolves `masquerade`, which requires a mode in which replies pass through the director. */
+function resolveMasquerade(scope: Resolver, { mode, masquerade }: RawService): Pick<VirtualService, 'masquerades'> {
   const { replySender, source } = modes[mode].forwardingPath;
   if (replySender === 'director' && source === 'client')
-    return masquerade ?? getDirectors(scope).some((d) => masqueradesClients(d, vip));
+    return masquerade === undefined ? {} : { masquerades: masquerade };
   if (masquerade)
     scope.reject(
       source === 'lip'
         ? `in ${mode} mode the real servers already see a LIP instead of the client address`
         : `in ${mode} mode replies bypass the director, so it cannot reverse the translation; use ${describeMatchingModes((m) => m.forwardingPath.replySender === 'director', 'or')}`,
     );
-  return false;
+  return {};
 }
 
 /** Resolves the tunnel options. Plain IP-in-IP is the default and is omitted. */

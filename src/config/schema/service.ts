@@ -389,7 +389,7 @@ export const serviceSchema = mappingSchema('a service: { vip: ..., port: ..., mo
     )
     .optional(),
   masquerade: booleanSchema(
-    "For nat: declares that your firewall rules replace the client address with the director's, so real servers need no route to the client (default: true if a director's setup script runs iptables with MASQUERADE or SNAT for the VIP)",
+    "For nat: whether your firewall rules replace the client address with the director's, so real servers need no route to the client (default: as the packets show when the test begins)",
   ).optional(),
   persistence: persistenceSchema.optional(),
   health: healthSchema.optional(),

@@ -156,9 +156,9 @@ export interface VirtualService extends Service, HealthMonitoring, DpvsServiceOp
   readonly lips?: readonly string[];
   /**
    * Whether custom MASQUERADE or SNAT rules on the directors rewrite the client address. Real servers then see the
-   * director's address and need no route to the client.
+   * director's address and need no route to the client. If the lab file does not say, it is observed.
    */
-  readonly masquerades?: true;
+  readonly masquerades?: boolean;
   readonly persistence?: Persistence;
   /**
    * What a director suspends while it does not have the VIP. `checks`: a backup runs no health checks and leaves its

@@ -72,3 +72,8 @@ export function getForwardingPath(service: Pick<VirtualService, 'mode' | 'masque
     return { ...path, source: 'director', replyTo: 'director' };
   return path;
 }
+
+/** Returns whether only the running directors can show if they masquerade the clients of a service. */
+export function mayMasquerade({ mode, masquerades }: Pick<VirtualService, 'mode' | 'masquerades'>): boolean {
+  return masquerades === undefined && requiresDirectorAsGateway(modes[mode].forwardingPath);
+}

@@ -16,6 +16,7 @@ import type { LabExecutor } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { parseRequests } from '../analysis/requests.ts';
 import { maxStartupMs } from '../prediction/budget.ts';
+import { discoverMasquerading } from './discover-masquerading.ts';
 import { buildRequestCommand } from './requests.ts';
 
 /** The programs on a director whose ports belong to the lab rather than to a service. */
@@ -48,7 +49,7 @@ const CANDIDATES: Readonly<Record<Protocol, readonly (readonly [App, number])[]>
 
 /**
  * Completes a running lab's services from what can only be observed: the ports on which the directors' programs listen,
- * their application protocols, and how long custom servers take to respond. What cannot be observed stays as it is.
+ * their application protocols, how long custom servers take to respond, and masquerading. What cannot be observed stays as it is.
  */
 export async function discoverServices(executor: LabExecutor, lab = executor.lab): Promise<Lab> {
   const vips = listUndeclaredVips(lab);
@@ -59,12 +60,12 @@ export async function discoverServices(executor: LabExecutor, lab = executor.lab
   const [virtual, others] = await Promise.all([observe(services), blackBoxServices && observe(blackBoxServices)]);
   const undeclared = lab.blackBoxServices ? await listUndeclaredPorts(executor, lab, vips) : [];
   const untestedServices = [...new Set([...(lab.untestedServices ?? []), ...undeclared])];
-  return {
+  return discoverMasquerading(executor, {
     ...rest,
     services: virtual,
     ...(others && { blackBoxServices: others }),
     ...(untestedServices[0] && { untestedServices }),
-  };
+  });
 }
 
 /** Lists the ports that the directors serve on VRRP addresses beside the declared services, such as `tcp 10.0.0.100:8080`. */

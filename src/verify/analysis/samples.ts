@@ -8,6 +8,7 @@ import { PROBE_INTERVAL_MS, type ProbeSample } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { computeDistribution } from '../results/statistics.ts';
 import { describeUnexpectedResponse, formatStatus } from './responses.ts';
+import { attributeSample } from './serving-node.ts';
 
 /** What one client's probe reported about one service. */
 export interface ProbeSeries {

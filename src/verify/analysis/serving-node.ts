@@ -60,7 +60,12 @@ export function attributeSample(recording: Recording, service: Service, sample: 
   const traced = tracedServices.get(recording) ?? new Map<string, ReturnType<typeof findServingHops>>();
   const hops = traced.get(service.name) ?? traceRecording(recording, service);
   tracedServices.set(recording, traced.set(service.name, hops));
-  return attributeResponse(lab, service, sample, hops.get(port)?.findLast(({ origin }) => origin.timeUs <= end));
+  return attributeResponse(
+    lab,
+    service,
+    sample,
+    hops.get(port)?.findLast(({ origin }) => origin.timeUs <= end),
+  );
 }
 
 /** Leaves out the time up to the last gap in the capture, in which a connection may seem to end at the director. */

@@ -35,6 +35,7 @@ import {
   traceConnections,
 } from './hops.ts';
 import { getServerNameByPort, type RequestBatch, type RequestResult } from './requests.ts';
+import { attributeResponse, findServingHops } from './serving-node.ts';
 import { listServersInService } from './tables.ts';
 
 /** A hop of a connection to a virtual service. */

@@ -717,6 +717,11 @@ const CASES: Readonly<
       () => lintYaml(natLab()),
       () => lintYaml(natLab({ rs: 'lan: 172.16.0.3, routes: { default: 172.16.0.2, 10.0.0.0/24: 172.16.0.1 }' })),
       () => lintYaml(ecmpLab('nat, masquerade: true')),
+      // Rules that only the running director shows may masquerade.
+      () =>
+        lintYaml(
+          natLab({ rs: 'lan: 172.16.0.3' }).replace('kind: director', '$&, sysctls: { net.ipv4.vs.conntrack: 1 }'),
+        ),
     ],
   },
   'quorum-unreachable': {

@@ -1,9 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import {
-  getKernelRequirements,
-  hasKernelRequirements,
-  masqueradesClients,
-} from '../../../src/cluster/provision/kernel-requirements.ts';
+import { getKernelRequirements, hasKernelRequirements } from '../../../src/cluster/provision/kernel-requirements.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import type { LabNode } from '../../../src/core/model/node.ts';
 import { chooseKernels } from '../../../src/deploy/kernels/choose-kernels.ts';
@@ -110,21 +106,6 @@ describe('explicit kernel requirements', () => {
       { need: 'sctp', reason: 'the lab file requires it' },
     ]);
   });
-});
-
-describe('source NAT in the setup script of a director', () => {
-  const scriptMasquerades = (text: string) => masqueradesClients(withScript(text, 'director'), '10.21.0.100');
-  it.each([
-    'iptables -t nat -A POSTROUTING -m ipvs --vaddr 10.21.0.100/32 --vport 80 -j MASQUERADE',
-    'iptables -t nat -A POSTROUTING -j MASQUERADE',
-    'iptables -t nat -A POSTROUTING -m ipvs --vaddr 10.21.0.100 -j SNAT --to-source 10.20.0.1',
-    'iptables -t nat -A POSTROUTING \\\n  -j MASQUERADE',
-  ])('is detected in %j', (text) => expect(scriptMasquerades(text)).toBe(true));
-  it.each([
-    'iptables -t nat -A POSTROUTING -m ipvs --vaddr 10.21.0.10/32 --vport 80 -j MASQUERADE',
-    '# iptables -t nat -A POSTROUTING -j MASQUERADE',
-    'iptables -t mangle -A PREROUTING -j MARK --set-mark 7',
-  ])('is not detected in %j', (text) => expect(scriptMasquerades(text)).toBe(false));
 });
 
 describe('a director without services or VRRP', () => {

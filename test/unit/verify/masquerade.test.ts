@@ -3,6 +3,7 @@ import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode, getPrimaryClient } from '../../../src/core/model/lookup.ts';
 import type { VirtualService } from '../../../src/core/model/service.ts';
+import { listTranslatedSources } from '../../../src/verify/actions/discover-masquerading.ts';
 import type { TransportPacket } from '../../../src/verify/analysis/hops.ts';
 import { type Traffic, traceService } from '../../../src/verify/analysis/traffic.ts';
 import { buildModeChecks } from '../../../src/verify/checks/forwarding/mode.ts';
@@ -99,6 +100,16 @@ describe('checks of a masquerading service', () => {
     expect(
       evaluatePackets([...connection(0, '10.20.0.1'), ...connection(1, '10.20.0.1', { isHealthCheck: true })]),
     ).toMatchObject({ 'nat.source': false }));
+});
+
+describe('the sources that a running lab shows', () => {
+  const { masquerades: _, ...undeclared } = SERVICE;
+  const observe = (...args: Parameters<typeof connection>) =>
+    listTranslatedSources(LAB, undeclared, connection(...args));
+  it("have the director's address if it masquerades", () => expect(observe(0, '10.20.0.1')).toEqual(['10.20.0.1']));
+  it("are empty if the client's address arrives", () => expect(observe(0, '10.21.0.48')).toEqual([]));
+  it('are unknown after only a health check', () =>
+    expect(observe(0, '10.20.0.1', { isHealthCheck: true })).toBeUndefined());
 });
 
 describe('the masquerade key', () => {

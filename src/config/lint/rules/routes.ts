@@ -22,7 +22,7 @@ import {
 import type { LabNode } from '../../../core/model/node.ts';
 import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
 import { announcesVip, listNextHops } from '../../../core/model/routing-protocols.ts';
-import { getForwardingPath, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
+import { getForwardingPath, mayMasquerade, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
 import { getHostPrefix } from '../../../core/net/cidr.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
@@ -60,7 +60,7 @@ export const routeRules = {
       'A node drops packets whose destination matches neither a connected subnet nor a route. A /32 address does not create a connected subnet.',
     fix: "Use the segment's prefix length for the address, or add a route.",
     checkLab: oncePerNode(function* ({ lab }) {
-      const paths = lab.services.flatMap((service) => buildWalkthroughsByMode(lab, service, []).flat());
+      const paths = assumeMasquerading(lab).flatMap((service) => buildWalkthroughsByMode(lab, service, []).flat());
       // A client that reaches no VIP is on no path, so it is paired with a VIP of its address family.
       const unusedClients = findUnusedClients(lab).flatMap((client) => {
         const families = getNodeAddresses(client).map(getAddressFamily);
@@ -232,23 +232,31 @@ function isRouter(lab: Lab, name: string): boolean {
   return getRoutingDomains(lab).some(({ routers }) => routers.includes(name));
 }
 
+/** Returns the services, as masquerading if a director may have such rules. Only the running lab can tell. */
+function assumeMasquerading(lab: Lab): Lab['services'] {
+  const mayHaveRules = getDirectors(lab).some((node) => node.setup ?? isIpvsSysctlEnabled(node, 'conntrack'));
+  return lab.services.map((s) => (mayHaveRules && mayMasquerade(s) ? { ...s, masquerades: true } : s));
+}
+
 /**
  * Returns the paths from a real server to a client's source address (`to`) on which a director must translate replies.
  * Skips real servers with a setup script, which may add routes.
  */
 function getNatReturnPaths(lab: Lab) {
-  return lab.services.flatMap(splitServiceByMode).flatMap((service) => {
-    if (!requiresDirectorAsGateway(getForwardingPath(service))) return [];
-    // A single director translates its own replies.
-    const hasSingleDirector = getDirectors(lab).length === 1;
-    const servers = service.realServers
-      .map((r) => getNode(lab, r.node))
-      .filter((n) => !(hasSingleDirector && n.kind === 'director') && !n.manual && n.setup === undefined);
-    return getServiceClients(lab, service).flatMap((client) => {
-      const to = getClientSourceAddress(client, service);
-      return to === undefined ? [] : servers.map((realServer) => ({ service, realServer, client: client.name, to }));
+  return assumeMasquerading(lab)
+    .flatMap(splitServiceByMode)
+    .flatMap((service) => {
+      if (!requiresDirectorAsGateway(getForwardingPath(service))) return [];
+      // A single director translates its own replies.
+      const hasSingleDirector = getDirectors(lab).length === 1;
+      const servers = service.realServers
+        .map((r) => getNode(lab, r.node))
+        .filter((n) => !(hasSingleDirector && n.kind === 'director') && !n.manual && n.setup === undefined);
+      return getServiceClients(lab, service).flatMap((client) => {
+        const to = getClientSourceAddress(client, service);
+        return to === undefined ? [] : servers.map((realServer) => ({ service, realServer, client: client.name, to }));
+      });
     });
-  });
 }
 
 /** Creates a check that keeps the first finding about each node. Its default location is the node. */
