@@ -1,14 +1,9 @@
-# Node image with keepalived or FRR from another Debian release. See README.md.
+# A node's image with a program from another Debian release. See README.md.
 ARG BASE
-
-FROM ${BASE} AS installed
-ARG BUILD
-LABEL lvslab.build=${BUILD}
-RUN apt-get update -q && apt-get install -yq --no-install-recommends patchelf
-ARG PROGRAM
-ARG VERSION
-COPY install.sh /
-RUN sh /install.sh "$PROGRAM" "$VERSION" /out
+ARG SOURCE
+FROM ${SOURCE} AS source
 
 FROM ${BASE}
-COPY --from=installed /out/ /
+COPY --from=source /out/ /
+ARG PROGRAM
+RUN sed -i "/^$PROGRAM /d" /lab/versions && echo "$PROGRAM $(cat "/opt/$PROGRAM/version")" >> /lab/versions

@@ -3,7 +3,7 @@ import { haproxy } from './haproxy/index.ts';
 import { ipvs } from './ipvs/index.ts';
 import { keepalived } from './keepalived/index.ts';
 import { nginx } from './nginx/index.ts';
-import type { Program } from './program.ts';
+import type { BuildName, Program, ProgramBuilds } from './program.ts';
 
 /** Every program whose files lvslab reads. */
 const PROGRAMS: readonly Program[] = [keepalived, haproxy, nginx, ipvs, frr];
@@ -16,4 +16,14 @@ export function detectProgram(text: string): Program | undefined {
 /** Returns how messages call the program that a node's key names. Any other key stands for itself. */
 export function getProgramTitle(key: string): string {
   return PROGRAMS.find(({ name }) => name === key)?.title ?? key;
+}
+
+/** The builds of every program that a lab can replace, in the order of their image layers. */
+export const PROGRAM_BUILDS: readonly ProgramBuilds[] = PROGRAMS.flatMap(({ builds }) => builds ?? []);
+
+export const BUILD_NAMES: readonly BuildName[] = PROGRAM_BUILDS.map(({ name }) => name);
+
+/** Returns an object with a key for each program that a lab can replace. */
+export function mapBuilds<T>(getValue: (builds: ProgramBuilds) => T): Record<BuildName, T> {
+  return Object.fromEntries(PROGRAM_BUILDS.map((builds) => [builds.name, getValue(builds)])) as Record<BuildName, T>;
 }

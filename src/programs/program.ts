@@ -1,5 +1,44 @@
 // What lvslab knows about a program: data and pure functions, so that reading a user's files needs no engine.
 
+import type { DriverName } from '../core/model/keywords.ts';
+import type { Lab } from '../core/model/lab.ts';
+import type { LabNode } from '../core/model/node.ts';
+import type { Image } from '../nodes/images/images.ts';
+
+/** The programs that a lab can replace: the keys of `builds`, and the names of their flags and matrix axes. */
+export type BuildName = 'keepalived' | 'haproxy' | 'nginx' | 'frr';
+
+/** The versions and builds of a program that a lab can choose. See builds.ts. */
+export interface ProgramBuilds {
+  /** Also the name of its Debian package. */
+  readonly name: BuildName;
+  /** Its name in prose. */
+  readonly title: string;
+  /** The nodes that `runsOn` selects, in words. */
+  readonly nodes: string;
+  /** The known versions, oldest first, each with its Debian release. Other releases are searched for other versions. */
+  readonly versions: Readonly<Record<string, string>>;
+  /** The default among them, which the node image or its `packages` have. */
+  readonly bundled: string;
+  /** The executables and modules that another version replaces, as absolute paths or shell patterns. */
+  readonly files: readonly string[];
+  /** Returns whether the lab's choice applies to a node. */
+  runsOn(lab: Lab, node: LabNode): boolean;
+  /** Says why a node with this driver cannot choose a build, if it cannot. */
+  explainFixed?(driver: DriverName | undefined): string | undefined;
+  /** Returns the packages of a node that must have the same version as the program. */
+  listModulePackages?(node: LabNode): readonly string[];
+  /** Present if a lab can also run the user's own build. Paths are absolute. */
+  readonly custom?: {
+    readonly kind: 'folder' | 'file or folder';
+    /** What the path must be, as a noun phrase. */
+    readonly description: string;
+    /** Says why a path cannot be used, such as `is not a folder`. */
+    findProblem(path: string): string | undefined;
+    addToImage(parent: Image, path: string): Image;
+  };
+}
+
 interface ProgramBase {
   /** Its name in messages, and the key under which a node in a lab file names its files. */
   readonly name: string;
@@ -9,6 +48,7 @@ interface ProgramBase {
   readonly fileName: string;
   /** Returns whether a text is one of its files. The first program in the registry that does so reads it. */
   recognizes(text: string): boolean;
+  readonly builds?: ProgramBuilds;
 }
 
 /** A program that runs VRRP or fills a director's table. */

@@ -9,11 +9,15 @@ import type { Lab } from '../../src/core/model/lab.ts';
 /** A file reader for an empty lab folder. */
 export const NO_FILES: ReferencedFileReader = () => fail('is not there');
 
-/** Loads the bundled fnat-keepalived lab. */
-export function fnatLab(): Lab {
-  const result = readLab('labs/fnat-keepalived/lab.yaml');
+export function readBundledLab(name: string): Lab {
+  const result = readLab(`labs/${name}/lab.yaml`);
   if (!result.ok) throw new Error('the lab file is invalid');
   return result.value;
+}
+
+/** Loads the bundled fnat-keepalived lab. */
+export function fnatLab(): Lab {
+  return readBundledLab('fnat-keepalived');
 }
 
 /** Returns the formatted errors of a lab file that references no other files. */

@@ -2,6 +2,10 @@ import { InvalidArgumentError, Option } from 'commander';
 import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PORT_BACKENDS } from '../../core/model/keywords.ts';
 import { DEFAULT_BOOT_TIMEOUT_MS } from '../../core/model/node.ts';
 import { parseDuration } from '../../core/net/duration.ts';
+import { getBuildVariable } from '../../nodes/images/custom-build.ts';
+import { describeBuildValues } from '../../programs/builds.ts';
+import { mapBuilds } from '../../programs/index.ts';
+import type { ProgramBuilds } from '../../programs/program.ts';
 
 /** What shell completion offers for an argument or flag value. */
 export type CompletionSource =
@@ -95,6 +99,13 @@ export function flag<S extends string>(syntax: S, help: string, completes?: Comp
   return new Flag(new Option(syntax, help), completes);
 }
 
+function createBuildFlag(builds: ProgramBuilds): Flag<string | undefined> {
+  const { name, title, nodes, bundled, custom } = builds;
+  const help = `The ${title} of ${nodes}: ${describeBuildValues(builds)} (default: $${getBuildVariable(name)}, or ${bundled})`;
+  if (!custom) return flag(`--${name} <version>`, help);
+  return flag(`--${name} <path|version>`, help, custom.kind === 'folder' ? 'folder' : 'file');
+}
+
 /** Flags shared by several commands. These are factories so that each command gets its own instances. */
 export const commonFlags = {
   json: () => flag('--json', 'Output JSON'),
@@ -141,21 +152,12 @@ export const commonFlags = {
     kernel: flag('--kernel <kernel>', 'Kernel for nodes that need features such as IPVS').choices(KERNEL_CHOICES),
     ...commonFlags.driver(),
     dpvs: commonFlags.dpvs(),
-    keepalived: flag(
-      '--keepalived <path|version>',
-      'Custom keepalived for kernel LVS directors: a binary, a folder with the binary and its libraries, or a version packaged by Debian, such as 2.2.7 (default: $LAB_KEEPALIVED)',
-      'file',
-    ),
     qemu: flag(
       '--qemu <version|dir>',
       'QEMU guest kernel: 5.10, 6.1 or 6.12 from Debian, or a folder with bzImage and lib/modules; implies --kernel qemu unless --kernel is set (default: $LAB_QEMU, or 6.12)',
       'folder',
     ),
-    frr: flag(
-      '--frr <dir|version>',
-      'Custom FRR for OSPF and BGP nodes: a build or install folder, or a version packaged by Debian, such as 10.3 (default: $LAB_FRR)',
-      'folder',
-    ),
+    ...mapBuilds(createBuildFlag),
   }),
 };
 

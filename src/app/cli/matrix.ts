@@ -1,7 +1,9 @@
 import { commandError } from '../../core/errors/failure.ts';
-import { DRIVERS, KERNELS, STOCK_KERNELS } from '../../core/model/keywords.ts';
+import { BUNDLED_BUILD, DRIVERS, KERNELS, STOCK_KERNELS } from '../../core/model/keywords.ts';
 import { CUSTOMIZABLE_KERNEL } from '../../nodes/kernels/index.ts';
+import { describeBuildValues } from '../../programs/builds.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
+import { mapBuilds } from '../../programs/index.ts';
 import type { LabOptions } from '../library/load-lab.ts';
 
 /** The options that `--matrix` can vary, each with its choices or a description of its values. */
@@ -10,15 +12,10 @@ const AXES = {
   driver: DRIVERS,
   dpvs: 'the bin folder of a DPVS build, or an image that contains it',
   qemu: 'a version packaged by Debian, such as 6.1, or a folder containing a kernel',
-  keepalived:
-    '`image` for the bundled version, a version packaged by Debian, such as 2.2.7, or the path to a binary or its folder',
-  frr: '`image` for the bundled version, a version packaged by Debian, such as 8.4.4, or a folder containing a build',
+  ...mapBuilds((builds) => `\`${BUNDLED_BUILD}\` for the bundled version, or ${describeBuildValues(builds)}`),
 };
 
 type AxisName = keyof typeof AXES;
-
-/** Selects the version bundled in the image. */
-const IMAGE_DEFAULT = 'image';
 
 /** One dimension of a test matrix. */
 export interface MatrixAxis {
@@ -32,7 +29,7 @@ interface MatrixCell {
   readonly number: number;
   /** For example `qemu=6.1 keepalived=./mine`. */
   readonly label: string;
-  readonly options: Pick<LabOptions, 'kernel' | 'driver' | 'dpvs' | 'qemu' | 'keepalived' | 'frr'>;
+  readonly options: Pick<LabOptions, AxisName>;
 }
 
 /** Parses `AXIS=VALUE,VALUE`. Returns an error message if the text is invalid. */
@@ -68,7 +65,7 @@ export function expandMatrix(
   return combinations.map((pairs, i) => {
     const options: Record<string, string> = {};
     for (const [name, value] of pairs)
-      options[isKernelVersion([name, value]) ? CUSTOMIZABLE_KERNEL : name] = value === IMAGE_DEFAULT ? '' : value;
+      options[isKernelVersion([name, value]) ? CUSTOMIZABLE_KERNEL : name] = value === BUNDLED_BUILD ? '' : value;
     if (CUSTOMIZABLE_KERNEL in options && baseOptions.kernel === undefined) options['kernel'] ??= CUSTOMIZABLE_KERNEL;
     if ('dpvs' in options && baseOptions.driver === undefined) options['driver'] ??= CUSTOM_BUILD_DRIVER;
     return { number: i + 1, label: pairs.map(([name, value]) => `${name}=${value}`).join(' '), options };

@@ -1,13 +1,20 @@
 import { readFileSync } from 'node:fs';
 import * as z from 'zod';
 import { commandError, Failure } from '../../core/errors/failure.ts';
-import { CLOCK_CHOICES, DRIVERS, KERNEL_CHOICES, PROGRAM_VERSION_PATTERN } from '../../core/model/keywords.ts';
+import {
+  BUNDLED_BUILD,
+  CLOCK_CHOICES,
+  DRIVERS,
+  KERNEL_CHOICES,
+  PROGRAM_VERSION_PATTERN,
+} from '../../core/model/keywords.ts';
 import { CLI_IMAGE, getImageTag } from '../../nodes/images/images.ts';
+import { mapBuilds } from '../../programs/index.ts';
 import { REPORT_LAB_NAME } from '../../report/read.ts';
 import { findPushedImages, type PushedImage } from '../../runtime/images/registry.ts';
 import { packFile, unpackFile } from './protocol.ts';
 
-const debianVersionSchema = z.union([z.literal(''), z.string().regex(PROGRAM_VERSION_PATTERN)]);
+const debianVersionSchema = z.union([z.literal(['', BUNDLED_BUILD]), z.string().regex(PROGRAM_VERSION_PATTERN)]);
 
 const taskSchema = z.object({
   /** The lab to test: a folder in labs/. */
@@ -20,8 +27,7 @@ const taskSchema = z.object({
   driver: z.enum(DRIVERS).exactOptional(),
   qemu: z.string().exactOptional(),
   /** Debian package versions. An empty string selects the version in the image. */
-  keepalived: debianVersionSchema.exactOptional(),
-  frr: debianVersionSchema.exactOptional(),
+  ...mapBuilds(() => debianVersionSchema.exactOptional()),
 });
 
 const jobOptionsSchema = z.object({

@@ -9,8 +9,10 @@ import { type Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { pluralize } from '../../core/text/format.ts';
+import { getBuildVariable } from '../../nodes/images/custom-build.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../../nodes/kernels/index.ts';
 import { requiredHugePagesMb } from '../../programs/drivers/index.ts';
+import { BUILD_NAMES } from '../../programs/index.ts';
 import { summarizeLintWarnings } from '../../report/terminal/lint-warnings.ts';
 import { printError } from '../../report/terminal/print.ts';
 import type { UpOptions } from './options.ts';
@@ -18,12 +20,13 @@ import type { UpOptions } from './options.ts';
 /** The options that override a lab file. */
 export type LabOptions = Omit<UpOptions, 'containers' | 'labels' | 'signal' | 'onEvent' | 'startTimeoutMs'>;
 
-/** Overrides LAB_DPVS, LAB_KEEPALIVED, LAB_QEMU and LAB_FRR with the corresponding options. */
-export function applyBuildOverrides({ dpvs, keepalived, qemu, frr }: Omit<LabOptions, 'driver'>): void {
-  if (dpvs !== undefined) process.env['LAB_DPVS'] = dpvs;
-  if (keepalived !== undefined) process.env['LAB_KEEPALIVED'] = keepalived;
-  if (qemu !== undefined) process.env['LAB_QEMU'] = qemu;
-  if (frr !== undefined) process.env['LAB_FRR'] = frr;
+/** The options that choose a build, each of which has an environment variable. */
+export const BUILD_OPTIONS = ['dpvs', 'qemu', ...BUILD_NAMES] as const;
+
+/** Overrides LAB_DPVS, LAB_KEEPALIVED and the like with the corresponding options. */
+export function applyBuildOverrides(options: Omit<LabOptions, 'driver'>): void {
+  for (const name of BUILD_OPTIONS)
+    if (options[name] !== undefined) process.env[getBuildVariable(name)] = options[name];
 }
 
 /** @throws Failure if the name cannot be part of container names. The lab file schema has the same rule. */
@@ -66,8 +69,8 @@ export function loadLab(argument: string, options: LabOptions = {}, { printWarni
   const kernel = options.kernel ?? (options.qemu === undefined ? undefined : CUSTOMIZABLE_KERNEL);
   const { driver, dpvsPorts, allowOutside = false } = options;
   const overrides = { ...(kernel && { kernel }), ...(driver && { driver }), ...(dpvsPorts && { dpvsPorts }) };
-  const buildFlags = ['keepalived', 'frr', CUSTOMIZABLE_KERNEL].flatMap((name) =>
-    process.env[`LAB_${name.toUpperCase()}`] ? `--${name}` : [],
+  const buildFlags = [...BUILD_NAMES, CUSTOMIZABLE_KERNEL].flatMap((name) =>
+    process.env[getBuildVariable(name)] ? `--${name}` : [],
   );
   const lab: Lab = {
     ...result.value.lab,

@@ -16,11 +16,15 @@ export interface UpOptions {
   readonly dpvsPorts?: PortBackend;
   /** Folder or image with a custom DPVS build. */
   readonly dpvs?: string;
-  /** Custom keepalived binary for kernel LVS directors. */
+  /** Version or custom build of keepalived, for kernel LVS directors. */
   readonly keepalived?: string;
+  /** Version of HAProxy, such as `2.6`. */
+  readonly haproxy?: string;
+  /** Version of nginx, such as `1.22`. */
+  readonly nginx?: string;
   /** Kernel for nodes with `kernel: qemu`: a Debian kernel version, or a folder with bzImage and lib/modules. */
   readonly qemu?: string;
-  /** Folder with a custom FRR build, for OSPF and BGP nodes. */
+  /** Version of FRR or folder with a custom build, for OSPF and BGP nodes. */
   readonly frr?: string;
   /** Allow files outside the lab folder. Use only with labs you trust. */
   readonly allowOutside?: boolean;

@@ -10,6 +10,7 @@ import { isBuiltInDeviceName } from '../../nodes/kernels/device-names.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL, kernels } from '../../nodes/kernels/index.ts';
 import { DEFAULT_DRIVER, drivers } from '../../programs/drivers/index.ts';
 import { FRR_CONF } from '../../programs/frr/domain.ts';
+import { PROGRAM_BUILDS } from '../../programs/index.ts';
 import type { RawLab, RawNode } from '../schema/lab.ts';
 import { resolveDevices, resolveInterfaces, resolveRoutes } from './links.ts';
 import type { Resolver } from './resolver.ts';
@@ -23,11 +24,22 @@ export function resolveBuilds(resolver: Resolver): CustomBuilds | undefined {
   if (version && KERNEL_VERSION_PATTERN.test(version) && !STOCK_KERNELS.includes(version))
     scope.reject(`no known Debian release ships kernel ${version}; expected ${STOCK_KERNELS.join(', ')}, or a folder`);
   const qemu = version && scope.resolveBuild(version, 'folder', KERNEL_VERSION_PATTERN);
-  const keepalived =
-    builds?.keepalived && resolver.at('builds', 'keepalived').resolveBuild(builds.keepalived, 'file or folder');
-  const frr = builds?.frr && resolver.at('builds', 'frr').resolveBuild(builds.frr, 'folder');
-  if (!qemu && !keepalived && !frr) return undefined;
-  return { ...(qemu && { qemu }), ...(keepalived && { keepalived }), ...(frr && { frr }) };
+  const programs = resolveProgramBuilds(resolver, builds);
+  return qemu ? { qemu, ...programs } : programs;
+}
+
+/** Resolves the `builds` of the lab or of a node. Returns undefined if there are none. */
+function resolveProgramBuilds(
+  scope: Resolver,
+  raw: RawLab['builds'],
+  node?: Parameters<Resolver['resolveProgramBuild']>[2],
+): CustomBuilds | undefined {
+  const entries = PROGRAM_BUILDS.flatMap((builds) => {
+    const value = raw?.[builds.name];
+    const build = value && scope.at('builds', builds.name).resolveProgramBuild(builds, value, node);
+    return build ? [[builds.name, build]] : [];
+  });
+  return entries[0] && Object.fromEntries(entries);
 }
 
 /** Matches a per-device sysctl and captures the device name. The last component has no dot or slash (sysctl(8)). */
@@ -80,8 +92,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   const dpvsConf = readFile('dpvs_conf');
   const devices = resolveDevices(scope, name, raw, interfaces);
   const [setup, keepalived] = [readFile('setup'), readFile('keepalived')];
-  const build =
-    raw.builds && scope.at('builds', 'keepalived').resolveKeepalivedBuild(name, driver, raw.builds.keepalived);
+  const builds = resolveProgramBuilds(scope, raw.builds, { name, driver });
   const node = {
     name,
     kind: raw.kind,
@@ -106,7 +117,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     files: resolveFiles(scope, raw),
     ...(setup && { setup }),
     ...(keepalived && { keepalived }),
-    ...(build && { builds: { keepalived: build } }),
+    ...(builds && { builds }),
     ...resolveUserSoftware(raw),
   } satisfies LabNode;
   const kni = resolveKniAddresses(scope.at('kni'), node, raw);

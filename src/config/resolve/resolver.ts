@@ -22,7 +22,8 @@ import {
 } from '../../core/net/cidr.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { FileContent } from '../../core/util/safe-read.ts';
-import { drivers } from '../../programs/drivers/index.ts';
+import { describeBuildValues } from '../../programs/builds.ts';
+import type { ProgramBuilds } from '../../programs/program.ts';
 import type { LabErrors } from '../load.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { Anchor, RelatedPath, YamlPath } from '../source.ts';
@@ -214,12 +215,13 @@ export class Resolver {
     return result.ok ? result.value : this.reject(`"${name}" ${result.error}`);
   }
 
-  /** Resolves the keepalived of one director, as in `LabNode.builds`. Reports an error if the node cannot run it. */
-  resolveKeepalivedBuild(node: string, driver: DriverName | undefined, build: string): string | undefined {
-    if (driver !== undefined && drivers[driver].customKeepalived)
-      return build === BUNDLED_BUILD ? build : this.resolveBuild(build, 'file or folder');
-    const reason = driver ? `driver ${driver} only works with the keepalived of its own build` : 'it is not a director';
-    return this.reject(`"${node}" cannot run another keepalived: ${reason}`);
+  /** Resolves a value of `builds`. Reports an error if it cannot be used, or not on the given node. */
+  resolveProgramBuild(builds: ProgramBuilds, value: string, node?: { name: string; driver?: DriverName | undefined }) {
+    const reason = node && builds.explainFixed?.(node.driver);
+    if (reason) return this.reject(`"${node.name}" cannot run another ${builds.title}: ${reason}`);
+    if (value === BUNDLED_BUILD || PROGRAM_VERSION_PATTERN.test(value)) return value;
+    if (builds.custom) return this.resolveBuild(value, builds.custom.kind);
+    return this.reject(`expected ${describeBuildValues(builds)}, not "${value}"`);
   }
 
   /** Returns whether a segment exists. Reports an error if it does not. */

@@ -37,6 +37,7 @@ import { didYouMean } from '../../core/text/suggest.ts';
 import { canHoldIdleConnections, findSeparateHealthProgram, getServiceApp } from '../../nodes/apps/index.ts';
 import { findLoadProblem } from '../../nodes/apps/load.ts';
 import { getDriversOrDefault } from '../../programs/drivers/index.ts';
+import { KEEPALIVED_BUILDS } from '../../programs/keepalived/builds.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { RawStep } from '../schema/step.ts';
@@ -394,7 +395,7 @@ function resolveUpgradeStep(scope: Resolver, raw: RawStep<'upgrade'>): Step | un
   const director = scope.at('node').resolveNodeName(node, 'director');
   if (!director) return undefined;
   if (director.manual) scope.reject('node', `"${node}" is manual, so lvslab does not run its keepalived`);
-  const upgrade = scope.at('keepalived').resolveKeepalivedBuild(node, director.driver, keepalived);
+  const upgrade = scope.at('keepalived').resolveProgramBuild(KEEPALIVED_BUILDS, keepalived, director);
   const step = resolveFaultStep(scope, { ...options, inject: `stop:${node}/${KEEPALIVED}` });
   return step && upgrade !== undefined ? { ...step, upgrade } : undefined;
 }

@@ -2,6 +2,9 @@ import * as z from 'zod';
 import { BUNDLED_BUILD } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
 import { durationToMs, parseDuration } from '../../core/net/duration.ts';
+import { describeBuildValues } from '../../programs/builds.ts';
+import { mapBuilds } from '../../programs/index.ts';
+import type { ProgramBuilds } from '../../programs/program.ts';
 
 /**
  * A validated string. `expected` describes the valid values in error messages. Only a condition that is a pattern
@@ -158,31 +161,23 @@ export const mtuSchema = (description: string) => integerSchema(description, 576
 /** A port. */
 export const portSchema = (description: string) => integerSchema(description, 1, 65535);
 
-/** A custom build or a Debian package version. Versions must be strings, because YAML would read 10.10 as 10.1. */
-const programSchema = (description: string, version: string) =>
-  textSchema(`a path relative to the lab file, or a quoted version from a Debian release ("${version}")`, description);
+/** A build or a Debian package version. Versions must be strings, because YAML would read 10.10 as 10.1. */
+export function buildSchema(builds: ProgramBuilds, description: string) {
+  const version = `a quoted version such as "${builds.bundled}"`;
+  return textSchema(
+    builds.custom ? `a path relative to the lab file, or ${version}` : version,
+    `${description}: ${describeBuildValues(builds)}. \`${BUNDLED_BUILD}\` is the bundled one`,
+  );
+}
+
+const BUILDS_EXAMPLE = 'replacements for the bundled programs: { keepalived: ./build/keepalived, haproxy: "2.6" }';
 
 export const buildsSchema = mappingSchema(
-  'replacements for the bundled programs: { keepalived: ./build/keepalived, frr: "10.3" }',
-  {
-    keepalived: programSchema(
-      'The keepalived binary for IPVS directors, or its build or install folder',
-      '2.2.7',
-    ).optional(),
-    frr: programSchema(
-      'The folder in which FRR was built or installed, for nodes that run OSPF or BGP',
-      '10.3',
-    ).optional(),
-  },
+  BUILDS_EXAMPLE,
+  mapBuilds((builds) => buildSchema(builds, `The ${builds.title} of ${builds.nodes}`).optional()),
 );
 
-/** The keepalived of one director. */
-export const keepalivedBuildSchema = (description: string) =>
-  programSchema(
-    `${description}: a version from a Debian release, a binary or its folder, or \`${BUNDLED_BUILD}\` for the bundled one`,
-    '2.2.7',
-  );
-
-export const nodeBuildsSchema = mappingSchema('{ keepalived: "2.2.7" }', {
-  keepalived: keepalivedBuildSchema("This director's keepalived"),
-}).describe("Overrides the lab's `builds` and `--keepalived` on a kernel LVS director");
+export const nodeBuildsSchema = mappingSchema(
+  BUILDS_EXAMPLE,
+  mapBuilds((builds) => buildSchema(builds, `This node's ${builds.title}`).optional()),
+).describe("Overrides the lab's `builds`, and flags such as `--keepalived`, on this node");

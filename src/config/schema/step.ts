@@ -15,10 +15,12 @@ import {
   MAX_LOAD,
   MIN_LOAD_DURATION_MS,
 } from '../../core/model/step.ts';
+import { KEEPALIVED_BUILDS } from '../../programs/keepalived/builds.ts';
 import {
   addressSchema,
   arraySchema,
   booleanSchema,
+  buildSchema,
   commandSchema,
   describeDurationRange,
   durationSchema,
@@ -26,7 +28,6 @@ import {
   exactlyOneOf,
   identifierSchema,
   integerSchema,
-  keepalivedBuildSchema,
   listSchema,
   mappingSchema,
   nodeNameSchema,
@@ -293,7 +294,7 @@ const sorryStepSchema = serviceNameSchema(
 
 const upgradeStepSchema = mappingSchema('{ node: DIRECTOR, keepalived: VERSION }', {
   node: nodeNameSchema('The director'),
-  keepalived: keepalivedBuildSchema('The keepalived to install'),
+  keepalived: buildSchema(KEEPALIVED_BUILDS, 'The keepalived to install'),
   ...faultOptionsSchema.pick({
     service: true,
     vip: true,

@@ -78,15 +78,11 @@ interface LabOrigin {
   };
 }
 
-/** Replacements for the kernel and programs in the images. Paths are absolute. */
-export interface CustomBuilds {
-  /** The kernel for QEMU nodes: a version shipped by Debian, or a folder. */
-  readonly qemu?: string;
-  /** The keepalived build for IPVS directors. */
-  readonly keepalived?: string;
-  /** The folder that contains the FRR build. */
-  readonly frr?: string;
-}
+/**
+ * Replacements for the programs in the images by name, and for the kernel of QEMU nodes as `qemu`. Each is a version
+ * packaged by Debian, the absolute path of a build, or `BUNDLED_BUILD`.
+ */
+export type CustomBuilds = Readonly<Record<string, string>>;
 
 interface Segment {
   readonly name: string;

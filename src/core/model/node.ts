@@ -67,8 +67,8 @@ export interface LabNode {
     readonly localAs?: number;
     readonly announcements: readonly FrrAnnouncement[];
   };
-  /** This director's keepalived: a Debian package version, the absolute path of a build, or `BUNDLED_BUILD`. */
-  readonly builds?: { readonly keepalived: string };
+  /** Overrides `Lab.builds` and the flags for this node. */
+  readonly builds?: Readonly<Record<string, string>>;
   /** The name that keepalived compares with `@` conditionals. Defaults to the node's name. */
   readonly configId?: string;
   /** Set if keepalived starts although it skips parts of its configuration, as it would in production. */

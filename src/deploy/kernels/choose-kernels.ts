@@ -4,10 +4,9 @@ import { getKernelRequirements, hasKernelRequirements } from '../../cluster/prov
 import { Failure } from '../../core/errors/failure.ts';
 import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
-import { getNode, requireDefined } from '../../core/model/lookup.ts';
+import { getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
-import { validateCustomFrr, withCustomFrr } from '../../nodes/images/custom-build.ts';
 import {
   getImageTag,
   type Image,
@@ -18,6 +17,8 @@ import {
 import { HOST_KERNEL, kernels, PASSTHROUGH_KERNEL } from '../../nodes/kernels/index.ts';
 import type { KernelAvailability, KernelProbeTarget } from '../../nodes/kernels/kernel.ts';
 import { buildKernelProbeTarget } from '../../nodes/kernels/kernel.ts';
+import type { Build } from '../../programs/builds.ts';
+import { addBuild, resolveBuild, toBuild, validateBuild } from '../../programs/builds.ts';
 import type { Driver } from '../../programs/drivers/driver.ts';
 import {
   DEFAULT_DRIVER,
@@ -27,7 +28,9 @@ import {
   listAvailableImages,
   requiredHugePagesMb,
 } from '../../programs/drivers/index.ts';
-import { runsFrr } from '../../programs/frr/domain.ts';
+import { PROGRAM_BUILDS } from '../../programs/index.ts';
+import { KEEPALIVED_BUILDS } from '../../programs/keepalived/builds.ts';
+import type { ProgramBuilds } from '../../programs/program.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { hasHttpStatus } from '../../runtime/engine/engine-error.ts';
 import type { KernelsByNode } from '../lab-state.ts';
@@ -44,7 +47,7 @@ function simplifyDeviceError(message: string, devices: readonly string[]): strin
 
 /** Returns the target's image with the kernel's layer added, if it has one. */
 export function getImageWithKernel(name: KernelName, target: Pick<KernelProbeTarget, 'image'>, builds?: CustomBuilds) {
-  const image = target.image(builds);
+  const image = target.image();
   const { image: addKernelLayer } = kernels[name];
   return addKernelLayer ? insertBelowCustomFiles(image, (parent) => addKernelLayer(parent, builds)) : image;
 }
@@ -125,20 +128,24 @@ export function getRequestedKernel(lab: Lab, node: LabNode): KernelChoice {
  * @throws UnsupportedLabError if a custom build is missing.
  */
 export function getLabImages(lab: Lab): readonly Image[] {
-  const images = getLabDrivers(lab).map((driver) => getDriverImage(driver, lab.builds));
-  if (lab.nodes.some((n) => runsFrr(lab, n))) assertBuildAvailable('FRR', validateCustomFrr(lab.builds));
+  const images = getLabDrivers(lab).map(getDriverImage);
   const nodeImages = lab.nodes.map((node) => getNodeImage(lab, node, HOST_KERNEL));
   return [NODE_IMAGE, ...images, ...nodeImages, ...getUpgradeImages(lab)];
 }
 
-/** @throws UnsupportedLabError if there is a problem with the custom build of a program. */
-function assertBuildAvailable(program: string, problem: string | undefined): void {
-  if (problem !== undefined)
-    throw new UnsupportedLabError(
-      'custom-build-unavailable',
-      `the custom build of ${program} is not available: ${problem}`,
-      `omit it to use the ${program} bundled in the node image`,
-    );
+/**
+ * Adds a build to a node's image, unless it is the bundled one.
+ * @throws UnsupportedLabError if the build cannot be used.
+ */
+function withBuild(image: Image, builds: ProgramBuilds, build: Build | undefined, node: LabNode): Image {
+  if (!build) return image;
+  const problem = validateBuild(builds, build);
+  if (problem === undefined) return addBuild(image, builds, build, node);
+  throw new UnsupportedLabError(
+    'custom-build-unavailable',
+    `the custom build of ${builds.title} is not available: ${problem}`,
+    `omit it to use ${builds.title} ${builds.bundled}`,
+  );
 }
 
 /** Returns the images from which the scenario takes new versions of keepalived. */
@@ -153,9 +160,7 @@ function getUpgradeImages(lab: Lab): readonly Image[] {
  * @throws UnsupportedLabError if the build cannot be used.
  */
 export function getKeepalivedImage(node: LabNode, build: string): Image {
-  const { findProblem, getImage } = requireDefined(getDriver(node).customKeepalived, `keepalived of ${node.name}`);
-  assertBuildAvailable('keepalived', findProblem(build));
-  return getImage(build);
+  return withBuild(NODE_IMAGE, KEEPALIVED_BUILDS, toBuild(KEEPALIVED_BUILDS, build), node);
 }
 
 /**
@@ -169,21 +174,27 @@ export function getPrerequisiteImages(lab: Lab): readonly Image[] {
   ];
 }
 
-function getDriverImage(driver: Driver, builds: CustomBuilds | undefined): Image {
-  const reason = driver.checkBuild(builds);
+function getDriverImage(driver: Driver): Image {
+  const reason = driver.checkBuild();
   if (reason !== undefined)
     throw new UnsupportedLabError(
       'no-driver',
       `driver ${driver.name} is not available: ${reason}`,
       '`lab doctor` shows every driver and kernel',
     );
-  return driver.image(builds);
+  return driver.image();
 }
 
-/** Returns a node's image for a kernel. Server software is layered on top, so that nodes can share the kernel layer. */
+/**
+ * Returns a node's image for a kernel. Other software is layered on top, so that nodes can share the kernel layer.
+ * @throws UnsupportedLabError if a build cannot be used.
+ */
 export function getNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image {
-  const image = getImageWithKernel(kernel, { image: () => getNodeBaseImage(lab, node) }, lab.builds);
-  return withPackages(withServerImages(image, lab, node), node);
+  const image = getImageWithKernel(kernel, getRequiredDriver(node), lab.builds);
+  return PROGRAM_BUILDS.reduce(
+    (parent, builds) => withBuild(parent, builds, resolveBuild(builds, lab, node), node),
+    withPackages(withServerImages(image, lab, node), node),
+  );
 }
 
 /** Returns the tags of a lab's images that contain user-supplied files, for all kernels. */
@@ -208,13 +219,6 @@ function getCustomImages(lab: Lab): readonly Image[] {
   ];
   const nodeImages = lab.nodes.flatMap((node) => KERNELS.map((kernel) => getNodeImage(lab, node, kernel)));
   return [...nodeImages, ...getUpgradeImages(lab)].flatMap(withAncestors).filter(isCustomImage);
-}
-
-/** Returns a node's image without the kernel and server layers: the driver image, plus the custom FRR if applicable. */
-function getNodeBaseImage(lab: Lab, node: LabNode): Image {
-  const driverImage = node.driver ? getDriver(node).image(lab.builds) : NODE_IMAGE;
-  const image = node.builds ? getKeepalivedImage(node, node.builds.keepalived) : driverImage;
-  return runsFrr(lab, node) ? withCustomFrr(image, lab.builds) : image;
 }
 
 /**
@@ -304,7 +308,7 @@ async function probeExtraFeature(context: ProbeContext, node: LabNode, kernel: K
     name: `${driver.name}-${extra.name}`,
     capabilityProbe: extra.capabilityProbe,
     needs: { memoryMb: driver.needs.memoryMb, devices: extra.devices },
-    image: (builds) => driver.image(builds),
+    image: () => driver.image(),
   });
   if (!usable)
     throw new UnsupportedLabError(

@@ -12,6 +12,8 @@ export interface Image {
   readonly name: string;
   /** Defaults to the base image. */
   readonly parent?: Image;
+  /** An image that the build copies files from. The Dockerfile gets its tag as SOURCE. */
+  readonly source?: Image;
   /**
    * User-supplied files to add to the build context under `custom/`: a folder, a single file (renamed to the image
    * name), or a map from file name to path. They are uploaded with the build, so the engine can be remote.
@@ -120,6 +122,7 @@ export function getImageTag(image: Image): string {
   const hash = createHash('sha256');
   const add = (name: string, content: string | Buffer) => hash.update(name).update('\0').update(content).update('\0');
   if (image.parent) add('on', getImageTag(image.parent));
+  if (image.source) add('from', getImageTag(image.source));
   add('folder', hashImageFolder(image));
   for (const { path, name } of listCustomFiles(image)) {
     const { size, mtimeMs, mode } = statSync(path);
@@ -142,9 +145,9 @@ function listCustomFiles({ name, customFiles }: Image): readonly { readonly name
     .filter(({ path }) => statSync(path, { throwIfNoEntry: false })?.isFile());
 }
 
-/** Returns an image preceded by its ancestors. */
+/** Returns an image preceded by the images that its build needs. */
 function withAncestors(image: Image): readonly Image[] {
-  return [...(image.parent ? withAncestors(image.parent) : []), image];
+  return [...[image.parent, image.source].flatMap((other) => (other ? withAncestors(other) : [])), image];
 }
 
 /** Returns the images and their ancestors without duplicates, parents first. */
@@ -155,6 +158,26 @@ export function sortInBuildOrder(images: readonly Image[]): readonly Image[] {
 /** Returns an image with Debian packages installed on top of `parent` (images/packages). */
 export function addPackages(parent: Image, packages: readonly string[]): Image {
   return { ...NODE_IMAGE, name: 'packages', parent, arguments: { PACKAGES: packages.join(' ') } };
+}
+
+/** One version of a program in Debian. */
+interface DebianVersion {
+  readonly program: string;
+  /** Its leading numbers, such as `2.6`. */
+  readonly version: string;
+  /** The release to search first. */
+  readonly release: string | undefined;
+  /** The program's package, then others that must have the same version. */
+  readonly packages: readonly string[];
+  /** Absolute paths or shell patterns. */
+  readonly files: readonly string[];
+}
+
+/** Returns an image in which another Debian release's files replace those of `parent` (images/debian). */
+export function addDebianVersion(parent: Image, { program, version, release, packages, files }: DebianVersion): Image {
+  const download = { PACKAGES: packages.join(' '), VERSION: version, RELEASE: release ?? '', FILES: files.join(' ') };
+  const source = { name: 'debian-files', arguments: download };
+  return { ...NODE_IMAGE, name: 'debian', parent, source, arguments: { PROGRAM: program } };
 }
 
 /** Returns the package that Debian does not have, given the error of a failed build of that image. */

@@ -43,7 +43,7 @@ export interface KernelProbeTarget {
   /** What its containers need beyond the kernel's needs. */
   readonly needs: Pick<ContainerRequirements, 'memoryMb' | 'devices'>;
   /** The image to run the probe in. */
-  image(builds?: CustomBuilds): Image;
+  image(): Image;
 }
 
 /** A small guest kernel that the fabric inserts into a link to shape a node's outgoing traffic. */
@@ -142,6 +142,6 @@ export function buildKernelProbeTarget(
       requirementHint: [probe?.requirementHint, `a kernel with ${description} is required`].filter(Boolean).join('; '),
     },
     needs: driver?.needs ?? { memoryMb: 0, devices: [] },
-    image: driver ? (builds) => driver.image(builds) : image,
+    image: driver ? () => driver.image() : image,
   };
 }

@@ -1,5 +1,5 @@
 import type { DriverName, Mode, PortBackend, Protocol, Scheduler } from '../../core/model/keywords.ts';
-import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { getLinks, type Link } from '../../core/model/lookup.ts';
 import type { ContainerRequirements, ImageInspector, LabNode, UserFile } from '../../core/model/node.ts';
 import type { DpvsServiceOptions, RealServer, VirtualService } from '../../core/model/service.ts';
@@ -203,7 +203,7 @@ export interface Driver {
   validateDirector(lab: DriverLabView, node: LabNode): readonly UnsupportedLabSetting[];
 
   /** Returns an error message if a user-supplied build is missing. Does not run the build. */
-  checkBuild(builds?: CustomBuilds): string | undefined;
+  checkBuild(): string | undefined;
   /** Returns whether the driver needs a user-supplied build, and none is installed or named. */
   isBuildAbsent?(): boolean;
   /** Looks up a user-supplied build on the engine. Call this before `checkBuild` and `image`. */
@@ -212,16 +212,10 @@ export interface Driver {
   describeBuild?(): string;
   /** If the driver has its own keepalived, the prefixes of the statements that only it accepts. */
   readonly keepalivedFork?: { readonly statements: readonly string[] };
-  /** Present if each director can run its own keepalived. A build is written as in `LabNode.builds`. */
-  readonly customKeepalived?: {
-    /** Returns an error message if the build cannot be used. */
-    findProblem(build: string): string | undefined;
-    getImage(build: string): Image;
-  };
   /** The base image for the user's build, if it differs from the standard node image. */
   readonly runtime?: Image;
   /** Returns the image of a director's container. */
-  image(builds?: CustomBuilds): Image;
+  image(): Image;
   /**
    * The supported port types, each mapping an interface index to its kernel name. Undefined if the kernel forwards the
    * traffic.

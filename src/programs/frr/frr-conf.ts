@@ -5,7 +5,8 @@ import type { LabNode } from '../../core/model/node.ts';
 import { announcesVip, isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { mergeNodeConfigs, type NodeConfig, type NodeProgram } from '../../nodes/base/node-config.ts';
-import { getCustomFrrChecks, hasMgmtd, resolveCustomBuild } from '../../nodes/images/custom-build.ts';
+import { getNodeVersion } from '../builds.ts';
+import { FRR_BUILDS, getCustomFrrChecks, hasMgmtd } from './builds.ts';
 import {
   type AnnouncementSource,
   FRR_CONF,
@@ -92,7 +93,8 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
   const routes = renderMonitoredRoutes(node);
   const integrated = node.frr?.file ?? (routes[0] && [...routes, ...Object.values(confs)].join('\n'));
   const others = node.frr?.daemons ?? Object.keys(confs).filter((name) => name !== 'zebra');
-  const mgmtd = hasMgmtd(lab.builds) ? ['mgmtd'] : [];
+  const version = getNodeVersion(FRR_BUILDS, lab, node);
+  const mgmtd = hasMgmtd(version) ? ['mgmtd'] : [];
   const daemons = ['zebra', ...(integrated ? ['staticd'] : []), ...others];
   const files = integrated
     ? { [FRR_CONF]: integrated }
@@ -115,7 +117,7 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
     };
   };
   // The bundled FRR is known to accept the generated files.
-  const isCustom = node.frr || node.setup || resolveCustomBuild('frr', lab.builds);
+  const isCustom = node.frr || node.setup || version !== FRR_BUILDS.bundled;
   const toValidate = Object.keys(files).filter((file) => isCustom || node.files[file]);
   const checks = toValidate.map((file) => ({
     program: integrated ? 'FRR' : posix.basename(file, '.conf'),
@@ -123,7 +125,7 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
     command: ['vtysh', '-C', '-f', file],
   }));
   return {
-    checks: [...getCustomFrrChecks(['mgmtd', ...daemons], lab.builds), ...checks],
+    checks: [...getCustomFrrChecks(['mgmtd', ...daemons], version), ...checks],
     // bgpd listens on port 179.
     capabilities: daemons.includes('bgpd') ? ['NET_BIND_SERVICE'] : [],
     files: { ...files, ...(integrated && { [START_SCRIPT_PATH]: START_SCRIPT }) },

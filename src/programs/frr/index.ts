@@ -1,4 +1,5 @@
 import type { RoutingProgram } from '../program.ts';
+import { FRR_BUILDS } from './builds.ts';
 
 export const frr: RoutingProgram = {
   name: 'frr',
@@ -6,4 +7,5 @@ export const frr: RoutingProgram = {
   role: 'router',
   fileName: 'frr.conf',
   recognizes: (text) => /^(frr (version|defaults)|router (bgp|ospf))\b/m.test(text),
+  builds: FRR_BUILDS,
 };

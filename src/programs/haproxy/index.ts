@@ -1,4 +1,5 @@
 import type { ProxyProgram } from '../program.ts';
+import { HAPROXY_BUILDS } from './builds.ts';
 import { isHaproxyConfig } from './read.ts';
 
 export const haproxy: ProxyProgram = {
@@ -7,4 +8,5 @@ export const haproxy: ProxyProgram = {
   role: 'proxy',
   fileName: 'haproxy.cfg',
   recognizes: isHaproxyConfig,
+  builds: HAPROXY_BUILDS,
 };

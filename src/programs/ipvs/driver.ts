@@ -30,13 +30,8 @@ import {
   type NodeConfig,
   readFileText,
 } from '../../nodes/base/node-config.ts';
-import {
-  getIpvsDirectorImage,
-  getKeepalivedImage,
-  resolveCustomBuild,
-  validateCustomKeepalived,
-  validateKeepalivedBuild,
-} from '../../nodes/images/custom-build.ts';
+import { NODE_IMAGE } from '../../nodes/images/images.ts';
+import { resolveBuild } from '../builds.ts';
 import {
   type BalancerAdmin,
   DPVS_OPTION_KEYS,
@@ -69,6 +64,7 @@ import {
   type ServiceTable,
   type TableRealServer,
 } from '../drivers/table-entry.ts';
+import { KEEPALIVED_BUILDS } from '../keepalived/builds.ts';
 import { buildKeepalivedSetup, hasGeneratedConf, KEEPALIVED, KEEPALIVED_CONF } from '../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../keepalived/versions.ts';
 import { configureIpvlan, configureVmac, getConfigIdOptions, getIpvsMethod, IPVS_DIALECT } from './dialect.ts';
@@ -129,7 +125,7 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
     .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
     .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
   // The bundled keepalived is known to accept a generated file.
-  const needsCheck = !hasGeneratedConf(node) || node.builds || resolveCustomBuild('keepalived', lab.builds);
+  const needsCheck = !hasGeneratedConf(node) || resolveBuild(KEEPALIVED_BUILDS, lab, node);
   const strictness = node.allowsConfigErrors ? 'lenient' : 'strict';
   const command = scriptCommand('check-keepalived', strictness, ...getConfigIdOptions(node));
   return {
@@ -268,10 +264,9 @@ export const ipvs: Driver = {
     'kernel LVS cannot translate between address families (DPVS can, with nat64), and labs do not support cross-family tunnels',
   validateService,
   validateDirector,
-  checkBuild: validateCustomKeepalived,
-  image: getIpvsDirectorImage,
+  checkBuild: () => undefined,
+  image: () => NODE_IMAGE,
   restoresDeletedVips: true,
-  customKeepalived: { findProblem: validateKeepalivedBuild, getImage: getKeepalivedImage },
   supportsGuestKernels: true,
   announces: 'addresses',
   getKernelScope: (_, node) => getFullKernelScope(node),

@@ -1,4 +1,5 @@
 import type { DirectorProgram } from '../program.ts';
+import { KEEPALIVED_BUILDS } from './builds.ts';
 
 /** The other programs end an `include` with a semicolon. */
 function hasOnlyIncludes(text: string): boolean {
@@ -11,4 +12,5 @@ export const keepalived: DirectorProgram = {
   role: 'director',
   fileName: 'keepalived.conf',
   recognizes: (text) => /^[^#!\n]*\b(vrrp_instance|virtual_server|global_defs)\b/m.test(text) || hasOnlyIncludes(text),
+  builds: KEEPALIVED_BUILDS,
 };

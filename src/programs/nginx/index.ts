@@ -1,4 +1,5 @@
 import type { ProxyProgram } from '../program.ts';
+import { NGINX_BUILDS } from './builds.ts';
 import { isNginxConfig } from './read.ts';
 
 export const nginx: ProxyProgram = {
@@ -6,4 +7,5 @@ export const nginx: ProxyProgram = {
   role: 'proxy',
   fileName: 'nginx.conf',
   recognizes: isNginxConfig,
+  builds: NGINX_BUILDS,
 };

@@ -29,7 +29,11 @@ export async function ensureImages(
     if (lacksBase && !(await pull(BASE_TAG))) await buildBaseImage(engine, log, logDetail);
     await buildImage(engine, image, log, logDetail);
   };
-  for (const image of sortInBuildOrder(images)) {
+  // An image that exists does not need those that it was built from, which the guest of virtual time lacks.
+  const missing: Image[] = [];
+  for (const [tag, image] of new Map(images.map((image) => [getImageTag(image), image])))
+    if (!(await engine.hasImage(tag))) missing.push(image);
+  for (const image of sortInBuildOrder(missing)) {
     const tag = getImageTag(image);
     const previous = pendingImages.get(tag) ?? Promise.resolve();
     const pending = previous.catch(() => undefined).then(() => ensureImage(image));

@@ -36,7 +36,12 @@ export async function buildImage(engine: Engine, image: Image, log: LineLogger, 
     ...(isCustomImage(image) ? { [LABEL.custom]: 'yes' } : {}),
   };
   const buildId = randomUUID();
-  const buildArgs = { BASE: base, BUILD: buildId, ...image.arguments };
+  const buildArgs = {
+    BASE: base,
+    BUILD: buildId,
+    ...(image.source && { SOURCE: getImageTag(image.source) }),
+    ...image.arguments,
+  };
   let lastLine = '';
   let diskFullMessage: string | undefined;
   const onLine = (line: string) => {

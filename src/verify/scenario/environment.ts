@@ -1,4 +1,4 @@
-import { basename } from 'node:path';
+import { basename, isAbsolute } from 'node:path';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { KernelName } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -8,9 +8,10 @@ import { formatList } from '../../core/text/format.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { probeKernel } from '../../deploy/kernels/choose-kernels.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
-import { applyCustomVersions } from '../../nodes/images/custom-build.ts';
 import { kernels as kinds } from '../../nodes/kernels/index.ts';
+import { resolveBuild } from '../../programs/builds.ts';
 import { DEFAULT_DRIVER, drivers, getDriver } from '../../programs/drivers/index.ts';
+import { PROGRAM_BUILDS } from '../../programs/index.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { UPGRADE_CHECK_ID } from '../checks/configuration/configuration.ts';
@@ -33,10 +34,8 @@ export async function describeEnvironment(
       (await probeKernel(engine, name, drivers[DEFAULT_DRIVER], { builds: lab.builds })).version;
     versions.set(name, await kinds[name].version(info.kernel, probeVersion));
   }
-  const listSoftware = ({ name, builds }: LabNode) => {
-    const lines = running?.nodes.get(name)?.labels[LABEL.software]?.split('\n') ?? [];
-    return applyCustomVersions(lines, lab.builds, builds && basename(builds.keepalived));
-  };
+  const listSoftware = (node: LabNode) =>
+    applyBuilds(running?.nodes.get(node.name)?.labels[LABEL.software]?.split('\n') ?? [], lab, node);
   const addUpgrades = (node: string, line: string) => {
     const upgrades = results.filter((r) => r.id === UPGRADE_CHECK_ID && r.subject === node && r.verdict === 'passed');
     return [line, ...(line.startsWith(`${KEEPALIVED} `) ? upgrades.map((r) => `upgraded ${r.actual}`) : [])].join(', ');
@@ -58,6 +57,20 @@ export async function describeEnvironment(
     }),
     software: [...new Set(lab.nodes.flatMap(listSoftware))],
   };
+}
+
+/**
+ * Corrects the `NAME VERSION` lines of a node's image, which know nothing of the user's builds. A program that the lab
+ * replaces is omitted where it does not run, so that the report does not list the bundled version too.
+ */
+export function applyBuilds(lines: readonly string[], lab: Lab, node: LabNode): readonly string[] {
+  return lines.flatMap((line) => {
+    const builds = PROGRAM_BUILDS.find(({ name }) => line.startsWith(`${name} `));
+    if (!builds) return line;
+    const build = resolveBuild(builds, lab, node);
+    if (build) return isAbsolute(build.value) ? `${builds.name} ${basename(build.value)}` : line;
+    return builds.runsOn(lab, node) || !lab.nodes.some((other) => resolveBuild(builds, lab, other)) ? line : [];
+  });
 }
 
 /** Describes the load balancer on each director that responds. */

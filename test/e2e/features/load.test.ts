@@ -68,7 +68,7 @@ it('upgrades a director, lists the versions per node, and restores a lab that ke
     );
     expect(versions.slice(1, 3)).toEqual([
       expect.not.stringContaining('2.2.7'),
-      expect.stringMatching(/^keepalived 2\.2\.7, upgraded from 2\.2\.7 to 2\.[3-9]/),
+      expect.stringMatching(/^keepalived 1:2\.2\.7\S*, upgraded from 2\.2\.7 to 2\.[3-9]/),
     ]);
     expect((await runLabOk(['exec', LAB, 'lb2', '--', 'keepalived', '--version'])).stderr).toContain('v2.2.7');
   } finally {

@@ -50,14 +50,14 @@ describe('a test matrix', () => {
   it.each([
     [
       'colour=red',
-      /^expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of kernel, driver, dpvs, qemu, keepalived, frr/,
+      /^expected AXIS=VALUE,VALUE, such as qemu=5.10,6.1, where AXIS is one of kernel, driver, dpvs, qemu, keepalived, haproxy, nginx, frr/,
     ],
     ['kernel', /^each value of kernel must be one of host, uml, qemu/],
     ['kernel=linux', /^each value of kernel must be one of host, uml, qemu, 5.10, 6.1, 6.12$/],
     ['kernel=5.9', /^each value of kernel must be one of host, uml, qemu, 5.10/],
     [
       'keepalived=image,',
-      /^each value of keepalived must be `image` for the bundled version, a version packaged by Debian, such as 2.2.7, or the path to a binary/,
+      /^each value of keepalived must be `image` for the bundled version, or the executable you built, .* or a version packaged by Debian/,
     ],
   ])('rejects %s and lists the valid values', (spec, expected) => expect(parseAxis(spec)).toMatch(expected));
 

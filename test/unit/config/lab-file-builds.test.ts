@@ -132,10 +132,7 @@ describe('custom kernels and builds in a lab file', () => {
   it('accepts keepalived and FRR versions packaged by Debian', () => {
     const lab = labWith('builds: { keepalived: 2.2.7, frr: "10.3" }');
     expect(lab.builds).toEqual({ keepalived: '2.2.7', frr: '10.3' });
-    expect(directorImage(lab)?.parent).toMatchObject({
-      name: 'debian',
-      arguments: { PROGRAM: 'keepalived', VERSION: '2.2.7' },
-    });
+    expect(directorImage(lab)?.source?.arguments).toMatchObject({ PACKAGES: 'keepalived', VERSION: '2.2.7' });
   });
 
   it('rejects an unquoted version that YAML truncates as a number', () => {

@@ -39,6 +39,6 @@ it("prefers a director's own keepalived to that of the lab", () => {
     const lab = labFromYaml(renderLab({ lb1, top: 'builds: { keepalived: "2.2.7" }' }));
     return ['lb1', 'lb2'].map((name) => getNodeImage(lab, getNode(lab, name), 'host'));
   };
-  expect(getImages('2.3.4').map((image) => image.arguments?.['VERSION'])).toEqual(['2.3.4', '2.2.7']);
+  expect(getImages('2.3.4').map((image) => image.source?.arguments?.['VERSION'])).toEqual(['2.3.4', '2.2.7']);
   expect(getImages('image')[0]).toBe(NODE_IMAGE);
 });

@@ -6,8 +6,9 @@ import { buildNodeConfig } from '../../../src/cluster/provision/build-node-confi
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getLabImages, getNodeImage } from '../../../src/deploy/kernels/choose-kernels.ts';
-import { getCustomFrrChecks, validateCustomFrr, withCustomFrr } from '../../../src/nodes/images/custom-build.ts';
 import { getImageTag, LIBRARY_CHECK_FILES, NODE_IMAGE } from '../../../src/nodes/images/images.ts';
+import { getCustomFrrChecks } from '../../../src/programs/frr/builds.ts';
+import { readBundledLab } from '../../support/lab-fixtures.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -27,9 +28,15 @@ function useFakeBuild(name: string, files: Readonly<Record<string, string>>): st
 }
 const COMPLETE_BUILD = { 'sbin/mgmtd': ELF, 'sbin/zebra': ELF, 'sbin/ospfd': ELF, 'lib/libfrr.so.0': ELF };
 
+const loadRouter = () => {
+  const lab = readBundledLab('fnat-ospf');
+  return [lab, getNode(lab, 'switch')] as const;
+};
+const getImage = () => getNodeImage(...loadRouter(), 'host');
+
 describe('a custom FRR', () => {
   it('adds binaries and libraries from any subfolder to the image, but not wrapper scripts', () => {
-    expect(withCustomFrr(NODE_IMAGE)).toBe(NODE_IMAGE);
+    expect(getImage()).toBe(NODE_IMAGE);
     const buildFolder = useFakeBuild('tree', {
       'zebra/zebra': '#!/bin/sh\n',
       'zebra/.libs/zebra': ELF,
@@ -39,8 +46,7 @@ describe('a custom FRR', () => {
       'lib/.libs/libfrr.a': ELF,
       'doc/zebra.rst': 'text',
     });
-    expect(validateCustomFrr()).toBeUndefined();
-    expect(withCustomFrr(NODE_IMAGE)).toEqual({
+    expect(getImage()).toEqual({
       name: 'frr',
       parent: NODE_IMAGE,
       customFiles: {
@@ -50,15 +56,15 @@ describe('a custom FRR', () => {
       },
       projectFiles: LIBRARY_CHECK_FILES,
     });
-    const tag = getImageTag(withCustomFrr(NODE_IMAGE));
+    const tag = getImageTag(getImage());
     writeFileSync(join(buildFolder, 'zebra/.libs/zebra'), `${ELF}, built again`);
-    expect(getImageTag(withCustomFrr(NODE_IMAGE))).not.toBe(tag);
+    expect(getImageTag(getImage())).not.toBe(tag);
   });
 
   it('checks the libraries of only the daemons that it provides', () => {
-    expect(getCustomFrrChecks(['mgmtd', 'zebra', 'bgpd'])).toEqual([]);
-    useFakeBuild('whole', COMPLETE_BUILD);
-    expect(getCustomFrrChecks(['mgmtd', 'zebra', 'bgpd']).map((c) => c.file)).toEqual([
+    expect(getCustomFrrChecks(['mgmtd', 'zebra', 'bgpd'], '10.3')).toEqual([]);
+    const build = useFakeBuild('whole', COMPLETE_BUILD);
+    expect(getCustomFrrChecks(['mgmtd', 'zebra', 'bgpd'], build).map((c) => c.file)).toEqual([
       '/opt/frr/mgmtd',
       '/opt/frr/zebra',
     ]);
@@ -69,18 +75,13 @@ describe('a custom FRR', () => {
     if (!result.ok) throw new Error('the lab file is invalid');
     const programs = (version: string) => {
       process.env['LAB_FRR'] = version;
-      expect(validateCustomFrr()).toBeUndefined();
-      expect(withCustomFrr(NODE_IMAGE)).toEqual({
-        name: 'debian',
-        parent: NODE_IMAGE,
-        arguments: { PROGRAM: 'frr', VERSION: version },
-      });
+      expect(getImage().source?.arguments).toMatchObject({ PACKAGES: 'frr', VERSION: version });
       return Object.entries(buildNodeConfig(result.value, getNode(result.value, 'switch')).programs).map(([n, p]) => [
         n,
         ...p.after,
       ]);
     };
-    expect(programs('10.3')).toEqual([['mgmtd'], ['zebra', 'mgmtd'], ['ospfd', 'zebra']]);
+    expect(programs('10.7')).toEqual([['mgmtd'], ['zebra', 'mgmtd'], ['ospfd', 'zebra']]);
     expect(programs('8.4.4')).toEqual([['zebra'], ['ospfd', 'zebra']]);
   });
 
@@ -101,7 +102,7 @@ describe('a custom FRR', () => {
   ])('reports why the path %s is unusable', (name, reason) => {
     useFakeBuild('whole', COMPLETE_BUILD);
     process.env['LAB_FRR'] = join(folder, name);
-    expect(validateCustomFrr()).toContain(`LAB_FRR or --frr specifies ${join(folder, name)}, ${reason}`);
+    expect(getImage).toThrow(`LAB_FRR or --frr specifies ${join(folder, name)}, ${reason}`);
     const result = readLab('labs/fnat-ospf/lab.yaml');
     expect(() => result.ok && getLabImages(result.value)).toThrow(/FRR is not available/);
   });

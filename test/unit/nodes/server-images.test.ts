@@ -1,35 +1,30 @@
 /** Tests which nodes use an application server image, and what that image is based on. */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import { describeDeferredImages } from '../../../src/app/cli/commands/images.ts';
-import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import { getLabImages, getNodeImage, getPrerequisiteImages } from '../../../src/deploy/kernels/choose-kernels.ts';
 import { getImageTag, type Image } from '../../../src/nodes/images/images.ts';
 import { listCurrentImages, listProjectImages } from '../../../src/programs/drivers/index.ts';
+import { readBundledLab } from '../../support/lab-fixtures.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'lvslab-own-'));
-writeFileSync(join(folder, 'keepalived'), '\x7fELF, a program');
+for (const name of ['keepalived', 'mgmtd', 'zebra']) writeFileSync(join(folder, name), '\x7fELF, a program');
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 afterEach(() => {
   for (const name of ['LAB_FRR', 'LAB_KEEPALIVED']) delete process.env[name];
 });
-
-function loadBundledLab(name: string): Lab {
-  const parsed = readLab(`labs/${name}/lab.yaml`);
-  if (!parsed.ok) throw new Error(JSON.stringify(parsed.error));
-  return parsed.value;
-}
 
 /** Returns the name of an image followed by the names of its base images. */
 const imageChain = ({ name, parent }: Image): readonly string[] => [name, ...(parent ? imageChain(parent) : [])];
 const tags = (images: readonly Image[]) => images.map(getImageTag);
 
 describe('an optional application server image', () => {
-  const mysql = loadBundledLab('tun-mysql');
+  const mysql = readBundledLab('tun-mysql');
 
   it('is used only by the real servers, with any kernel', () => {
     const chainsByNode = (kernel: 'host' | 'qemu') =>
@@ -44,20 +39,20 @@ describe('an optional application server image', () => {
       ...others.map((n) => [n, 'qemu', 'node']),
       ...realServers.map((n) => [n, 'mariadb', 'qemu', 'node']),
     ]);
-    const web = loadBundledLab('dr-one-arm');
+    const web = readBundledLab('dr-one-arm');
     expect(new Set(web.nodes.flatMap((n) => imageChain(getNodeImage(web, n, 'host'))))).toEqual(new Set(['node']));
   });
 
   it('is prepared in advance for multi-lab and fleet runs that need it', () => {
     for (const images of [getLabImages, getPrerequisiteImages]) {
       expect(images(mysql).map((i) => i.name)).toContain('mariadb');
-      expect(images(loadBundledLab('dr-one-arm')).map((i) => i.name)).not.toContain('mariadb');
+      expect(images(readBundledLab('dr-one-arm')).map((i) => i.name)).not.toContain('mariadb');
     }
   });
 
   it('is layered below custom binaries on a director that is also a real server', () => {
     const withLocalMysql = (name: string): Lab => {
-      const lab = loadBundledLab(name);
+      const lab = readBundledLab(name);
       const local = lab.services.map((s) => ({
         ...s,
         app: 'mysql' as const,

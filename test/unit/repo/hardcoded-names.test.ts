@@ -9,7 +9,7 @@ const DEFINING_FILES =
 
 /** Locations where the name means something else or is part of an example. */
 const EXCEPTIONS: readonly RegExp[] = [
-  /^src\/app\/cli\/(commands\/[\w.-]+|matrix\.ts): '(dpvs|qemu)'$/, // command-line options
+  /^src\/app\/(cli\/(commands\/[\w.-]+|matrix\.ts)|library\/load-lab\.ts): '(dpvs|qemu)'$/, // command-line options
   /^src\/config\/schema\/service\.ts: 'dr'$/, // an example service
   /^src\/config\/import\/(read-input|formats)\.ts: '[./]+programs\/ipvs\/$|^src\/config\/derive\/derive\.ts: '[./]+programs\/ipvs\/$/, // ipvsadm rules, for either driver
   /^src\/nodes\/base\/node-config\.ts: 'tun'$/, // a kernel module

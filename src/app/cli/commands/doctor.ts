@@ -14,6 +14,7 @@ import {
   probeKernel,
 } from '../../../deploy/kernels/choose-kernels.ts';
 import { bringUp, takeDown } from '../../../deploy/lifecycle.ts';
+import { getBuildVariable } from '../../../nodes/images/custom-build.ts';
 import { getImageTag, NODE_IMAGE } from '../../../nodes/images/images.ts';
 import { kernels } from '../../../nodes/kernels/index.ts';
 import type { Driver } from '../../../programs/drivers/driver.ts';
@@ -21,7 +22,7 @@ import { DEFAULT_DRIVER, drivers, listAvailableImages } from '../../../programs/
 import { print, printJson } from '../../../report/terminal/print.ts';
 import type { Engine } from '../../../runtime/engine/engine.ts';
 import { ensureImages, getImageStates } from '../../../runtime/images/ensure-images.ts';
-import { applyBuildOverrides, type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { applyBuildOverrides, BUILD_OPTIONS, type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { type CommandSession, withSession } from '../session.ts';
 
@@ -40,7 +41,7 @@ export const doctorCommand = defineCommand({
 });
 
 /** The environment variables that select images and custom builds. */
-const SETTINGS = ['LAB_REGISTRY', 'LAB_PUSHED', 'LAB_DPVS', 'LAB_KEEPALIVED', 'LAB_QEMU', 'LAB_FRR'];
+const SETTINGS = ['LAB_REGISTRY', 'LAB_PUSHED', ...BUILD_OPTIONS.map(getBuildVariable)];
 
 /** `lab doctor LAB`: shows which kernel each node would use on this engine, and why. Builds missing images. */
 async function runLabDoctor(argument: string, options: LabOptions & { json?: boolean }): Promise<void> {

@@ -11,6 +11,7 @@ import { takeDown } from '../../../deploy/lifecycle.ts';
 import { listDeployments } from '../../../deploy/observe.ts';
 import { getImageTag } from '../../../nodes/images/images.ts';
 import { describeAbsentDriver } from '../../../programs/drivers/index.ts';
+import { mapBuilds } from '../../../programs/index.ts';
 import { print } from '../../../report/terminal/print.ts';
 import { ensureImages } from '../../../runtime/images/ensure-images.ts';
 import { testUntilConclusive } from '../../../verify/scenario/repeat.ts';
@@ -153,9 +154,9 @@ async function prepareOrCleanUp(job: FleetJob, isPreparing: boolean): Promise<vo
     }
     const missingImages: string[] = [];
     if (isPreparing) {
-      // Other versions of keepalived and FRR are installed by the task that needs them.
+      // Other versions of programs are installed by the task that needs them.
       const images = job.tasks.flatMap(({ argument, name: _, cell: __, ...options }) =>
-        getPrerequisiteImages(loadLab(argument, { ...options, keepalived: '', frr: '' })),
+        getPrerequisiteImages(loadLab(argument, { ...options, ...mapBuilds(() => '') })),
       );
       if (job.registry !== undefined) await ensureImages(engine, images, note);
       for (const tag of new Set(images.map(getImageTag))) if (!(await engine.hasImage(tag))) missingImages.push(tag);

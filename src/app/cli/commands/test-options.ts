@@ -11,7 +11,7 @@ import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
 import { parseShard, type Shard } from '../../../report/shards.ts';
 import { grepLab } from '../../../verify/scenario/select-steps.ts';
 import { observeScripts } from '../../../verify/scripts/observe.ts';
-import { type LabOptions, loadLab } from '../../library/load-lab.ts';
+import { BUILD_OPTIONS, type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { reloadRunningLab } from '../../library/update-lab.ts';
 import { commonFlags, flag, groupFlags, type ParsedValues } from '../define-command.ts';
 import { parseAxis } from '../matrix.ts';
@@ -80,7 +80,7 @@ export const testFlags = {
     ).choices(DRIVER_CHOICES),
     matrix: flag(
       '--matrix <axis=values>',
-      'Test each lab with every combination of values (axes: kernel, driver, dpvs, qemu, keepalived, frr)',
+      `Test each lab with every combination of values (axes: kernel, driver, ${BUILD_OPTIONS.join(', ')})`,
     ).repeatable(parseAxis),
   }),
   ...groupFlags('Use several machines', {
@@ -137,7 +137,7 @@ export async function resolveLabToTest(session: CommandSession, target: TestTarg
 }
 
 /** Options that only take effect when a lab starts. */
-const STARTUP_FLAGS = ['kernel', 'driver', 'dpvsPorts', 'dpvs', 'keepalived', 'qemu', 'frr'] as const;
+const STARTUP_FLAGS = ['kernel', 'driver', 'dpvsPorts', ...BUILD_OPTIONS] as const;
 
 /**
  * Loads a lab from its files, and returns whether it is already running.

@@ -1,11 +1,12 @@
 import { stringify } from 'yaml';
 import { findLabFile, isBundledLabName, isLabPath } from '../../../config/read.ts';
 import { commandError, EXIT_CODES, environmentError, INTERRUPTED } from '../../../core/errors/failure.ts';
-import { PROGRAM_VERSION_PATTERN } from '../../../core/model/keywords.ts';
+import { BUNDLED_BUILD, PROGRAM_VERSION_PATTERN } from '../../../core/model/keywords.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { withTemporaryFolder } from '../../../core/util/folders.ts';
 import { estimateLabMemoryMb } from '../../../deploy/pool.ts';
 import { CLI_IMAGE, getImageTag } from '../../../nodes/images/images.ts';
+import { BUILD_NAMES, mapBuilds } from '../../../programs/index.ts';
 import { assertEmptyFolder, createPlaceholderReport, writeMergedFolder } from '../../../report/merge.ts';
 import { getReportsExitCode } from '../../../report/read.ts';
 import { formatBatchSummary } from '../../../report/terminal/format.ts';
@@ -196,8 +197,9 @@ function buildJob(labs: readonly TestTarget[], options: TestCommandOptions): Fle
   const registry = resolveRegistry();
   const cells = options.matrix ? expandMatrix(options.matrix, options) : [undefined];
   const tasks = cells.flatMap((cell) =>
-    labs.map(({ argument, name, kernel, driver, qemu, keepalived, frr }): FleetTask => {
-      const overrides = { ...omitUndefined({ kernel, driver, qemu, keepalived, frr }), ...cell?.options };
+    labs.map(({ argument, name, kernel, driver, qemu, ...target }): FleetTask => {
+      const builds = mapBuilds(({ name }) => target[name]);
+      const overrides = { ...omitUndefined({ kernel, driver, qemu, ...builds }), ...cell?.options };
       const lab = name ?? loadLab(argument, overrides).name;
       const identity = cell ? { name: `${lab}-${cell.number}`, cell: cell.label } : { name: lab };
       return { argument, ...identity, ...overrides };
@@ -229,12 +231,12 @@ const LOCAL_ONLY_FLAGS = ['keep', 'repeat', 'untilFailure', 'failFast', 'shard',
 /** Returns whether the value of a flag or matrix axis is a local path, which other machines would not have. */
 function isLocalPath(name: string, value = ''): boolean {
   if (name === 'qemu') return value.includes('/') || value === '.';
-  const isProgram = name === 'keepalived' || name === 'frr';
-  return isProgram && value !== '' && value !== 'image' && !PROGRAM_VERSION_PATTERN.test(value);
+  const isProgram = BUILD_NAMES.some((other) => other === name);
+  return isProgram && value !== '' && value !== BUNDLED_BUILD && !PROGRAM_VERSION_PATTERN.test(value);
 }
 
 function assertCanRunRemotely(labs: readonly TestTarget[], options: TestCommandOptions): void {
-  const pathFlags = (['qemu', 'keepalived', 'frr'] as const).filter((flag) => isLocalPath(flag, options[flag]));
+  const pathFlags = (['qemu', ...BUILD_NAMES] as const).filter((flag) => isLocalPath(flag, options[flag]));
   const axes = (options.matrix ?? []).filter(({ name, values }) => values.some((value) => isLocalPath(name, value)));
   const unsupported = [
     ...LOCAL_ONLY_FLAGS.filter((flag) => options[flag] !== undefined).map(toFlagName),

@@ -1,13 +1,14 @@
 #!/bin/sh
-# Usage: install.sh PACKAGE VERSION ROOT
-# Installs keepalived or FRR and its libraries into ROOT from the Debian release that ships VERSION, overriding the
-# image's programs. Uses whichever C library is newer, the release's or the image's.
+# Usage: install.sh PACKAGES VERSION RELEASE FILES ROOT
+# Installs FILES, which may be patterns, and their libraries into ROOT, from the Debian release that ships VERSION of
+# the first of PACKAGES. RELEASE is tried first, and may be empty. Uses whichever C library is newer, the release's or
+# the image's.
 set -eu
-package=$1 version=$2 root=$3
-case $package in
-  keepalived) programs=usr/sbin/keepalived ;;
-  frr) programs='usr/lib/frr/mgmtd usr/lib/frr/zebra usr/lib/frr/bfdd usr/lib/frr/ospfd usr/lib/frr/ospf6d usr/lib/frr/bgpd usr/bin/vtysh' ;;
-esac
+packages=$1 version=$2 likely=$3 files=$4 root=$5
+package=${packages%% *}
+export DEBIAN_FRONTEND=noninteractive
+apt-get update -q -o Acquire::Check-Valid-Until=false
+apt-get install -yq --no-install-recommends patchelf
 mirror=$(grep -rhoE '[a-z]+://[^ ]+' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | grep -v security | head -n 1)
 
 # Use a private APT state with nothing installed, so that APT downloads every dependency from that release.
@@ -20,7 +21,7 @@ Dir::Etc::SourceParts "/dev/null";
 Dir::State::Lists "$apt/lists";
 Dir::State::Status "$apt/status";
 Dir::Cache::Archives "$apt/archives";
-Dir::Cache::PkgCache "";
+Dir::Cache::PkgCache "$apt/packages.bin";
 Dir::Cache::SrcPkgCache "";
 Acquire::Check-Valid-Until "false";
 Acquire::Languages "none";
@@ -28,11 +29,21 @@ END
 export APT_CONFIG="$apt/conf"
 
 # Ignore epoch and revision: 1:2.2.7-1+b2 matches both 2.2.7 and 2.2.
-available=
-for release in trixie bookworm bullseye forky sid; do
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $release main" > "$apt/sources.list"
-  apt-get update -q
-  candidate=$(apt-cache show "$package" | sed -n 's/^Version: \([0-9]*:\)\{0,1\}\([0-9.]*\).*/\2/p' | sort -V | tail -n 1)
+available='' candidate=''
+for release in $likely trixie bookworm bullseye trixie-backports forky sid experimental; do
+  # These two suites are incomplete, and add to another.
+  case $release in
+    experimental) suites="$release sid" ;;
+    *-backports) suites="$release ${release%-*}" ;;
+    *) suites=$release ;;
+  esac
+  for suite in $suites; do
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main"
+  done > "$apt/sources.list"
+  # An old release leaves the mirror one day.
+  apt-get update -q || continue
+  exact=$(apt-cache show "$package" | sed -n 's/^Version: //p' | sort -V | tail -n 1)
+  candidate=$(echo "${exact#*:}" | sed 's/[^0-9.].*//')
   available="$available $candidate"
   case $candidate. in "$version".*) break ;; esac
   candidate=
@@ -42,19 +53,21 @@ if [ -z "$candidate" ]; then
   echo "no Debian release on the mirror provides $package $version; available versions: $(printf '%s\n' $available | sort -Vu | xargs)" >&2
   exit 1
 fi
-apt-get install -yq --no-install-recommends --download-only "$package"
+# shellcheck disable=SC2086 # word splitting is intended
+apt-get install -yq --no-install-recommends --download-only --target-release "$release" $packages
 libc=$(echo "$apt"/archives/libc6_*.deb)
 if dpkg --compare-versions "$(dpkg-deb -f "$libc" Version)" le "$(dpkg-query -W -f '${Version}' libc6)"; then rm "$libc"; fi
 for deb in "$apt"/archives/*.deb; do dpkg-deb -x "$deb" "$extracted"; done
 
 prefix=$root/opt/$package
 mkdir -p "$prefix/lib"
-for program in $programs; do
+# shellcheck disable=SC2086 # the patterns are to be expanded
+for file in $(cd "$extracted" && for pattern in $(echo "$files" | sed 's|^/||; s| /| |g'); do echo $pattern; done); do
   # FRR has mgmtd since 9.0.
-  if [ ! -e "$extracted/$program" ]; then continue; fi
-  install -m 755 "$extracted/$program" "$prefix/"
-  mkdir -p "$root/${program%/*}"
-  ln -s "/opt/$package/${program##*/}" "$root/$program"
+  if [ ! -e "$extracted/$file" ]; then continue; fi
+  install -m 755 "$extracted/$file" "$prefix/"
+  mkdir -p "$root/${file%/*}"
+  ln -s "/opt/$package/${file##*/}" "$root/$file"
 done
 
 # Copies a library and its dependencies, if the release has it.
@@ -70,6 +83,7 @@ copy_dependencies() {
 for program in "$prefix"/*; do
   if [ ! -f "$program" ]; then continue; fi
   copy_dependencies "$program"
+  case $program in *.so) continue ;; esac
   loader=$(patchelf --print-interpreter "$program")
   copy_library "${loader##*/}"
   if [ -e "$prefix/lib/${loader##*/}" ]; then patchelf --set-interpreter "/opt/$package/lib/${loader##*/}" "$program"; fi
@@ -77,3 +91,5 @@ done
 for file in "$prefix"/* "$prefix"/lib/*; do
   case $file in */ld-linux* | */lib) ;; *) patchelf --force-rpath --set-rpath "/opt/$package/lib" "$file" ;; esac
 done
+echo "$exact" > "$prefix/version"
+rm -rf "$apt" "$extracted" /var/lib/apt/lists/* /var/cache/apt/*.bin
