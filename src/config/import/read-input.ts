@@ -41,7 +41,7 @@ import {
 import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, readMachineFacts } from './facts.ts';
 import { describeForeignFormat, describeUnusedFile, detectProxyProgram } from './formats.ts';
-import { guessSubnet } from './topology.ts';
+import { guessSubnet } from './subnets.ts';
 
 /** 192.0.2.0 and 2001:db8::, which are reserved for documentation (RFC 5737, RFC 3849). */
 const DOCUMENTATION_NETWORKS = { 4: 0xc000_0200n, 6: 0x2001_0db8n << 96n } as const;
@@ -74,7 +74,7 @@ function listCandidateVips(service: VirtualServerConfig, configs: readonly Direc
   const [server] = service.realServers;
   if (!server) return [];
   const { family } = server.address;
-  const subnet = guessSubnet(server.address, []);
+  const subnet = guessSubnet(server.address);
   const isBesideServers = modes[server.mode].forwardingPath.replySender === 'real-server';
   const floating = configs.flatMap(listVips).map(({ address }) => address);
   const rank = (vip: Address) => Number(subnetContains(subnet, vip) !== isBesideServers);

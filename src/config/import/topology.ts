@@ -9,7 +9,6 @@ import {
   isLinkLocal,
   isLoopback,
   parseAddress,
-  parseSubnet,
   type Subnet,
   subnetContains,
   subnetsOverlap,
@@ -33,7 +32,8 @@ import {
   listBackendHosts,
   listServers,
 } from './cluster.ts';
-import { inferSnatRules, listSnatAddresses } from './snat.ts';
+import { getCoveringSubnet, inferSnatRules, listSnatAddresses } from './snat.ts';
+import { CLIENT_SUBNETS, findUnusedSubnet, SubnetPlanner } from './subnets.ts';
 
 /** A segment of the lab, with the devices that are on it. */
 interface InferredSegment {
@@ -55,8 +55,6 @@ export interface AddressAssignment {
   readonly isAbsentOnMachine?: boolean;
 }
 
-const MAX_PREFIX = { 4: 30, 6: 126 } as const;
-
 /** Finds the segment that contains an address. */
 function findInferredSegment(segments: readonly InferredSegment[], address: Address) {
   return segments.find(({ subnets }) => subnets.some((subnet) => subnetContains(subnet, address)));
@@ -69,145 +67,125 @@ export function locateAddress(segments: readonly InferredSegment[], address: Add
   return segment && subnet ? [{ segment, subnet, address, isGuessed: false }] : [];
 }
 
-/** Guesses the subnet of an address, shrinking it to avoid overlap with known subnets. */
-export function guessSubnet(address: Address, known: readonly Subnet[]): Subnet {
-  let prefix: number = DEFAULT_PREFIX[address.family];
-  const candidate = () => toNetwork({ address, prefix });
-  while (prefix < MAX_PREFIX[address.family] && known.some((s) => subnetsOverlap(s, candidate()))) prefix++;
-  return candidate();
+/** An address on a link. `label` says what it is. */
+interface LinkAddress {
+  readonly address: Address;
+  /** Undefined unless the files or the facts give the subnet. */
+  readonly prefix?: number | undefined;
+  readonly label: string;
+  /** Set if `ip addr` shows the subnet, which then stays as it is. */
+  readonly isFact?: boolean;
 }
 
-/** One device of a director, and what is known of the subnets on it. */
+/** One device of a director, and what is known of the addresses on it. */
 interface Attachment {
   readonly director: string;
   readonly dev: string;
-  readonly subnets: Subnet[];
-  readonly hostAddresses: { readonly address: Address; readonly label: string }[];
+  readonly addresses: LinkAddress[];
   readonly instances: Set<string>;
 }
 
-/**
- * Groups the directors' devices into segments by shared subnet or VRRP instance. `vips` holds the addresses that do not
- * permanently belong to a machine.
- */
-function inferSegments(cluster: Cluster, vips: ReadonlySet<string>): InferredSegment[] {
-  const attachments = cluster.directors.flatMap((director) => collectAttachments(director, cluster, vips));
-  const known = attachments.flatMap((e) => e.subnets);
-  const groups = groupBySegment(attachments).map((group) => {
-    const subnets: Subnet[] = [];
-    for (const subnet of group.flatMap((e) => e.subnets).sort((a, b) => a.prefix - b.prefix))
-      if (!subnets.some((s) => subnetsOverlap(s, subnet))) subnets.push(subnet);
-    const devices = new Map(group.map((e) => [e.director, e.dev]));
-    const segment: InferredSegment = { name: '', subnets, guesses: [], devices };
-    return { segment, hostAddresses: group.flatMap((e) => e.hostAddresses) };
-  });
-  const segments = groups.map(({ segment }) => segment);
-  for (const { segment, hostAddresses } of groups)
-    for (const { address, label } of hostAddresses)
-      if (!findInferredSegment(segments, address)) known.push(addGuessedSubnet(segment, address, label, known));
-  return segments;
-}
-
-/** Gives a segment the subnet that an address suggests, and records the guess. `label` says what the address is. */
-function addGuessedSubnet(segment: InferredSegment, address: Address, label: string, known: Subnet[]): Subnet {
-  const subnet = guessSubnet(address, known);
-  segment.subnets.push(subnet);
-  segment.guesses.push(`${formatSubnet(subnet)}: inferred from ${label} ${address.text} alone`);
-  return subnet;
-}
-
+/** @param vips The addresses that do not permanently belong to a machine. */
 function collectAttachments(director: ImportedDirector, { sharedInstances }: Cluster, vips: ReadonlySet<string>) {
+  const { config } = director;
   const attachments = new Map<string, Attachment>();
   const getAttachment = (alias: string): Attachment => {
     const dev = stripDeviceAlias(alias);
-    const blank = { director: director.name, dev, subnets: [], hostAddresses: [], instances: new Set<string>() };
+    const blank = { director: director.name, dev, addresses: [], instances: new Set<string>() };
     const attachment = attachments.get(dev) ?? blank;
-    attachments.set(dev, attachment);
+    if (dev !== 'lo' && !config.ownDevices.includes(dev)) attachments.set(dev, attachment);
     return attachment;
   };
   const isHostAddress = (address: Address, prefix: number) => prefix >= getHostPrefix(address.family) - 1;
-  const add = (dev: string, label: string, address: Address, prefix = getHostPrefix(address.family)) => {
-    const { hostAddresses, subnets } = getAttachment(dev);
-    // A link-local address does not identify a segment.
-    if (isLinkLocal(address)) return;
-    if (isHostAddress(address, prefix)) hostAddresses.push({ address, label });
-    else subnets.push(toNetwork({ address, prefix }));
+  const add = (dev: string, label: string, address: Address, prefix?: number, isFact = false) => {
+    const isHost = !prefix || isHostAddress(address, prefix);
+    getAttachment(dev).addresses.push({ address, label, ...(!isHost && { prefix, isFact }) });
   };
   for (const { address, prefix, dev } of director.machine?.addresses ?? [])
-    if (!isHostAddress(address, prefix) || !vips.has(address.text)) add(dev, 'the address', address, prefix);
+    if (!isHostAddress(address, prefix) || !vips.has(address.text)) add(dev, 'the address', address, prefix, true);
   for (const { members, name } of sharedInstances) {
     const instance = members.find((m) => m.director === director.name)?.instance;
     if (!instance) continue;
     const device = getInstanceDevice(instance);
     getAttachment(device).instances.add(name);
     // Linux answers ARP requests for a VIP on the tunnel device too, so clients reach it on the instance's link.
-    for (const { address, prefix, dev = device } of instance.vips.filter((v) => v.dev !== 'lo'))
-      add(dev === TUNNEL_DEVICE ? device : dev, 'the VIP', address, prefix);
-    for (const item of instance.tracked) if (item.kind === 'interface' && item.name !== 'lo') getAttachment(item.name);
-    for (const { address } of instance.peers) getAttachment(device).hostAddresses.push({ address, label: 'the peer' });
+    for (const { address, prefix, dev = device } of instance.vips)
+      add(dev === TUNNEL_DEVICE || config.ownDevices.includes(dev) ? device : dev, VIP_LABEL, address, prefix);
+    for (const item of instance.tracked) if (item.kind === 'interface') getAttachment(item.name);
+    for (const { address } of instance.peers) add(device, 'the peer', address);
   }
   for (const { address, dev } of director.knownAddresses)
-    getAttachment(dev).hostAddresses.unshift({ address, label: 'the address' });
-  const { config } = director;
+    getAttachment(dev).addresses.unshift({ address, label: 'the address' });
   const fixed = [...config.staticAddresses, ...config.portAddresses, ...listSnatAddresses(config)];
-  for (const { address, prefix, dev = 'eth0' } of fixed) add(dev, 'the address', address, prefix);
+  for (const { address, prefix, dev = 'eth0' } of fixed.filter(({ dev }) => dev !== TUNNEL_DEVICE))
+    add(dev, 'the address', address, prefix);
+  for (const { dev, gateway } of config.driver ? [] : config.linkUses)
+    if (gateway) add(dev, 'the gateway', gateway);
+    else getAttachment(dev);
   return [...attachments.values()];
 }
 
-function groupBySegment(attachments: readonly Attachment[]): readonly (readonly Attachment[])[] {
-  const groups: Attachment[][] = [];
-  const isBlank = (e: Attachment) => e.instances.size + e.subnets.length + e.hostAddresses.length === 0;
-  const reaches = (a: Attachment, b: Attachment) =>
-    a.subnets.some((s) => b.hostAddresses.some((l) => subnetContains(s, l.address)));
-  const areNeighbours = (a: Attachment, b: Attachment) =>
-    a.subnets.length + b.subnets.length === 0 &&
-    reaches({ ...a, subnets: a.hostAddresses.map(({ address }) => guessSubnet(address, [])) }, b);
-  const shareSegment = (a: Attachment, b: Attachment) =>
-    a.director !== b.director &&
-    ([...a.instances].some((i) => b.instances.has(i)) ||
-      (a.dev === b.dev && (isBlank(a) || isBlank(b) || areNeighbours(a, b))) ||
-      a.subnets.some((s) => b.subnets.some((t) => subnetsOverlap(s, t))) ||
-      a.hostAddresses.some((x) => b.hostAddresses.some((y) => x.address.text === y.address.text)) ||
-      reaches(a, b) ||
-      reaches(b, a));
-  for (const attachment of attachments) {
-    const connected = groups.filter((g) => g.some((e) => shareSegment(e, attachment)));
-    for (const group of connected) groups.splice(groups.indexOf(group), 1);
-    groups.push([...connected.flat(), attachment]);
-  }
-  return groups;
+const VIP_LABEL = 'the VIP';
+
+/** Every link has the link-local subnet, so an address in it says nothing about the segment. */
+function listRoutable({ addresses }: Attachment): readonly LinkAddress[] {
+  return addresses.filter(({ address }) => !isLinkLocal(address));
 }
 
-/** Returns the first candidate that does not overlap any segment. */
-function findUnusedSubnet(candidates: readonly string[], segments: readonly InferredSegment[]): Subnet {
-  const used = segments.flatMap((seg) => seg.subnets);
-  const unused = candidates.flatMap((c) => parseSubnet(c) ?? []).find((s) => !used.some((o) => subnetsOverlap(o, s)));
-  if (!unused) throw new Error('every candidate overlaps a subnet of the lab');
-  return unused;
+/** Groups the directors' devices by shared VRRP instance or address, and then by shared subnet as long as each director has one device in a group. */
+function groupBySegment(attachments: readonly Attachment[]): readonly (readonly Attachment[])[] {
+  const isBlank = (e: Attachment) => e.instances.size + listRoutable(e).length === 0;
+  const sharesSubnet = (a: Attachment, b: Attachment) => {
+    const isGuess = a.dev === b.dev && [...a.addresses, ...b.addresses].every(({ prefix }) => !prefix);
+    const toSubnet = ({ address, prefix }: LinkAddress) => ({
+      address,
+      prefix: prefix ?? (isGuess ? DEFAULT_PREFIX[address.family] : getHostPrefix(address.family)),
+    });
+    return listRoutable(a).some((x) => listRoutable(b).some((y) => subnetsOverlap(toSubnet(x), toSubnet(y))));
+  };
+  const groups = attachments.map((attachment) => [attachment]);
+  const merge = (belongTogether: (a: Attachment, b: Attachment) => boolean, isCertain = false) => {
+    for (const [i, later] of attachments.entries())
+      for (const earlier of attachments.slice(0, i)) {
+        const [target = [], source = []] = [earlier, later].map((one) => groups.find((group) => group.includes(one)));
+        const hasClash = target.some((a) => source.some((b) => a.director === b.director));
+        if (target !== source && (isCertain || !hasClash) && belongTogether(earlier, later))
+          target.push(...source.splice(0));
+      }
+  };
+  merge((a, b) => [...a.instances].some((name) => b.instances.has(name)), true);
+  merge(
+    (a, b) => a.director !== b.director && listRoutable(a).some(({ address }) => includesAddress(b.addresses, address)),
+    true,
+  );
+  merge((a, b) => a.dev === b.dev && sharesSubnet(a, b));
+  merge(sharesSubnet);
+  merge((a, b) => a.dev === b.dev && (isBlank(a) || isBlank(b)));
+  return groups.filter((group) => group[0]);
 }
 
 /** Names each segment `front` (has one of `vips`), `back` or `far` (has no directors). A single one is named `lan`. */
 function nameSegments(segments: readonly InferredSegment[], vips: readonly Address[]): void {
   const unnamed = segments.filter(({ name }) => name === '');
-  const count = { front: 0, back: 0, far: 0 };
   for (const segment of unnamed) {
     const side = vips.some((vip) => findInferredSegment([segment], vip)) ? 'front' : 'back';
     const kind = segment.devices.size === 0 ? 'far' : side;
-    count[kind]++;
-    segment.name = unnamed.length === 1 ? 'lan' : `${kind}${count[kind] === 1 ? '' : count[kind]}`;
+    const name = unnamed.length === 1 ? 'lan' : kind;
+    // A segment cannot have the name of a device on another one.
+    const taken = segments.flatMap((other) => [other.name, ...(other === segment ? [] : other.devices.values())]);
+    segment.name = taken.includes(name) ? findUnusedName(name, taken, 2) : name;
   }
 }
 
 /** The host ID from which allocation counts down in a large IPv6 subnet. */
 const MAX_IPV6_HOST_ID = 0xfffen;
 
-const CLIENT_SUBNETS = {
-  4: ['198.51.100.0/24', '203.0.113.0/24', '192.0.2.0/24'],
-  6: ['2001:db8:ffff::/64', 'fd00:ffff::/64'],
-} as const;
-
 /** Adds the segment of a client that is behind the router to `segments`, and returns the addresses of both on it. */
-function addClientSegment(segments: InferredSegment[], services: readonly VirtualServerConfig[]) {
+function addClientSegment(
+  segments: InferredSegment[],
+  services: readonly VirtualServerConfig[],
+  planner: SubnetPlanner,
+) {
   const families = [...new Set(services.map((s) => s.vip.family))].sort();
   const denied = services.flatMap(({ dpvs }) => dpvs.deny ?? []);
   const countDenied = (cidr: string) => denied.filter((entry) => isInNetwork(entry.replace(/\/.*/, ''), cidr)).length;
@@ -223,7 +201,9 @@ function addClientSegment(segments: InferredSegment[], services: readonly Virtua
       .find((address) => address.family === family && !findInferredSegment(segments, address));
     const known = segments.flatMap((seg) => seg.subnets);
     const candidates = CLIENT_SUBNETS[family].toSorted((a, b) => countDenied(a) - countDenied(b));
-    const subnet = allowed ? guessSubnet(allowed, known) : findUnusedSubnet(candidates, segments);
+    const subnet =
+      (allowed && planner.choose(allowed, undefined, { subnets: known })) ??
+      findUnusedSubnet(family, known, candidates);
     const getHost = (id: bigint) => toAddress(subnet.address.value + id, subnet.address);
     segment.subnets.push(subnet);
     client.push({ segment, subnet, address: allowed ?? getHost(10n), isGuessed: false });
@@ -246,7 +226,11 @@ export type InferredTopology = ReturnType<TopologyBuilder['build']>;
 /** The addresses of each director, by its name. */
 type DirectorAddresses = ReadonlyMap<string, readonly AddressAssignment[]>;
 
-const FALLBACK_SUBNETS = Array.from({ length: 200 }, (_, i) => `10.254.${i}.0/24`);
+/** The nodes besides the directors that may need a free address in a subnet: two routers and a client. */
+const SPARE_ADDRESS_COUNT = 3;
+
+/** The widest network that is taken for a single link, if nothing but its addresses suggests that. */
+const MIN_FLAT_PREFIX = { 4: 16, 6: 64 } as const;
 
 function isTunnelled(mode: Mode): boolean {
   return modes[mode].forwardingPath.outer !== 'none';
@@ -264,7 +248,10 @@ export class TopologyBuilder {
   readonly #servers: ReturnType<typeof listServers>;
   readonly #usedAddresses = new Set<string>();
   readonly #vips: readonly Address[];
-  #segments: InferredSegment[] = [];
+  #planner = new SubnetPlanner([], 0);
+  readonly #segments: InferredSegment[] = [];
+  /** The subnets that only a single address suggests. */
+  readonly #guessed = new Set<Subnet>();
   readonly #routed = new Set<InferredSegment>();
   /** Segments behind a backend router, mapped to that router's gateway. */
   readonly #backendGateways = new Map<InferredSegment, Address>();
@@ -307,7 +294,12 @@ export class TopologyBuilder {
     ];
     for (const { text } of known) this.#usedAddresses.add(text);
     const vips = new Set(this.#vips.filter((vip) => !this.#findFact(vip) || this.#isFloating(vip)).map((v) => v.text));
-    this.#segments = inferSegments(this.#cluster, vips);
+    const names = hosts.filter((host) => !parseAddress(host) && host !== 'localhost');
+    this.#planner = new SubnetPlanner(
+      uniqueBy(known, ({ text }) => text),
+      directors.length + SPARE_ADDRESS_COUNT + names.length,
+    );
+    const linkLocalSegments = this.#inferSegments(vips);
     this.#placeVips();
     const knownSegments = [...this.#segments];
     this.#placeServers();
@@ -315,21 +307,27 @@ export class TopologyBuilder {
     for (const address of backends)
       if (!this.#findSegment(address))
         this.#guessSubnet(this.#findEmptySegment() ?? this.#addSegment(directors), address, 'the backend');
-    for (const segment of this.#segments.filter((seg) => seg.subnets.length === 0)) {
-      const subnet = findUnusedSubnet(FALLBACK_SUBNETS, this.#segments);
+    for (const segment of this.#segments) {
+      const family = linkLocalSegments.includes(segment) ? 6 : 4;
+      if (segment.subnets.some(({ address }) => family === 4 || address.family === 6)) continue;
+      const subnet = findUnusedSubnet(
+        family,
+        this.#segments.flatMap(({ subnets }) => subnets),
+      );
       segment.subnets.push(subnet);
-      segment.guesses.push(`${formatSubnet(subnet)}: no addresses on this segment are known`);
+      segment.guesses.push(
+        `${formatSubnet(subnet)}: no ${family === 6 ? 'global IPv6 ' : ''}addresses on this segment are known`,
+      );
     }
     const directorAddresses = new Map(directors.map((p) => [p.name, this.#assignDirectorAddresses(p)]));
     const router = this.#assignRouterAddresses([...directorAddresses.values()].flat());
     const backendRouters = [...this.#backendGateways].flatMap(([back, via]) => this.#buildBackendRouter(back, via));
     const { client, gateway } =
       this.#services.length > 0
-        ? addClientSegment(this.#segments, this.#services)
+        ? addClientSegment(this.#segments, this.#services, this.#planner)
         : { client: this.#placeOnLinkClients(), gateway: [] };
     nameSegments(this.#segments, this.#services.length === 0 ? this.#vips : this.#services.map((s) => s.vip));
     const [near] = [...backends, ...this.#vips].flatMap((address) => locateAddress(this.#segments, address));
-    const names = hosts.filter((host) => !parseAddress(host) && host !== 'localhost');
     const named = names.flatMap((host) => {
       const address = near && this.#allocateAddress(near.subnet);
       return address ? { host, address } : [];
@@ -362,6 +360,83 @@ export class TopologyBuilder {
         notes,
       ),
     };
+  }
+
+  /** Adds a segment for each group of the directors' devices. Returns those that have a link-local VIP. */
+  #inferSegments(vips: ReadonlySet<string>): readonly InferredSegment[] {
+    const attachments = this.#cluster.directors.flatMap((director) =>
+      collectAttachments(director, this.#cluster, vips),
+    );
+    const all = groupBySegment(attachments).flatMap((group) => {
+      const devices = new Map(group.map(({ director, dev }) => [director, dev]));
+      const segment: InferredSegment = { name: '', subnets: [], guesses: [], devices };
+      this.#segments.push(segment);
+      return group.flatMap(({ addresses }) => addresses.map((address) => ({ ...address, segment })));
+    });
+    const isScoped = ({ address, label }: LinkAddress) => label === VIP_LABEL && isLinkLocal(address);
+    const placed = all.filter((one) => !isScoped(one));
+    // Facts come first, and a narrow subnet before a wide one that would take its addresses.
+    const getRank = ({ isFact, prefix = 0 }: LinkAddress) => (isFact ? 2000 - prefix : prefix);
+    for (const { segment, ...one } of placed.toSorted((a, b) => getRank(b) - getRank(a))) {
+      const others = placed.filter((other) => other.segment !== segment && other.address.text !== one.address.text);
+      this.#addSubnet(
+        segment,
+        one,
+        others.map(({ address }) => address),
+      );
+    }
+    return all.filter(isScoped).map(({ segment }) => segment);
+  }
+
+  /** Gives a segment a subnet for an address, unless it is in one already. `foreign` are the addresses on other links. */
+  #addSubnet(
+    segment: InferredSegment,
+    { address, prefix, label, isFact }: LinkAddress,
+    foreign: readonly Address[] = [],
+  ): void {
+    const [found] = locateAddress(this.#segments, address);
+    if (found && (found.segment !== segment || found.subnet.prefix <= (prefix ?? Number.POSITIVE_INFINITY))) return;
+    const subnets = this.#segments.flatMap((other) => (other === segment && prefix ? [] : other.subnets));
+    const stated = prefix === undefined ? undefined : toNetwork({ address, prefix });
+    const isExact = isFact && stated && !subnets.some((other) => subnetsOverlap(other, stated));
+    const subnet = isExact ? stated : this.#planner.choose(address, prefix, { subnets, addresses: foreign });
+    if (!subnet || (found && found.subnet.prefix <= subnet.prefix)) return;
+    const reason = stated
+      ? subnet.prefix !== prefix && `${label} ${address.text}/${prefix} does not leave room for every node and link`
+      : `inferred from ${label} ${address.text} alone`;
+    this.#replaceSubnets(segment, subnet, reason);
+    if (!stated) this.#guessed.add(subnet);
+  }
+
+  /** Adds a subnet in place of those that it contains. With a `reason`, it is a guess. */
+  #replaceSubnets({ subnets, guesses }: InferredSegment, subnet: Subnet, reason: string | false): void {
+    for (const old of subnets.filter((other) => subnetsOverlap(other, subnet))) {
+      subnets.splice(subnets.indexOf(old), 1);
+      guesses.splice(0, guesses.length, ...guesses.filter((text) => !text.startsWith(`${formatSubnet(old)}:`)));
+    }
+    subnets.push(subnet);
+    if (reason) guesses.push(`${formatSubnet(subnet)}: ${reason}`);
+  }
+
+  /** Joins the guessed subnets of a link into one flat network, if a server lies between them. */
+  #joinSubnetsAround(server: Address): void {
+    for (const segment of this.#segments) {
+      const [first, ...others] = segment.subnets
+        .filter((subnet) => this.#guessed.has(subnet) && subnet.address.family === server.family)
+        .map(({ address }) => address)
+        .sort((a, b) => Number(a.value - b.value));
+      const last = others.at(-1);
+      const flat = first && last && getCoveringSubnet({ first, last });
+      if (!flat || flat.prefix < MIN_FLAT_PREFIX[server.family] || !subnetContains(flat, server)) continue;
+      const subnets = this.#segments.flatMap((other) => (other === segment ? [] : other.subnets));
+      const subnet = this.#planner.choose(server, flat.prefix, { subnets });
+      if (subnet && subnet.prefix <= flat.prefix)
+        this.#replaceSubnets(
+          segment,
+          subnet,
+          `one network, because ${server.text} lies between the addresses on this link`,
+        );
+    }
   }
 
   /** Returns the node of each real server, sorry server and backend. Addresses of one machine, or of a director, share a node. */
@@ -436,16 +511,15 @@ export class TopologyBuilder {
 
   #guessSubnet(segment: InferredSegment, address: Address, label: string): void {
     const fact = this.#findFact(address);
-    const exact = fact && toNetwork(fact);
-    const known = this.#segments.flatMap((seg) => seg.subnets);
-    if (exact && !this.#findSegment(exact.address)) segment.subnets.push(exact);
-    else addGuessedSubnet(segment, address, label, known);
+    this.#addSubnet(segment, { address, label, ...(fact && { prefix: fact.prefix, isFact: true }) });
   }
 
   /** Puts each real and sorry server on a matching segment, a segment with no subnet yet, or a new one. */
   #placeServers(): void {
     for (const service of this.#services)
       for (const { address, mode } of listServers(service)) {
+        if (!this.#findSegment(address) && !isTunnelled(mode) && !this.#findFact(address))
+          this.#joinSubnetsAround(address);
         if (this.#findSegment(address)) continue;
         const emptySegment = isTunnelled(mode) ? undefined : this.#findEmptySegment();
         const via = !isTunnelled(mode) && !emptySegment && this.#isFloatingGateway(service.vip, address, mode);
@@ -520,7 +594,11 @@ export class TopologyBuilder {
         const hasRealServers = this.#servers.some((r) => !isTunnelled(r.mode) && subnetContains(subnet, r.address));
         // The director needs an address on this subnet to reach the probing client.
         const hasProbeAddress = this.#services.length === 0 && this.#vips.some((vip) => subnetContains(subnet, vip));
-        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && !proxy && !config.snat[0]) continue;
+        const hasGateway = [...this.#backendGateways.values(), ...config.gateways].some((via) =>
+          subnetContains(subnet, via),
+        );
+        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && !hasGateway && !proxy && !config.snat[0])
+          continue;
         const isAbsentOnMachine = machine?.addresses.some((a) => a.address.family === family) === true;
         assignments.push(...this.#allocate(segment, subnet).map((a) => ({ ...a, isAbsentOnMachine })));
       }
@@ -535,12 +613,18 @@ export class TopologyBuilder {
       ...machines.flatMap((m) => m.routes.map((r) => r.via)),
       ...directors.flatMap((d) => d.config.gateways),
     ].filter((a) => !includesAddress(directorAddresses, a) && !this.#vips.some((vip) => vip.text === a.text));
+    // keepalived's own routes take the place of the lab's.
+    for (const gateway of directors.flatMap(({ config }) => (config.driver ? [] : config.gateways)))
+      for (const { segment } of gateways.includes(gateway) ? locateAddress(this.#segments, gateway) : [])
+        this.#routed.add(segment);
     const assignments = this.#locate(gateways, (segment) => this.#routed.has(segment));
     const routedServers = this.#servers.filter(({ mode }) => !needsGateway(mode));
     const neighbours = [...this.#services.map(({ vip }) => vip), ...routedServers.map(({ address }) => address)];
     for (const segment of this.#routed)
       for (const subnet of segment.subnets) {
-        const isFirst = subnet === directorAddresses.find((p) => p.segment === segment)?.subnet;
+        const isFirst =
+          subnet ===
+          directorAddresses.find((p) => p.segment === segment && p.address.family === subnet.address.family)?.subnet;
         const isUsed = isFirst || neighbours.some((address) => subnetContains(subnet, address));
         if (isUsed && !assignments.some((p) => p.subnet === subnet))
           assignments.push(...this.#allocate(segment, subnet));

@@ -1,4 +1,4 @@
-import { type Address, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, isLinkLocal, parseAddress } from '../../core/net/cidr.ts';
 import type { ImportNotes } from '../common/notes.ts';
 import {
   type Block,
@@ -30,7 +30,13 @@ export function readHostSettings(tree: Block, vips: readonly ConfiguredAddress[]
       .flatMap(({ tokens }) => parseAddress(tokens[1] ?? '') ?? [])
       .filter(({ text }) => !vips.some(({ address }) => address.text === text)),
     /** Gateways of the routes that keepalived sets. */
-    gateways: findGateways([...tree, ...listChildren(tree, 'vrrp_instance')]),
+    gateways: listChildren(statements, 'static_routes', 'virtual_routes').flatMap(readGateways),
+    linkUses: listLinkUses(statements),
+    /** The devices that keepalived creates itself. */
+    ownDevices: findStatements(tree, 'vrrp_instance').flatMap(({ block = [] }) => {
+      const [keyword, name] = findLastStatement(block, 'use_vmac', 'use_ipvlan')?.tokens ?? [];
+      return keyword ? [name ?? [], `vrrp.${readStringArg(block, 'virtual_router_id')}`].flat() : [];
+    }),
     timeouts: readTimeouts(findLastStatement(globals, 'lvs_timeouts')?.tokens),
     /** One entry for each reference to a program. */
     programs: tree.flatMap(readReferencedPrograms),
@@ -72,11 +78,23 @@ function readBfdSession({ tokens: [, name = ''], block = [] }: ConfigStatement) 
   return peer ? [{ name, peer, source, minRxMs, isMultihop: isKeywordEnabled(block, 'multihop') }] : [];
 }
 
-/** Returns the gateways of routes in blocks: `DESTINATION via [inet] GATEWAY ...`, or `gw` as in keepalived 1. */
-function findGateways(block: Block): readonly Address[] {
-  return listChildren(block, 'static_routes', 'virtual_routes')
-    .flatMap(({ tokens }) => [...tokens.join(' ').matchAll(/(?<!\S)(?:via|gw) (?:inet6? )?(\S+)/g)])
-    .flatMap(([, gateway = '']) => parseAddress(gateway) ?? []);
+/** Lists the devices that routes, rules, health checks and the sync daemon name, each with the gateway that must be there. */
+function listLinkUses(statements: Block): readonly { dev: string; gateway?: Address | undefined }[] {
+  const routes = listChildren(statements, 'static_routes', 'virtual_routes', 'static_rules', 'virtual_rules').flatMap(
+    (route) => {
+      const [gateway] = readGateways(route);
+      const dev = ['dev', 'oif', 'iif'].map((option) => readOption(route.tokens, option)).find(Boolean);
+      return dev ? { dev, gateway: gateway && !isLinkLocal(gateway) ? gateway : undefined } : [];
+    },
+  );
+  const others = findStatements(statements, 'lvs_sync_daemon', 'lvs_sync_daemon_interface', 'bind_if');
+  return [...routes, ...others.flatMap(({ tokens: [, dev] }) => (dev ? { dev } : []))];
+}
+
+/** Reads `DESTINATION via [inet] GATEWAY ...`, or `gw` as in keepalived 1. */
+function readGateways({ tokens }: ConfigStatement): readonly Address[] {
+  const matches = tokens.join(' ').matchAll(/(?<!\S)(?:via|gw) (?:inet6? )?(\S+)/g);
+  return [...matches].flatMap(([, gateway = '']) => parseAddress(gateway) ?? []);
 }
 
 /**

@@ -244,14 +244,16 @@ function readAdvertisedAddresses(block: Block, notes: ImportNotes): readonly Con
 }
 
 /**
- * Reads the floating addresses that are not listed in adverts. A link-local address is skipped if its interface has no
- * other IPv6 address, because that segment will have no IPv6 in the lab.
+ * Reads the floating addresses that are not listed in adverts. A link-local address is skipped if it is the only IPv6 address on
+ * another interface than the instance's, because a lab finds the interface of an address by its subnet.
  */
 function readExcludedAddresses(block: Block, advertised: readonly ConfiguredAddress[], notes: ImportNotes) {
   const excluded = readAddressBlock(listChildren(block, 'virtual_ipaddress_excluded'), notes);
   const routable = [...advertised, ...excluded].filter(({ address }) => address.family === 6 && !isLinkLocal(address));
+  const device = readStringArg(block, 'interface');
   return excluded.filter(({ address, dev, location }) => {
-    if (!isLinkLocal(address) || routable.some((other) => other.dev === dev)) return true;
+    if (!isLinkLocal(address) || [undefined, device].includes(dev) || routable.some((other) => other.dev === dev))
+      return true;
     notes.warn(location, `ignored ${address.text}: a link-local address on an interface with no other IPv6 address`);
     return false;
   });

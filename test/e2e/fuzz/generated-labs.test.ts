@@ -1,4 +1,5 @@
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
@@ -9,6 +10,7 @@ import { parseLabSource } from '../../../src/config/source.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { type LabFile, runLab, writeLab } from '../../support/cli.ts';
 import { listLabContainerNames, setUpLabSuite } from '../../support/docker.ts';
+import { arbitraryKeepalivedConf } from '../../support/keepalived-arbitrary.ts';
 import { arbitraryMutation } from '../../support/lab-arbitrary.ts';
 import { NO_FILES } from '../../support/lab-fixtures.ts';
 
@@ -72,4 +74,17 @@ describe('a valid lab', () => {
     }
     await runLab(['down', 'anylab']);
   });
+});
+
+describe('a sound keepalived.conf', () => {
+  it.each(fc.sample(arbitraryKeepalivedConf, { numRuns: 4, seed: SEED }))(
+    'gives a lab that starts (%#)',
+    async (text) => {
+      const file = join(folder, 'keepalived.conf');
+      writeFileSync(file, text);
+      const { code, stderr } = await runLab(['up', file, '--name', 'anylab']);
+      await runLab(['down', 'anylab']);
+      expect(code, `${text}\n${stderr}`).toBe(0);
+    },
+  );
 });

@@ -844,12 +844,6 @@ describe('input that cannot be imported', () => {
     expect(tryImportFixture({ 'k.conf': virtualServerConf(80, 901) })).toMatch(
       /^k\.conf:1:1 more than 900 real servers/,
     ));
-  it('rejects VIPs that leave no free address for the director', () => {
-    const group = 'virtual_server_group g {\n10.0.0.0-255 80\n}\nvirtual_server group g { protocol TCP\nlb_kind DR\n';
-    expect(tryImportFixture({ 'k.conf': `${group}real_server 10.0.0.2 80 { }\n}\n` })).toMatch(
-      /node "lb1" is not on any segment/,
-    );
-  });
   it('rejects a missing file', () =>
     expect(tryImportFixture({ 'k.conf': '' }, { confs: ['gone.conf'] })).toBe('gone.conf: does not exist'));
 });

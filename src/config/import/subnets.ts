@@ -1,0 +1,98 @@
+// Chooses the subnets of an imported lab. A guess is widened or narrowed until every address of the user's files fits.
+
+import {
+  type Address,
+  describeReservedAddress,
+  getHostPrefix,
+  parseSubnet,
+  type Subnet,
+  subnetContains,
+  subnetsOverlap,
+  toNetwork,
+} from '../../core/net/cidr.ts';
+import { DEFAULT_PREFIX } from '../../programs/keepalived/config-model.ts';
+
+const PREFIX_RANGES = { 4: { min: 8, max: 30 }, 6: { min: 16, max: 126 } } as const;
+
+/** Returns the subnet that an address suggests by itself. */
+export function guessSubnet(address: Address): Subnet {
+  return toNetwork({ address, prefix: DEFAULT_PREFIX[address.family] });
+}
+
+/** Lists the networks around an address: the one with `prefix`, then the wider ones, then the narrower ones. */
+function listCandidates(address: Address, prefix: number): readonly Subnet[] {
+  const { min, max } = PREFIX_RANGES[address.family];
+  const wider = Array.from({ length: Math.max(1, prefix - min + 1) }, (_, i) => prefix - i);
+  const narrower = Array.from({ length: max - prefix }, (_, i) => prefix + 1 + i);
+  // `toNetwork` is left to the caller, because formatting every candidate takes long.
+  return [...wider, ...narrower].map((bits) => ({ address, prefix: bits }));
+}
+
+/** What a subnet must leave to the other segments. */
+interface Neighbours {
+  readonly subnets: readonly Subnet[];
+  /** The addresses that are known to be on other links. */
+  readonly addresses?: readonly Address[];
+}
+
+export class SubnetPlanner {
+  readonly #addresses: readonly Address[];
+  readonly #spareCount: number;
+
+  /**
+   * @param addresses All distinct addresses of the files.
+   * @param spareCount How many nodes may need a free address in a subnet.
+   */
+  constructor(addresses: readonly Address[], spareCount: number) {
+    this.#addresses = addresses;
+    this.#spareCount = spareCount;
+  }
+
+  /** Returns the subnet for an address that is closest to `prefix`, or undefined if the neighbours leave none. */
+  choose(address: Address, prefix: number | undefined, neighbours: Neighbours): Subnet | undefined {
+    const candidates = listCandidates(address, prefix ?? DEFAULT_PREFIX[address.family]).filter(
+      (candidate) => !neighbours.subnets.some((other) => subnetsOverlap(other, candidate)),
+    );
+    const hasOnlyHosts = (subnet: Subnet) => !this.#addresses.some((one) => describeReservedAddress(subnet, one));
+    const isSeparate = (subnet: Subnet) => !neighbours.addresses?.some((one) => subnetContains(subnet, one));
+    const hasRoom = (subnet: Subnet) =>
+      2 ** (getHostPrefix(address.family) - subnet.prefix) - 2 - this.#spareCount >=
+      this.#addresses.filter((one) => subnetContains(subnet, one)).length;
+    // 10.0.5.0/24 would leave 10.0.4.255 only a subnet of which it is the broadcast address.
+    const blocksNone = (subnet: Subnet) =>
+      this.#addresses.every((one) => {
+        if (one.family !== address.family || subnetContains(subnet, one)) return true;
+        const hostBits = (one.value ^ address.value).toString(2).length - 1;
+        const widest = { address: one, prefix: getHostPrefix(one.family) - hostBits };
+        return !describeReservedAddress(widest, one) && 2 ** hostBits - 3 >= this.#spareCount;
+      });
+    // A requirement is given up if it contradicts those before it.
+    const kept: ((subnet: Subnet) => boolean)[] = [];
+    const find = () => candidates.find((candidate) => kept.every((holds) => holds(candidate)));
+    for (const requirement of [hasOnlyHosts, isSeparate, blocksNone, hasRoom]) {
+      kept.push(requirement);
+      if (!find()) kept.pop();
+    }
+    const subnet = find();
+    return subnet && toNetwork(subnet);
+  }
+}
+
+/** Documentation networks (RFC 5737, RFC 3849), for the clients. */
+export const CLIENT_SUBNETS = {
+  4: ['198.51.100.0/24', '203.0.113.0/24', '192.0.2.0/24'],
+  6: ['2001:db8:ffff::/64', 'fd00:ffff::/64'],
+} as const;
+
+/** Returns the first of the `preferred` subnets that overlaps none of `used`, or else a private or benchmarking one. */
+export function findUnusedSubnet(family: 4 | 6, used: readonly Subnet[], preferred: readonly string[] = []): Subnet {
+  const blocks = family === 4 ? ['10.254', '198.18', '172.31', '100.127'] : ['fd00:fe', '2001:db8:fe'];
+  const others = blocks.flatMap((block) =>
+    Array.from({ length: 256 }, (_, i) => (family === 4 ? `${block}.${i}.0/24` : `${block}:${i}::/64`)),
+  );
+  for (const text of [...preferred, ...others]) {
+    const subnet = parseSubnet(text);
+    if (subnet && !used.some((other) => subnetsOverlap(other, subnet))) return subnet;
+  }
+  throw new Error('every candidate overlaps a subnet of the lab');
+}
