@@ -54,7 +54,7 @@ export function explainIrreplaceableNode(lab: Lab, node: LabNode): string | unde
   if (device) return `its device ${device.name} would be left behind in the container's network namespace`;
   if (node.setup || node.manual)
     return 'it is configured by a script that may need programs the container does not have';
-  if (runsFrr(lab, node)) return 'it runs a routing daemon';
+  if (node.routing ?? runsFrr(lab, node)) return 'it runs a routing daemon';
   return undefined;
 }
 

@@ -1,9 +1,10 @@
+import { getByName } from '../core/model/lookup.ts';
 import { frr } from './frr/index.ts';
 import { haproxy } from './haproxy/index.ts';
 import { ipvs } from './ipvs/index.ts';
 import { keepalived } from './keepalived/index.ts';
 import { nginx } from './nginx/index.ts';
-import type { BuildName, Program, ProgramBuilds } from './program.ts';
+import type { BuildName, Program, ProgramBuilds, RoutingProgram } from './program.ts';
 
 /** Every program whose files lvslab reads. */
 const PROGRAMS: readonly Program[] = [keepalived, haproxy, nginx, ipvs, frr];
@@ -26,4 +27,11 @@ export const BUILD_NAMES: readonly BuildName[] = PROGRAM_BUILDS.map(({ name }) =
 /** Returns an object with a key for each program that a lab can replace. */
 export function mapBuilds<T>(getValue: (builds: ProgramBuilds) => T): Record<BuildName, T> {
   return Object.fromEntries(PROGRAM_BUILDS.map((builds) => [builds.name, getValue(builds)])) as Record<BuildName, T>;
+}
+
+export const ROUTING_PROGRAMS: readonly RoutingProgram[] = PROGRAMS.filter((program) => program.role === 'router');
+
+/** Returns the routing daemon that `LabNode.routing` names. */
+export function getRoutingProgram(name: string): RoutingProgram {
+  return getByName(ROUTING_PROGRAMS, 'routing program', name);
 }

@@ -2,8 +2,10 @@
 
 import type { DriverName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
-import type { LabNode } from '../core/model/node.ts';
+import type { LabNode, UserFile } from '../core/model/node.ts';
+import type { NodeConfig } from '../nodes/base/node-config.ts';
 import type { Image } from '../nodes/images/images.ts';
+import type { IncludeReader, RoutingHints } from './common/routing-hints.ts';
 
 /** The programs that a lab can replace: the keys of `builds`, and the names of their flags and matrix axes. */
 export type BuildName = 'keepalived' | 'haproxy' | 'nginx' | 'frr';
@@ -61,9 +63,21 @@ export interface ProxyProgram extends ProgramBase {
   readonly role: 'proxy';
 }
 
-/** A routing daemon. */
+/** A routing daemon. A node's key of its name has the main file. */
 export interface RoutingProgram extends ProgramBase {
   readonly role: 'router';
+  /** Where a node has the main file. */
+  readonly path: string;
+  /** The Debian packages that the node image lacks. */
+  readonly packages: readonly string[];
+  /** The process that speaks every protocol. FRR, which also runs the lab's own routers, has one for each. */
+  readonly process?: string;
+  /** Prints its sessions. */
+  readonly inspectCommand: readonly string[];
+  /** Reads a main file. It skips what it does not know, and never fails. */
+  read(text: string, include: IncludeReader): RoutingHints;
+  /** Returns the files of a node that runs it, the commands that validate them, and the programs to start. */
+  configure(lab: Lab, node: LabNode, file: UserFile): Partial<NodeConfig>;
 }
 
 export type Program = DirectorProgram | ProxyProgram | RoutingProgram;

@@ -2,9 +2,9 @@ import { type Budget, findLongestBudget, withReason } from '../../core/model/bud
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
+  getAnyService,
   getNode,
   getPreferredMasters,
-  getService,
   getServiceVrrpInstances,
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
@@ -90,7 +90,7 @@ function getProgramRoutingEffect(lab: Lab, fault: Fault, domain: RoutingDomain, 
   if (targetsEntireNode(fault)) return 'silent';
   const dataPlane = getTargetedDataPlane(lab, fault);
   if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
-  const daemon = (isBgp(domain) && domain.program) || getRoutingDaemon(domain);
+  const daemon = domain.program ?? getRoutingDaemon(domain);
   if (fault.program !== daemon) return 'unchanged';
   // When bgpd exits, the kernel closes its connections.
   return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;
@@ -459,7 +459,7 @@ export const faultDefinitions = {
     describe: ({ node, amount }) => [`${amount} is deleted from ${node}`, `${amount} is restored`],
     getRoutingEffect: (fault, domain, lab) =>
       getDriver(getNode(lab, fault.node)).announces === 'addresses' &&
-      domain.services.every((name) => getService(lab, name).vip === getDeletedVip(fault))
+      domain.services.every((name) => getAnyService(lab, name).vip === getDeletedVip(fault))
         ? 'notified'
         : 'unchanged',
     getRepairBudget: getReelectionBudget,

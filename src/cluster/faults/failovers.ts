@@ -1,15 +1,16 @@
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findSubnetLink,
+  getAnyService,
   getNode,
   getPreferredMasters,
   getRoutingDomains,
-  getService,
   isPointToPoint,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isBgp, isStatic, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { getSyncGroup, skewTimeMs, type VrrpInstance, type VrrpMember } from '../../core/model/vrrp.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
@@ -168,14 +169,14 @@ function findServicesLosingQuorum(lab: Lab, fault: Fault, domain: RoutingDomain)
   const definition = faultDefinitions[fault.kind];
   if (definition.targetKind !== 'links' || definition.getServerEffect(fault) !== 'silent') return [];
   const node = getNode(lab, fault.node);
-  const services = domain.services.map((s) => getService(lab, s));
+  const services = domain.services.map((s) => getAnyService(lab, s));
   const findInterfaceTo = (address: string) =>
     node.interfaces.find((i) => i.name === findSubnetLink(node, address)?.name);
   const isLost = ({ vip, realServers, health, quorum }: VirtualService) =>
     health !== undefined &&
     quorum?.down?.includes(vip) === true &&
     realServers.every((r) => fault.segments.includes(findInterfaceTo(r.address)?.segment ?? ''));
-  const lost = services.filter(isLost);
+  const lost = services.filter(isVirtualService).filter(isLost);
   return services.every((s) => lost.some(({ vip }) => vip === s.vip)) ? lost : [];
 }
 

@@ -132,5 +132,5 @@ export function getAnnouncingDomains(
   { ospf, bgp = [] }: Pick<Lab, 'ospf' | 'bgp'>,
   node: string,
 ): readonly (OspfDomain | BgpDomain)[] {
-  return [...ospf, ...bgp.filter(({ program }) => !program)].filter((o) => o.members.includes(node));
+  return [...ospf, ...bgp].filter((o) => !o.program && o.members.includes(node));
 }

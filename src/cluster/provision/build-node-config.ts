@@ -17,7 +17,7 @@ import {
 import { buildHiddenVipConfig, buildRealServerConfig } from '../../nodes/base/realserver.ts';
 import { addPackages, type Image, insertBelowCustomFiles } from '../../nodes/images/images.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { buildRoutingConfig } from '../../programs/frr/frr-conf.ts';
+import { buildRoutingConfig } from './routing.ts';
 
 /** A port and the server that listens on it. */
 interface Listener extends ServerPort {
@@ -129,12 +129,11 @@ export function describeSnatGaps(lab: Lab): readonly string[] {
 
 /** Builds a node's configuration apart from its links and addresses: its role, routing and servers. */
 export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
-  const source = node.driver ? getDriver(node).announces : 'addresses';
   const servers = buildServersConfig(lab, node);
   const userPrograms = buildUserProgramsConfig(node);
   const role = buildRoleConfig(lab, node);
   const root = { capabilities: getRootCapabilities(lab, node) };
-  const routing = buildRoutingConfig(lab, node, source);
+  const routing = buildRoutingConfig(lab, node);
   const config = mergeNodeConfigs([role, routing, buildSnatTargetConfig(lab, node), servers, userPrograms, root]);
   if (!node.keepalived) return config;
   return startKeepalivedAfter(config, Object.keys({ ...servers.programs, ...userPrograms.programs }));

@@ -167,7 +167,7 @@ function isSuppressedInline(lines: readonly string[], line: number, id: LintRule
 }
 
 function readUserFile({ nodes }: Lab, path: string): string {
-  const files = nodes.flatMap(({ setup, frr, files }) => [setup, frr?.file, ...Object.values(files)]);
+  const files = nodes.flatMap(({ setup, routing, files }) => [setup, routing?.file, ...Object.values(files)]);
   return readFileText(files.find((file) => file?.path === path));
 }
 

@@ -48,7 +48,7 @@ export function crossCheck(resolver: Resolver): void {
     if (mustAnnounce && !announced.includes(name))
       scope.reject(
         'vip',
-        `no director announces VIP ${vip}: the lab has ${directors.length} directors, but no vrrp, ospf or bgp entry lists service "${name}", no frr.conf or switch has a host route for it, and no director has programs that could move it`,
+        `no director announces VIP ${vip}: the lab has ${directors.length} directors, but no vrrp, ospf or bgp entry lists service "${name}", no routing file or switch has a host route for it, and no director has programs that could move it`,
       );
     const family = getRealServerFamily(service);
     for (const director of modes[mode].needsLips ? directors : []) {

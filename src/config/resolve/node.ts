@@ -14,7 +14,7 @@ import { PROGRAM_BUILDS } from '../../programs/index.ts';
 import type { RawLab, RawNode } from '../schema/lab.ts';
 import { resolveDevices, resolveInterfaces, resolveRoutes } from './links.ts';
 import type { Resolver } from './resolver.ts';
-import { resolveFrrFile } from './routing.ts';
+import { resolveRoutingFile } from './routing.ts';
 
 /** Resolves the custom builds, if any, and reports those that cannot be used. */
 export function resolveBuilds(resolver: Resolver): CustomBuilds | undefined {
@@ -124,7 +124,7 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
   return {
     ...node,
     ...(kni.length > 0 && { kni }),
-    ...resolveFrrFile(scope, node, raw),
+    ...resolveRoutingFile(scope, node, raw),
     lips: resolveLips(scope.at('lips'), node, raw),
     routes: resolveRoutes(scope, node, raw),
   };

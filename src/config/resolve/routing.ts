@@ -1,6 +1,7 @@
-// The routing domains of the lab file, completed from the users' frr.conf files. A value that both state must be the same.
+// The routing domains of the lab file, completed from the users' routing files. A value that both state must be the same.
 
 import { isDeepStrictEqual } from 'node:util';
+import { readRoutingHints } from '../../cluster/provision/routing.ts';
 import {
   findSubnetLink,
   getAddressFamily,
@@ -9,40 +10,33 @@ import {
   getLinks,
   getNodeAddresses,
   hasAddress,
+  listServices,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { findAddressOwners } from '../../core/model/routing.ts';
+import type { BgpSession } from '../../core/model/routing-protocols.ts';
 import {
-  announcesVip,
   type Bfd,
   type BgpDomain,
   type DomainBase,
+  isBgp,
   type OspfDomain,
-  type RoutingDaemon,
   type RoutingDomain,
   type StaticDomain,
 } from '../../core/model/routing-protocols.ts';
-import type { VirtualService } from '../../core/model/service.ts';
-import { getHostPrefix, isInNetwork, parseAddress, parseDestination, parseSubnet } from '../../core/net/cidr.ts';
+import type { Service } from '../../core/model/service.ts';
+import { getHostPrefix, isInNetwork, parseAddress, parseDestination } from '../../core/net/cidr.ts';
 import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import { readFileText } from '../../nodes/base/node-config.ts';
-import { FRR_CONF, getRoutingDaemon } from '../../programs/frr/domain.ts';
-import {
-  type BfdTimers,
-  type FrrConfig,
-  getRouteCost,
-  readBfd,
-  readBgpStartDelayMs,
-  readFrrConf,
-  readOspfInterface,
-  readOspfThrottleMs,
-} from '../../programs/frr/read-frr-conf.ts';
+import type { BfdTimers, RoutingHints, RoutingProtocol } from '../../programs/common/routing-hints.ts';
+import { FRR, FRR_CONF, readOwnFrrConf } from '../../programs/frr/domain.ts';
+import { getRoutingProgram, ROUTING_PROGRAMS } from '../../programs/index.ts';
 import type { RawEntry, RawNode } from '../schema/lab.ts';
-import { listEarlierEntries, type Resolver } from './resolver.ts';
+import { listEarlierEntries, type Resolver, requireAddress } from './resolver.ts';
 
 /** An OSPF or BGP domain as written in the lab file. */
 type RawDomain = RawEntry<'ospf' | 'bgp'>;
-type Services = readonly VirtualService[];
+type Services = readonly Service[];
 
 /** Resolves the BFD settings of a domain or a route, if any. */
 export function resolveBfd(bfd: RawDomain['bfd']): { readonly bfd?: Bfd } {
@@ -51,13 +45,13 @@ export function resolveBfd(bfd: RawDomain['bfd']): { readonly bfd?: Bfd } {
 
 /** Returns the address family of a domain's first VIP. Defaults to IPv4. */
 function getDomainFamily({ raw }: Resolver, { addresses: [first = ''] }: RawDomain): 4 | 6 {
-  return getAddressFamily(raw.services?.[first]?.vip ?? '');
+  return getAddressFamily((raw.services?.[first] ?? raw.blackBoxServices[first])?.vip ?? '');
 }
 
 /** Resolves what OSPF and BGP domains have in common. `earlier` has the domains above it in its section. */
 function resolveDomain(scope: Resolver, name: string, raw: RawDomain, earlier: [string, RawDomain][]) {
   const { on, addresses, standby = [] } = raw;
-  const { services } = scope.lab;
+  const services = listServices(scope.lab);
   const family = getDomainFamily(scope, raw);
   for (const [i, segment] of on.entries()) {
     scope.at('on', i).validateSegmentName(segment);
@@ -129,8 +123,8 @@ function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>): BgpDom
           `"${node.name}" has no IPv${family} address on "${segment}"; the BGP session needs one because the VIPs are IPv${family}`,
         );
   for (const director of getDirectors({ nodes }))
-    if (program && (director.frr || !director.programs?.some((p) => p.name === program)))
-      scope.reject('program', `"${director.name}" must have "${program}" in its programs, and no frr.conf`);
+    if (program && (director.routing || !director.programs?.some((p) => p.name === program)))
+      scope.reject('program', `"${director.name}" must have "${program}" in its programs, and no routing file`);
   const restart = raw.graceful_restart && { restartTimeMs: durationToMs(raw.graceful_restart) };
   return { ...domain, as, peer, keepaliveMs, holdTimeMs, ...restart, ...(program && { program }) };
 }
@@ -156,48 +150,52 @@ function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>): Ospf
   return { ...domain, multiAccessSegments, area: raw.area ?? '0.0.0.0', helloIntervalMs, deadIntervalMs, throttleMs };
 }
 
-/** Resolves the `ospf` and `bgp` sections. Other VIPs outside VRRP get their domain from frr.conf files and static routes, and name it. */
+/** Resolves the `ospf` and `bgp` sections. Other VIPs outside VRRP get their domain from routing files and static routes, and name it. */
 export function resolveRouting(resolver: Resolver): void {
   const { raw, lab } = resolver;
-  const { nodes, services, vrrp } = lab;
+  const { nodes, vrrp } = lab;
+  // A black-box service may be on an address that needs no route.
+  const isRouted = ({ vip }: Service) => !findAddressOwners(lab, vip)[0];
+  const services = [...lab.services, ...lab.blackBoxServices.filter(isRouted)];
+  for (const speaker of listSpeakers(nodes)) validateRoutingFile(resolver, speaker);
   const declared = [...Object.values(raw.ospf ?? {}), ...Object.values(raw.bgp ?? {})];
   const taken = [...vrrp.flatMap((v) => v.services), ...declared.flatMap((d) => d.addresses)];
   const getVip = (name = '') => services.find((s) => s.name === name)?.vip ?? '';
   const listRemaining = () => services.filter(({ vip }) => !taken.some((name) => getVip(name) === vip));
-  const derive = (daemons: Parameters<typeof deriveDomains>[2]) =>
-    deriveDomains(resolver, listRemaining(), daemons).map((entry) => {
+  const derive = (protocol: RoutingProtocol) =>
+    deriveDomains(resolver, listRemaining(), protocol).map((entry) => {
       taken.push(...entry.addresses);
       return [getVip(entry.addresses[0]), entry] as const;
     });
-  const as = getDirectors({ nodes }).find(({ frr }) => frr?.localAs)?.frr?.localAs ?? 0;
-  lab.bgp = [...Object.entries(raw.bgp ?? {}), ...derive({ 4: 'bgpd', 6: 'bgpd' })].map(([name, entry]) => {
+  const as = listSpeakers(getDirectors({ nodes })).map(getLocalAs).find(Boolean) ?? 0;
+  lab.bgp = [...Object.entries(raw.bgp ?? {}), ...derive('bgp')].map(([name, entry]) => {
     const [scope, stated] = [resolver.at('bgp', name), raw.bgp?.[name] ?? {}];
     const domain = addBgpSettings(scope, stated, resolveBgp(scope, name, { as, ...entry }));
-    return addStandbys(scope, stated, domain, getVip(entry.addresses[0]));
+    return addStandbys(scope, stated, addAnnouncers(scope, domain), getVip(entry.addresses[0]));
   });
-  lab.ospf = [...Object.entries(raw.ospf ?? {}), ...derive({ 4: 'ospfd', 6: 'ospf6d' })].map(([name, entry]) => {
+  lab.ospf = [...Object.entries(raw.ospf ?? {}), ...derive('ospf')].map(([name, entry]) => {
     const [scope, stated] = [resolver.at('ospf', name), raw.ospf?.[name] ?? {}];
     const domain = addOspfSettings(scope, stated, resolveOspf(scope, name, entry));
-    return addStandbys(scope, stated, domain, getVip(entry.addresses[0]));
+    return addStandbys(scope, stated, addAnnouncers(scope, domain), getVip(entry.addresses[0]));
   });
   const remaining = listRemaining();
   const vips = [...new Set(remaining.map(({ vip }) => vip))];
-  lab.staticDomains = vips.flatMap((vip) => resolveStaticDomain(nodes, remaining, vip) ?? []);
+  lab.staticDomains = vips.flatMap((vip) => resolveStaticDomain(resolver, remaining, vip) ?? []);
   for (const node of nodes)
     for (const { to, bfd } of node.routes) {
       const isInDomain = lab.staticDomains.some(
         (d) => d.routers.includes(node.name) && d.name === parseDestination(to, 4)?.address.text,
       );
-      if (bfd && (node.frr || !isInDomain) && !resolver.isIncomplete('services'))
+      if (bfd && (node.routing || !isInDomain) && !resolver.isIncomplete('services'))
         resolver.reject(
           ['nodes', node.name, 'routes', to],
-          'bfd needs a host route from a switch without its own frr.conf to a VIP, via directors',
+          'bfd needs a host route from a switch without its own routing file to a VIP, via directors',
         );
     }
 }
 
-/** Returns the domain of a VIP whose host route on a switch leads to several directors, or is monitored by BFD. */
-function resolveStaticDomain(nodes: readonly LabNode[], services: Services, vip: string): StaticDomain | undefined {
+/** Returns the domain of a VIP whose host route on a switch leads to several directors, or is monitored by BFD. In an import, one will do. */
+function resolveStaticDomain({ nodes, raw }: Resolver, services: Services, vip: string): StaticDomain | undefined {
   const family = getAddressFamily(vip);
   const directors = getDirectors({ nodes });
   const hops = nodes
@@ -211,9 +209,9 @@ function resolveStaticDomain(nodes: readonly LabNode[], services: Services, vip:
       return isHostRoute && director && link ? { ...route, director, segment: getLinkSegment(route.router, link) } : [];
     });
   const monitored = hops.find((hop) => hop.bfd);
-  if (!monitored && new Set(hops.map((hop) => hop.director)).size < 2) return undefined;
-  const [far] = listSpeakers(monitored ? [monitored.director] : []).flatMap(({ config }) =>
-    getNodeAddresses(monitored?.router as LabNode).flatMap((address) => readBfd(config.statements, [], address) ?? []),
+  if (!monitored && new Set(hops.map((hop) => hop.director)).size < (raw.from_files ? 1 : 2)) return undefined;
+  const [far] = listSpeakers(monitored ? [monitored.director] : []).flatMap(({ hints }) =>
+    getNodeAddresses(monitored?.router as LabNode).flatMap((address) => hints.findBfdPeer(address) ?? []),
   );
   const bfd = negotiateBfd(far, monitored?.bfd);
   return {
@@ -229,61 +227,76 @@ function resolveStaticDomain(nodes: readonly LabNode[], services: Services, vip:
   };
 }
 
-/** Lists each gateway of a node's routes in the lab file and in its frr.conf. */
+/** Lists each gateway of a node's routes in the lab file and in its routing file. */
 function listStaticRoutes(node: LabNode) {
   const declared = node.routes.flatMap(({ to, gateways = [], bfd }) => {
     const timers = bfd && { transmitMs: bfd.intervalMs, receiveMs: bfd.intervalMs, multiplier: bfd.multiplier };
     return gateways.map((gateway) => ({ prefix: to, gateway, distance: 1, bfd: timers }));
   });
-  return [...declared, ...listSpeakers([node]).flatMap(({ config }) => config.staticRoutes)];
+  return [...declared, ...listSpeakers([node]).flatMap(({ hints }) => hints.staticRoutes)];
 }
 
-/** vtysh silently skips the statements of a daemon that is not running, and the node image lacks these. */
-const MISSING_DAEMON =
-  /^(router (?!bgp|ospf)|router ospf \d|(ip|ipv6) (router|rip|ripng|pim|igmp|mld|nhrp) |(vrrp|isis|babel|pbr-map|mpls ldp|segment-routing)\b)/;
-
-/** Returns the view of the value that names a node's frr.conf. */
-function atFrrFile({ raw, root }: Resolver, node: string): Resolver {
-  return root.at('nodes', node, ...(raw.nodes[node]?.frr === undefined ? ['files', FRR_CONF] : ['frr']));
+/** Lists the routing daemons for which a node of a lab file has a key, each with its file. */
+export function listRoutingKeys(raw: Readonly<Record<string, unknown>> | undefined) {
+  return ROUTING_PROGRAMS.flatMap((program) => {
+    const name = raw?.[program.name];
+    return typeof name === 'string' ? { program, name } : [];
+  });
 }
 
-/** Reads a node's frr.conf, and reports what FRR would accept without any effect in this lab. */
-export function resolveFrrFile(resolver: Resolver, node: LabNode, raw: RawNode): Pick<LabNode, 'frr'> {
-  const name = raw.frr ?? raw.files?.[FRR_CONF];
-  const scope = atFrrFile(resolver, node.name);
-  const file = scope.readUserFile(name);
-  if (!file) return {};
-  if (raw.frr !== undefined && raw.files?.[FRR_CONF] !== undefined)
-    scope.reject(`files has ${FRR_CONF} too; remove one of the two`);
+/** Returns the view of the value that names a node's routing file. */
+function atRoutingFile({ raw, root }: Resolver, node: string): Resolver {
+  const key = listRoutingKeys(raw.nodes[node])[0]?.program.name;
+  return root.at('nodes', node, ...(key === undefined ? ['files', FRR_CONF] : [key]));
+}
+
+/** Reads a node's routing file, and adds the packages of its daemon. */
+export function resolveRoutingFile(resolver: Resolver, node: LabNode, raw: RawNode): Partial<LabNode> {
+  const copied = listRoutingKeys({ [FRR]: raw.files?.[FRR_CONF] });
+  const [own, other] = [...listRoutingKeys(raw), ...copied];
+  const scope = atRoutingFile(resolver, node.name);
+  const file = scope.readUserFile(own?.name);
+  if (!own || !file) return {};
+  const { name: program, title = program, packages } = own.program;
+  if (other) scope.reject(`"${node.name}" has the routing file ${other.name} too; remove one of the two`);
   if (!['director', 'switch'].includes(node.kind))
-    scope.reject(`FRR runs on directors and switches; "${node.name}" is a ${node.kind}`);
-  const { statements, neighbours, interfaces, ospfInterfaces, daemons, localAs, announcements } = readFrrConf(
-    readFileText(file),
-  );
-  for (const { lineNumber, text } of statements.filter((s) => MISSING_DAEMON.test(s.text)))
-    scope.reject(
-      `${name}:${lineNumber}: "${text}" needs a daemon that nodes do not have; they run BGP, OSPF, BFD and static routes`,
-    );
-  for (const { address } of neighbours.filter((n) => !parseAddress(n.address) && !parseSubnet(n.address)))
-    scope.reject(`${name} has the neighbour "${address}", which is not an address; unnumbered BGP is not supported`);
-  // A setup script may create interfaces.
-  const links = ['lo', ...getLinks(node).map((link) => link.name)];
-  const used = node.setup ? [] : [...interfaces.filter((i) => i.addresses[0]), ...ospfInterfaces];
-  for (const missing of new Set(used.map((i) => i.name).filter((i) => !links.includes(i))))
-    scope.reject(
-      `${name} configures ${missing}, but "${node.name}" has only ${links.join(', ')}; rename one with interface_names`,
-    );
-  return { frr: { file, daemons, announcements, ...(localAs && { localAs }) } };
+    scope.reject(`${title} runs on directors and switches; "${node.name}" is a ${node.kind}`);
+  if (node.kind === 'switch' && program !== FRR) scope.reject('lvslab can read the sessions of a switch only from FRR');
+  const all = [...new Set([...(node.packages ?? []), ...packages])].sort();
+  return { routing: { program, file }, ...(all[0] && { packages: all }) };
 }
 
-/** A node that has its own frr.conf. */
+/** Reports what a daemon would accept without any effect in this lab. */
+function validateRoutingFile(resolver: Resolver, { node, hints, path }: Speaker): void {
+  const scope = atRoutingFile(resolver, node.name);
+  if (hints.obstacle) scope.reject(`${path}:${hints.obstacle.line}: ${hints.obstacle.text}`);
+  // A setup script may create interfaces, and an import has only those that lead to the routers.
+  if (node.setup || resolver.raw.from_files) return;
+  const links = ['lo', ...getLinks(node).map((link) => link.name)];
+  const unnumbered = hints.neighbours.map(({ address }) => address).filter((text) => !parseDestination(text, 4));
+  const used = [...[...hints.addresses, ...hints.ospfLinks].flatMap(({ device }) => device ?? []), ...unnumbered];
+  for (const missing of new Set(used.filter((name) => !links.includes(name) && name !== hints.source.device)))
+    scope.reject(
+      `${path} configures ${missing}, but "${node.name}" has only ${links.join(', ')}; rename one with interface_names`,
+    );
+}
+
+/** A node that has its own routing file. */
 interface Speaker {
   readonly node: LabNode;
-  readonly config: FrrConfig;
+  readonly path: string;
+  readonly hints: RoutingHints;
 }
 
 function listSpeakers(nodes: readonly LabNode[]): readonly Speaker[] {
-  return nodes.flatMap((node) => (node.frr ? { node, config: readFrrConf(readFileText(node.frr.file)) } : []));
+  return nodes.flatMap((node) => {
+    const hints = readRoutingHints(node);
+    return hints && node.routing ? { node, hints, path: node.routing.file.path } : [];
+  });
+}
+
+function getLocalAs({ node, hints }: Speaker): number | undefined {
+  return readOwnFrrConf(node)?.localAs ?? hints.neighbours[0]?.localAs;
 }
 
 /** Returns the directors and routers of a domain. */
@@ -291,32 +304,41 @@ function listDomainNodes({ nodes }: Resolver, { members, routers }: Pick<DomainB
   return nodes.filter(({ name }) => members.includes(name) || routers.includes(name));
 }
 
-/** Returns a speaker's BGP neighbours among these nodes. */
-function findNeighbours({ config }: Speaker, peers: readonly LabNode[], family: 4 | 6) {
-  const addresses = peers.flatMap(getNodeAddresses).filter((a) => getAddressFamily(a) === family);
-  return config.neighbours.filter(({ address }) => addresses.some((a) => a === address || isInNetwork(a, address)));
+/** Returns a speaker's BGP neighbours among these nodes, each with its node, its address there and the link to it. */
+function findNeighbours({ node, hints }: Speaker, peers: readonly LabNode[], family: 4 | 6) {
+  const ends = peers.flatMap((peer) =>
+    getNodeAddresses(peer)
+      .filter((address) => getAddressFamily(address) === family)
+      .map((peerAddress) => ({ peer, peerAddress, link: findSubnetLink(node, peerAddress) })),
+  );
+  return hints.neighbours.flatMap((neighbour) =>
+    ends
+      .filter(
+        ({ peerAddress, link }) =>
+          [peerAddress, link?.name].includes(neighbour.address) || isInNetwork(peerAddress, neighbour.address),
+      )
+      .map((end) => ({ ...neighbour, ...end })),
+  );
 }
 
 /** Returns the OSPF settings of each link on which a speaker looks for neighbours. */
-function listOspfLinks({ node, config }: Speaker, family: 4 | 6) {
+function listOspfLinks({ node, hints }: Speaker, family: 4 | 6) {
   return getLinks(node).flatMap((link) => {
-    const settings = readOspfInterface(config.statements, link.name, family);
-    const networks = family === 4 ? config.ospfNetworks : [];
-    const area =
-      settings.area ?? networks.find((n) => link.addresses.some((a) => isInNetwork(a.address, n.prefix)))?.area;
-    return area === undefined || settings.isPassive
-      ? []
-      : { ...settings, node, area, segment: getLinkSegment(node, link) };
+    const settings = hints.findOspfSettings(link, family);
+    return settings ? { ...settings, node, segment: getLinkSegment(node, link) } : [];
   });
 }
 
 /** Returns the costs of the routes to a VIP that the directors' files announce. */
-function readCosts(nodes: readonly LabNode[], daemon: RoutingDaemon, vip: string): Record<string, number | undefined> {
-  const family = getAddressFamily(vip);
+function readCosts(
+  nodes: readonly LabNode[],
+  protocol: RoutingProtocol,
+  vip: string,
+): Record<string, number | undefined> {
   const switches = nodes.filter((n) => n.kind === 'switch');
   const costs = listSpeakers(getDirectors({ nodes })).map((speaker) => {
-    const [neighbour] = daemon === 'bgpd' ? findNeighbours(speaker, switches, family) : [];
-    return [speaker.node.name, getRouteCost(speaker.config, daemon, vip, neighbour?.routeMapOut[family])];
+    const [neighbour] = findNeighbours(speaker, switches, getAddressFamily(vip));
+    return [speaker.node.name, speaker.hints.getRouteCost(protocol, vip, neighbour?.address)];
   });
   return Object.fromEntries(costs);
 }
@@ -328,40 +350,75 @@ function rankByCost(costs: Readonly<Record<string, number | undefined>>): Pick<R
   return levels.length > 1 ? { standbyRanks: Object.fromEntries(ranks.filter(([, rank]) => rank > 0)) } : {};
 }
 
-/**
- * Returns lab-file entries for the services that the directors' files announce by one of these daemons. Services with
- * different standbys get different entries.
- */
-function deriveDomains(resolver: Resolver, services: Services, daemons: Readonly<Record<4 | 6, RoutingDaemon>>) {
-  const { nodes } = resolver;
-  const speakers = listSpeakers(getDirectors({ nodes }));
+/** Lists the segments on which the directors' files have a switch as their neighbour. */
+function listPeeringSegments(nodes: readonly LabNode[], protocol: RoutingProtocol, family: 4 | 6): string[] {
   const switches = nodes.filter((n) => n.kind === 'switch');
+  const segments = listSpeakers(getDirectors({ nodes })).flatMap((speaker) =>
+    protocol === 'bgp'
+      ? findNeighbours(speaker, switches, family).flatMap(({ link }) =>
+          link ? getLinkSegment(speaker.node, link) : [],
+        )
+      : listOspfLinks(speaker, family).map(({ segment }) => segment),
+  );
+  return [...new Set(segments)].filter((segment) => switches.some((n) => isOnSegments(n, [segment])));
+}
+
+/**
+ * Returns the protocol by which a VIP must reach the routers: the one by which a file seems to announce it. If there is
+ * no other way to the VIP, it is any in which the directors have a neighbour, and the test shows what that has learned.
+ */
+function chooseProtocol(resolver: Resolver, vip: string): RoutingProtocol | undefined {
+  const { nodes } = resolver;
+  const protocols = ['bgp', 'ospf'] as const;
+  const connected = protocols.filter((protocol) => listPeeringSegments(nodes, protocol, getAddressFamily(vip))[0]);
+  const announcing = protocols.filter((p) =>
+    Object.values(readCosts(nodes, p, vip)).some((cost) => cost !== undefined),
+  );
+  const hasRoute = nodes.some(
+    (n) =>
+      n.kind === 'switch' &&
+      listStaticRoutes(n).some(({ prefix }) => !prefix.endsWith('/0') && isInNetwork(vip, prefix)),
+  );
+  const isOnLink = resolver.findSubnet(requireAddress(vip)) !== undefined && !resolver.raw.from_files;
+  if (hasRoute && resolver.raw.from_files) return undefined;
+  const announced = announcing.find((protocol) => connected.includes(protocol));
+  return announced ?? (hasRoute || isOnLink ? undefined : connected[0]) ?? (hasRoute ? undefined : announcing[0]);
+}
+
+/** Returns lab-file entries for the services of a protocol. Services with different standbys get different entries. */
+function deriveDomains(resolver: Resolver, services: Services, protocol: RoutingProtocol) {
+  const { nodes } = resolver;
   const groups = new Map<string, { on: string[]; addresses: string[] }>();
-  for (const { name, vip } of services) {
+  for (const { name, vip } of nodes.some(({ routing }) => routing) ? services : []) {
+    if (chooseProtocol(resolver, vip) !== protocol) continue;
     const family = getAddressFamily(vip);
-    const daemon = daemons[family];
-    if (!speakers.some(({ config }) => config.announcements.some((a) => a.daemon === daemon && announcesVip(a, vip))))
-      continue;
-    const listSegments = (speaker: Speaker) =>
-      daemon === 'bgpd'
-        ? findNeighbours(speaker, switches, family).flatMap(({ address }) => {
-            const link = findSubnetLink(speaker.node, address);
-            return link ? getLinkSegment(speaker.node, link) : [];
-          })
-        : listOspfLinks(speaker, family).map(({ segment }) => segment);
-    const on = [...new Set(speakers.flatMap(listSegments))].filter((segment) =>
-      switches.some((n) => isOnSegments(n, [segment])),
-    );
+    const on = listPeeringSegments(nodes, protocol, family);
     const outsider = getDirectors({ nodes }).find((director) => !isOnSegments(director, on));
     if (outsider) {
-      const message = `the directors announce ${vip} with ${daemon}, but no frr.conf connects "${outsider.name}" to a switch on one of its segments`;
-      atFrrFile(resolver, outsider.name).reject(message);
+      const message = `the directors announce ${vip} by ${protocol.toUpperCase()}, but no routing file connects "${outsider.name}" to a switch on one of its segments`;
+      atRoutingFile(resolver, outsider.name).reject(message);
       if (on.length === 0) continue;
     }
-    const key = JSON.stringify([family, rankByCost(readCosts(nodes, daemon, vip))]);
+    const key = JSON.stringify([family, rankByCost(readCosts(nodes, protocol, vip))]);
     groups.set(key, { on, addresses: [...(groups.get(key)?.addresses ?? []), name] });
   }
   return [...groups.values()];
+}
+
+/** Adds the program with which the directors announce a domain's VIPs, and the larger networks in which they may. */
+function addAnnouncers<D extends BgpDomain | OspfDomain>(scope: Resolver, domain: D): D {
+  const directors = getDirectors({ nodes: listDomainNodes(scope, domain) });
+  const [program] = directors.flatMap(({ routing }) => (routing && getRoutingProgram(routing.program).process) ?? []);
+  for (const { name } of directors.filter(({ routing }) => program && !routing))
+    scope.root.rejectKey(['nodes', name], `another director runs ${program}, so "${name}" needs a routing file too`);
+  const vips = listServices(scope.lab).flatMap(({ name, vip }) => (domain.services.includes(name) ? vip : []));
+  const networks = listSpeakers(directors).flatMap(({ hints }) =>
+    hints.prefixes.flatMap((p) => (p.isRange ? [] : p.network)),
+  );
+  const aggregates = vips
+    .filter((vip) => !networks.includes(`${vip}/${getHostPrefix(domain.family)}`))
+    .flatMap((vip) => networks.find((network) => isInNetwork(vip, network)) ?? []);
+  return { ...domain, ...(program && { program }), ...(aggregates[0] && { aggregates: [...new Set(aggregates)] }) };
 }
 
 export function isOnSegments(node: LabNode, segments: readonly string[]): boolean {
@@ -395,33 +452,25 @@ function createSettingReader<S extends { readonly node: LabNode }>(
     const other = sources.find((source) => !isDeepStrictEqual(read(source), value));
     const describe = (v: T) => `${format(v)}${v === undefined ? '' : unit}`;
     if (other)
-      (isStated ? scope.at(key) : atFrrFile(scope, other.node.name)).reject(
-        `${key} is ${describe(read(other))} for ${other.node.name} according to frr.conf, but ${describe(value)} ${isStated ? 'here' : `for ${first?.node.name}; a domain must have one value`}`,
+      (isStated ? scope.at(key) : atRoutingFile(scope, other.node.name)).reject(
+        `${key} is ${describe(read(other))} for ${other.node.name} according to the routing files, but ${describe(value)} ${isStated ? 'here' : `for ${first?.node.name}; a domain must have one value`}`,
       );
     return value;
   };
 }
 
-/** Statements that work only if the neighbour has a counterpart, which generated configurations lack. */
-const NEEDS_COUNTERPART = {
-  bgpd: /^neighbor \S+ (password|ttl-security|local-as|update-source lo)\b/,
-  ospfd: /^(?:ip ospf|area \S+) (authentication|stub|nssa|dead-interval minimal|network point-to-multipoint)\b/,
-  ospf6d: /^(?:ipv6 ospf6|area \S+) (authentication|stub|nssa|instance-id)\b/,
-};
-
 /** Adds the standbys of the files. Those that the lab file states stay, and the test shows whether they are right. */
 function addStandbys<D extends BgpDomain | OspfDomain>(scope: Resolver, stated: Stated, domain: D, vip: string): D {
-  const daemon = getRoutingDaemon(domain);
+  const protocol = isBgp(domain) ? 'bgp' : 'ospf';
   const nodes = listDomainNodes(scope, domain);
-  for (const { node, config } of listSpeakers(nodes)) {
-    const peer = nodes.find(({ frr, kind }) => !frr && kind !== node.kind);
-    for (const { text, lineNumber } of peer ? config.statements : []) {
-      const keyword = NEEDS_COUNTERPART[daemon].exec(text)?.[1];
-      const message = `${node.frr?.file.path}:${lineNumber}: the generated configuration of "${peer?.name}" cannot match ${keyword}; give that node a frr.conf too`;
-      if (keyword) atFrrFile(scope, node.name).reject(message);
+  for (const { node, hints, path } of listSpeakers(nodes)) {
+    const peer = nodes.find(({ routing, kind }) => !routing && kind !== node.kind);
+    for (const { text, line } of hints.unmatched.filter((remark) => peer && remark.protocol === protocol)) {
+      const message = `${path}:${line}: the generated configuration of "${peer?.name}" cannot match ${text}; give that node a routing file too`;
+      atRoutingFile(scope, node.name).reject(message);
     }
   }
-  const costs = readCosts(scope.nodes, daemon, vip);
+  const costs = readCosts(scope.nodes, protocol, vip);
   const derived = rankByCost(Object.fromEntries(domain.members.map((name) => [name, name in costs ? costs[name] : 0])));
   const listStandbys = ({ standbyRanks = {} }: typeof derived) => Object.keys(standbyRanks).sort().join();
   const isAllGenerated = domain.members.every((name) => !(name in costs));
@@ -448,11 +497,31 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
     Math.min(...ends.map((end) => end[key]));
   // Directors may each have their own AS.
   const as = read('as', domain.as, ({ node, far }) =>
-    stated['as'] === undefined ? domain.as : (node.frr?.localAs ?? far?.as ?? domain.as),
+    stated['as'] === undefined ? domain.as : (listSpeakers([node]).map(getLocalAs)[0] ?? far?.as ?? domain.as),
   );
-  const routerAs = ownRouters[0]?.config.localAs;
+  const routerAs = ownRouters.map(getLocalAs)[0];
   const externalAs = stated['peer'] === undefined ? UNUSED_PRIVATE_AS : domain.peer;
   const ends = sessions.flatMap((session) => session.ends);
+  const ownSessions = listSpeakers(getDirectors({ nodes })).flatMap((speaker) =>
+    findNeighbours(speaker, routers, domain.family).flatMap((neighbour): BgpSession | [] => {
+      const { peer, peerAddress, link, localAddress, isMultihop, password, ttlSecurityHops } = neighbour;
+      const linkAddress = link?.addresses.find((a) => isInNetwork(peerAddress, `${a.address}/${a.prefix}`))?.address;
+      if (linkAddress === undefined) return [];
+      const isLoopback = localAddress !== undefined && !findSubnetLink(peer, localAddress);
+      return {
+        director: speaker.node.name,
+        router: peer.name,
+        directorAddress: localAddress ?? linkAddress,
+        routerAddress: peerAddress,
+        directorAs: neighbour.localAs ?? as,
+        routerAs: neighbour.as ?? externalAs,
+        ...(isLoopback && { via: linkAddress }),
+        ...(isMultihop && { isMultihop }),
+        ...(password && { password }),
+        ...(ttlSecurityHops && { ttlSecurityHops }),
+      };
+    }),
+  );
   const { bfd: _, restartTimeMs: __, ...rest } = domain;
   const bfd = read('bfd', domain.bfd, ({ near, far }) => negotiateBfd(near?.bfd, far?.bfd));
   const readRestartTimeMs = ({ near, far }: (typeof sessions)[number]) =>
@@ -464,11 +533,13 @@ function addBgpSettings(scope: Resolver, stated: Stated, domain: BgpDomain): Bgp
   return {
     ...rest,
     as,
-    peer: read('peer', domain.peer, ({ near }) => routerAs ?? near?.as ?? externalAs),
+    // So may their routers.
+    peer: read('peer', domain.peer, (s) => routerAs ?? (stated['peer'] ? s : sessions[0])?.near?.as ?? externalAs),
+    ...(ownSessions[0] && { sessions: ownSessions }),
     holdTimeMs: read('hold', domain.holdTimeMs, (s) => minOf(s.ends, 'holdTimeMs'), ' ms'),
     keepaliveMs: read('keepalive', domain.keepaliveMs, readKeepaliveMs, ' ms'),
     advertisementIntervalMs: Math.max(...ends.map((end) => end.advertisementIntervalMs)),
-    startDelayMs: Math.max(...listSpeakers(nodes).map(({ config }) => readBgpStartDelayMs(config.statements))),
+    startDelayMs: Math.max(...listSpeakers(nodes).map(({ hints }) => hints.startDelayMs)),
     // A generated end connects sooner.
     ...(sessions.some(({ near, far }) => near && far) && {
       connectRetryMs: Math.max(...ends.map((end) => end.connectRetryMs)),
@@ -495,9 +566,12 @@ function addOspfSettings(scope: Resolver, stated: Stated, domain: OspfDomain): O
   const bfd = read('bfd', domain.bfd, ({ segment }) =>
     negotiateBfd(findBfd(segment, 'director'), findBfd(segment, 'switch')),
   );
-  const throttleMs = Math.max(...speakers.map(({ config }) => readOspfThrottleMs(config.statements, domain.family)));
+  const throttleMs = Math.max(...links.map((link) => link.throttleMs));
+  const { areaType, authentication } = links[0];
   return {
     ...domain,
+    ...(areaType && { areaType }),
+    ...(authentication && { authentication }),
     area: String(read('area', toNumber(domain.area), ({ area }) => toNumber(area))),
     helloIntervalMs: read('hello', domain.helloIntervalMs, (link) => link.helloIntervalMs, ' ms'),
     deadIntervalMs: read('dead', domain.deadIntervalMs, (link) => link.deadIntervalMs, ' ms'),

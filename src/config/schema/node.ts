@@ -8,6 +8,7 @@ import {
   SERVED_PROTOCOLS,
 } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { ROUTING_PROGRAMS } from '../../programs/index.ts';
 import {
   addressListSchema,
   addressSchema,
@@ -34,6 +35,16 @@ import {
 } from './primitives.ts';
 import { bfdSchema } from './routing.ts';
 import { dpvsNodeKeys } from './service.ts';
+
+/** A key for each routing daemon. `findRoutingFile` reads them. */
+const routingKeys: object = Object.fromEntries(
+  ROUTING_PROGRAMS.map(({ name, fileName }) => [
+    name,
+    pathSchema(
+      `Your ${fileName}, used unchanged on a director or switch. It supplies the timers and standbys of \`bgp\` and \`ospf\`, or the whole section`,
+    ).optional(),
+  ]),
+);
 
 /** A number, or text without control characters: sysctl.conf has one line per setting. */
 const lineSchema = unionSchema('a number, or text on one line', [
@@ -244,9 +255,7 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
   backup_of: nodeNameSchema(
     "The director whose files this one uses. Its keepalived.conf gets this node's addresses and a lower priority",
   ).optional(),
-  frr: pathSchema(
-    'Your frr.conf, used unchanged on a director or switch. It supplies the timers and standbys of `bgp` and `ospf`, or the whole section',
-  ).optional(),
+  ...routingKeys,
   builds: nodeBuildsSchema.optional(),
   config_id: stringSchema(
     'letters, digits, dots, hyphens and underscores',

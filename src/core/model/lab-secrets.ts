@@ -6,7 +6,7 @@ import { listStepFaults } from './step.ts';
 /** Returns the user's files that a lab contains. */
 export function listUserFiles(lab: Lab): readonly UserFile[] {
   return [
-    ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, node.frr?.file, ...Object.values(node.files)]),
+    ...lab.nodes.flatMap((node) => [node.setup, node.keepalived, node.routing?.file, ...Object.values(node.files)]),
     ...lab.scenario.flatMap(listStepFaults).map(({ configFile }) => configFile),
   ].filter((file) => file !== undefined);
 }
@@ -14,7 +14,11 @@ export function listUserFiles(lab: Lab): readonly UserFile[] {
 /** Returns a redactor for the secrets in a lab's definition, files and commands. Extends `redactor` if one is given. */
 export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor {
   const texts = [...new Set(listUserFiles(lab).map(decodeFile))].filter((text) => !text.includes('\0'));
-  for (const { password } of lab.vrrp) if (password !== undefined) redactor.addSecret(password);
+  const routing = [
+    ...(lab.bgp ?? []).flatMap((d) => d.sessions ?? []),
+    ...lab.ospf.flatMap((d) => d.authentication ?? []),
+  ];
+  for (const { password } of [...lab.vrrp, ...routing]) if (password !== undefined) redactor.addSecret(password);
   // auth_hmac can read a key from a file: `key 1 file:/etc/keepalived/key`.
   const keyPaths = new Set(texts.flatMap((text) => text.match(/(?<=\bfile:)[^\s"']+/g) ?? []));
   for (const [path, file] of lab.nodes.flatMap((node) => Object.entries(node.files)))
@@ -31,7 +35,7 @@ export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor
     if ('command' in value) texts.push(Object.values(value).flat().join('\n'));
     else Object.values(value).forEach(visit);
   };
-  visit({ ...lab, from: undefined, vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance) });
+  visit({ ...lab, from: undefined, ospf: [], bgp: [], vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance) });
   return redactor.addPublicNames(names).scan(texts);
 }
 

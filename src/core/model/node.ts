@@ -9,7 +9,7 @@ import type {
   ServedProtocol,
   UoaMode,
 } from './keywords.ts';
-import type { Bfd, FrrAnnouncement } from './routing-protocols.ts';
+import type { Bfd } from './routing-protocols.ts';
 
 export interface LabNode {
   readonly name: string;
@@ -60,13 +60,8 @@ export interface LabNode {
   readonly setup?: UserFile;
   /** A custom keepalived.conf. */
   readonly keepalived?: UserFile;
-  /** A custom frr.conf, with the daemons that it needs besides mgmtd, zebra and staticd. */
-  readonly frr?: {
-    readonly file: UserFile;
-    readonly daemons: readonly string[];
-    readonly localAs?: number;
-    readonly announcements: readonly FrrAnnouncement[];
-  };
+  /** The user's file for a routing daemon. `program` is its name in the registry. */
+  readonly routing?: { readonly program: string; readonly file: UserFile };
   /** Overrides `Lab.builds` and the flags for this node. */
   readonly builds?: Readonly<Record<string, string>>;
   /** The name that keepalived compares with `@` conditionals. Defaults to the node's name. */

@@ -1,5 +1,3 @@
-import { isInNetwork } from '../net/cidr.ts';
-
 /** Directors to which routers send the connections for the same VIPs. */
 export interface DomainBase {
   readonly name: string;
@@ -14,6 +12,10 @@ export interface DomainBase {
   readonly services: readonly string[];
   /** The standby directors, ranked from 1; the others have rank 0. Routers use the members of the lowest rank (ECMP). */
   readonly standbyRanks?: Readonly<Record<string, number>>;
+  /** The program that speaks the protocol on the directors, in place of FRR. */
+  readonly program?: string;
+  /** The larger networks as part of which the directors may announce the VIPs. */
+  readonly aggregates?: readonly string[];
 }
 
 /** Directors that announce the same VIPs by OSPF. */
@@ -24,10 +26,18 @@ export interface OspfDomain extends DomainBase {
   /** The OSPF HelloInterval and RouterDeadInterval. */
   readonly helloIntervalMs: number;
   readonly deadIntervalMs: number;
-  /** The RxmtInterval of a user's frr.conf. */
+  /** The RxmtInterval of a user's file. */
   readonly retransmitIntervalMs?: number;
   /** Minimum time between updates of the same LSA (RFC 2328, MinLSInterval). */
   readonly throttleMs: number;
+  readonly areaType?: 'stub' | 'nssa' | undefined;
+  readonly authentication?: OspfAuthentication | undefined;
+}
+
+/** A simple password, or with `keyId` an MD5 key (RFC 2328 appendix D). */
+export interface OspfAuthentication {
+  readonly password: string;
+  readonly keyId?: number | undefined;
 }
 
 /** BFD settings (RFC 5880): the transmit interval, and how many consecutive missed packets bring the session down. */
@@ -44,15 +54,33 @@ export interface BgpDomain extends DomainBase {
   /** The BGP keepalive interval and hold time. */
   readonly keepaliveMs: number;
   readonly holdTimeMs: number;
-  /** The longest ConnectRetryTime and MinRouteAdvertisementIntervalTimer in the users' frr.conf files. */
+  /** The longest ConnectRetryTime and MinRouteAdvertisementIntervalTimer in the users' files. */
   readonly connectRetryMs?: number;
   readonly advertisementIntervalMs?: number;
-  /** How long a bgpd with a user's route maps waits after it has started, before it opens sessions. */
+  /** How long a daemon with a user's file waits after it has started, before it opens sessions. */
   readonly startDelayMs?: number;
   /** With graceful restart, how long routers keep a director's routes after its session has ended (RFC 4724 §4.2). */
   readonly restartTimeMs?: number;
-  /** The user's program that speaks BGP on the directors, in place of FRR. */
-  readonly program?: string;
+  /** The sessions that the directors' own files ask for. Other directors have one with each router on each link. */
+  readonly sessions?: readonly BgpSession[];
+}
+
+/** A BGP session as a director's file describes it. A generated router gets the matching settings. */
+export interface BgpSession {
+  readonly director: string;
+  readonly router: string;
+  /** The addresses and AS numbers of the two ends. */
+  readonly directorAddress: string;
+  readonly routerAddress: string;
+  readonly directorAs: number;
+  readonly routerAs: number;
+  /** The director's address on the link, if `directorAddress` is a loopback address behind it. */
+  readonly via?: string;
+  readonly isMultihop?: boolean;
+  /** The key of the TCP MD5 option (RFC 2385). */
+  readonly password?: string;
+  /** The most hops that TTL security permits (RFC 5082). */
+  readonly ttlSecurityHops?: number;
 }
 
 /** Directors that are the gateways of static routes to a VIP. Only BFD can remove one. */
@@ -98,19 +126,4 @@ export interface VipAnnouncement {
   readonly drainCommands: readonly string[];
   /** Commands that restore its normal preference. */
   readonly restoreCommands: readonly string[];
-}
-
-/** A statement of a user's frr.conf that originates routes. */
-export interface FrrAnnouncement extends VipAnnouncement {
-  readonly daemon: RoutingDaemon;
-  /** The network that it names. It is `0.0.0.0/0` or `::/0` for `redistribute`, and for OSPF on `lo`. */
-  readonly prefix: string;
-  readonly metric: number;
-  readonly routeMap?: string | undefined;
-}
-
-/** Returns whether a statement can announce a host route to a VIP. In BGP, `network` announces only that very prefix. */
-export function announcesVip({ daemon, prefix, line }: FrrAnnouncement, vip: string): boolean {
-  const isExact = daemon === 'bgpd' && line.startsWith('network ');
-  return isInNetwork(vip, prefix) && (!isExact || prefix.endsWith(vip.includes(':') ? '/128' : '/32'));
 }

@@ -1,6 +1,6 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getRoutingDomains, getService } from '../../core/model/lookup.ts';
-import type { LabNode } from '../../core/model/node.ts';
+import { getAnyService, getRoutingDomains } from '../../core/model/lookup.ts';
+import type { LabNode, UserFile } from '../../core/model/node.ts';
 import {
   type BgpDomain,
   isBgp,
@@ -9,6 +9,11 @@ import {
   type RoutingDaemon,
   type RoutingDomain,
 } from '../../core/model/routing-protocols.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import type { FrrConfig } from './read-frr-conf.ts';
+import { readFrrConf } from './read-frr-conf.ts';
+
+export const FRR = 'frr';
 
 /** The path of FRR's integrated configuration. */
 export const FRR_CONF = '/etc/frr/frr.conf';
@@ -22,12 +27,22 @@ export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
 export function getNodeDomains(lab: Lab, { name }: LabNode): readonly RoutingDomain[] {
   return getRoutingDomains(lab).filter((domain) => {
     if (isStatic(domain) && !domain.bfd) return false;
-    return domain.routers.includes(name) || (domain.members.includes(name) && !(isBgp(domain) && domain.program));
+    return domain.routers.includes(name) || (domain.members.includes(name) && !domain.program);
   });
 }
 
 export function runsFrr(lab: Lab, node: LabNode): boolean {
-  return node.frr !== undefined || getNodeDomains(lab, node).length > 0;
+  return node.routing ? node.routing.program === FRR : getNodeDomains(lab, node).length > 0;
+}
+
+const ownConfs = new WeakMap<UserFile, FrrConfig>();
+
+/** Reads the user's frr.conf, if a node has one. */
+export function readOwnFrrConf({ routing }: LabNode): FrrConfig | undefined {
+  if (routing?.program !== FRR) return undefined;
+  const config = ownConfs.get(routing.file) ?? readFrrConf(readFileText(routing.file));
+  ownConfs.set(routing.file, config);
+  return config;
 }
 
 /** Returns the daemon that speaks a domain's protocol. */
@@ -44,5 +59,5 @@ export type AnnouncementSource = 'addresses' | 'routes';
 
 /** Returns the unique VIPs that a domain announces. */
 export function getDomainVips(lab: Lab, domain: RoutingDomain): readonly string[] {
-  return [...new Set(domain.services.map((s) => getService(lab, s).vip))];
+  return [...new Set(domain.services.map((s) => getAnyService(lab, s).vip))];
 }

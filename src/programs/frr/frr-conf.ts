@@ -1,10 +1,9 @@
 import { posix } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
-import { getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import { announcesVip, isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
+import { isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
-import { mergeNodeConfigs, type NodeConfig, type NodeProgram } from '../../nodes/base/node-config.ts';
+import type { NodeConfig, NodeProgram } from '../../nodes/base/node-config.ts';
 import { getNodeVersion } from '../builds.ts';
 import { FRR_BUILDS, getCustomFrrChecks, hasMgmtd } from './builds.ts';
 import {
@@ -13,16 +12,18 @@ import {
   getDomainVips,
   getNodeDomains,
   getRoutingDaemon,
-  runsFrr,
+  readOwnFrrConf,
 } from './domain.ts';
 import {
   getBgpAnnouncements,
   getOspfAnnouncements,
+  renderAggregateRoutes,
   renderBfdConf,
   renderBgpConf,
   renderMonitoredRoutes,
   renderOspfConf,
 } from './protocols.ts';
+import { announcesVip } from './read-frr-conf.ts';
 
 const START_SCRIPT_PATH = '/lab/start-frr-daemon.sh';
 
@@ -55,8 +56,9 @@ exec "$@"
 export function getVipAnnouncements(lab: Lab, node: LabNode, source: AnnouncementSource): readonly VipAnnouncement[] {
   const all = getNodeDomains(lab, node).flatMap((domain): readonly VipAnnouncement[] => {
     if (isStatic(domain) || !domain.members.includes(node.name)) return [];
-    if (node.frr)
-      return node.frr.announcements.filter(
+    const own = readOwnFrrConf(node);
+    if (own)
+      return own.announcements.filter(
         (a) => a.daemon === getRoutingDaemon(domain) && getDomainVips(lab, domain).some((vip) => announcesVip(a, vip)),
       );
     return isBgp(domain) ? getBgpAnnouncements(lab, domain, source) : getOspfAnnouncements(lab, domain, node, source);
@@ -77,22 +79,16 @@ function renderDaemonConfs(lab: Lab, node: LabNode, source: AnnouncementSource):
   return Object.fromEntries(confs.flatMap(([daemon, conf]) => (conf ? [[daemon, conf]] : [])));
 }
 
-/** Configures a node's routing: FRR if it runs there, and the ECMP hash of a router. */
-export function buildRoutingConfig(lab: Lab, node: LabNode, source: AnnouncementSource): NodeConfig {
-  const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(node.name));
-  const files = isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {};
-  return mergeNodeConfigs([runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : {}, { files }]);
-}
-
 /**
  * Configures zebra, the routing daemons, bfdd if needed, and mgmtd, without which zebra constantly logs errors. Each
  * reads its own generated file. A user's file, and static routes, which only mgmtd accepts, are loaded from frr.conf.
  */
-function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Partial<NodeConfig> {
-  const confs = node.frr ? {} : renderDaemonConfs(lab, node, source);
-  const routes = renderMonitoredRoutes(node);
-  const integrated = node.frr?.file ?? (routes[0] && [...routes, ...Object.values(confs)].join('\n'));
-  const others = node.frr?.daemons ?? Object.keys(confs).filter((name) => name !== 'zebra');
+export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Partial<NodeConfig> {
+  const own = readOwnFrrConf(node);
+  const confs = own ? {} : renderDaemonConfs(lab, node, source);
+  const routes = [...renderMonitoredRoutes(node), ...renderAggregateRoutes(lab, node)];
+  const integrated = node.routing?.file ?? (routes[0] && [...routes, ...Object.values(confs)].join('\n'));
+  const others = own?.daemons ?? Object.keys(confs).filter((name) => name !== 'zebra');
   const version = getNodeVersion(FRR_BUILDS, lab, node);
   const mgmtd = hasMgmtd(version) ? ['mgmtd'] : [];
   const daemons = ['zebra', ...(integrated ? ['staticd'] : []), ...others];
@@ -117,7 +113,7 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
     };
   };
   // The bundled FRR is known to accept the generated files.
-  const isCustom = node.frr || node.setup || version !== FRR_BUILDS.bundled;
+  const isCustom = own || node.setup || version !== FRR_BUILDS.bundled;
   const toValidate = Object.keys(files).filter((file) => isCustom || node.files[file]);
   const checks = toValidate.map((file) => ({
     program: integrated ? 'FRR' : posix.basename(file, '.conf'),
@@ -131,15 +127,4 @@ function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSource): Pa
     files: { ...files, ...(integrated && { [START_SCRIPT_PATH]: START_SCRIPT }) },
     programs: Object.fromEntries([...mgmtd, ...daemons].map((name) => [name, buildProgram(name)])),
   };
-}
-
-/**
- * Makes a router hash addresses, protocol and ports (fields 0x37). Policy 1 is only the fallback for kernels before
- * 5.14: it reuses the hash of the client's socket, which crosses a veth and changes at every retransmission timeout
- * (fib_multipath_hash in net/ipv4/route.c).
- */
-function renderEcmpSysctls(family: number): string {
-  return ['policy = 1', 'fields = 55', 'policy = 3']
-    .map((line) => `net.ipv${family}.fib_multipath_hash_${line}\n`)
-    .join('');
 }

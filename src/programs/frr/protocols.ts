@@ -1,7 +1,7 @@
 // The statements of FRR for BGP, OSPF and BFD.
 
 import type { Lab } from '../../core/model/lab.ts';
-import { findSubnetLink, getAddressFamily, getDirectors, getNode } from '../../core/model/lookup.ts';
+import { findSubnetLink, getAddressFamily, getDirectors, getNode, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import {
   type Bfd,
@@ -12,9 +12,16 @@ import {
   type RoutingDomain,
   type VipAnnouncement,
 } from '../../core/model/routing-protocols.ts';
-import { getHostPrefix, parseDestination, toNetworkCidr } from '../../core/net/cidr.ts';
+import { getHostPrefix, getHostRange, isInNetwork, parseDestination, toNetworkCidr } from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { renderLines } from '../../nodes/base/node-config.ts';
-import { type AnnouncementSource, getDomainVips, getNodeDomains, ospfRetransmitIntervalMs } from './domain.ts';
+import {
+  type AnnouncementSource,
+  getDomainVips,
+  getNodeDomains,
+  ospfRetransmitIntervalMs,
+  readOwnFrrConf,
+} from './domain.ts';
 
 /** The value of `timers connect`. FRR defaults to 10 s. */
 export const BGP_CONNECT_RETRY_SECONDS = 1;
@@ -96,6 +103,25 @@ export function renderMonitoredRoutes(node: LabNode): readonly string[] {
   });
 }
 
+/** Higher than the distance of any routing protocol. */
+const LAST_RESORT_DISTANCE = 250;
+
+/**
+ * Gives a router a host route to each VIP that is announced within a larger network, because lvslab watches only host
+ * routes. Its gateway is another address of that network, so zebra keeps its next hops the same as the network's.
+ */
+export function renderAggregateRoutes(lab: Lab, { name }: LabNode): readonly string[] {
+  return getRoutingDomains(lab).flatMap((domain) =>
+    (domain.routers.includes(name) ? getDomainVips(lab, domain) : []).flatMap((vip) => {
+      const aggregate = domain.aggregates?.find((network) => isInNetwork(vip, network));
+      if (!aggregate) return [];
+      const { first, last } = getHostRange(aggregate);
+      const route = `${domain.family === 4 ? 'ip' : 'ipv6'} route ${vip}/${getHostPrefix(domain.family)}`;
+      return `${route} ${last === vip ? first : last} ${LAST_RESORT_DISTANCE}`;
+    }),
+  );
+}
+
 /** Renders bfdd.conf: one profile per domain that uses BFD, followed by the static peers. */
 export function renderBfdConf(lab: Lab, node: LabNode): string {
   const domains = getNodeDomains(lab, node);
@@ -105,7 +131,33 @@ export function renderBfdConf(lab: Lab, node: LabNode): string {
 }
 
 function getLocalAs(node: LabNode, domain: BgpDomain): number {
-  return node.frr?.localAs ?? (domain.members.includes(node.name) ? domain.as : domain.peer);
+  const session = domain.sessions?.find(({ router }) => router === node.name);
+  return (
+    readOwnFrrConf(node)?.localAs ?? session?.routerAs ?? (domain.members.includes(node.name) ? domain.as : domain.peer)
+  );
+}
+
+/** Returns a node's BGP neighbours in a domain, each with its AS and the settings that its own file calls for. */
+function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: number) {
+  const { sessions = [] } = domain;
+  const generated = getSessions(lab, node, domain)
+    .filter(({ peer }) => !sessions.some(({ director }) => director === peer.name))
+    .map(({ neighbour, peer }) => ({ domain, neighbour, as: getLocalAs(peer, domain), options: [] }));
+  const matched = sessions
+    .filter(({ router }) => router === node.name)
+    .map(({ directorAddress, routerAddress, directorAs, routerAs, via, isMultihop, password, ttlSecurityHops }) => {
+      const needsHops = (via ?? isMultihop) && !ttlSecurityHops && directorAs !== routerAs;
+      const options = [
+        `update-source ${routerAddress}`,
+        ...(routerAs === localAs ? [] : [`local-as ${routerAs} no-prepend replace-as`]),
+        ...(needsHops ? ['ebgp-multihop 255'] : []),
+        ...(ttlSecurityHops ? [`ttl-security hops ${ttlSecurityHops}`] : []),
+        ...(ttlSecurityHops && via ? ['disable-connected-check'] : []),
+        ...(password ? [`password ${password}`] : []),
+      ];
+      return { domain, neighbour: directorAddress, as: directorAs, options };
+    });
+  return uniqueBy([...generated, ...matched], ({ neighbour }) => neighbour);
 }
 
 /** Returns the blocks that enclose the statements for an address family of BGP. */
@@ -118,8 +170,8 @@ export function renderBgpConf(lab: Lab, node: LabNode, announcements: readonly V
   const domains = getNodeDomains(lab, node).filter(isBgp);
   if (!domains[0]) return '';
   const localAs = getLocalAs(node, domains[0]);
-  const sessions = domains.flatMap((domain) => getSessions(lab, node, domain));
-  const peerSystems = new Set(sessions.map(({ peer, domain }) => getLocalAs(peer, domain)));
+  const sessions = domains.flatMap((domain) => listBgpNeighbours(lab, node, domain, localAs));
+  const peerSystems = new Set(sessions.map(({ as }) => as));
   const announced = domains.filter(({ members }) => members.includes(node.name));
   const restartTimeMs = announced.find((domain) => domain.restartTimeMs)?.restartTimeMs;
   // Routers are helpers by default. They keep stale routes only if the director says that it kept forwarding (RFC 4724 §4.2).
@@ -138,9 +190,10 @@ export function renderBgpConf(lab: Lab, node: LabNode, announcements: readonly V
     ' bgp network import-check',
     ...(peerSystems.size > 1 ? [' bgp bestpath as-path multipath-relax'] : []),
     ...restartOptions.map((option) => ` bgp graceful-restart${option}`),
-    ...sessions.flatMap(({ domain, neighbour, peer }) => {
+    ...sessions.flatMap(({ domain, neighbour, as, options }) => {
       const settings = [
-        `remote-as ${getLocalAs(peer, domain)}`,
+        `remote-as ${as}`,
+        ...options,
         `timers ${domain.keepaliveMs / 1000} ${domain.holdTimeMs / 1000}`,
         `timers connect ${BGP_CONNECT_RETRY_SECONDS}`,
         'advertisement-interval 0',
@@ -213,6 +266,7 @@ export function renderOspfConf(lab: Lab, node: LabNode, family: 4 | 6, announcem
       ` ${prefix} retransmit-interval ${ospfRetransmitIntervalMs(domain) / 1000}`,
       // A link with only two routers needs no designated router.
       ` ${prefix} network ${domain.multiAccessSegments.includes(iface.segment) ? 'broadcast' : 'point-to-point'}`,
+      ...renderOspfAuthentication(domain),
       ...(domain.bfd && family === 4 ? [` ${prefix} bfd`] : []),
       ...(domain.bfd ? [` ${prefix} bfd profile ${domain.name}`] : []),
     ]),
@@ -227,8 +281,17 @@ export function renderOspfConf(lab: Lab, node: LabNode, family: 4 | 6, announcem
     ` auto-cost reference-bandwidth ${REFERENCE_BANDWIDTH_MBPS}`,
     ...renderThrottleTimers(family, Math.min(...domains.map((o) => o.throttleMs))),
     ...networks,
+    ...new Set(domains.flatMap(({ area, areaType }) => (areaType ? ` area ${area} ${areaType}` : []))),
     ...renderAnnouncements(router),
   ]);
+}
+
+function renderOspfAuthentication({ authentication }: OspfDomain): readonly string[] {
+  if (!authentication) return [];
+  const { password, keyId } = authentication;
+  return keyId === undefined
+    ? [' ip ospf authentication', ` ip ospf authentication-key ${password}`]
+    : [' ip ospf authentication message-digest', ` ip ospf message-digest-key ${keyId} md5 ${password}`];
 }
 
 export function keepsDefaultOspfTimers(throttleMs: number): boolean {

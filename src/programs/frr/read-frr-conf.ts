@@ -2,8 +2,10 @@
 // The defaults are those of FRR 10.3 (bgpd/bgp_vty.h, lib/libospf.h, bfdd/bfd.h).
 
 import { getAddressFamily } from '../../core/model/lookup.ts';
-import { announcesVip, type FrrAnnouncement, type RoutingDaemon } from '../../core/model/routing-protocols.ts';
+import type { RoutingDaemon, VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import type { BfdTimers } from '../common/routing-hints.ts';
+import { toRouteCost } from '../common/routing-hints.ts';
 
 /** A line of a frr.conf. */
 interface Statement {
@@ -20,7 +22,7 @@ const BLOCK = /^((router|interface|route-map|vrf|line|key chain) |(bfd|rpki|segm
 const SUB_BLOCK = /^(address-family|profile|peer) /;
 
 /** Splits a frr.conf into statements. As in vtysh, keywords open and close blocks; indentation and `!` do not. */
-export function parseStatements(conf: string): readonly Statement[] {
+function parseStatements(conf: string): readonly Statement[] {
   let block = '';
   let subBlock = '';
   return conf.split('\n').flatMap((line, i) => {
@@ -39,7 +41,7 @@ export function parseStatements(conf: string): readonly Statement[] {
 }
 
 /** Returns the groups of the last statement that matches, which overrides earlier ones. Empty if none does. */
-function matchLast(statements: readonly Statement[], pattern: RegExp): readonly (string | undefined)[] {
+export function matchLast(statements: readonly Statement[], pattern: RegExp): readonly (string | undefined)[] {
   return pattern.exec(statements.findLast(({ text }) => pattern.test(text))?.text ?? '')?.slice(1) ?? [];
 }
 
@@ -48,18 +50,25 @@ function readNumber(statements: readonly Statement[], pattern: RegExp, defaultVa
   return Number(matchLast(statements, pattern)[0] ?? defaultValue);
 }
 
-function hasStatement(statements: readonly Statement[], pattern: RegExp): boolean {
+export function hasStatement(statements: readonly Statement[], pattern: RegExp): boolean {
   return statements.some(({ text }) => pattern.test(text));
 }
 
 /** The settings of the default VRF. */
 export type FrrConfig = ReturnType<typeof readFrrConf>;
 
-/** The timers of one end of a BFD session. */
-export interface BfdTimers {
-  readonly transmitMs: number;
-  readonly receiveMs: number;
-  readonly multiplier: number;
+/** A statement that originates routes. */
+interface FrrAnnouncement extends VipAnnouncement {
+  readonly daemon: RoutingDaemon;
+  /** The network that it names. It is `0.0.0.0/0` or `::/0` for `redistribute`, and for OSPF on `lo`. */
+  readonly prefix: string;
+  readonly metric: number;
+  readonly routeMap?: string | undefined;
+}
+
+/** Returns whether a statement can announce a route to a VIP. */
+export function announcesVip({ prefix }: FrrAnnouncement, vip: string): boolean {
+  return isInNetwork(vip, prefix);
 }
 
 const OSPF = {
@@ -139,7 +148,7 @@ function readNeighbours(all: readonly Statement[], bgp: readonly Statement[], lo
     bgp.flatMap((s) => (s.text.startsWith(`neighbor ${name} `) ? { ...s, text: s.text.slice(name.length + 10) } : []));
   const names = new Set(bgp.flatMap(({ text }) => /^(?:neighbor|bgp listen range) (\S+)/.exec(text)?.[1] ?? []));
   return [...names].flatMap((name) => {
-    if (hasStatement(select(name), /^peer-group$/)) return [];
+    if (hasStatement(select(name), /^(peer-group$|shutdown\b)/)) return [];
     const range = bgp.filter(({ text }) => text.startsWith(`bgp listen range ${name} `));
     const [group] = matchLast([...range, ...select(name)], /\bpeer-group (\S+)/);
     const own = [...select(group), ...select(name)];
@@ -152,23 +161,37 @@ function readNeighbours(all: readonly Statement[], bgp: readonly Statement[], lo
     const selectFamily = (family: 4 | 6) => own.filter((s) => getBgpFamily(s) === family);
     const readRouteMap = (family: 4 | 6) => matchLast(selectFamily(family), /^route-map (\S+) out/)[0];
     const address = parseAddress(name)?.text ?? name;
+    const [source = ''] = matchLast(own, /^update-source (\S+)/);
+    const isSameFamily = (other: string) => getAddressFamily(other) === getAddressFamily(address);
+    const routerId = source === 'lo' ? (readRouterId(all) ?? []) : [];
+    const sources = [source, ...listAddresses(all, `interface ${source}`), routerId].flat();
+    const localAddress = sources
+      .flatMap((text) => parseAddress(text.replace(/\/.*/, ''))?.text ?? [])
+      .find(isSameFamily);
     return {
-      /** An address, the network of a `bgp listen range`, or the interface of an unnumbered session. */
       address,
-      /** Undefined for `remote-as external`. */
       as: as === 'internal' ? localAs : Number(as) || undefined,
+      localAs: readNumber(own, /^local-as (\d+)/, 0) || localAs,
+      localAddress,
+      device: (!localAddress && source !== 'lo' && source) || undefined,
+      isMultihop: hasStatement(own, /^ebgp-multihop\b/),
+      password: matchLast(own, /^password (\S+)/)[0],
+      ttlSecurityHops: readNumber(own, /^ttl-security hops (\d+)/, 0) || undefined,
       keepaliveMs: 1000 * Number(keepalive),
       holdTimeMs: 1000 * Number(hold),
       connectRetryMs: 1000 * readNumber(own, /^timers connect (\d+)/, isDatacenter ? 10 : 120),
       advertisementIntervalMs: 1000 * readNumber(own, /^advertisement-interval (\d+)/, 0),
-      /** The restart time that this node announces (RFC 4724 §3), if it restarts gracefully. */
       restartTimeMs: restartMode === 'graceful-restart' ? restartTimeMs : undefined,
-      /** Whether this node keeps the routes of a neighbour that restarts. */
       isRestartHelper: restartMode !== 'graceful-restart-disable',
       bfd: readBfd(all, own, address),
+      prefixListOut: own.flatMap(({ text }) => /^prefix-list (\S+) out/.exec(text)?.[1] ?? []),
       routeMapOut: { 4: readRouteMap(4), 6: readRouteMap(6) },
     };
   });
+}
+
+export function readRouterId(all: readonly Statement[]): string | undefined {
+  return matchLast(all, /^(?:(?:bgp|ospf6?|ip) )?router-id (\S+)/)[0];
 }
 
 function getBgpFamily({ subBlock }: Statement): 4 | 6 {
@@ -184,6 +207,7 @@ export function readBgpStartDelayMs(all: readonly Statement[]): number {
 export function readOspfInterface(all: readonly Statement[], name: string, family: 4 | 6) {
   const { keyword, router } = OSPF[family];
   const own = selectBlock(all, `interface ${name}`).filter(({ text }) => text.startsWith(`${keyword} `));
+  const has = (block: string, line: string) => selectBlock(all, block).some(({ text }) => text === line);
   const helloSeconds = readNumber(own, / hello-interval (\d+)/, 10);
   return {
     name,
@@ -191,7 +215,12 @@ export function readOspfInterface(all: readonly Statement[], name: string, famil
     /** Undefined if only a `network` statement can enable OSPF on it. */
     area: matchLast(own, / area (\S+)/)[0],
     isPassive:
-      hasStatement(own, / passive$/) || selectBlock(all, router).some((s) => s.text === `passive-interface ${name}`),
+      hasStatement(own, / passive$/) ||
+      has(router, `passive-interface ${name}`) ||
+      (has(router, 'passive-interface default') &&
+        !has(router, `no passive-interface ${name}`) &&
+        !has(`interface ${name}`, `no ${keyword} passive`)),
+    authentication: readOspfAuthentication(all, own),
     isPointToPoint: hasStatement(own, / network point-to-point/),
     helloIntervalMs: 1000 * helloSeconds,
     // ospfd, unlike ospf6d, derives a missing dead interval from the hello interval (ip_ospf_hello_interval).
@@ -199,6 +228,16 @@ export function readOspfInterface(all: readonly Statement[], name: string, famil
     retransmitIntervalMs: 1000 * readNumber(own, / retransmit-interval (\d+)/, 5),
     bfd: readBfd(all, own),
   };
+}
+
+/** `own` has the statements of an interface. Its key counts only if the interface or an area asks for one. */
+function readOspfAuthentication(all: readonly Statement[], own: readonly Statement[]) {
+  const areas = selectBlock(all, OSPF[4].router);
+  const [kind] = matchLast([...areas, ...own], /^(?:area \S+|ip ospf) authentication( \S+|$)/);
+  const [keyId, key] = matchLast(own, / message-digest-key (\d+) md5 (\S+)/);
+  if (kind === ' message-digest') return key === undefined ? undefined : { password: key, keyId: Number(keyId) };
+  const [password] = matchLast(own, / authentication-key (\S+)/);
+  return kind === '' && password !== undefined ? { password } : undefined;
 }
 
 /** Returns the longest time for which OSPF delays an LSA or an SPF run. */
@@ -281,9 +320,8 @@ export function getRouteCost(config: FrrConfig, daemon: RoutingDaemon, vip: stri
   );
   const prepends = matchLast(actions, /^set as-path prepend (.+)/)[0]?.split(' ').length ?? 0;
   const localPreference = readNumber(actions, /^set local-preference (\d+)/, 100);
-  return (
-    ((100 - localPreference) * 256 + prepends) * 2 ** 32 + readNumber(actions, /^set metric (\d+)/, announcement.metric)
-  );
+  const metric = readNumber(actions, /^set metric (\d+)/, announcement.metric);
+  return toRouteCost({ localPreference, prepends, metric });
 }
 
 /** Returns the first permitting entry whose prefix list has the VIP. Other conditions are assumed to hold. */

@@ -1,13 +1,13 @@
 import type { LabNode } from '../../core/model/node.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
-import { FRR_CONF } from '../frr/domain.ts';
+import { getRoutingProgram } from '../index.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 
 /** Replaces the in-node paths of user files in a message with the paths written in the lab file. */
 export function restoreSourcePaths(node: LabNode, message: string): string {
   const replacements = Object.entries(node.files).map(([nodePath, file]): [string, string] => [nodePath, file.path]);
   if (node.keepalived) replacements.push([KEEPALIVED_CONF, node.keepalived.path]);
-  if (node.frr) replacements.push([FRR_CONF, node.frr.file.path]);
+  if (node.routing) replacements.push([getRoutingProgram(node.routing.program).path, node.routing.file.path]);
   return replacements.reduce((text, [nodePath, sourcePath]) => text.replaceAll(nodePath, () => sourcePath), message);
 }
 

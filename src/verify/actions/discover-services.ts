@@ -14,13 +14,16 @@ import { type BlackBoxService, isVirtualService, type Service } from '../../core
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
+import { ROUTING_PROGRAMS } from '../../programs/index.ts';
 import { parseRequests } from '../analysis/requests.ts';
 import { maxStartupMs } from '../prediction/budget.ts';
 import { discoverMasquerading } from './discover-masquerading.ts';
 import { buildRequestCommand } from './requests.ts';
 
 /** The programs on a director whose ports belong to the lab rather than to a service. */
-const INFRASTRUCTURE = /"(keepalived|zebra|mgmtd|staticd|ospf6?d|bgpd|bfdd|nodectl|guest-init)"/;
+const INFRASTRUCTURE = new RegExp(
+  `"(${['keepalived|zebra|mgmtd|staticd|ospf6?d|bgpd|bfdd|nodectl|guest-init', ...ROUTING_PROGRAMS.flatMap((p) => p.process ?? [])].join('|')})"`,
+);
 /** Linux gives ports from here on to sockets that only send (ip_local_port_range in ip(7)). */
 const FIRST_EPHEMERAL_PORT = 32_768;
 /** How long a server may take over its first response. */

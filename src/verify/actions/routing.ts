@@ -1,5 +1,6 @@
 import * as z from 'zod';
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getAddressFamily } from '../../core/model/lookup.ts';
 import { isBgp, isOspf, listNextHops, listStandbys, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
@@ -13,6 +14,12 @@ import type { Action } from './action.ts';
 /** Sends `show` commands to a daemon of a node's FRR. */
 function show(testbed: Testbed, node: string, daemon: string, ...topics: string[]): Promise<string> {
   return testbed.run(node, ['netctl', 'vty', daemon, ...topics.map((topic) => `show ${topic}`)]);
+}
+
+/** Returns the director at the other end of a session, which may use a loopback address. Falls back to the address. */
+function findPeerName(lab: Lab, address: string): string {
+  const session = lab.bgp?.flatMap(({ sessions = [] }) => sessions).find((s) => s.directorAddress === address);
+  return session?.director ?? findNodeByAddress(lab, address)?.name ?? address;
 }
 
 const BFD_PEERS = z.array(
@@ -36,7 +43,7 @@ async function readBfdSessions(testbed: Testbed, { routers, family }: RoutingDom
     return peers
       .filter(({ peer, status }) => status === 'up' && getAddressFamily(peer) === family)
       .map((session) => ({
-        director: findNodeByAddress(testbed.lab, session.peer)?.name ?? session.peer,
+        director: findPeerName(testbed.lab, session.peer),
         intervalMs: Math.max(session['receive-interval'], session['remote-transmit-interval']),
         multiplier: session['remote-detect-multiplier'],
       }));
@@ -56,7 +63,8 @@ export function hasPendingLsas(neighbours: string): boolean {
 async function waitForLsaExchange(testbed: Testbed, domain: RoutingDomain, timeoutMs: number): Promise<void> {
   if (!isOspf(domain) || domain.family !== 4 || !keepsDefaultOspfTimers(domain.throttleMs)) return;
   const read = (node: string) => show(testbed, node, 'ospfd', 'ip ospf neighbor');
-  const isExchanged = async () => !(await Promise.all(domain.members.map(read))).some(hasPendingLsas);
+  const isExchanged = async () =>
+    !(await Promise.all((domain.program ? domain.routers : domain.members).map(read))).some(hasPendingLsas);
   await testbed.poll(isExchanged, timeoutMs, 500);
 }
 
@@ -101,6 +109,14 @@ const BGP_ROUTE = z.object({ paths: z.array(BGP_PATH).default([]) });
 
 /** Returns whether the routers have a route to a VIP from a director, although they may not use it. */
 async function hasLearnedRoute(testbed: Testbed, domain: RoutingDomain, director: string, vip: string) {
+  if (isOspf(domain) && domain.program) {
+    const topic = `${domain.family === 4 ? 'ip ospf' : 'ipv6 ospf6'} neighbor`;
+    const lists = await Promise.all(
+      domain.routers.map((router) => show(testbed, router, getRoutingDaemon(domain), topic)),
+    );
+    // Only FRR can be asked for its own LSAs, so the routers' adjacencies must do.
+    return lists.every((list) => (list.match(/ Full\b/g) ?? []).length >= domain.members.length);
+  }
   if (isOspf(domain)) {
     // Neighbours in the state Full have each other's LSAs (RFC 2328 §10.1).
     const topics =
@@ -112,11 +128,11 @@ async function hasLearnedRoute(testbed: Testbed, domain: RoutingDomain, director
   }
   if (!isBgp(domain)) return true;
   const hasPath = async (router: string) => {
-    const topic = `bgp ipv${domain.family} unicast ${vip}/${domain.family === 4 ? 32 : 128} json`;
+    const topic = `bgp ipv${domain.family} unicast ${vip} json`;
     const route = parseJsonWithSchema(BGP_ROUTE, await show(testbed, router, 'bgpd', topic));
     if (!route) throw new ObservationError(`could not parse the BGP routes of ${router}`);
     return route.paths.some(
-      ({ valid, stale, peer }) => valid && !stale && findNodeByAddress(testbed.lab, peer.peerId)?.name === director,
+      ({ valid, stale, peer }) => valid && !stale && findPeerName(testbed.lab, peer.peerId) === director,
     );
   };
   return (await Promise.all(domain.routers.map(hasPath))).every(Boolean);

@@ -145,7 +145,7 @@ export function getAdjacencyBudget(domain: RoutingDomain): Budget {
   if (isStatic(domain)) return createBudget('BFD session', domain.bfd ? BFD_STARTUP_MS : 0);
   if (isBgp(domain)) {
     const connectMs = domain.connectRetryMs ?? BGP_CONNECT_RETRY_SECONDS * 1000;
-    return addBudgets(domain.startDelayMs ? createBudget('route-map delay', domain.startDelayMs) : undefined, {
+    return addBudgets(domain.startDelayMs ? createBudget('start delay', domain.startDelayMs) : undefined, {
       ms: 2 * (BGP_START_MS + connectMs),
       description: `2 × (BGP start ${formatMs(BGP_START_MS)} + connect ${formatMs(connectMs)})`,
     });

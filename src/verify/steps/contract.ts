@@ -46,9 +46,10 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     const vrrpChecks = getServiceVrrpInstances(lab, service).flatMap((vrrp) => buildVrrpChecks(lab, vrrp));
     const configuration = { checks: buildConfigurationChecks(lab, service.name) };
     const state = createHealthyState(lab);
-    if (!isVirtualService(service))
-      return [configuration, { checks: vrrpChecks }, ...planSteadyState(lab, [service], state)];
     const domain = findRoutingDomain(lab, service.name);
+    const routing = domain ? [planRoutingChecks(lab, domain)] : [];
+    if (!isVirtualService(service))
+      return [configuration, { checks: vrrpChecks }, ...routing, ...planSteadyState(lab, [service], state)];
     const health = getHealthPrerequisites(lab, service);
     const steady = planSteadyState(lab, [service], state, { extend: (traffic) => planDetails(lab, service, traffic) });
     const tableChecks = buildTableChecks(lab, service, tableTimeoutMs(service.health));
@@ -56,7 +57,7 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     return [
       configuration,
       planNodeStateCheck(lab, service.name),
-      ...(domain ? [planRoutingChecks(lab, domain)] : []),
+      ...routing,
       ...planHealthResults(lab, service),
       ...withPrerequisites<Stage>(health, [
         { waitingFor: 'the tables to match the lab file', checks: tableChecks },

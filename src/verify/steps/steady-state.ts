@@ -104,10 +104,12 @@ function planAddressChecks(
   const addresses = [...services, ...others].filter((one, _, all) => one === all.find(({ vip }) => vip === one.vip));
   const affected = state.faults.flatMap(listFaultNodes);
   const nodes = lab.nodes.map(({ name }) => name).filter((name) => !affected.includes(name));
+  const isShared = (service: string) => findRoutingDomain(lab, service)?.members[1] !== undefined;
   if (addresses.length === 0) return [];
   return withProbesPaused([
     { actions: [createCacheFlushAction(nodes)] },
-    ...addresses.map((one) => planVipOwnerCheck(lab, one, state)),
+    // Every director has a VIP to which routers have a host route, and nothing asks for its MAC address.
+    ...addresses.filter(({ name }) => !isShared(name)).map((one) => planVipOwnerCheck(lab, one, state)),
   ]);
 }
 
@@ -137,7 +139,12 @@ function planServiceChecks(
   const responds = buildResponseCheck(service, send, state, count);
   const first = { waitingFor: 'responses', actions: [send], checks: [responds] };
   const works: Prerequisite = { ...responds, mustPass: true };
-  const otherClients = [...planClientsCheck(service, clients), ...planCertificateCheck(service)];
+  const domain = findRoutingDomain(state.lab, service.name);
+  const otherClients = [
+    ...planClientsCheck(service, clients),
+    ...planCertificateCheck(service),
+    ...(domain ? [planEcmpCheck(lab, domain, service)] : []),
+  ];
   const large = isSampled ? {} : { ...planLargeTransferCheck(lab, service, clients, state), requires: [works] };
   if (!isVirtualService(service))
     return [
@@ -151,12 +158,11 @@ function planServiceChecks(
   };
   const batches = (recording: Recording) => [send, sendToMissed].flatMap((action) => recording.result(action).value);
   const traffic = (recording: Recording) => readTraffic(recording, service, batches(recording));
-  const domain = findRoutingDomain(state.lab, service.name);
   const { early = [], late = [] } = extend?.({ send, batches, traffic, responds }) ?? {};
   return [
     first,
     ...early,
-    ...withPrerequisites([works], [...otherClients, ...(domain ? [planEcmpCheck(lab, domain, service)] : [])]),
+    ...withPrerequisites([works], otherClients),
     {
       actions: [sendToMissed],
       checks: [...buildModeChecks(lab, service, traffic), buildReachabilityCheck(service, traffic, state)],

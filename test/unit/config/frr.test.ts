@@ -137,6 +137,25 @@ describe("a user's frr.conf", () => {
     );
   });
 
+  it('gets a switch with the same password, multihop and source addresses', () => {
+    const more =
+      'neighbor ROUTER password hunter2\nneighbor ROUTER ebgp-multihop\nneighbor ROUTER update-source 10.255.0.1';
+    const lab = load(bgpPair(more, ''));
+    expect(getFile(lab, 'switch', 'bgpd')).toMatch(
+      /10.255.0.1 ebgp-multihop 255\n neighbor 10.255.0.1 password hunter2/,
+    );
+    expect(buildNodeConfig(lab, getNode(lab, 'switch')).ip).toContain('route replace 10.255.0.1 via 172.20.0.2');
+  });
+
+  it('gets a switch with the same OSPF key and kind of area', () => {
+    const conf = ospf(
+      'area 7 stub\narea 7 authentication message-digest\ninterface eth0\n ip ospf message-digest-key 2 md5 k',
+    );
+    expect(getFile(load({ lb1: conf, lb2: conf }), 'switch', 'ospfd')).toMatch(
+      /message-digest-key 2 md5 k\n[\s\S]*area 7 stub/,
+    );
+  });
+
   it("negotiates with the switch's file", () => {
     const peer = 'router bgp 64513\n neighbor LB peer-group\n neighbor LB timers 1 3\n bgp graceful-restart-disable';
     const lab = load({
@@ -164,6 +183,7 @@ describe("a user's frr.conf", () => {
     ['a MED for the VIP', bgpPair('', onlyFor('198.51.100.0/24 le 32')), 'lb1'],
     ['a MED for another prefix', bgpPair('', onlyFor('198.51.100.0/24')), 'lb1 lb2'],
     ['a director that announces nothing', { ...bgpPair(), lb2: bgp('172.20.0.5', set('metric 9'), '') }, 'lb1 lb2'],
+    ['no announcement at all', { lb1: bgp('172.20.0.1', '', ''), lb2: bgp('172.20.0.5', '', '') }, 'lb1 lb2'],
     ['a stated standby', { ...bgpPair(), sections: section('standby: [lb2]') }, 'lb1'],
     [
       'a statement that there is none',
@@ -192,17 +212,22 @@ describe("a user's frr.conf", () => {
 it.each<[Design, RegExp]>([
   [
     { ...bgpPair(), sections: section('hold: 6s') },
-    /hold is 180000 ms for lb1 according to frr.conf, but 6000 ms here/,
+    /hold is 180000 ms for lb1 according to the routing files, but 6000 ms here/,
   ],
   [{ ...bgpPair(), sections: section('peer: 1') }, /peer is 64513 for lb1/],
-  [{ ...bgpPair(), sections: section('bfd: {}') }, /bfd is none for lb1 according to frr.conf, but 3 × 300 ms here/],
+  [
+    { ...bgpPair(), sections: section('bfd: {}') },
+    /bfd is none for lb1 according to the routing files, but 3 × 300 ms here/,
+  ],
   [{ ...bgpPair(), sections: section('graceful_restart: 9s') }, /graceful_restart is none for lb1/],
   [bgpPair('', 'timers bgp 1 3'), /hold is 3000 ms for lb2 .* but 180000 ms for lb1/],
-  [{ ...bgpPair(), lb2: 'hostname lb2' }, /no frr.conf connects "lb2" to a switch/],
-  [{ lb1: bgp('172.20.0.1', '', ''), lb2: bgp('172.20.0.5', '', '') }, /no director announces VIP/],
+  [{ ...bgpPair(), lb2: 'hostname lb2' }, /no routing file connects "lb2" to a switch/],
   [bgpPair('router isis x'), /lb1:6: "router isis x" needs a daemon/],
-  [bgpPair('neighbor eth0 interface remote-as external'), /unnumbered BGP/],
-  [bgpPair('neighbor ROUTER password x'), /lb1:6: the generated configuration of "switch" cannot match password/],
+  [bgpPair('neighbor eth0 interface v6only remote-as external'), /link-local addresses/],
+  [
+    { lb1: ospf('interface eth0\n ip ospf network non-broadcast'), lb2: ospf() },
+    /lb1:4: the generated configuration of "switch" cannot match network non-broadcast/,
+  ],
   [bgpPair('interface ens3\n ip ospf cost 1'), /configures ens3, but "lb1" has only lo, eth0, eth1/],
   [{ sections: section('standby: [lb3]') }, /"lb3" is not a director on these segments/],
   [{ sections: section('standby: [lb1, lb2]') }, /every director is a standby/],

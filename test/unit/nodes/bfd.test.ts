@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { buildRoutingConfig } from '../../../src/cluster/provision/routing.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
-import { buildRoutingConfig } from '../../../src/programs/frr/frr-conf.ts';
 import { createBfdAction } from '../../../src/verify/actions/routing.ts';
 import { planRoutingChecks } from '../../../src/verify/checks/redundancy/routes.ts';
 import type { Testbed } from '../../../src/verify/collect/testbed.ts';
@@ -10,7 +10,7 @@ import { actionEntry, buildRecording } from '../../support/recording.ts';
 describe('BFD with BGP', () => {
   const parsed = readLab('labs/dr-bgp/lab.yaml');
   if (!parsed.ok) throw new Error('labs/dr-bgp is invalid');
-  const files = (node: string) => buildRoutingConfig(parsed.value, getNode(parsed.value, node), 'addresses').files;
+  const files = (node: string) => buildRoutingConfig(parsed.value, getNode(parsed.value, node)).files;
 
   it('configures static bfdd sessions on a director, so that bgpd does not recreate them', () => {
     const { '/etc/frr/bfdd.conf': bfdd, '/etc/frr/bgpd.conf': bgpd } = files('lb1');

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { predictWithdrawals } from '../../../src/cluster/faults/failovers.ts';
 import { parseFault } from '../../../src/cluster/faults/parse.ts';
+import { buildRoutingConfig } from '../../../src/cluster/provision/routing.ts';
 import { readLab } from '../../../src/config/read.ts';
 import { getNode, getRoutingDomains, requireDefined } from '../../../src/core/model/lookup.ts';
 import { macToLinkLocal } from '../../../src/core/net/cidr.ts';
-import { buildRoutingConfig } from '../../../src/programs/frr/frr-conf.ts';
 import { createHealAction, createInjectAction } from '../../../src/verify/actions/faults.ts';
 import { createBfdAction } from '../../../src/verify/actions/routing.ts';
 import { buildInvariantChecks } from '../../../src/verify/checks/availability/invariants.ts';
@@ -125,7 +125,7 @@ it.each([
 });
 
 it.each([4, 6])('routers hash the headers of IPv%i packets', (family) => {
-  const { files } = buildRoutingConfig(lab, getNode(lab, 'switch'), 'addresses');
+  const { files } = buildRoutingConfig(lab, getNode(lab, 'switch'));
   expect(files['/etc/sysctl-optional.conf']).toContain(`fields = 55\nnet.ipv${family}.fib_multipath_hash_policy = 3\n`);
 });
 

@@ -86,7 +86,7 @@ function listLabFiles(lab: Lab): readonly string[] {
   );
   const files = lab.nodes.flatMap((n) => [
     n.keepalived,
-    n.frr?.file,
+    n.routing?.file,
     n.setup,
     n.dpvsConf,
     ...Object.values(n.files),

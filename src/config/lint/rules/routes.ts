@@ -21,13 +21,13 @@ import {
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { findDirectorsOnPath, findReturnPathDirectors, getClientSourceAddress } from '../../../core/model/routing.ts';
-import { announcesVip, listNextHops } from '../../../core/model/routing-protocols.ts';
+import { listNextHops } from '../../../core/model/routing-protocols.ts';
 import { getForwardingPath, mayMasquerade, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
 import { getHostPrefix } from '../../../core/net/cidr.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
-import { readFileText } from '../../../nodes/base/node-config.ts';
 import { flattenTree, listChildren } from '../../../programs/common/statements.ts';
-import { parseStatements } from '../../../programs/frr/read-frr-conf.ts';
+import { readOwnFrrConf } from '../../../programs/frr/domain.ts';
+import { announcesVip } from '../../../programs/frr/read-frr-conf.ts';
 import {
   findHiddenPathMtu,
   findSysctls,
@@ -199,7 +199,7 @@ export const routeRules = {
         const [vip = '', prefix] = tokens[0]?.split('/') ?? [];
         const isHostAddress = prefix === undefined || Number(prefix) === getHostPrefix(getAddressFamily(vip));
         if (!isHostAddress || !tokens.includes('noprefixroute')) continue;
-        const announcements = node.frr?.announcements.filter((a) => announcesVip(a, vip)) ?? [];
+        const announcements = readOwnFrrConf(node)?.announcements.filter((a) => announcesVip(a, vip)) ?? [];
         if (announcements[0] && announcements.every((a) => a.line.startsWith('redistribute connected')))
           yield { at, message: `FRR on ${node.name} does not redistribute ${vip}, because it has noprefixroute` };
       }
@@ -209,12 +209,11 @@ export const routeRules = {
     title: 'a BGP link bandwidth that wraps',
     reason: `In FRR 10.3, a link bandwidth above ${MAX_LINK_BANDWIDTH_MBPS} Mbit/s wraps around, so a director with 40 Gbit/s gets fewer clients than one with 10 Gbit/s. FRR 10.7.1 is not affected.`,
     fix: 'Divide the bandwidths of all directors by the same number, since only their ratio matters.',
-    *checkNode({ frr }) {
-      if (!frr) return;
+    *checkNode(node) {
       const message = 'this bandwidth wraps around in FRR 10.3, so the route gets too small a share of the clients';
-      for (const { text, lineNumber } of parseStatements(readFileText(frr.file)))
+      for (const { text, lineNumber } of readOwnFrrConf(node)?.statements ?? [])
         if (Number(/^set extcommunity bandwidth (\d+)/.exec(text)?.[1]) > MAX_LINK_BANDWIDTH_MBPS)
-          yield { at: { file: frr.file.path, line: lineNumber }, message };
+          yield { at: { file: node.routing?.file.path ?? '', line: lineNumber }, message };
     },
   },
 } satisfies LintRules;
@@ -224,8 +223,8 @@ export const routeRules = {
  * directors learn none.
  */
 function hasOnlyDeclaredRoutes(lab: Lab, name: string): boolean {
-  const { manual, setup, keepalived, frr, container } = getNode(lab, name);
-  return !manual && !setup && !keepalived && !frr && !container && !isRouter(lab, name);
+  const { manual, setup, keepalived, routing, container } = getNode(lab, name);
+  return !manual && !setup && !keepalived && !routing && !container && !isRouter(lab, name);
 }
 
 function isRouter(lab: Lab, name: string): boolean {

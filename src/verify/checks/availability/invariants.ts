@@ -152,7 +152,7 @@ function buildStabilityCheck(
 function getTransitionTiming(lab: Lab, { signal, subject, timeUs }: Transition): TimingFailure {
   const vrrp = lab.vrrp.find(({ name }) => signal === 'master' && name === subject);
   const health = lab.services.find(({ name }) => signal === 'weight' && name === subject)?.health;
-  const routed = lab.services.find(
+  const routed = listServices(lab).find(
     ({ name }) => signal === 'nexthop' && findRoutingDomain(lab, name)?.name === subject,
   );
   // A message is due after one interval and times out after three, so it takes a delay of two.

@@ -2,7 +2,7 @@ import { isOfStandby, type Withdrawal } from '../../../cluster/faults/failovers.
 import type { Budget } from '../../../core/model/budget.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNode } from '../../../core/model/lookup.ts';
+import { getNode, isDirector } from '../../../core/model/lookup.ts';
 import {
   type Bfd,
   isBgp,
@@ -12,7 +12,8 @@ import {
   listStandbys,
   type RoutingDomain,
 } from '../../../core/model/routing-protocols.ts';
-import type { VirtualService } from '../../../core/model/service.ts';
+import type { Service } from '../../../core/model/service.ts';
+import { isVirtualService } from '../../../core/model/service.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
@@ -28,6 +29,7 @@ import {
 } from '../../actions/routing.ts';
 import { countAvailableClients, hasCustomEcmpHash } from '../../analysis/client-addresses.ts';
 import { getVipRoutes, hasNextHops } from '../../analysis/directors.ts';
+import { toHops } from '../../analysis/hops.ts';
 import {
   describeResponses,
   explainFailedRequests,
@@ -35,7 +37,7 @@ import {
   isBatchSuccessful,
   type RequestBatch,
 } from '../../analysis/requests.ts';
-import { citeHops, readTraffic } from '../../analysis/traffic.ts';
+import { citeHops, isServiceRequest, readBatchPackets, readTraffic } from '../../analysis/traffic.ts';
 import { getRouteRecoveryBudget, getWithdrawalBudget, SCHEDULING_MARGIN_MS } from '../../prediction/budget.ts';
 import type { Recording, TimeRange } from '../../recording/recording.ts';
 import { type Check, type Evaluation, passIf, planCheck, type Stage } from '../check.ts';
@@ -152,7 +154,7 @@ export function buildRouteRecoveryCheck(lab: Lab, fault: Fault, withdrawal: With
 /** Checks a converged domain: its next hops, and the timers that failover budgets depend on. */
 export function planRoutingChecks(lab: Lab, domain: RoutingDomain): Stage {
   const { bfd, members, routers } = domain;
-  const speakers = isBgp(domain) && domain.program ? routers : [...members, ...routers];
+  const speakers = domain.program ? routers : [...members, ...routers];
   const nodes = isStatic(domain) ? [] : filterNodesWithLabTimers(lab, speakers);
   const directors = filterNodesWithLabTimers(lab, members);
   return {
@@ -205,7 +207,7 @@ function buildBfdCheck(domain: RoutingDomain, bfd: Bfd, directors: readonly stri
  * Checks that every director announcing a VIP forwards connections. Routers may hash addresses only, so the connections
  * come from many addresses, and there are enough of them to rule out chance.
  */
-export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualService): Stage {
+export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: Service): Stage {
   const count = minSamplesToReachAll(listNextHops(domain).map(() => 1));
   const clients = countAvailableClients(lab, service, count);
   const send: Action<RequestBatch> = {
@@ -215,8 +217,7 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualS
   const id = `${getRoutingProtocol(domain)}.spread`;
   const expected = `connections are spread over ${formatList(listNextHops(domain))}, and all succeed`;
   return planCheck(send, { id, subject: service.name, expected }, ({ value: batch }, recording) => {
-    const { arrivals, local } = readTraffic(recording, service, [batch]);
-    const forwarders = [...arrivals.map(({ from }) => from), ...local.map(({ to }) => to)];
+    const { hops: arrivals, forwarders } = findForwarders(recording, service, batch);
     const actual = formatTally(forwarders, 'no connections were forwarded');
     const reachedAll = batch.directors.every((name) => forwarders.includes(name));
     if (!reachedAll && hasCustomEcmpHash(lab, service) && clients < count && isBatchSuccessful(batch))
@@ -232,4 +233,15 @@ export function planEcmpCheck(lab: Lab, domain: RoutingDomain, service: VirtualS
       ...explainFailedRequests(lab, [batch]),
     };
   });
+}
+
+/** Returns the director of each connection: the one that forwarded it, or for a black-box service the one that got it. */
+function findForwarders(recording: Recording, service: Service, batch: RequestBatch) {
+  if (isVirtualService(service)) {
+    const { arrivals, local } = readTraffic(recording, service, [batch]);
+    return { hops: arrivals, forwarders: [...arrivals.map(({ from }) => from), ...local.map(({ to }) => to)] };
+  }
+  const requests = readBatchPackets(recording, batch).filter((p) => isServiceRequest(service, p));
+  const hops = toHops(recording, requests).filter(({ to }) => isDirector(recording.lab, to));
+  return { hops, forwarders: hops.map(({ to }) => to) };
 }

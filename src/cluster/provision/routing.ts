@@ -1,0 +1,98 @@
+// A node's part in routing: its daemon, the addresses that it announces, and the ECMP hash of a router.
+
+import { posix } from 'node:path';
+import type { Lab } from '../../core/model/lab.ts';
+import { getAnyService, getLinks, getNodeAddresses, getRoutingDomains } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { isVirtualService } from '../../core/model/service.ts';
+import { isInNetwork } from '../../core/net/cidr.ts';
+import {
+  buildAddressCommand,
+  buildHostAddressCommand,
+  mergeNodeConfigs,
+  type NodeConfig,
+  readFileText,
+} from '../../nodes/base/node-config.ts';
+import { compileGlob } from '../../programs/common/files.ts';
+import type { RoutingHints } from '../../programs/common/routing-hints.ts';
+import { getDriver } from '../../programs/drivers/index.ts';
+import { runsFrr } from '../../programs/frr/domain.ts';
+import { buildFrrConfig } from '../../programs/frr/frr-conf.ts';
+import { getRoutingProgram } from '../../programs/index.ts';
+
+const hintsByNode = new WeakMap<LabNode, RoutingHints>();
+
+/** Reads a node's own routing file, with those of its `files` that this includes. */
+export function readRoutingHints(node: LabNode): RoutingHints | undefined {
+  const { routing, files } = node;
+  if (!routing) return undefined;
+  const include = (pattern: string) =>
+    Object.keys(files)
+      .filter((path) => posix.dirname(path) === posix.dirname(pattern))
+      .filter((path) => compileGlob(posix.basename(pattern))?.test(posix.basename(path)))
+      .sort()
+      .map((path) => readFileText(files[path]));
+  const hints = hintsByNode.get(node) ?? getRoutingProgram(routing.program).read(readFileText(routing.file), include);
+  hintsByNode.set(node, hints);
+  return hints;
+}
+
+export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
+  const { routing, name } = node;
+  const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(name));
+  const source = node.driver ? getDriver(node).announces : 'addresses';
+  const generated = !routing && runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : {};
+  const sessions = (lab.bgp ?? []).flatMap((domain) => domain.sessions ?? []);
+  // Whatever carries the directors' loopback addresses in a real network is not part of a lab.
+  const loopbacks = sessions.flatMap(({ director, router, directorAddress, via }) => {
+    if (via && director === name) return buildHostAddressCommand(directorAddress, 'lo');
+    return via && router === name && !routing ? `route replace ${directorAddress} via ${via}` : [];
+  });
+  return mergeNodeConfigs([
+    routing ? getRoutingProgram(routing.program).configure(lab, node, routing.file) : generated,
+    { ip: [...loopbacks, ...(source === 'addresses' ? listAnycastCommands(lab, node) : [])] },
+    { files: isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {} },
+  ]);
+}
+
+/** Puts a director's routed VIPs where its daemon looks for them, unless that is left to a script or to the daemon. */
+function listAnycastCommands(lab: Lab, node: LabNode): readonly string[] {
+  const domains = getRoutingDomains(lab).filter(({ members }) => members.includes(node.name));
+  if (node.manual || node.setup || !domains[0]) return [];
+  const { source, addresses = [] } = readRoutingHints(node) ?? {};
+  const { device = 'lo', isRoute = false } = source ?? {};
+  const isMissing = device !== 'lo' && !getLinks(node).some(({ name }) => name === device);
+  // Not every kernel has dummy devices.
+  const links = [`link add ${device} up type veth peer name anycast-peer`, 'link set anycast-peer up'];
+  const commands = domains.flatMap(({ services, aggregates = [] }) =>
+    services.flatMap((name) => {
+      const service = getAnyService(lab, name);
+      const { vip } = service;
+      const aggregate = aggregates.find((network) => isInNetwork(vip, network));
+      // A driver assigns the VIP of a virtual service to `lo`.
+      const isAssigned =
+        addresses.some(({ address }) => address.startsWith(`${vip}/`)) ||
+        (isVirtualService(service) && device === 'lo');
+      // Linux treats the whole network of an address on `lo` as local.
+      const isUnused = aggregate && !lab.nodes.flatMap(getNodeAddresses).some((a) => isInNetwork(a, aggregate));
+      const length = Number(aggregate?.split('/')[1]);
+      return [
+        ...(isUnused && !isRoute ? [buildAddressCommand(vip, length, device)] : []),
+        ...(isAssigned || (isUnused && !isRoute) ? [] : [buildHostAddressCommand(vip, device)]),
+        ...(isRoute ? [`route replace ${aggregate ?? vip} dev ${device}`] : []),
+      ];
+    }),
+  );
+  return [...(isMissing ? links : []), ...commands];
+}
+
+/**
+ * Makes a router hash addresses, protocol and ports (fields 0x37). Policy 1 is only the fallback for kernels before
+ * 5.14: it reuses the hash of the client's socket, which crosses a veth and changes at every retransmission timeout
+ * (fib_multipath_hash in net/ipv4/route.c).
+ */
+function renderEcmpSysctls(family: number): string {
+  return ['policy = 1', 'fields = 55', 'policy = 3']
+    .map((line) => `net.ipv${family}.fib_multipath_hash_${line}\n`)
+    .join('');
+}

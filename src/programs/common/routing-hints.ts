@@ -1,0 +1,102 @@
+// What a lab needs to know about a routing daemon's file, to build the routers that it expects. Hints may be wrong or
+// incomplete: the daemon validates the file, and the routers show what it announces.
+
+import type { Link } from '../../core/model/lookup.ts';
+import type { OspfAuthentication, OspfDomain } from '../../core/model/routing-protocols.ts';
+
+export type RoutingProtocol = 'bgp' | 'ospf';
+
+/** Returns the texts of the files that an absolute path on the node names. Its last part may have wildcards. */
+export type IncludeReader = (pattern: string) => readonly string[];
+
+/** The timers of one end of a BFD session. */
+export interface BfdTimers {
+  readonly transmitMs: number;
+  readonly receiveMs: number;
+  readonly multiplier: number;
+}
+
+export interface BgpNeighbour {
+  /** An address, a network from which it accepts sessions, or the interface of an unnumbered session. */
+  readonly address: string;
+  /** Undefined if any external one will do. */
+  readonly as: number | undefined;
+  /** The AS, the address and the interface of this end, if the file names them. */
+  readonly localAs: number | undefined;
+  readonly localAddress: string | undefined;
+  readonly device: string | undefined;
+  readonly isMultihop: boolean;
+  readonly password: string | undefined;
+  readonly ttlSecurityHops: number | undefined;
+  readonly keepaliveMs: number;
+  readonly holdTimeMs: number;
+  readonly connectRetryMs: number;
+  readonly advertisementIntervalMs: number;
+  /** The restart time that this end announces (RFC 4724 §3), if it restarts gracefully. */
+  readonly restartTimeMs: number | undefined;
+  /** Whether this end keeps the routes of a neighbour that restarts. */
+  readonly isRestartHelper: boolean;
+  readonly bfd: BfdTimers | undefined;
+}
+
+/** The OSPF settings of a link on which a daemon looks for neighbours. */
+export interface OspfSettings extends Pick<OspfDomain, 'area' | 'areaType' | 'helloIntervalMs' | 'deadIntervalMs'> {
+  readonly retransmitIntervalMs: number;
+  /** The longest time for which it delays an LSA or an SPF run. */
+  readonly throttleMs: number;
+  readonly isPointToPoint: boolean;
+  readonly authentication: OspfAuthentication | undefined;
+  readonly bfd: BfdTimers | undefined;
+}
+
+/** A link on which a file enables OSPF, by its interface or its network. Without either, any link will do. */
+export interface OspfLink {
+  readonly family: 4 | 6;
+  readonly device?: string | undefined;
+  readonly network?: string | undefined;
+}
+
+/** A network that a file seems to announce, or with `isRange` one whose host routes it announces. */
+export interface AnnouncedPrefix {
+  readonly network: string;
+  readonly isRange: boolean;
+}
+
+/** A remark on a line of the main file. Lines start at 1. */
+export interface LineRemark {
+  readonly line: number;
+  readonly text: string;
+}
+
+export interface RoutingHints {
+  /** Why no lab can run the file. */
+  readonly obstacle: LineRemark | undefined;
+  /** The keywords that need a counterpart on the neighbour, which a generated configuration lacks. */
+  readonly unmatched: readonly (LineRemark & { readonly protocol: RoutingProtocol })[];
+  readonly routerId: string | undefined;
+  /** The addresses that the daemon assigns itself, in CIDR notation. */
+  readonly addresses: readonly { readonly device: string; readonly address: string }[];
+  readonly prefixes: readonly AnnouncedPrefix[];
+  /** Where it looks for what to announce: at the addresses of `device`, or at the kernel's routes. */
+  readonly source: { readonly device: string; readonly isRoute: boolean };
+  readonly neighbours: readonly BgpNeighbour[];
+  /** How long it keeps its BGP sessions down after it has started. */
+  readonly startDelayMs: number;
+  readonly ospfLinks: readonly OspfLink[];
+  readonly staticRoutes: readonly {
+    readonly prefix: string;
+    readonly gateway: string;
+    readonly distance: number;
+    readonly bfd: BfdTimers | undefined;
+  }[];
+  findOspfSettings(link: Pick<Link, 'name' | 'addresses'>, family: 4 | 6): OspfSettings | undefined;
+  /** Returns the timers of a BFD session that the file has with an address, whatever uses it. */
+  findBfdPeer(address: string): BfdTimers | undefined;
+  /** Returns a number that is lower for the director whose route is preferred. Undefined if nothing announces the VIP. */
+  getRouteCost(protocol: RoutingProtocol, vip: string, neighbour?: string): number | undefined;
+}
+
+/** Orders routes by local preference, AS path length, and MED or OSPF metric (RFC 4271 §9.1). */
+export function toRouteCost(route: Record<'localPreference' | 'prepends' | 'metric', number>): number {
+  return ((100 - route.localPreference) * 256 + route.prepends) * 2 ** 32 + route.metric;
+}

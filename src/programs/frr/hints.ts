@@ -1,0 +1,144 @@
+import { getAddressFamily } from '../../core/model/lookup.ts';
+import { getHostPrefix, isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
+import type { AnnouncedPrefix, OspfLink, RoutingHints } from '../common/routing-hints.ts';
+import {
+  type FrrConfig,
+  getRouteCost,
+  matchLast,
+  readBfd,
+  readBgpStartDelayMs,
+  readFrrConf,
+  readOspfInterface,
+  readOspfThrottleMs,
+  readRouterId,
+} from './read-frr-conf.ts';
+
+const OBSTACLES: readonly (readonly [pattern: RegExp, reason: string])[] = [
+  // vtysh silently skips the statements of a daemon that is not running.
+  [
+    /^(router (?!bgp|ospf)|router ospf \d|(ip|ipv6) (router|rip|ripng|pim|igmp|mld|nhrp) |(vrrp|isis|babel|pbr-map|mpls ldp|segment-routing)\b)/,
+    'needs a daemon that nodes do not have; they run BGP, OSPF, BFD and static routes',
+  ],
+  [/^neighbor (\S+ interface v6only|fe80:)/i, 'needs a session between link-local addresses, which labs do not have'],
+];
+
+const UNMATCHED =
+  /^(?:ip ospf (authentication key-chain|dead-interval minimal|network (?:point-to-multipoint|non-broadcast))|ipv6 ospf6 (authentication|instance-id))\b/;
+
+/** Names of interfaces that only hold addresses. */
+const LOOPBACK = /^(lo|dummy|anycast|vip)/;
+
+export function readFrrHints(text: string): RoutingHints {
+  const config = readFrrConf(text);
+  const { statements, neighbours, announcements } = config;
+  const addresses = config.interfaces.flatMap((i) => i.addresses.map((address) => ({ device: i.name, address })));
+  const obstacles = statements.flatMap(({ text, lineNumber }) =>
+    OBSTACLES.flatMap(([pattern, reason]) =>
+      pattern.test(text) ? { line: lineNumber, text: `"${text}" ${reason}` } : [],
+    ),
+  );
+  const findOspfSettings: RoutingHints['findOspfSettings'] = ({ name, addresses }, family) => {
+    const { isPassive, ...settings } = readOspfInterface(statements, name, family);
+    const networks = family === 4 ? config.ospfNetworks : [];
+    const area = settings.area ?? networks.find((n) => addresses.some((a) => isInNetwork(a.address, n.prefix)))?.area;
+    if (area === undefined || isPassive) return undefined;
+    const areaType = (['stub', 'nssa'] as const).find((type) =>
+      statements.some(({ text }) => text.startsWith(`area ${area} ${type}`)),
+    );
+    return { ...settings, area, areaType, throttleMs: readOspfThrottleMs(statements, family) };
+  };
+  const lines = announcements.map(({ line }) => line);
+  return {
+    obstacle: obstacles[0],
+    unmatched: statements.flatMap(({ text, lineNumber }) => {
+      const keyword = UNMATCHED.exec(text)?.slice(1).find(Boolean);
+      return keyword ? { protocol: 'ospf' as const, line: lineNumber, text: keyword } : [];
+    }),
+    routerId: readRouterId(statements),
+    addresses,
+    prefixes: listPrefixes(config),
+    source: {
+      device: matchLast(statements, /^match interface (\S+)/)[0] ?? findLoopback(config) ?? 'lo',
+      isRoute: lines.length > 0 && lines.every((line) => line.startsWith('redistribute kernel')),
+    },
+    neighbours,
+    startDelayMs: readBgpStartDelayMs(statements),
+    ospfLinks: listOspfLinks(config),
+    staticRoutes: config.staticRoutes,
+    findOspfSettings,
+    findBfdPeer: (address) => readBfd(statements, [], address),
+    getRouteCost(protocol, vip, neighbour) {
+      const family = getAddressFamily(vip);
+      if (protocol === 'ospf') return getRouteCost(config, family === 4 ? 'ospfd' : 'ospf6d', vip);
+      return getRouteCost(config, 'bgpd', vip, neighbours.find((n) => n.address === neighbour)?.routeMapOut[family]);
+    },
+  };
+}
+
+function findLoopback({ interfaces }: FrrConfig): string | undefined {
+  return interfaces.find(({ name }) => name !== 'lo' && LOOPBACK.test(name))?.name;
+}
+
+function isHostRoute(network: string): boolean {
+  return network.endsWith(`/${getHostPrefix(getAddressFamily(network))}`);
+}
+
+/** Lists the interfaces that have OSPF settings, or else the networks of OSPFv2. */
+function listOspfLinks({ ospfInterfaces, ospfNetworks, interfaces }: FrrConfig): readonly OspfLink[] {
+  const networks = ospfNetworks.map(({ prefix }) => prefix).filter((prefix) => !isHostRoute(prefix));
+  const named = ospfInterfaces.filter(({ name, isPassive }) => !isPassive && !LOOPBACK.test(name));
+  const links = named.map(({ name: device, family, area }, i) => {
+    const own = interfaces.find(({ name }) => name === device)?.addresses.find((a) => getAddressFamily(a) === family);
+    return {
+      family,
+      device,
+      network: own ?? (area === undefined && family === 4 ? (networks[i] ?? networks[0]) : undefined),
+    };
+  });
+  return [
+    ...links,
+    ...(links.some(({ family }) => family === 4) ? [] : networks.map((network) => ({ family: 4 as const, network }))),
+  ];
+}
+
+/**
+ * Lists what `network` statements name. What is redistributed shows in the prefix lists of the outgoing policies, or else
+ * in the file's own loopback addresses and blackhole routes.
+ */
+function listPrefixes({ statements, announcements, neighbours, interfaces }: FrrConfig): readonly AnnouncedPrefix[] {
+  const named = announcements.filter(({ prefix, daemon }) =>
+    daemon === 'bgpd' ? !prefix.endsWith('/0') : isHostRoute(prefix),
+  );
+  const routeMaps = [
+    ...announcements.map((a) => a.routeMap),
+    ...neighbours.flatMap((n) => Object.values(n.routeMapOut)),
+  ];
+  const lists = [
+    ...neighbours.flatMap(({ prefixListOut }) => prefixListOut),
+    ...statements
+      .filter(({ block }) => routeMaps.some((name) => block.startsWith(`route-map ${name} permit `)))
+      .flatMap(({ text }) => /^match ip(?:v6)? address prefix-list (\S+)/.exec(text)?.[1] ?? []),
+  ];
+  const permitted = statements.flatMap(({ text }) => {
+    const [, list = '', network = '', lengths = ''] =
+      /^ip(?:v6)? prefix-list (\S+)(?: seq \d+)? permit (\S+)(.*)/.exec(text) ?? [];
+    const isRange = lengths !== '' && !/ le (?!32\b|128\b)/.test(lengths);
+    return lists.includes(list) && parseSubnet(network)?.prefix ? { network, isRange } : [];
+  });
+  const own = [
+    ...interfaces.flatMap(({ name, addresses }) => (LOOPBACK.test(name) ? addresses : [])),
+    ...statements.flatMap(
+      ({ text }) => /^ip(?:v6)? route (\S+) (?:blackhole|null0|reject|lo)\b/i.exec(text)?.[1] ?? [],
+    ),
+  ];
+  const toPrefix = (text: string) => {
+    const subnet = parseSubnet(text);
+    return subnet?.prefix ? { network: toNetworkCidr(subnet.address.text, subnet.prefix), isRange: false } : [];
+  };
+  const isPermitted = (text: string) =>
+    !permitted[0] || permitted.some(({ network }) => isInNetwork(text.replace(/\/.*/, ''), network));
+  const exact = named.flatMap(({ prefix }) => toPrefix(prefix));
+  if (exact[0] && named.length === announcements.length) return exact;
+  const redistributed = own.filter(isPermitted).flatMap(toPrefix);
+  return [...exact, ...(redistributed[0] ? redistributed : permitted)];
+}
