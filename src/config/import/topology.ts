@@ -299,7 +299,7 @@ export class TopologyBuilder {
       uniqueBy(known, ({ text }) => text),
       directors.length + SPARE_ADDRESS_COUNT + names.length,
     );
-    const linkLocalSegments = this.#inferSegments(vips);
+    const linkLocalSegments = this.#inferSegments(vips, notes);
     this.#placeVips();
     const knownSegments = [...this.#segments];
     this.#placeServers();
@@ -363,12 +363,18 @@ export class TopologyBuilder {
   }
 
   /** Adds a segment for each group of the directors' devices. Returns those that have a link-local VIP. */
-  #inferSegments(vips: ReadonlySet<string>): readonly InferredSegment[] {
+  #inferSegments(vips: ReadonlySet<string>, notes: ImportNotes): readonly InferredSegment[] {
     const attachments = this.#cluster.directors.flatMap((director) =>
       collectAttachments(director, this.#cluster, vips),
     );
     const all = groupBySegment(attachments).flatMap((group) => {
       const devices = new Map(group.map(({ director, dev }) => [director, dev]));
+      const extra = group.find(({ director, dev }) => devices.get(director) !== dev);
+      if (extra)
+        notes.addFileError(
+          this.#cluster.directors.find(({ name }) => name === extra.director)?.config.file ?? '',
+          `${extra.director} has ${extra.dev} and ${devices.get(extra.director)} where another director has one interface; give every director each address on the same interface`,
+        );
       const segment: InferredSegment = { name: '', subnets: [], guesses: [], devices };
       this.#segments.push(segment);
       return group.flatMap(({ addresses }) => addresses.map((address) => ({ ...address, segment })));

@@ -437,7 +437,7 @@ it('rejects a pair that has one VIP on different interfaces', () => {
   const files = renderPair((p) =>
     renderInstance(p, '', 'FRONT', `10.40.0.100/24\n    10.41.0.100/24 dev ${p === 150 ? 'eth1' : 'eth0'}`),
   );
-  expect(tryImportFixture(files)).toMatch(/a\.conf:1.* lb1 has no interface eth0 of its own in the lab/);
+  expect(tryImportFixture(files)).toMatch(/a\.conf: lb1 has eth\d and eth\d where another director has one/);
 });
 
 it('reports a different auth_type, not a different password', () => {
