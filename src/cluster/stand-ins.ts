@@ -16,7 +16,6 @@ import { findAddressOwners } from '../core/model/routing.ts';
 import type { Supply } from '../core/model/user-files.ts';
 import { getHostPrefix } from '../core/net/cidr.ts';
 import { uniqueBy } from '../core/util/lists.ts';
-import { buildPageFiles, type NginxPort, renderNginxConf } from '../nodes/apps/http.ts';
 import { createFile } from '../nodes/base/node-config.ts';
 import { HOST_KERNEL } from '../nodes/kernels/index.ts';
 import { listNodePrograms } from './faults/enumerate.ts';
@@ -89,14 +88,22 @@ export function canSupplyProgram(name: string): boolean {
 
 /** The parts of a node that `extendNode` adds to. */
 export type NodeExtension = Partial<
-  Pick<LabNode, 'files' | 'packages' | 'pages' | 'pageTexts' | 'preparation' | 'programs' | 'routes' | 'serve'>
+  Pick<
+    LabNode,
+    'files' | 'packages' | 'pages' | 'pageTexts' | 'preparation' | 'programs' | 'routes' | 'serve' | 'standIns'
+  >
 >;
+
+/** Returns a key that is the same for pages that match the same requests. */
+export function getPageKey({ address, port, host, path }: Page): string {
+  return `${address} ${port} ${host} ${path}`;
+}
 
 /** Adds to a node. What it has already takes precedence. */
 export function extendNode(node: LabNode, { files, ...lists }: NodeExtension): LabNode {
   const getKey = (item: unknown) => {
-    const { name, path, port } = item as Partial<UserProgram & Page>;
-    return name ?? (path ? `${path} ${port}` : JSON.stringify(item));
+    const { name, path } = item as Partial<UserProgram & Page>;
+    return name ?? (path ? getPageKey(item as Page) : JSON.stringify(item));
   };
   const merged = Object.entries(lists).flatMap(([key, items]) => {
     const unique = uniqueBy([...(node[key as keyof typeof lists] ?? []), ...items], getKey);
@@ -112,8 +119,8 @@ export function extendNodes(lab: Lab, getExtension: (node: LabNode) => NodeExten
 
 /** Returns a lab that has these stand-ins. */
 export function withSupplies(lab: Lab, supplies: readonly Supply[]): Lab {
-  // A server's configuration has the texts, and a port may be on a new host.
-  const order = (supply: Supply) => ['text', 'host'].includes(supply.kind);
+  // A port may be on a new host.
+  const order = (supply: Supply) => supply.kind === 'host';
   return supplies.toSorted((a, b) => Number(order(b)) - Number(order(a))).reduce(withSupply, lab);
 }
 
@@ -126,13 +133,12 @@ function withSupply(lab: Lab, supply: Supply): Lab {
         (node) => !listNodePrograms(lab, node).includes(supply.name) && { programs: [buildIdleProgram(supply)] },
       );
     case 'port': {
-      const { port, usesTls, address } = supply;
-      const ports = [{ port, portKind: usesTls ? 'tls' : 'tcp' }] as const;
+      const { port, address } = supply;
       const isTarget = (node: LabNode) => (address ? hasAddress(node, address) : node.kind === 'director');
       return extendNodes(lab, (node) => {
         if (!isTarget(node) || findListeningProgram(lab, node, port)) return undefined;
-        if (node.kind === 'director') return buildWebServer(node, getPortProgram(port), ports);
-        return { serve: [{ port, protocol: ports[0].portKind }] };
+        const own = node.kind === 'director' && ({ program: getPortProgram(port), startsLast: true } as const);
+        return { standIns: [{ port, ...own }] };
       });
     }
     case 'host':
@@ -221,20 +227,6 @@ export function buildIdleProgram(supply: Omit<Extract<Supply, { kind: 'process' 
     `exec ${start}`,
   ];
   return { name, command: command.join('\n'), ready: [pidFile] };
-}
-
-/** Builds a web server for a director. It is a copy of nginx, so that no script takes it for the user's nginx. */
-export function buildWebServer(node: LabNode, name: string, ports: readonly NginxPort[]): NodeExtension {
-  const path = `${FOLDER}/${name}`;
-  const files = { ...buildPageFiles(node), [`${path}.conf`]: renderNginxConf(node, ports, `/run/${name}.pid`) };
-  const command = `${path} -c ${path}.conf -g 'daemon off; master_process off;'`;
-  return {
-    files: Object.fromEntries(
-      Object.entries(files).map(([to, file]) => [to, typeof file === 'string' ? createFile(file) : file]),
-    ),
-    preparation: [`[ -e ${path} ] || cp /usr/sbin/nginx ${path}`],
-    programs: [{ name, command, ready: ports.map(({ port }) => `tcp:${port}`) }],
-  };
 }
 
 /** Adds a host on the directors' link. If the address is on none of their subnets, they get a route to it through that host. */

@@ -1,7 +1,7 @@
 /* Fuzzes the HTTP request parser. */
 #define _GNU_SOURCE
-#include "../../images/node/src/toa/http-request.h"
-#include "../../images/node/src/toa/handshake.h"
+#include "../../images/node/src/responder/http-request.h"
+#include "../../images/node/src/responder/handshake.h"
 
 #include <string.h>
 
@@ -19,10 +19,11 @@ int fuzz_one(const char *data, size_t len) {
   struct http_request r;
   char accept[WS_ACCEPT + 1];
   if (http_request(data, len, &r) != 1) return 0;
-  CHECK(r.head <= len && memcmp(data + r.head - 4, "\r\n\r\n", 4) == 0);
+  CHECK(r.head <= len && data[r.head - 1] == '\n');
   CHECK(r.length >= 0);
   CHECK(r.path > data && r.path + r.path_len <= data + r.head);
   CHECK(memchr(r.path, ' ', r.path_len) == NULL && memchr(r.path, '?', r.path_len) == NULL);
+  CHECK(!r.host || (r.host > data && r.host + r.host_len <= data + r.head));
   CHECK(!r.key || (r.key > data && r.key + r.key_len <= data + r.head));
   if (r.key && ws_accept(r.key, r.key_len, accept) == 0) CHECK(strlen(accept) == WS_ACCEPT);
   return 1;

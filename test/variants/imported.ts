@@ -25,6 +25,18 @@ const SLOWLY_RECOVERING_SERVICE = renderVirtualServer('delay_loop 2')
   .replaceAll(' 80 ', ' 81 ')
   .replaceAll('TCP_CHECK {', 'HTTP_GET {\n      retry 0\n      url {\n        path /\n      }');
 
+/** Each port has its own page at one path. Port 443 serves TLS and plain HTTP, and no service has the mail port. */
+const MIXED_CHECKS = [
+  ['10.40.0.100', 80, 'HTTP_GET {\nurl {\npath /status\nstatus_code 301\n}\n}'],
+  ['10.40.0.100', 443, 'SSL_GET {\nurl {\npath /status\nstatus_code 200\n}\n}'],
+  ['10.40.0.101', 443, 'SMTP_CHECK {\nconnect_port 587\n}'],
+]
+  .map(
+    ([vip, port, check]) =>
+      `virtual_server ${vip} ${port} {\ndelay_loop 1\nlb_kind DR\nprotocol TCP\nreal_server 10.40.0.21 ${port} {\n${check}\n}\n}\n`,
+  )
+  .join('');
+
 /** With this prefix length, the master sends its health checks from the VIP. */
 const renderIpv6Pair = (mode: string) =>
   renderPair(
@@ -95,6 +107,7 @@ const WORKING: readonly Case[] = [
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
     /pass health\.[\s\S]*Subject: \[lb2\] VRRP Instance FRONT - Entering MASTER state/,
   ],
+  ['mixed-checks', { 'a.conf': MIXED_CHECKS }, /pass health\.result[\s\S]*responder on rs1 is stopped/],
   [
     'database',
     {
@@ -152,7 +165,7 @@ const WORKING: readonly Case[] = [
     { 'a.conf': renderVirtualServer('retry 2\n  delay_before_retry 2') + SLOWLY_RECOVERING_SERVICE },
     /pass health\.restored[\s\S]*pass fault\.table/,
   ],
-  ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops nginx/],
+  ['quorum', { 'a.conf': renderVirtualServer('quorum 2') }, /rs1 stops responder/],
   ['routers', renderDmzRouterPair(['FRONT', 'INSIDE', 'DMZ']), /the directors are routers/],
   [
     'single',

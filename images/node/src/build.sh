@@ -22,14 +22,15 @@ program() {
 tls="-lmbedtls -lmbedx509 -lmbedcrypto"
 program nodectl "$@" nodectl/*.c common/buf.c common/numbers.c common/die.c -lutil
 # shellcheck disable=SC2086 # word splitting is intended
-program request "$@" request/request.c common/address.c common/response.c common/buf.c common/dns.c common/numbers.c common/stream.c common/die.c $tls
+program request "$@" request/request.c common/address.c common/response.c common/buf.c common/dns.c common/numbers.c common/request-options.c common/stream.c common/tls-config.c common/die.c $tls
 # shellcheck disable=SC2086 # word splitting is intended
-program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/stream.c common/websocket.c $tls
+program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c common/die.c common/dns.c common/numbers.c common/request-options.c common/stream.c common/tls-config.c common/websocket.c $tls
 program summarize "$@" summarize/summarize.c common/response.c common/buf.c common/numbers.c common/die.c
 program udp-server "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
 program netctl "$@" netctl/*.c common/address.c common/buf.c common/numbers.c common/die.c
 program heartbeat "$@" heartbeat/heartbeat.c common/numbers.c
-program toa "$@" toa/toa.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c toa/http-request.c common/segment.c toa/handshake.c common/websocket.c common/die.c -lmbedcrypto
+# shellcheck disable=SC2086 # word splitting is intended
+program responder "$@" responder/*.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c common/segment.c common/tls-config.c common/websocket.c common/die.c -lnghttp2 $tls
 program tcp-reset "$@" tcp-reset/tcp-reset.c common/segment.c common/numbers.c
 program dump-checkers "$@" dump-checkers/dump-checkers.c common/die.c
 program monitor "$@" monitor/*.c common/address.c common/buf.c common/numbers.c common/die.c

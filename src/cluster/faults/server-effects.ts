@@ -5,7 +5,7 @@ import type { HealthTimers, RealServer, VirtualService } from '../../core/model/
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/format.ts';
-import { getServiceApp } from '../../nodes/apps/index.ts';
+import { getServiceProgram } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { faultDefinitions } from './definitions.ts';
 
@@ -13,7 +13,7 @@ import { faultDefinitions } from './definitions.ts';
 export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualService, node: string): string | undefined {
   const conditions = service.realServers.flatMap((r) => (r.node === node ? `${service.protocol}:${r.port}` : []));
   const own = getNode(lab, node).programs?.find(({ ready }) => conditions.some((c) => ready.includes(c)));
-  return own?.name ?? getServiceApp(service).program;
+  return own?.name ?? getServiceProgram(getNode(lab, node), service);
 }
 
 /** Returns whether a fault targets a program other than the one that serves the service. */

@@ -6,7 +6,15 @@ import { runsCustomCommand } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { getPortKind, type ServerDefinition, type ServerPort } from '../../nodes/apps/app.ts';
-import { getAppServer, getServiceApp, serverDefinitions, serversByProtocol } from '../../nodes/apps/index.ts';
+import { httpApp, NGINX_CONF } from '../../nodes/apps/http.ts';
+import {
+  getAppServer,
+  getNodeServer,
+  getServiceApp,
+  serverDefinitions,
+  serversByProtocol,
+} from '../../nodes/apps/index.ts';
+import { buildSeparateResponders, responderServer } from '../../nodes/apps/responder.ts';
 import {
   FORWARDING_SYSCTLS,
   mergeNodeConfigs,
@@ -41,7 +49,14 @@ function getListeners(lab: Lab, node: LabNode): readonly Listener[] {
     const portKind = getPortKind(protocol, expectsProxyHeader);
     return { server: serversByProtocol[protocol], port, portKind, addresses: [] };
   });
-  return [...balanced, ...listed];
+  // An nginx.conf of the user's replaces the stand-ins too.
+  const own = (NGINX_CONF in node.files ? (node.standIns ?? []) : []).flatMap(({ port, program }): Listener | [] =>
+    port && !program ? { server: httpApp, port, portKind: 'tcp', addresses: [] } : [],
+  );
+  return [...balanced, ...listed, ...own].map((listener) => ({
+    ...listener,
+    server: getNodeServer(node, listener.server),
+  }));
 }
 
 /** Adds the image layers that a node's servers require. */
@@ -57,7 +72,8 @@ export function buildServersConfig(lab: Lab, node: LabNode): NodeConfig {
   const backsService = (server: ServerDefinition) => listeners.some((l) => l.server === server && l.addresses[0]);
   const buildConfig = (server: ServerDefinition) => {
     const ports = mergePorts(listeners.filter((l) => l.server === server));
-    return ports.length > 0 ? server.buildConfig(node, ports) : {};
+    const hasStandIns = server === responderServer && !(NGINX_CONF in node.files);
+    return ports.length > 0 || hasStandIns ? server.buildConfig(node, ports) : {};
   };
   const balanced = mergeNodeConfigs(serverDefinitions.filter(backsService).map(buildConfig));
   const listed = mergeNodeConfigs(serverDefinitions.filter((s) => !backsService(s)).map(buildConfig));
@@ -131,12 +147,24 @@ export function describeSnatGaps(lab: Lab): readonly string[] {
 export function buildNodeConfig(lab: Lab, node: LabNode): NodeConfig {
   const servers = buildServersConfig(lab, node);
   const userPrograms = buildUserProgramsConfig(node);
+  const responders = buildSeparateResponders(node, Object.keys(userPrograms.programs ?? {}));
   const role = buildRoleConfig(lab, node);
   const root = { capabilities: getRootCapabilities(lab, node) };
   const routing = buildRoutingConfig(lab, node);
-  const config = mergeNodeConfigs([role, routing, buildSnatTargetConfig(lab, node), servers, userPrograms, root]);
+  const config = mergeNodeConfigs([
+    role,
+    routing,
+    buildSnatTargetConfig(lab, node),
+    servers,
+    userPrograms,
+    responders,
+    root,
+  ]);
   if (!node.keepalived) return config;
-  return startKeepalivedAfter(config, Object.keys({ ...servers.programs, ...userPrograms.programs }));
+  return startKeepalivedAfter(
+    config,
+    Object.keys({ ...servers.programs, ...userPrograms.programs, ...responders.programs }),
+  );
 }
 
 /** Returns whether a node is left for the user to configure in a shell. */
@@ -158,13 +186,14 @@ function startKeepalivedAfter(config: NodeConfig, programs: readonly string[]): 
  * control of files, processes and ports.
  */
 function getRootCapabilities(lab: Lab, node: LabNode): readonly string[] {
-  const runsUserCode = node.manual || node.setup || node.programs || node.preparation;
+  const hasDirectorPrograms = node.kind === 'director' && (node.programs ?? node.standIns);
+  const runsUserCode = node.manual || node.setup || node.programs || node.preparation || hasDirectorPrograms;
   if (!runsUserCode && !runsCustomCommand(node, lab.scenario)) return ['DAC_OVERRIDE'];
   const capabilities = ['CHOWN', 'DAC_OVERRIDE', 'FOWNER', 'KILL', 'NET_BIND_SERVICE', 'SETGID', 'SETUID'];
   // HAProxy's `chroot` needs this one.
   if (node.packages?.includes('haproxy')) capabilities.push('SYS_CHROOT');
   // Without this one, `ss -p` in a tracked script cannot name a program that has dropped root (proc_pid_fd(5)).
-  if (node.kind === 'director' && node.programs) capabilities.push('SYS_PTRACE');
+  if (hasDirectorPrograms) capabilities.push('SYS_PTRACE');
   return capabilities;
 }
 

@@ -50,6 +50,7 @@ import { resolveLab, resolveTopology } from '../resolve/lab.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import type { LabOverrides, ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
 import type { LabSource } from '../source.ts';
+import { buildBackend } from './backends.ts';
 import {
   type DeriveContext,
   type DerivedEntry,
@@ -59,8 +60,16 @@ import {
   type ScriptPlan,
   toEntries,
 } from './context.ts';
-import { deriveDirectorKeys, listBfdDependencies, withBalancerFiles, withBfdPeers, withServerPorts } from './nodes.ts';
-import { buildBackend, deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
+import { withMailServers } from './mail.ts';
+import {
+  deriveDirectorKeys,
+  listBfdDependencies,
+  withBalancerFiles,
+  withBfdPeers,
+  withResponder,
+  withServerPorts,
+} from './nodes.ts';
+import { deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
@@ -351,7 +360,7 @@ function supplyNode(
   probePorts: number[],
   context: DeriveContext,
 ) {
-  const server = withServerPorts(node, services, context);
+  const server = withServerPorts(withResponder(node, probePorts, context), services, context);
   const backend = extendNode(server, buildBackend(server, context));
   const director = context.cluster.directors.find(({ name }) => name === node.name);
   if (!director) return backend;
@@ -463,7 +472,7 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
   for (const supply of supplies) notes.replace(undefined, describeSupply(supply));
   const scripts = collect('scripts');
   const lab: Lab = {
-    ...withBfdPeers(withSupplies(resolved, supplies), context),
+    ...withMailServers(withBfdPeers(withSupplies(resolved, supplies), context), context),
     vrrp: resolved.vrrp.map((vrrp) =>
       local.delayMs > 0 ? { ...vrrp, trackerDelayMs: Math.max(vrrp.trackerDelayMs ?? 0, local.delayMs) } : vrrp,
     ),

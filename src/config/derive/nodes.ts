@@ -1,24 +1,18 @@
 // A director runs its files unchanged, so the lab supplies what they refer to: users, devices, ports, pages and peers.
 
 import { posix, resolve } from 'node:path';
-import {
-  extendNode,
-  extendNodes,
-  NOTIFICATION_LOG,
-  type NodeExtension,
-  SAFE_NAME,
-  withSupplies,
-} from '../../cluster/stand-ins.ts';
+import { extendNode, extendNodes, SAFE_NAME, withSupplies } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
+import type { Protocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findEgressLink, findNodeByAddress, getAddressFamily, getNode, hasAddress } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Dependency } from '../../core/model/user-files.ts';
 import { modes } from '../../core/modes/index.ts';
-import { type Address, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { type Address, isLoopback } from '../../core/net/cidr.ts';
 import { tryStat } from '../../core/util/safe-read.ts';
-import { MSMTPD_PACKAGE } from '../../nodes/apps/index.ts';
+import { RESPONDER, SMTP_GREETING } from '../../nodes/apps/responder.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
@@ -26,21 +20,41 @@ import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../p
 import type { LoadedConfigFile } from '../../programs/keepalived/preprocessor.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
-import { parseServedPort } from '../resolve/node.ts';
 import type { DeriveContext, Entry } from './context.ts';
 import { formatAccountCommand } from './proxies.ts';
 import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips } from './services.ts';
+
+/**
+ * Returns a node whose web and mail servers are the responder. nginx stays where it is the user's, and on a director
+ * without other servers, whose scripts usually track it.
+ */
+export function withResponder(node: LabNode, probePorts: readonly number[], { source }: DeriveContext): LabNode {
+  // The user's own steps know the built-in web server under that name.
+  const isNamed = /\bnginx\b/.test(JSON.stringify((source.value as Entry)['scenario'] ?? ''));
+  const keepsNginx =
+    Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/')) ||
+    (node.kind === 'director' && (isNamed || probePorts.length + node.serve.length > 0));
+  return keepsNginx ? node : { ...node, responder: isNamed ? 'nginx' : RESPONDER };
+}
 
 /** Returns a node with the ports and pages that these services' health checks and sorry servers need. */
 export function withServerPorts(node: LabNode, services: readonly VirtualServerConfig[], context: DeriveContext) {
   const isOwn = ({ address }: { readonly address: Address }) =>
     hasAddress(node, address.text) || (node.kind === 'director' && isLoopback(address));
-  const ports = services.flatMap((service) => [
-    ...service.realServers.filter(isOwn).flatMap((server) => listHealthCheckPorts(service, server)),
-    ...(service.sorry && isOwn(service.sorry)
-      ? [`${service.sorry.port}/${toServedProtocol(inferServiceApp(service) ?? 'http', service.protocol)}`]
-      : []),
-  ]);
+  const checked = services.flatMap((service) =>
+    service.realServers.filter(isOwn).flatMap((server) => listHealthCheckPorts(service, server)),
+  );
+  const sorry = services.flatMap((service): (typeof checked)[number] | [] => {
+    const app = inferServiceApp(service) ?? 'http';
+    return service.sorry && isOwn(service.sorry)
+      ? {
+          port: service.sorry.port,
+          protocol: toServedProtocol(app, service.protocol as Protocol),
+          speaksSmtp: app === 'smtp',
+        }
+      : [];
+  });
+  const ports = [...checked, ...sorry].filter(({ port }) => !hasOwnServer(node, 'tcp', port));
   const pages = services.flatMap((service) =>
     listExpectedPages(service, context).flatMap(({ node: name, page }) => (name === node.name && page) || []),
   );
@@ -48,7 +62,10 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
     context.notes.replace(undefined, `the page ${path}, by one that passes its health check`);
   return extendNode(node, {
     pages,
-    serve: ports.map(parseServedPort).filter(({ port }) => !hasOwnServer(node, 'tcp', port)),
+    serve: ports.map(({ port, protocol }) => ({ port, protocol })),
+    standIns: ports.flatMap(({ port, speaksSmtp }) =>
+      speaksSmtp && node.responder ? { port, greeting: SMTP_GREETING } : [],
+    ),
   });
 }
 
@@ -65,11 +82,9 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
     base64: bytes.toString('base64'),
     mode: (tryStat(localPath)?.mode ?? 0o600) & 0o644,
   });
-  const mail = buildMailSink(director, context);
   const extension = {
-    ...mail,
     files: Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
-    preparation: [...listPreparation(config, context.notes), ...(mail.preparation ?? [])],
+    preparation: listPreparation(config, context.notes),
   };
   return { ...extendNode(node, extension), keepalived: node.keepalived ?? toFile(main), allowsConfigErrors: true };
 }
@@ -105,36 +120,6 @@ function listPreparation({ users, tree, programs, instances }: DirectorConfig, n
     );
   }
   return commands;
-}
-
-/** The program that receives the mail of `smtp_alert`. */
-export const MAIL_SINK = 'msmtpd';
-
-function buildMailSink({ config: { mailServer, instances } }: ImportedDirector, context: DeriveContext): NodeExtension {
-  if (!mailServer) return {};
-  const { host, port, location, hasRecipients } = mailServer;
-  const address = parseAddress(host);
-  // A host name resolves to the loopback address.
-  const preparation =
-    !address && SAFE_NAME.test(host)
-      ? [`getent hosts ${host} > /dev/null || echo 127.0.0.1 ${host} >> /etc/hosts`]
-      : [];
-  const isTaken = findNodeByAddress(context, host) ?? listVips({ instances }).some((vip) => vip.address.text === host);
-  const obstacle = [
-    !instances.some((i) => i.sendsMail) && 'no VRRP instance has smtp_alert',
-    !hasRecipients && 'there is no notification_email',
-    isTaken && 'a node of the lab has that address',
-  ].find(Boolean);
-  if (obstacle) {
-    context.notes.warn(location, `mail to ${host}: ${obstacle}`);
-    return { preparation };
-  }
-  context.notes.replace(location, `the mail server ${host}, by msmtpd on each director`);
-  const assign = address && !isLoopback(address) ? `ip address replace ${address.text} dev lo scope host && ` : '';
-  const command = `${assign}exec msmtpd --interface=:: --port=${port} --command='cat >> ${NOTIFICATION_LOG}; :'`;
-  // The stand-ins of notify scripts write to the same file, possibly as another user.
-  preparation.push(`touch ${NOTIFICATION_LOG} && chmod 666 ${NOTIFICATION_LOG}`);
-  return { preparation, packages: [MSMTPD_PACKAGE], programs: [{ name: MAIL_SINK, command, ready: [`tcp:${port}`] }] };
 }
 
 /** Returns a lab in which each neighbour of a `bfd_instance` runs keepalived as the other end. Directors have their own. */

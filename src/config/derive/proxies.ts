@@ -1,15 +1,7 @@
 // The services of the directors' proxies, and what the lab supplies so that their files run unchanged.
 
 import { posix } from 'node:path';
-import {
-  AUTHORITY,
-  buildWebServer,
-  extendNode,
-  type NodeExtension,
-  SAFE_NAME,
-  SAFE_PATH,
-} from '../../cluster/stand-ins.ts';
-import { hasOwnServer } from '../../core/model/derived-services.ts';
+import { AUTHORITY, extendNode, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import {
   findNodeByAddress,
   findRoute,
@@ -25,13 +17,10 @@ import { type Address, formatEndpoint, isLoopback, parseAddress } from '../../co
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
-import { getPortKind } from '../../nodes/apps/app.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import {
   type Backend,
-  type BackendPort,
-  type BackendServer,
   type Listener,
   listensOn,
   type ProxyConfig,
@@ -39,6 +28,7 @@ import {
   type RequiredFile,
 } from '../../programs/common/proxy-config.ts';
 import { type ImportedDirector, withNames } from '../import/cluster.ts';
+import { findBackendNode, hasUserServer } from './backends.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
 
 /** A director's certificate, which names every host that its services are asked for. */
@@ -46,20 +36,6 @@ const CERTIFICATE = '/lab/tls/proxy.pem';
 
 /** More servers than this are not all required to respond: 32 clients may miss one. */
 const MAX_REQUIRED_SERVERS = 4;
-
-/** Finds the node of a backend server. A loopback address is the director itself. */
-function findBackendNode({ host }: BackendServer, director: string, { nodes }: DeriveContext): LabNode | undefined {
-  const address = parseAddress(host);
-  if (host === 'localhost' || (address && isLoopback(address))) return getNode({ nodes }, director);
-  return address
-    ? findNodeByAddress({ nodes }, address.text)
-    : nodes.find(({ hostnames }) => hostnames?.includes(host));
-}
-
-/** Returns whether the lab file gives a node the server itself, so that the lab adds none. */
-function hasUserServer(node: LabNode, { port, protocol }: BackendPort): boolean {
-  return node.container !== undefined || hasOwnServer(node, protocol === 'udp' ? 'udp' : 'tcp', port);
-}
 
 /** If another backend is on the same hosts, only the port in a server's default page shows which one has responded. */
 function buildPortExpectation(backend: Backend | undefined, path = '/', proxy?: ProxyConfig): Entry | undefined {
@@ -196,46 +172,6 @@ export function deriveProxyServices(context: DeriveContext): readonly DerivedEnt
     return { ...entry, alternateServers };
   });
   return withNames(unique, ({ value }) => `port${value.port}${value.protocol === 'udp' ? 'udp' : ''}`);
-}
-
-/** Returns what a node must serve as a backend of the proxies. */
-export function buildBackend(node: LabNode, context: DeriveContext): NodeExtension {
-  const uses = context.cluster.directors.flatMap(({ name, proxy }) =>
-    (proxy?.backends ?? []).flatMap(({ servers, pages }) =>
-      servers
-        .filter((server) => findBackendNode(server, name, context)?.name === node.name && !hasUserServer(node, server))
-        .map((server) => ({ server, pages })),
-    ),
-  );
-  const pages = uses.flatMap(({ server, pages }) =>
-    pages.map(({ text, ...page }) => ({
-      ...page,
-      content: text.replaceAll('$', ''),
-      port: (server.check ?? server).port,
-    })),
-  );
-  const all = uses.flatMap(({ server }) =>
-    [server, server.check ?? []].flat().map((port) => ({ ...port, host: server.host })),
-  );
-  const isLocal = node.kind === 'director';
-  const ports = uniqueBy(all, ({ port, protocol, host }) => `${port} ${protocol === 'udp'} ${isLocal && host}`);
-  if (!ports[0]) return {};
-  if (!isLocal)
-    return {
-      pages,
-      serve: ports.map(({ port, protocol, expectsProxyHeader }) => ({
-        port,
-        protocol,
-        ...(expectsProxyHeader && { expectsProxyHeader }),
-      })),
-    };
-  // The proxy may listen on the same ports of a VIP.
-  const listeners = ports.map(({ port, protocol, expectsProxyHeader, host }) => ({
-    port,
-    portKind: getPortKind(protocol === 'udp' ? 'tcp' : protocol, expectsProxyHeader),
-    address: host === 'localhost' ? '127.0.0.1' : (parseAddress(host)?.text ?? getNodeAddresses(node)[0]),
-  }));
-  return buildWebServer(extendNode(node, { pages }), 'backend', listeners);
 }
 
 /** The shell commands that create each kind of missing file, except those that only the user has. */

@@ -35,8 +35,9 @@ import { matchesLabService } from '../../programs/keepalived/custom-configs.ts';
 import { type ImportedDirector, listTakeoverPrograms } from '../import/cluster.ts';
 import { isOnSegments } from '../resolve/routing.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
+import { LOCAL_BACKEND } from './backends.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
-import { MAIL_SINK } from './nodes.ts';
+import { findMailbox } from './mail.ts';
 import { getStandInPath } from './scripts.ts';
 import { checksApplication, hasUnmanagedVip } from './services.ts';
 
@@ -333,7 +334,9 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
   const backendSteps = sampleServers(servers, notes).flatMap(({ node: name, isUnchecked }) => {
     const node = getNode(lab, name);
     const program =
-      node.kind === 'director' ? 'backend' : listNodePrograms(lab, node).length === 1 && listNodePrograms(lab, node)[0];
+      node.kind === 'director'
+        ? LOCAL_BACKEND
+        : listNodePrograms(lab, node).length === 1 && listNodePrograms(lab, node)[0];
     const sole = [...backends]
       .filter(([, nodes]) => nodes.join() === name)
       .map(([service]) => [service, 'until-healed'] as const);
@@ -454,16 +457,23 @@ function listNotifications(vrrp: VrrpInstance, { lab, cluster, standIns, notes }
       unmatched.statement.location,
       `the failover of what ${unmatched.path} does: ${director} runs no script when it becomes master`,
     );
-  const expectEntry = (text: string, title: string) =>
-    expectCommand(director, `grep -F '${text.replaceAll("'", String.raw`'\''`)}' ${NOTIFICATION_LOG}`, title, 3000);
+  const expectEntry = (text: string, title: string, node = director) =>
+    expectCommand(node, `grep -F '${text.replaceAll("'", String.raw`'\''`)}' ${NOTIFICATION_LOG}`, title, 3000);
   const paths = programs
     .flatMap(({ path }) => getStandInPath(path) ?? [])
     .filter((path) => standIns.get(director)?.includes(path));
-  const receivesMail = instance.sendsMail && getNode(lab, director).programs?.some(({ name }) => name === MAIL_SINK);
+  const sender = cluster.directors.find(({ name }) => name === director);
+  const mailbox = instance.sendsMail && sender && findMailbox(lab, sender);
   return [
     ...[...new Set(paths)].map((path) => expectEntry(path, `${path} has run`)),
-    ...(receivesMail
-      ? [expectEntry(`${instance.name} - Entering MASTER state`, `${director} sends mail about ${instance.name}`)]
+    ...(mailbox
+      ? [
+          expectEntry(
+            `${instance.name} - Entering MASTER state`,
+            `${director} sends mail about ${instance.name}`,
+            mailbox.name,
+          ),
+        ]
       : []),
   ];
 }

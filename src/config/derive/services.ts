@@ -205,12 +205,14 @@ interface ExpectedPage {
 
 /** Lists the pages that a service's health checks expect, and that neither the default page nor `pages` provides. */
 export function listExpectedPages(service: VirtualServerConfig, context: DeriveContext): readonly ExpectedPage[] {
-  return service.realServers.flatMap(({ address, checkers }) => {
+  return service.realServers.flatMap(({ address, port: serverPort, checkers }) => {
     const node = findNodeByAddress(context, address.text);
     if (node?.programs || node?.container) return [];
+    // Without a virtualhost, keepalived asks for the server's address.
+    const defaultHost = address.family === 6 ? `[${address.text}]` : address.text;
     return checkers
-      .flatMap(({ pages }) => pages)
-      .flatMap(({ path: url, status, digest, regex }): ExpectedPage | [] => {
+      .flatMap(({ pages, port = serverPort }) => pages.map((page) => ({ ...page, port })))
+      .flatMap(({ path: url, status, digest, regex, port, host }): ExpectedPage | [] => {
         const path = url.replace(/\?.*/, '');
         if (!(status ?? digest ?? regex) || node?.pages?.some((page) => page.path === path)) return [];
         const file = digest
@@ -222,7 +224,10 @@ export function listExpectedPages(service: VirtualServerConfig, context: DeriveC
         const isRight =
           !digest || (file && createHash('md5').update(file.bytes).digest('hex') === digest.toLowerCase());
         if (content !== undefined && isRight && /^\/[^\s"'\\$]*$/.test(path))
-          return { node: node?.name, page: { path, status: status ?? 200, content } };
+          return {
+            node: node?.name,
+            page: { path, status: status ?? 200, content, host: host ?? defaultHost, ...(port > 0 && { port }) },
+          };
         const expectation = digest ? `the digest ${digest}` : `a match for "${regex}"`;
         return {
           node: node?.name,
@@ -306,13 +311,12 @@ export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly
 
 /** Finds a health check that would take a service's real servers down in the lab, and explains why. */
 function findFailingHealthCheck(service: VirtualServerConfig): ImportBlocker | undefined {
-  const text = 'HTTP_GET uses a port on which another check expects another protocol';
+  const text = 'a web or mail check uses the port of a name server';
   for (const realServer of service.realServers)
     for (const check of realServer.checkers) {
       if (check.importBlocker) return check.importBlocker;
-      if (check.kind === 'smtp' && !checksServicePort(check, realServer))
-        return { location: check.statement.location, text: 'lab servers speak SMTP only on the service port' };
-      if (check.kind === 'http' && checksApplication(check, service, realServer) && inferServiceApp(service))
+      const needsResponder = ['http', 'ssl', 'smtp'].includes(check.kind) && checksServicePort(check, realServer);
+      if (needsResponder && realServer.checkers.some((c) => c.kind === 'dns' && checksServicePort(c, realServer)))
         return { location: check.statement.location, text };
     }
   return undefined;
@@ -389,14 +393,16 @@ function buildCommonFields(checks: readonly CheckerConfig[], servers: readonly R
 const CHECKER_PROTOCOLS: Partial<Record<CheckerKind, ServedProtocol>> = { ssl: 'tls', dns: 'dns', udp: 'udp' };
 
 /**
- * Returns the additional ports a real server must serve for its health checks, as `PORT/PROTOCOL`. keepalived connects
- * to them even if the lab file does not describe the checks.
+ * Returns the additional ports a real server must serve for its health checks. keepalived connects to them even if the
+ * lab file does not describe the checks.
  */
-export function listHealthCheckPorts(service: VirtualServerConfig, realServer: RealServerConfig): readonly string[] {
+export function listHealthCheckPorts(service: VirtualServerConfig, realServer: RealServerConfig) {
   return realServer.checkers.flatMap(({ kind, port = realServer.port }) => {
-    const protocol = CHECKER_PROTOCOLS[kind] ?? 'tcp';
+    const protocol: ServedProtocol = CHECKER_PROTOCOLS[kind] ?? 'tcp';
     const isServicePort = port === realServer.port && (protocol === 'tls' ? 'tcp' : protocol) === service.protocol;
-    return kind === 'misc' || kind === 'ping' || isServicePort ? [] : `${port}/${protocol}`;
+    const speaksSmtp = kind === 'smtp';
+    const isServed = isServicePort && (!speaksSmtp || inferServiceApp(service) === 'smtp');
+    return kind === 'misc' || kind === 'ping' || isServed ? [] : { port, protocol, speaksSmtp };
   });
 }
 

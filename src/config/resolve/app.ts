@@ -10,8 +10,16 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { BlackBoxService, RealServer, Service, VirtualService } from '../../core/model/service.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
-import type { PortKind } from '../../nodes/apps/app.ts';
-import { getServiceApp, serverDefinitions, serversByProtocol, speaksHttp } from '../../nodes/apps/index.ts';
+import type { PortKind, ServerDefinition } from '../../nodes/apps/app.ts';
+import {
+  getAppServer,
+  getNodeServer,
+  getServiceApp,
+  serverDefinitions,
+  serversByProtocol,
+  speaksHttp,
+} from '../../nodes/apps/index.ts';
+import { responderServer } from '../../nodes/apps/responder.ts';
 import type { RawEntry, RawService } from '../schema/lab.ts';
 import type { YamlPath } from '../source.ts';
 import { type Resolver, requireAddress } from './resolver.ts';
@@ -141,6 +149,10 @@ export function resolveExchange(
   const rules = [
     ['request', 'host', request?.host, isHttp || app === 'dns', 'HTTP and the app dns'],
     ['request', 'path', request?.path, isHttp, 'HTTP'],
+    ['request', 'method', request?.method, isHttp, 'HTTP'],
+    ['request', 'headers', request?.headers, isHttp, 'HTTP'],
+    ['request', 'proxy_protocol', request?.proxy_protocol, service.protocol === 'tcp', 'TCP'],
+    ['request', 'client_certificate', request?.client_certificate, isHttp, 'HTTP'],
     ['request', 'data', request?.data, app === 'raw', 'the app raw'],
     ['response', 'status', response?.status, isHttp || app === 'dns', 'HTTP and the app dns'],
     ['response', 'contains', response?.contains, !['dns', 'connect', 'syslog'].includes(app), 'responses with text'],
@@ -150,8 +162,10 @@ export function resolveExchange(
     if (value !== undefined && !applies)
       scope.rejectKey([section, key], `"${key}" applies only to ${uses}, but ${actual}`);
   const isCustom = request || response || app === 'raw' || app === 'connect';
+  const { proxy_protocol: sendsProxyHeader, client_certificate: hasCertificate, ...rest } = request ?? {};
+  const resolved = request && { ...rest, sendsProxyHeader, hasCertificate };
   // Parsing drops the keys that the schema allows to be undefined.
-  return isCustom ? JSON.parse(JSON.stringify({ request, response, hasCustomServers: true })) : {};
+  return isCustom ? JSON.parse(JSON.stringify({ request: resolved, response, hasCustomServers: true })) : {};
 }
 
 /** A listening port on a node, and where the lab file declares it. */
@@ -166,19 +180,24 @@ interface PortClaim {
 export function validateNodePorts(resolver: Resolver, node: LabNode, services: readonly VirtualService[]): void {
   const { name, serve } = node;
   const claims: PortClaim[] = [];
+  // The responder detects the protocol of each connection.
+  const getKind = (server: ServerDefinition, kind: PortKind) =>
+    getNodeServer(node, server) === responderServer ? 'tcp' : kind;
   for (const service of services) {
-    const { program, portKind } = getServiceApp(service);
+    const app = getServiceApp(service);
+    const { program } = app;
     for (const server of service.realServers.filter((r) => r.node === name && program !== undefined)) {
       const path = ['services', service.name, 'reals', getRealServerName(server)];
       for (const port of getRealServerPorts(service, server))
-        claims.push({ port, protocol: portKind, transports: [service.protocol], path });
+        claims.push({ port, protocol: getKind(getAppServer(app), app.portKind), transports: [service.protocol], path });
     }
   }
   for (const [i, { port, protocol }] of serve.entries()) {
     const path = ['nodes', name, 'serve', i];
     if (serve.findIndex((other) => other.port === port && other.protocol === protocol) < i)
       resolver.reject(path, `${port}/${protocol} is listed twice`);
-    claims.push({ port, protocol, transports: serversByProtocol[protocol].transports, path });
+    const server = serversByProtocol[protocol];
+    claims.push({ port, protocol: getKind(server, protocol), transports: server.transports, path });
   }
   const rejectClaim = ({ path }: PortClaim, other: PortClaim, key: 'port' | 'protocol', message: string) =>
     resolver.reject(path, message, { message: `${other[key]} is declared here`, path: other.path });

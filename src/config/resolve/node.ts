@@ -269,6 +269,7 @@ const PROGRAMS = [
   'dump-checkers',
   'netctl',
   'request',
+  'responder',
   'summarize',
   'ask',
   'udp-server',

@@ -34,7 +34,7 @@ import { durationToMs, formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
 import { isParentLine, normalizeOutputLines, substituteNames, subtractLines } from '../../core/text/output-diff.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
-import { canHoldIdleConnections, findSeparateHealthProgram, getServiceApp } from '../../nodes/apps/index.ts';
+import { canHoldIdleConnections, findSeparateHealthProgram } from '../../nodes/apps/index.ts';
 import { findLoadProblem } from '../../nodes/apps/load.ts';
 import { getDriversOrDefault } from '../../programs/drivers/index.ts';
 import { KEEPALIVED_BUILDS } from '../../programs/keepalived/builds.ts';
@@ -370,7 +370,7 @@ function resolveHealthStep(scope: Resolver, raw: RawStep<'health'>): FaultStep |
   if (otherProgram !== undefined)
     scope.reject(
       'stop',
-      `the health check of "${name}" probes port ${health?.port}, where ${otherProgram} keeps responding on ${stop} after ${getServiceApp(service).program} stops; ${hint}, or check the service port`,
+      `the health check of "${name}" probes port ${health?.port}, where ${otherProgram} keeps responding on ${stop} after ${findServerProgram(scope.lab, service, stop)} stops; ${hint}, or check the service port`,
     );
   if (!server) return undefined;
   const program = findServerProgram(scope.lab, service, stop);

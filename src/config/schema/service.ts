@@ -319,6 +319,24 @@ const requestSchema = mappingSchema('{ host: NAME, path: PATH } or { data: TEXT 
   path: stringSchema('a path that starts with / and has no spaces', 'The path and query (default /)', (v) =>
     /^\/[!-~]{0,1000}$/.test(v),
   ).optional(),
+  method: stringSchema('a method in capitals, other than HEAD and CONNECT', 'The HTTP method (default GET)', (v) =>
+    /^(?!HEAD$|CONNECT$)[A-Z]{1,32}$/.test(v),
+  ).optional(),
+  headers: recordSchema(
+    'headers by name: { Cookie: beta=1 }',
+    stringSchema('a header name other than Host, Content-Length and Transfer-Encoding', 'A name', (v) =>
+      /^(?!(host|content-length|transfer-encoding)$)[\w-]{1,100}$/i.test(v),
+    ),
+    stringSchema('up to 1000 printable ASCII characters', 'Its value', (v) => /^[!-~][ -~]{0,999}$/.test(v)),
+  )
+    .describe('Further HTTP headers')
+    .optional(),
+  proxy_protocol: booleanSchema(
+    'Begin each connection with a PROXY protocol header, for a listener that expects one',
+  ).optional(),
+  client_certificate: booleanSchema(
+    "Present the lab's certificate, /lab/tls/cert.pem, if a TLS server asks for one (default true)",
+  ).optional(),
   data: stringSchema('up to 1000 characters', 'The message for the app `raw`', (v) =>
     /^[^\0]{1,1000}$/.test(v),
   ).optional(),

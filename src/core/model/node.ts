@@ -46,6 +46,10 @@ export interface LabNode {
   readonly sysctls: Readonly<Record<string, string>>;
   /** Extra ports that a plain server listens on, in addition to the service ports. */
   readonly serve: readonly ServedPort[];
+  /** The places at which the responder stands in for a server that the user's files name. */
+  readonly standIns?: readonly StandIn[];
+  /** Set if the responder also replaces the node's built-in web and mail servers: the name of that program. */
+  readonly responder?: string;
   /** Whether a custom script configures the services on this node instead of lvslab. */
   readonly manual: boolean;
   /** Names that resolve to the node's first address on every node. */
@@ -95,13 +99,49 @@ export interface UserProgram {
   readonly check?: string;
 }
 
+/** A response. If several match a request, the first applies. */
 export interface Page {
   readonly path: string;
   readonly status: number;
   readonly content: string | UserFile;
-  /** The only port that has it. */
+  /** The only local address or socket, port and Host header that have it. nginx ignores these, and `headers`. */
+  readonly address?: string;
   readonly port?: number;
+  readonly host?: string;
+  /** By their names in lower case. */
+  readonly headers?: Readonly<Record<string, string>>;
 }
+
+/** The response to input that begins with `request`. In both, a character is a byte. */
+export interface Exchange {
+  readonly request: string;
+  readonly response: string;
+  /** Set if the server then closes the connection. */
+  readonly isLast?: true;
+}
+
+/** What a server says besides the protocols that the responder detects. */
+export interface Speech {
+  /** Sent to a client that has been silent for `greetingDelayMs` (default 200). A character is a byte. */
+  readonly greeting?: string;
+  readonly greetingDelayMs?: number;
+  readonly dialogue?: readonly Exchange[];
+  /** The name in its certificate, if a TLS client asks for none. */
+  readonly certificateName?: string;
+}
+
+/** A TCP port or Unix socket of the responder, which detects TLS, the PROXY protocol and the application by itself. */
+export type StandIn = Speech & {
+  /** The file to which it appends the mail that it receives. */
+  readonly mailbox?: string;
+  /** The name of a separate process, which can fail alone. */
+  readonly program?: string;
+  /** Set if that process waits for the user's programs, and leaves them any port that they have taken. */
+  readonly startsLast?: true;
+} & (
+    | { readonly port: number; readonly address?: string; readonly socket?: never }
+    | { readonly socket: string; readonly port?: never; readonly address?: never }
+  );
 
 export interface HostAddress {
   readonly address: string;

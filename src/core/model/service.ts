@@ -100,6 +100,19 @@ export interface DpvsServiceOptions {
   readonly passiveHealth?: true;
 }
 
+/** What clients send. `data` applies to the app `raw`, and `host`, `path`, `method` and `headers` to HTTP. */
+interface ServiceRequest {
+  readonly host?: string;
+  readonly path?: string;
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly data?: string;
+  /** Whether each connection begins with a PROXY protocol header. */
+  readonly sendsProxyHeader?: boolean;
+  /** False if TLS clients withhold the lab's certificate from a server that asks for one. */
+  readonly hasCertificate?: boolean;
+}
+
 /** What clients see of a service: where it is, what they send, and what they must get back. */
 export interface Service {
   readonly name: string;
@@ -111,8 +124,7 @@ export interface Service {
   readonly app: App;
   /** Whether the user provides the servers, so that the content of responses is unknown. */
   readonly hasCustomServers?: true;
-  /** `host` and `path` apply to HTTP, and `data` to the app `raw`. */
-  readonly request?: { readonly host?: string; readonly path?: string; readonly data?: string };
+  readonly request?: ServiceRequest;
   /** The expected response. Custom servers must otherwise respond as they did when the test began. */
   readonly response?: { readonly status?: number; readonly contains?: string };
   /** How long custom servers took to respond when the test began. */

@@ -17,7 +17,7 @@ export type Supply =
   /** An idle process on each director. `title` is the start of its command line. */
   | { readonly kind: 'process'; readonly name: string; readonly title?: string; readonly count?: number }
   /** A web server on each director, or on the node with `address`. */
-  | { readonly kind: 'port'; readonly port: number; readonly usesTls: boolean; readonly address?: string }
+  | { readonly kind: 'port'; readonly port: number; readonly address?: string }
   | { readonly kind: 'host'; readonly address: string }
   /** Text in the default page of every web server. */
   | { readonly kind: 'text'; readonly text: string }

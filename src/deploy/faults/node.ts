@@ -5,7 +5,7 @@ import type { VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import type { RealServer, VirtualService } from '../../core/model/service.ts';
 import type { Fault } from '../../core/model/step.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import { getServiceApp } from '../../nodes/apps/index.ts';
+import { getServiceProgram } from '../../nodes/apps/index.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
@@ -209,5 +209,9 @@ export async function updateServerWeight(
 
 /** Returns the programs that serve on a real server. */
 export function listServerPrograms(lab: Lab, node: string): readonly string[] {
-  return [...new Set(findServerMemberships(lab, node).flatMap(({ service }) => getServiceApp(service).program ?? []))];
+  return [
+    ...new Set(
+      findServerMemberships(lab, node).flatMap(({ service }) => getServiceProgram(getNode(lab, node), service) ?? []),
+    ),
+  ];
 }

@@ -95,10 +95,12 @@ export async function signalProgram(
 
 /** Describes the `ready` ports of a user's program on which a process other than these listens. */
 async function describeOtherListeners(executor: LabExecutor, fault: Fault, pids: readonly string[]) {
-  const ready = getNode(executor.lab, fault.node).programs?.find(({ name }) => name === fault.program)?.ready ?? [];
+  const { programs, standIns } = getNode(executor.lab, fault.node);
+  const ready = programs?.find(({ name }) => name === fault.program)?.ready ?? [];
   for (const condition of ready) {
     const [, protocol, port = ''] = /^(tcp|udp):(\d+)$/.exec(condition) ?? [];
-    if (protocol === undefined) continue;
+    // A stand-in may have the same port of another address.
+    if (protocol === undefined || standIns?.some((standIn) => standIn.port === Number(port))) continue;
     const sockets = await executor.run(fault.node, ['ss', '-Hlnp', `--${protocol}`, 'sport', '=', `:${port}`]);
     const owners = [...sockets.matchAll(/\("(.*?)",pid=(\d+)/g)];
     const [, name, pid] = owners.find(([, , owner = '']) => !pids.includes(owner)) ?? [];

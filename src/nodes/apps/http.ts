@@ -1,9 +1,9 @@
 import type { LabNode, Page } from '../../core/model/node.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { groupBy } from '../../core/util/lists.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
-import type { NodeConfig } from '../base/node-config.ts';
 import type { AppDefinition, PortKind, ServerPort } from './app.ts';
+import { buildPageFiles } from './responder.ts';
 
 const PROGRAM = 'nginx';
 /** A lab file can replace the generated configuration by providing a file at this path. */
@@ -26,7 +26,11 @@ export const httpApp: AppDefinition = {
       // Faults need KILL to signal processes that have dropped root.
       capabilities: ['CHOWN', 'KILL', 'SETGID', 'SETUID', 'NET_BIND_SERVICE'],
       checks: node.files[NGINX_CONF] ? [{ program: PROGRAM, file: NGINX_CONF, command: ['nginx', '-t', '-q'] }] : [],
-      files: { [NGINX_CONF]: renderNginxConf(node, ports), ...buildPageFiles(node) },
+      files: {
+        [NGINX_CONF]: renderNginxConf(node, ports),
+        '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`,
+        ...buildPageFiles(node),
+      },
       programs: {
         [PROGRAM]: {
           // Tracked scripts look for the full path, which systemd would put in the command line.
@@ -78,46 +82,27 @@ const TLS_SETTINGS = `        ssl_certificate /lab/tls/cert.pem;
         http2 on;
 `;
 
-/** Returns the files that the configuration of `renderNginxConf` serves. */
-export function buildPageFiles({ pages = [] }: LabNode): NodeConfig['files'] {
-  const own = pages.flatMap(({ content }, i) =>
-    typeof content === 'string' ? [] : [[`/lab/www/${i}`, { ...content, mode: 0o644 }]],
-  );
-  return { '/lab/www/big': `${'x'.repeat(LARGE_RESPONSE_BYTES - 1)}\n`, ...Object.fromEntries(own) };
-}
-
 function renderPage({ status, content }: Page, index: number): string {
   if (typeof content !== 'string') return `root /lab/www; try_files /${index} =404;`;
   // For a redirect, the text is the location.
   return `return ${status} ${JSON.stringify(status >= 300 && status < 400 ? content || '/json' : content)};`;
 }
 
-/** Renders the location of each path. A page for every port takes precedence over those for one. */
 function renderPages(pages: readonly Page[]): readonly string[] {
-  return [...groupBy(pages, ({ path }) => path)].map(([path, own]) => {
-    const common = own.find(({ port }) => port === undefined);
-    const body = common
-      ? renderPage(common, pages.indexOf(common))
-      : `${own.map((page) => `if ($server_port = ${page.port}) { ${renderPage(page, 0)} }`).join(' ')} try_files "" @default;`;
-    return `        location = "${path}" { ${body} }\n`;
-  });
+  return uniqueBy(pages, ({ path }) => path).map(
+    (page) => `        location = "${page.path}" { ${renderPage(page, pages.indexOf(page))} }\n`,
+  );
 }
 
-/** A port of nginx. It listens on every address, unless `address` is given. */
-export type NginxPort = Pick<ServerPort, 'port' | 'portKind'> & { readonly address?: string | undefined };
-
-/** Renders the configuration of a node's web server. */
-export function renderNginxConf(node: LabNode, ports: readonly NginxPort[], pidFile = '/run/nginx.pid'): string {
+function renderNginxConf(node: LabNode, ports: readonly ServerPort[]): string {
   const { name, pages = [], pageTexts = [] } = node;
-  const listeners = ports.flatMap(({ port, portKind, address }) =>
-    (address ? [formatEndpoint(address, port)] : [port, `[::]:${port}`]).map(
-      (endpoint) => `        listen ${endpoint} ${LISTEN_OPTIONS[portKind]};\n`,
-    ),
+  const listeners = ports.flatMap(({ port, portKind }) =>
+    [port, `[::]:${port}`].map((endpoint) => `        listen ${endpoint} ${LISTEN_OPTIONS[portKind]};\n`),
   );
   const texts = JSON.stringify(pageTexts.map((text) => `${text}\n`).join('')).slice(1, -1);
   return `worker_processes 1;
 error_log stderr notice;
-pid ${pidFile};
+pid /run/nginx.pid;
 events { worker_connections 4096; }
 http {
     access_log off;

@@ -1,9 +1,11 @@
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { App as AppName, Protocol, ServedProtocol } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getHealthCheckPort } from '../../core/model/lookup.ts';
+import { getHealthCheckPort, getNode } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { addPackages } from '../images/images.ts';
 import {
@@ -15,6 +17,7 @@ import {
   type ServerPort,
 } from './app.ts';
 import { httpApp, httpsApp, withProxyProtocol } from './http.ts';
+import { RESPONDER, responderServer } from './responder.ts';
 
 /** Defines a server that is one program, and is ready once it listens on every port with its first transport. */
 function defineServer(
@@ -54,17 +57,17 @@ const rawApp: AppDefinition = {
   client: { requestArgs: [], probeMode: 'raw' },
 };
 
-/** The server scans all its ports for every request (images/node/src/toa/toa.c). */
+/** The server scans all its ports for every request (images/node/src/responder). */
 const MAX_PORTS = 64;
 
 /**
- * Defines an app served by the built-in HTTP server (images/node/src/toa/toa.c). `label` names its ports in messages,
+ * Defines an app served by the responder (images/node/src/responder). `label` names its ports in messages,
  * and `probeMode` selects the kind of long-lived connection. New connections use plain HTTP.
  */
 function defineBuiltInHttpApp(portKind: PortKind, label: string, probeMode: ProbeMode): AppDefinition {
   return {
     ...httpApp,
-    ...defineBuiltInServer(portKind, 'tcp', 'toa'),
+    ...defineBuiltInServer(portKind, 'tcp', RESPONDER, '-t'),
     portKind,
     portLimits: [{ max: MAX_PORTS, portKinds: [portKind], label }],
     client: { requestArgs: [], probeMode },
@@ -89,7 +92,7 @@ const echoApp: AppDefinition = {
 const sctpApp: AppDefinition = {
   ...defineBuiltInHttpApp('sctp', 'SCTP', 'sctp'),
   ...defineServer('sctp', ['sctp'], (node, ports) => [
-    'toa',
+    RESPONDER,
     '-s',
     node,
     ...ports.flatMap(({ port, addresses }) => (addresses[0] ? addresses.map((a) => `${port}@${a}`) : `${port}`)),
@@ -98,9 +101,6 @@ const sctpApp: AppDefinition = {
   client: { requestArgs: ['-p'], probeMode: 'sctp' },
   buildDemoCommand: ({ vip, port }) => ['request', '-p', '-g', '/', vip, String(port)],
 };
-
-/** The Debian package that has msmtpd. */
-export const MSMTPD_PACKAGE = 'msmtp-mta';
 
 /** msmtpd appends the recipients to the command that it runs for each mail. */
 function buildMsmtpdCommand(_node: string, [first]: readonly ServerPort[]): readonly string[] {
@@ -188,7 +188,7 @@ const APPS_BY_NAME: Readonly<Record<AppName, AppDefinition>> = {
     ...bannerApp,
     ...defineServer('msmtpd', ['tcp'], buildMsmtpdCommand),
     portKind: 'smtp',
-    image: (parent) => addPackages(parent, [MSMTPD_PACKAGE]),
+    image: (parent) => addPackages(parent, ['msmtp-mta']),
     portLimits: [{ singlePortKind: 'smtp', label: 'one mail server, on one port' }],
   },
   /**
@@ -253,7 +253,23 @@ export function getAppServer(app: AppDefinition): ServerDefinition {
 /** Every server, in the order in which a node starts them. */
 export const serverDefinitions: readonly ServerDefinition[] = [
   ...new Set(Object.values(APPS_BY_TRANSPORT).flatMap((apps) => Object.values(apps).map(getAppServer))),
+  responderServer,
 ];
+
+/** Returns the server that a node runs for a built-in one. */
+export function getNodeServer(node: LabNode, server: ServerDefinition): ServerDefinition {
+  return node.responder && (server === httpApp || server === APPS_BY_NAME.smtp) ? responderServer : server;
+}
+
+/** Returns the name of the program that a node runs for a built-in server. */
+function getServerProgram(node: LabNode, server: ServerDefinition): string | undefined {
+  return getNodeServer(node, server) === responderServer ? node.responder : server.program;
+}
+
+/** Returns the name of the built-in program that a node runs for a service. */
+export function getServiceProgram(node: LabNode, service: VirtualService): string | undefined {
+  return getServerProgram(node, getAppServer(getServiceApp(service)));
+}
 
 /**
  * Adapts an app for user-supplied servers. They need not identify themselves or have the pages of the built-in ones. For
@@ -303,6 +319,29 @@ export function getServiceRequest(service: Service): { host: string; path: strin
   };
 }
 
+/** Returns the header lines that the lab file adds to a service's HTTP requests. */
+export function listRequestHeaders({ request }: Service): readonly string[] {
+  return Object.entries(request?.headers ?? {}).map(([name, value]) => `${name}: ${value}`);
+}
+
+/** Returns whether clients offer the lab's certificate. The built-in servers never ask for one. */
+export function offersCertificate({ app, hasCustomServers, request }: Service): boolean {
+  return app === 'https' && hasCustomServers === true && request?.hasCertificate !== false;
+}
+
+/** Returns the options that `request` and `probe` share (images/node/src/common/request-options.h). */
+export function listRequestOptions(service: Service): readonly string[] {
+  const { method, sendsProxyHeader } = service.request ?? {};
+  const own = listRequestHeaders(service);
+  const headers = own[0] ? [...own, 'User-Agent: lvslab', 'Accept: */*'] : [];
+  return [
+    ...(method ? ['-X', method] : []),
+    ...uniqueBy(headers, (line) => line.replace(/:.*/, '').toLowerCase()).flatMap((line) => ['-A', line]),
+    ...(sendsProxyHeader ? ['-y'] : []),
+    ...(offersCertificate(service) ? ['-C'] : []),
+  ];
+}
+
 export function canHoldIdleConnections(service: Service): boolean {
   return service.protocol !== 'udp' && getServiceApp(service).countPersistentFlows(1) > 0;
 }
@@ -320,10 +359,14 @@ export function findSeparateHealthProgram(
   if (!service.health || !realServer) return undefined;
   const port = getHealthCheckPort(service.health, realServer);
   if (port === realServer.port) return undefined;
-  const listed = lab.nodes.find((n) => n.name === nodeName)?.serve.find((s) => s.port === port);
+  const node = getNode(lab, nodeName);
+  const listed = node.serve.find((s) => s.port === port);
+  const standIn = node.standIns?.find((s) => s.port === port);
   const otherService = lab.services.find((s) => s.realServers.some((r) => r.node === nodeName && r.port === port));
-  const program = listed
-    ? serversByProtocol[listed.protocol].program
-    : otherService && getServiceApp(otherService).program;
-  return program === getServiceApp(service).program ? undefined : program;
+  const program =
+    (standIn && (standIn.program ?? node.responder)) ??
+    (listed
+      ? getServerProgram(node, serversByProtocol[listed.protocol])
+      : otherService && getServiceProgram(node, otherService));
+  return program === getServiceProgram(node, service) ? undefined : program;
 }

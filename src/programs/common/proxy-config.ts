@@ -3,6 +3,7 @@
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import { type Address, parseAddress } from '../../core/net/cidr.ts';
 import type { LocalFile } from './config-folder.ts';
+import type { CheckResponses } from './health-check.ts';
 import type { ConfigLocation } from './notes.ts';
 
 export type ProxyProgram = 'haproxy' | 'nginx';
@@ -15,29 +16,27 @@ export interface BackendPort {
 }
 
 export interface BackendServer extends BackendPort {
-  /** An address or a host name. */
+  /** An address, a host name, or the absolute path of a Unix socket on the director. */
   readonly host: string;
   /** The port of the health check, if that is another one. */
   readonly check?: BackendPort | undefined;
+  /** The name that the proxy requires in its certificate without sending it. */
+  readonly certificateName?: string | undefined;
   /** Whether it gets requests only while the others are down, or never. */
   readonly isSpare: boolean;
   /** Set if the proxy never stops using it, however it fails. */
   readonly isUnchecked?: boolean;
 }
 
-export interface Backend {
+export interface Backend extends CheckResponses {
   readonly name: string;
   readonly servers: readonly BackendServer[];
-  /** The responses that its health check expects. */
-  readonly pages: readonly { readonly path: string; readonly status: number; readonly text: string }[];
   /** Whether the servers' TLS is that of the clients, if the proxy only forwards bytes. */
   readonly forwardsTls: boolean;
   /** Whether a few dozen clients reach every server that is not a spare. */
   readonly usesAllServers: boolean;
   /** Set if clients stay with the server that took over, after their own is back. */
   readonly isSticky?: boolean;
-  /** Why the lab's web servers cannot stand in for its servers. */
-  readonly obstacle?: string | undefined;
 }
 
 /** A request, and the backend that it leads to. Without one, the proxy responds itself. */

@@ -26,7 +26,12 @@ export async function recordBaseline(testbed: Testbed, service: Service): Promis
   for (const { name: client } of listExpectedClients(lab, service))
     batches.push(await sendBatch(testbed, service, { client }));
   const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
-  const hasUnusedServer = lab.nodes.some((n) => n.kind !== 'director' && n.serve[0] && !responders.includes(n.name));
+  const hasUnusedServer = lab.nodes.some(
+    (n) =>
+      n.kind !== 'director' &&
+      (n.serve[0] ?? n.standIns?.some(({ mailbox }) => !mailbox)) &&
+      !responders.includes(n.name),
+  );
   if (isVirtualService(service)) batches.push(...(await sendToMissedServers(testbed, service, batches)));
   else if (hasUnusedServer && responders.some(Boolean))
     batches.push(await sendBatch(testbed, service, { count: limitRequestCount(service, BASELINE_REQUESTS) }));

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { AUTHORITY } from '../../cluster/stand-ins.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { findExtraClientAddresses } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -14,7 +15,14 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
-import { getServiceApp, getServiceRequest, speaksHttp } from '../../nodes/apps/index.ts';
+import {
+  getServiceApp,
+  getServiceRequest,
+  listRequestHeaders,
+  listRequestOptions,
+  offersCertificate,
+  speaksHttp,
+} from '../../nodes/apps/index.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
 import {
   getRequestTimeoutMs,
@@ -39,14 +47,24 @@ const SUMMARY_SCHEMA = z.strictObject({ server: z.string(), digest: z.int(), has
 const NO_SUMMARY = { server: '', digest: 0, hasText: false };
 const TRANSFER_LINE = /^(\d+) (\d+) (\d+) ([\d.]+) (\d+) (\S*) (.*)$/gm;
 
-/** Returns curl's options for one transfer, each with its value. */
-function getTransferOptions(service: Service, { port = service.port, path, postBytes, timeoutMs }: CurlOptions) {
+/** Returns curl's options for one transfer, each with its value. `quote` protects a value that may have any character. */
+function getTransferOptions(
+  service: Service,
+  { port = service.port, path, postBytes, timeoutMs }: CurlOptions,
+  quote: (text: string) => string,
+) {
   const { scheme = 'http' } = getServiceApp(service);
   const endpoint = formatEndpoint(service.vip, port);
-  const host = service.request?.host;
+  const { host, method, sendsProxyHeader } = service.request ?? {};
+  // As in request-options.c, because servers may require a length.
+  const length = method?.startsWith('P') && !postBytes ? ['Content-Length: 0'] : [];
   return [
     `--max-time ${timeoutMs / 1000}`,
     ...(scheme === 'https' ? ['--insecure', '--http1.1'] : []),
+    ...(offersCertificate(service) ? [`--cert ${AUTHORITY.certificate}`, `--key ${AUTHORITY.key}`] : []),
+    ...(sendsProxyHeader ? ['--haproxy-protocol'] : []),
+    ...(method ? [`--request ${method}`] : []),
+    ...[...listRequestHeaders(service), ...length].map((line) => `--header ${quote(line)}`),
     // With this header, curl would abandon an upload when the response comes early.
     ...(postBytes ? [] : ['--header Connection:close']),
     ...(service.hasCustomServers ? ['--globoff', '--path-as-is', '--user-agent lvslab'] : []),
@@ -58,7 +76,10 @@ function getTransferOptions(service: Service, { port = service.port, path, postB
 /** Builds the command that sends requests from one curl process, up to the first failure. */
 function buildCurlBatchCommand(service: Service, options: CurlOptions): readonly string[] {
   const summary = service.hasCustomServers ? `=${service.response?.contains ?? ''}` : '';
-  const config = [...getTransferOptions(service, options), `--write-out "${summary ? '' : END_OF_BODY}${WRITE_OUT}"`];
+  const config = [
+    ...getTransferOptions(service, options, JSON.stringify),
+    `--write-out "${summary ? '' : END_OF_BODY}${WRITE_OUT}"`,
+  ];
   return scriptCommand('curl-batch', service.vip, String(options.count), summary, config.join('\n'));
 }
 
@@ -69,7 +90,7 @@ export function formatCurlCommand(service: Service, options: CurlOptions): strin
     ...(options.sources ?? []).map((source) => `--interface ${source}`),
     ...(options.postBytes ? ['--data-binary @-'] : []),
     ...(options.headerBytes ? [`--header X-Padding:$(printf %0${options.headerBytes}d 0)`] : []),
-    ...getTransferOptions(service, options),
+    ...getTransferOptions(service, options, (text) => `'${text.replaceAll("'", String.raw`'\''`)}'`),
   ].join(' ');
 }
 
@@ -108,6 +129,7 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
   return [
     'request',
     ...client.requestArgs,
+    ...listRequestOptions(service),
     ...(options.hold ? ['-k'] : []),
     ...(options.onePort ? ['-o'] : []),
     ...(options.headerBytes ? ['-P', String(options.headerBytes)] : []),

@@ -1,4 +1,5 @@
 import { parseFault } from '../../cluster/faults/parse.ts';
+import { findServerProgram } from '../../cluster/faults/server-effects.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import {
   ACCESS_SEARCH_SIZE,
@@ -289,7 +290,7 @@ export function planPassiveHealthChecks(lab: Lab, service: VirtualService): read
   const count = CYCLES * (service.scheduler === 'rr' ? others.length + 1 : getRoundLength(service));
   const triesEveryServer = ['rr', 'wrr', 'wlc'].includes(service.scheduler) && !service.persistence;
   if (!service.passiveHealth || !server || !triesEveryServer || count > MAX_HELD_CONNECTIONS) return [];
-  const fault = parseFault(`stop:${server.node}/${getServiceApp(service).program}`, lab);
+  const fault = parseFault(`stop:${server.node}/${findServerProgram(lab, service, server.node)}`, lab);
   if (!fault.ok || others.every((r) => r.node === server.node)) return [];
   const name = getRealServerName(server);
   const whileStopped = createBatchAction(`send requests without ${name}`, service, { count });

@@ -1,6 +1,6 @@
 import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import type { Service } from '../../core/model/service.ts';
-import { getServiceApp, getServiceRequest, speaksHttp } from '../../nodes/apps/index.ts';
+import { getServiceApp, getServiceRequest, listRequestOptions, speaksHttp } from '../../nodes/apps/index.ts';
 import { getExpectedStatus, getRequestTimeoutMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { getProbeIntervalMs, isSameSeries, listAllSeries } from '../prediction/probe-series.ts';
@@ -20,7 +20,16 @@ function buildProbeCommand(services: readonly Service[]): readonly string[] {
     const { probeMode } = getServiceApp(service).client;
     const request = speaksHttp(service) || probeMode === 'sctp' ? path : message;
     const status = getExpectedStatus(service) ?? 0;
-    return [probeMode, service.vip, service.port, host, request, status, service.response?.contains ?? ''];
+    return [
+      probeMode,
+      service.vip,
+      service.port,
+      host,
+      request,
+      status,
+      service.response?.contains ?? '',
+      ...listRequestOptions(service),
+    ];
   };
   return ['probe', ...services.flatMap(toArgs).map(String)];
 }

@@ -334,7 +334,7 @@ function* inspectIptables(lab: Lab, { output }: NodeSnapshot): Settings {
 
 function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
   const ports = lab.services.flatMap((s) => [s, ...s.realServers]).map((s) => s.port);
-  ports.push(...lab.nodes.flatMap((node) => node.serve.map((s) => s.port)));
+  ports.push(...lab.nodes.flatMap((node) => [...node.serve, ...(node.standIns ?? [])].flatMap((s) => s.port ?? [])));
   let [table, chain] = ['', ''];
   for (const line of output.nftables.split('\n')) {
     const [, rule = '', handle] = /^\s*(.*?)(?: # handle (\d+))?$/.exec(line) ?? [];

@@ -157,8 +157,6 @@ export function listProcessLookups(run: ScriptRun): readonly (SupplyOf<'process'
 /** Lists the ports and hosts that a run used. A port without an address is the director's own. */
 export function listNetworkLookups(run: ScriptRun, node: LabNode, lab: Lab): readonly SupplyOf<'port' | 'host'>[] {
   const words = run.commands.flatMap(({ argv }) => argv);
-  const usesTls = (port: number) =>
-    words.some((word) => word.startsWith('https://') && (port === 443 || word.includes(`:${port}`)));
   const operands = run.listsSockets ? words.slice(1) : [];
   const numbers = operands.flatMap((word) => /^(?:[^/]*:)?(\d{2,5})\W*$/.exec(word)?.[1] ?? []).map(Number);
   const listed = numbers.filter((port) => port < 65_536);
@@ -168,7 +166,7 @@ export function listNetworkLookups(run: ScriptRun, node: LabNode, lab: Lab): rea
     if (!address) return [];
     // Only a master has a VIP.
     if (findVrrpInstanceByAddress(lab, address.text) || lab.services.some(({ vip }) => vip === address.text)) return [];
-    const server = port === undefined ? [] : [{ kind: 'port', port, usesTls: usesTls(port) } as const];
+    const server = port === undefined ? [] : [{ kind: 'port', port } as const];
     if (isLoopback(address) || address.value === 0n || hasAddress(node, address.text)) return server;
     return describeSpecialAddress(address)
       ? []

@@ -11,18 +11,18 @@ const SERVER = {
   setup: 'setup.sh',
   files: { '/root/daemon.conf': 'daemon.conf' },
   programs: {
-    renamed: { command: 'toa x 81', ready: 'tcp:81' },
-    wrapped: { command: 'cd /; toa x 82; true', ready: 'tcp:82' },
+    renamed: { command: 'responder x 81', ready: 'tcp:81' },
+    wrapped: { command: 'cd /; responder x 82; true', ready: 'tcp:82' },
     forking: { command: 'nginx -c /root/daemon.conf || true; sleep infinity', ready: 'tcp:83' },
     trapping: {
-      command: 'trap \'pkill -f "^toa x 84"\' TERM; setsid -f toa x 84; sleep infinity & wait',
+      command: 'trap \'pkill -f "^responder x 84"\' TERM; setsid -f responder x 84; sleep infinity & wait',
       ready: 'tcp:84',
     },
-    detached: { command: 'setsid toa x 85 & wait', ready: 'tcp:85' },
+    detached: { command: 'setsid responder x 85 & wait', ready: 'tcp:85' },
   },
 };
 const FILES = {
-  'setup.sh': 'cp /usr/local/bin/toa /root/unsupervised\nsetsid -f /root/unsupervised x 86 > /dev/null 2>&1\n',
+  'setup.sh': 'cp /usr/local/bin/responder /root/unsupervised\nsetsid -f /root/unsupervised x 86 > /dev/null 2>&1\n',
   'daemon.conf': 'pid /run/daemon.pid; events {} http { access_log off; server { listen 83; return 204; } }',
 };
 const ADDRESSES = { plain: '10.47.0.31', guest: '10.47.0.32', rs1: '10.47.0.21' };

@@ -26,7 +26,15 @@ const HARNESSES = {
   dns: ['common/dns.c', 'common/response.c', 'common/numbers.c'],
   segment: ['common/segment.c'],
   option: ['common/option.c'],
-  request: ['toa/http-request.c', 'common/response.c', 'common/numbers.c', 'toa/handshake.c'],
+  request: ['responder/http-request.c', 'common/response.c', 'common/numbers.c', 'responder/handshake.c'],
+  session: [
+    ...['session', 'rules', 'pages', 'http', 'http2', 'http-request', 'handshake', 'gateway', 'tls'].map(
+      (name) => `responder/${name}.c`,
+    ),
+    ...['address', 'buf', 'die', 'numbers', 'option', 'response', 'tls-config', 'websocket'].map(
+      (name) => `common/${name}.c`,
+    ),
+  ],
   websocket: ['common/websocket.c', 'common/buf.c', 'common/die.c'],
   arguments: ['common/address.c', 'common/numbers.c'],
   job: ['nodectl/job.c', 'common/numbers.c'],
@@ -61,6 +69,12 @@ beforeAll(async () => {
   tar.finalize();
   await created.putArchive(tar as unknown as NodeJS.ReadableStream, { path: '/' });
   await created.start();
+  const certificate = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=lvslab';
+  await engine.exec(container, [
+    'sh',
+    '-c',
+    `mkdir -p /lab/tls && cd /lab/tls && ${certificate} -keyout key.pem -out cert.pem`,
+  ]);
 }, 300_000);
 
 afterAll(async () => {
@@ -157,7 +171,7 @@ describe('node utilities under sanitizers', () => {
     ['request 10.0.0.1 99999', 'PORT: expected an integer from 1 to 65535, not "99999"'],
     ['request 10.0.0 80', 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
     ['request -s nonsense 127.0.0.1 80', '-s: expected an IPv4 or IPv6 address, not "nonsense"'],
-    ['probe http 10.0.0.1 80', 'usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT)...'],
+    ['probe http 10.0.0.1 80', 'usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT [OPTION]...)...'],
     [`probe icmp 10.0.0.1 80 a / 0 ''`, 'udp, syslog, dns-udp or dns-tcp, not "icmp"'],
     [`probe http 10.0.0 80 a / 0 ''`, 'ADDRESS: expected an IPv4 or IPv6 address, not "10.0.0"'],
     [`probe http 10.0.0.1 80 a / 600 ''`, 'STATUS: expected an integer from 0 to 599'],
@@ -167,10 +181,10 @@ describe('node utilities under sanitizers', () => {
     ['udp-server rs1 80x', 'PORT: expected an integer from 1 to 65535, not "80x"'],
     [`udp-server ${'n'.repeat(600)} 53`, 'NAME: expected at most 255 characters'],
     ['udp-server -u rs1', 'usage: udp-server [-u|-w] NAME PORT...'],
-    ['toa rs1', 'usage: toa [-s] NAME PORT[@ADDRESS]...'],
-    ['toa -s rs1 80@nowhere', 'PORT@ADDRESS: expected an IPv4 or IPv6 address, not "nowhere"'],
-    ['toa rs1 0', 'PORT: expected an integer from 1 to 65535, not "0"'],
-    [`toa ${'n'.repeat(600)} 80`, 'NAME: expected at most 255 characters'],
+    ['responder -t rs1', 'usage: responder [-t | -s] [-r RULES] NAME'],
+    ['responder -s rs1 80@nowhere', 'PORT@ADDRESS: expected an IPv4 or IPv6 address, not "nowhere"'],
+    ['responder -t rs1 0', 'PORT: expected an integer from 1 to 65535, not "0"'],
+    [`responder -t ${'n'.repeat(600)} 80`, 'NAME: expected at most 255 characters'],
     ['heartbeat 50 100 -1', 'BEAT_MS: expected an integer from 1 to'],
     ['monitor 0 1000 ipvs', 'INTERVAL_MS: expected an integer from 1 to'],
     ['tcp-reset 80 65536', 'PORT: expected an integer from 1 to 65535, not "65536"'],
@@ -194,7 +208,7 @@ describe('node utilities under sanitizers', () => {
   it('servers read the client address from TOA and UOA over IPv4 and IPv6, and fall back to the peer address', async () => {
     const start = [
       `gcc -o /tmp/fnat-client /test/fuzz/fnat-client.c /${SOURCES}/common/address.c`,
-      '(toa rs1 8080 8081 & udp-server -u rs1 8080 &) > /tmp/servers.log 2>&1',
+      '(responder -t rs1 8080 8081 & udp-server -u rs1 8080 &) > /tmp/servers.log 2>&1',
       'timeout 60 nodectl await tcp:8080 tcp:8081 udp:8080',
     ].join(' && ');
     expect(await runSanitized(start)).toMatchObject({ code: 0, stderr: '' });
@@ -254,7 +268,7 @@ request -g /big 127.0.0.1 8080
 
   it('`probe` keeps WebSockets and downloads open and reports those that break', async () => {
     const clients = `
-toa rs2 8090 & server=$!
+responder -t rs2 8090 & server=$!
 timeout 60 nodectl await tcp:8090
 start='echo rate 0 50 9000 9000; echo hold 0 8 0; await 40 held'
 for how in websocket download; do drive $how $how 127.0.0.1 8090 a /json 200 '' <<< "$start"; done
@@ -276,7 +290,7 @@ drive broken download 127.0.0.1 8090 a /json 200 '' <<< "$start; kill $server; a
     const targets = ['8091 a /json 200 rs3', "8091 a /json 301 ''", '8091 a /json 0 absent', "9 a / 0 ''"];
     const rates = targets.map((_, i) => `echo rate ${i} 50 9000 9000; await 1 target..${i}`);
     await runScript(`
-toa rs3 8091 > /dev/null 2>&1 &
+responder -t rs3 8091 > /dev/null 2>&1 &
 timeout 60 nodectl await tcp:8091
 drive targets ${targets.map((target) => `http 127.0.0.1 ${target}`).join(' ')} <<< '${rates.join('; ')}'`);
     const samples = await readSamples('targets');
@@ -290,7 +304,7 @@ drive targets ${targets.map((target) => `http 127.0.0.1 ${target}`).join(' ')} <
 
   it('`probe` holds, wakes, releases and expires idle connections on command', async () => {
     await runScript(`
-toa rs4 8092 > /dev/null 2>&1 & server=$!
+responder -t rs4 8092 > /dev/null 2>&1 & server=$!
 timeout 60 nodectl await tcp:8092
 drive commands http 127.0.0.1 8092 a /json 200 '' << COMMANDS
 echo hold 0 0 1; await 1 idle
@@ -307,7 +321,7 @@ kill -KILL $server`);
 
   it('`probe` confirms a sync only after it has reported the open requests', async () => {
     const { stdout } = await runScript(`
-toa rs5 8093 > /dev/null 2>&1 & server=$!
+responder -t rs5 8093 > /dev/null 2>&1 & server=$!
 timeout 60 nodectl await tcp:8093
 kill -STOP $server
 drive synced http 127.0.0.1 8093 a /json 200 '' <<< 'echo rate 0 10 500 500; await 1 timeout; echo rate 0 0 500 500; echo sync 7; await 1 synced; sleep 0.6'
@@ -326,6 +340,39 @@ tail -n 1 /tmp/synced`);
   ])('`request %s` summarizes the response', async (options, expected) => {
     const { stdout } = await runSanitized(`request -t 9000 ${options} 127.0.0.1 8091`);
     expect(JSON.parse(stdout)).toMatchObject(expected);
+  });
+
+  it('`responder` detects PROXY headers and TLS, chooses pages, greets silent clients and follows dialogues', async () => {
+    const rules = ['page||8094|a.test|/up|204||', 'greeting||8094|220 hello%0a|500', 'reply|||stats|END%0a|close'];
+    const requests = [
+      '-y',
+      '-y -e -C -X PUT',
+      '-g /up -H a.test:1',
+      '-g /up -H b.test',
+      '-l',
+      '-m stats',
+      "-m $'PING\\r\\n'",
+    ];
+    const { stdout } = await runScript(`
+tr '|' '\t' <<< '${rules.join('\n')}' > /tmp/rules
+responder -r /tmp/rules rs6 8094 > /dev/null 2>&1 &
+timeout 60 nodectl await tcp:8094
+${requests.map((options) => `request -t 9000 ${options} 127.0.0.1 8094`).join('\n')}`);
+    const proxied = { status: 200, server: 'rs6', answer: expect.stringContaining('"proxy":"127.0.0.1:') };
+    expect(
+      stdout
+        .trim()
+        .split('\n')
+        .map((line) => JSON.parse(line) as unknown),
+    ).toMatchObject([
+      proxied,
+      proxied,
+      { status: 204 },
+      { status: 200 },
+      { answer: '220 hello' },
+      { bytes: 14 },
+      { bytes: 17 },
+    ]);
   });
 
   it('`summarize` ignores the framing and the numbers of a response, but not its text or target', async () => {

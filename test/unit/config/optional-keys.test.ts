@@ -520,6 +520,13 @@ const MODEL_CASES: Readonly<Record<string, KeyCase>> = {
   'services.*.request': blackBoxCase('request: { path: /up }'),
   'services.*.request.host': blackBoxCase('request: { host: shop.test }', 'request: {}'),
   'services.*.request.path': blackBoxCase('request: { path: /up }', 'request: {}'),
+  'services.*.request.method': blackBoxCase('request: { method: PUT }', 'request: {}'),
+  'services.*.request.headers': blackBoxCase('request: { headers: { Cookie: a } }', 'request: {}'),
+  'services.*.request.proxy_protocol': blackBoxCase('request: { proxy_protocol: true }', 'request: {}'),
+  'services.*.request.client_certificate': blackBoxCase(
+    'app: https, request: { client_certificate: false }',
+    'app: https, request: {}',
+  ),
   'services.*.request.data': blackBoxCase('request: { data: PING }', 'request: {}'),
   'services.*.response': blackBoxCase('response: { status: 301 }'),
   'services.*.response.status': blackBoxCase('response: { status: 301 }', 'response: {}'),

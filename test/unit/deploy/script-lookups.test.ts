@@ -75,7 +75,7 @@ describe('what a script wants', () => {
     [
       'a port with TLS',
       runCommand(10, ['curl', 'https://localhost:6443/'], 7, connect('127.0.0.1', 6443)),
-      [{ kind: 'port', port: 6443, usesTls: true }],
+      [{ kind: 'port', port: 6443 }],
     ],
     [
       'a port in the table of sockets',
@@ -83,7 +83,7 @@ describe('what a script wants', () => {
         ...runCommand(10, ['ss', '-ltn'], 0, ['socket(AF_NETLINK, SOCK_RAW|SOCK_CLOEXEC, NETLINK_SOCK_DIAG) = 3']),
         ...runCommand(11, ['grep', ':5432'], 1),
       ],
-      [{ kind: 'port', port: 5432, usesTls: false }],
+      [{ kind: 'port', port: 5432 }],
     ],
     [
       'a host',

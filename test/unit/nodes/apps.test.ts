@@ -40,15 +40,15 @@ function buildTestLab(services: readonly string[], serve = ''): Lab {
 describe('apps', () => {
   it('runs separate servers for TOA and UOA', () => {
     expect(resolvePrograms('port: 80, app: toa', 'port: 81, app: toa', 'port: 80, protocol: udp, app: toa')).toEqual({
-      toa: { command: ['toa', 'rs', '80', '81'], ready: ['tcp:80', 'tcp:81'], after: [] },
+      toa: { command: ['responder', '-t', 'rs', '80', '81'], ready: ['tcp:80', 'tcp:81'], after: [] },
       uoa: { command: ['answer', '-u', 'rs', '80'], ready: ['udp:80'], after: [] },
     });
   });
   it('runs separate servers for WebSockets and downloads', () => {
     const programs = resolvePrograms('port: 80, app: websocket', 'port: 81, app: download', 'port: 82, app: websocket');
     expect(Object.entries(programs).map(([name, { command }]) => [name, ...command])).toEqual([
-      ['websocket', 'toa', 'rs', '80', '82'],
-      ['download', 'toa', 'rs', '81'],
+      ['websocket', 'responder', '-t', 'rs', '80', '82'],
+      ['download', 'responder', '-t', 'rs', '81'],
     ]);
     expect(collectLabErrors(withServices(['port: 80, app: websocket', 'port: 80, app: download'])).join('\n')).toMatch(
       /download and websocket both need port 80 of "rs"/,
@@ -82,10 +82,10 @@ describe('apps', () => {
     const command = (lab: Lab) => buildServersConfig(lab, getNode(lab, 'rs')).programs['sctp']?.command;
     const ports = ['port: 80', 'port: 81', 'port: 80'].map((port) => `protocol: sctp, ${port}`);
     const translated = buildTestLab(ports);
-    expect(command(translated)).toEqual(['toa', '-s', 'rs', '80@10.0.0.2', '81@10.0.0.2']);
+    expect(command(translated)).toEqual(['responder', '-s', 'rs', '80@10.0.0.2', '81@10.0.0.2']);
     const routed: Lab = { ...translated, services: translated.services.map((s) => ({ ...s, mode: 'dr' })) };
-    expect(command(routed)).toEqual(['toa', '-s', 'rs', '80@10.0.0.100', '80@10.0.0.102', '81@10.0.0.101']);
-    expect(command(buildTestLab(ports, ', serve: [80/sctp]'))).toEqual(['toa', '-s', 'rs', '80', '81@10.0.0.2']);
+    expect(command(routed)).toEqual(['responder', '-s', 'rs', '80@10.0.0.100', '80@10.0.0.102', '81@10.0.0.101']);
+    expect(command(buildTestLab(ports, ', serve: [80/sctp]'))).toEqual(['responder', '-s', 'rs', '80', '81@10.0.0.2']);
   });
   it('runs TOA and UOA servers alongside ordinary servers', () =>
     expect(

@@ -54,3 +54,13 @@ it('formats a request for the shell', () =>
 
 it('names another port in the Host header of a request without curl', () =>
   expect(buildRequestCommand(web, { port: 8080 })).toContain('10.0.0.100:8080'));
+
+it('sends the method, headers, PROXY header and certificate of a request with both clients', () => {
+  const request = { method: 'PUT', headers: { 'user-agent': "it's" }, sendsProxyHeader: true };
+  const service = { ...web, app: 'https', hasCustomServers: true, request } as const;
+  expect(buildRequestCommand(service, {}).join(' ')).toContain("-X PUT -A user-agent: it's -A Accept: */* -y -C");
+  expect(formatCurlCommand(service, { count: 1, timeoutMs: 1000 })).toContain(
+    String.raw`--key /lab/tls/key.pem --haproxy-protocol --request PUT --header 'user-agent: it'\''s'`,
+  );
+  expect(buildRequestCommand({ ...service, request: { hasCertificate: false } }, {})).not.toContain('-C');
+});

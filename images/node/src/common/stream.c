@@ -2,18 +2,16 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <mbedtls/ctr_drbg.h>
-#include <mbedtls/entropy.h>
-#include <mbedtls/ssl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <psa/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include "tls-config.h"
 
 static int socket_send(void *fd, const unsigned char *data, size_t len) {
   ssize_t n = send(*(int *)fd, data, len < INT_MAX ? len : INT_MAX, MSG_NOSIGNAL);
@@ -27,23 +25,12 @@ static int socket_recv(void *fd, unsigned char *data, size_t len) {
   return errno == EAGAIN || errno == EINTR ? MBEDTLS_ERR_SSL_WANT_READ : MBEDTLS_ERR_SSL_INTERNAL_ERROR;
 }
 
-/* Returns the TLS configuration shared by all connections, or NULL if initialization fails. */
-static const mbedtls_ssl_config *get_tls_config(void) {
-  static mbedtls_entropy_context entropy;
-  static mbedtls_ctr_drbg_context random;
-  static mbedtls_ssl_config config;
-  static int ready;
-  if (ready) return &config;
-  mbedtls_entropy_init(&entropy);
-  mbedtls_ctr_drbg_init(&random);
-  mbedtls_ssl_config_init(&config);
-  if (psa_crypto_init() != PSA_SUCCESS || mbedtls_ctr_drbg_seed(&random, mbedtls_entropy_func, &entropy, NULL, 0) != 0 ||
-      mbedtls_ssl_config_defaults(&config, MBEDTLS_SSL_IS_CLIENT, MBEDTLS_SSL_TRANSPORT_STREAM, MBEDTLS_SSL_PRESET_DEFAULT) != 0)
-    return NULL;
-  mbedtls_ssl_conf_authmode(&config, MBEDTLS_SSL_VERIFY_NONE);
-  mbedtls_ssl_conf_rng(&config, mbedtls_ctr_drbg_random, &random);
-  ready = 1;
-  return &config;
+static const mbedtls_ssl_config *get_tls_config(int has_certificate) {
+  static mbedtls_ssl_config configs[2];
+  static int is_ready[2];
+  if (!is_ready[has_certificate]) init_tls_config(&configs[has_certificate], MBEDTLS_SSL_IS_CLIENT, has_certificate);
+  is_ready[has_certificate] = 1;
+  return &configs[has_certificate];
 }
 
 const char *describe_errno(int error) {
@@ -62,13 +49,13 @@ int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t 
   return -1;
 }
 
-int stream_open(struct stream *s, int fd, int tls, const char *authority) {
+int stream_open(struct stream *s, int fd, int tls, int has_certificate, const char *authority) {
   int on = 1;
   *s = (struct stream){.fd = fd, .poll_events = POLLIN};
   if (!tls) return 0;
   setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-  const mbedtls_ssl_config *config = get_tls_config();
-  s->tls = config ? malloc(sizeof *s->tls) : NULL;
+  const mbedtls_ssl_config *config = get_tls_config(has_certificate);
+  s->tls = malloc(sizeof *s->tls);
   if (!s->tls) return -1;
   mbedtls_ssl_init(s->tls);
   char name[256];

@@ -27,9 +27,9 @@ int sctp_connect_with_data(int fd, const struct sockaddr_storage *to, socklen_t 
 
 /*
  * Wraps a socket in a stream. With TLS, a name in `authority` (HOST or HOST:PORT) is sent as the server name (RFC 6066
- * section 3). Returns 0, or -1 if memory or entropy is unavailable.
+ * section 3), and `has_certificate` offers the lab's certificate. Returns 0, or -1 if memory is unavailable.
  */
-int stream_open(struct stream *s, int fd, int tls, const char *authority);
+int stream_open(struct stream *s, int fd, int tls, int has_certificate, const char *authority);
 
 /* Like send(2) and recv(2), without SIGPIPE. The first call starts the TLS handshake. TLS errors set EPROTO. */
 ssize_t stream_send(struct stream *s, const void *data, size_t len);

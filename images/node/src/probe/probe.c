@@ -1,9 +1,9 @@
 /*
- * Usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT)...
+ * Usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT [OPTION]...)...
  *
  * Sends requests to services continuously, as directed by lines on stdin, until stdin ends. See `modes` for MODE. HOST is
  * the Host header. REQUEST is the path for HTTP, the name for DNS, or else any message to send. A response must have this
- * STATUS, or any below 500 for 0, and must include TEXT.
+ * STATUS, or any below 500 for 0, and must include TEXT. See common/request-options.h for OPTION.
  *
  * TARGET is the index of a service among the arguments:
  *   rate TARGET INTERVAL_MS CONNECT_MS TIMEOUT_MS   opens a connection for one request at this interval; 0 pauses the
@@ -46,6 +46,7 @@
 #include "../common/dns.h"
 #include "../common/numbers.h"
 #include "../common/ports.h"
+#include "../common/request-options.h"
 #include "../common/response.h"
 #include "../common/stream.h"
 #include "../common/websocket.h"
@@ -101,6 +102,7 @@ static struct target {
   socklen_t address_len;
   const char *host, *text, *name;
   int status;
+  struct request_options options;
   struct buf request, keep_alive_request, held_request;
   long long interval_us, connect_us, timeout_us, next_us;
   long long new_count, held_count, stream_count;
@@ -198,7 +200,7 @@ static void open_connection(struct target *t, enum kind kind, long long lag_us) 
   if (c == connections + used_slots && ++used_slots > MAX_CONNECTIONS) die("more than %d connections are open", MAX_CONNECTIONS);
   *c = (struct connection){.target = t, .kind = kind, .n = kind == NEW ? ++t->new_count : t->held_count++, .start_us = wall_us(), .lag_us = lag_us};
   int fd = open_socket(t, kind, &c->port);
-  if (stream_open(&c->conn, fd, t->mode->encrypted, t->host) < 0) die("cannot initialize TLS: out of memory or entropy");
+  if (stream_open(&c->conn, fd, t->mode->encrypted, t->options.has_certificate, t->host) < 0) die("out of memory");
   c->conn.poll_events = POLLOUT;
   int result = t->mode->sctp ? sctp_connect_with_data(fd, &t->address, t->address_len, get_request(c)->data, get_request(c)->len) : connect_target(fd, t);
   if (result < 0 && errno != EINPROGRESS) {
@@ -206,7 +208,7 @@ static void open_connection(struct target *t, enum kind kind, long long lag_us) 
   } else if (t->mode->one_way) {
     send_line(fd, kind, c->start_us);
     end_connection(c, "unconfirmed");
-  } else if (is_virtual && t->mode->protocol == HTTP && !t->mode->encrypted && !t->mode->sctp) {
+  } else if (is_virtual && t->mode->protocol == HTTP && !t->mode->encrypted && !t->mode->sctp && !t->options.sends_proxy_header) {
     /* Within one kernel, the handshake is usually over by now. */
     if (stream_send(&c->conn, get_request(c)->data, get_request(c)->len) >= 0) c->state = RECEIVING;
     else if (errno != EAGAIN) end_connection(c, describe_errno(errno));
@@ -292,6 +294,7 @@ static void advance_connection(struct connection *c, short events) {
   int error = 0;
   socklen_t size = sizeof error;
   if (c->state == CONNECTING && events != POLLOUT) getsockopt(c->conn.fd, SOL_SOCKET, SO_ERROR, &error, &size);
+  if (c->state == CONNECTING && !error) send_proxy_header(c->conn.fd, &c->target->options);
   if (error) end_connection(c, describe_errno(error));
   else if (c->target->mode->protocol == CONNECT) end_connection(c, NULL);
   else if (c->state == CONNECTING && c->target->mode->sctp) c->state = RECEIVING;
@@ -424,12 +427,17 @@ static const struct mode *find_mode(const char *name) {
   exit(2);
 }
 
-static void write_http_request(struct buf *out, const char *path, const char *host, const char *headers) {
-  buf_print(out, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: lvslab\r\nAccept: */*\r\n%s\r\n", path, host, headers);
+static void write_http_request(struct buf *out, const char *path, const struct target *t, const char *headers) {
+  add_request_head(out, &t->options, path, t->host, -1);
+  buf_print(out, "%s\r\n", headers);
 }
 
-/* Parses the arguments of one target. Exits if they are invalid. */
-static void parse_target(char **args, struct target *t) {
+/* Parses the arguments of the first target, and returns their number. Exits if they are invalid. */
+static int parse_target(int argc, char **args, struct target *t) {
+  if (argc < TARGET_ARGS) {
+    fputs("usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT [OPTION]...)...\n", stderr);
+    exit(2);
+  }
   const struct mode *mode = find_mode(args[0]);
   const char *request = args[4];
   *t = (struct target){.mode = mode, .host = args[3], .status = (int)require_int_argument("STATUS", args[5], 0, 599), .text = args[6], .stream_fd = -1};
@@ -437,14 +445,20 @@ static void parse_target(char **args, struct target *t) {
     fprintf(stderr, "probe: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", args[1]);
     exit(2);
   }
+  /* getopt starts again, and takes TEXT for the program's name. */
+  optind = 0;
+  for (int option; (option = getopt(argc - TARGET_ARGS + 1, args + TARGET_ARGS - 1, "+" REQUEST_OPTIONS)) != -1;)
+    if (!set_request_option(&t->options, option, optarg)) exit(2);
+  int count = TARGET_ARGS - 1 + optind;
   char query[DNS_QUERY_MAX];
   if (mode->protocol == DNS) buf_add(&t->request, query, dns_query(query, t->name = request, 1, !mode->udp));
   if (mode->protocol == RAW && *request) buf_add(&t->request, request, strlen(request));
-  if (mode->protocol != HTTP) return;
-  write_http_request(&t->request, request, t->host, "Connection: close\r\n");
-  write_http_request(&t->keep_alive_request, request, t->host, "");
-  write_http_request(&t->held_request, mode->holding == HOLD_DOWNLOAD ? "/download" : request, t->host,
+  if (mode->protocol != HTTP) return count;
+  write_http_request(&t->request, request, t, "Connection: close\r\n");
+  write_http_request(&t->keep_alive_request, request, t, "");
+  write_http_request(&t->held_request, mode->holding == HOLD_DOWNLOAD ? "/download" : request, t,
                      mode->holding == HOLD_WEBSOCKET ? "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: " KEY "\r\n" : "");
+  return count;
 }
 
 static long long get_deadline_us(const struct connection *c) {
@@ -452,16 +466,11 @@ static long long get_deadline_us(const struct connection *c) {
 }
 
 int main(int argc, char **argv) {
-  if (argc == 1 || (argc - 1) % TARGET_ARGS != 0) {
-    fputs("usage: probe (MODE ADDRESS PORT HOST REQUEST STATUS TEXT)...\n", stderr);
-    return 2;
-  }
-  target_count = (argc - 1) / TARGET_ARGS;
-  targets = calloc((size_t)target_count, sizeof *targets);
+  if (!(targets = calloc((size_t)argc / TARGET_ARGS + 1, sizeof *targets))) die("out of memory");
+  for (int i = 1; i < argc || target_count == 0;) i += parse_target(argc - i, argv + i, &targets[target_count++]);
   /* One for each connection and stream, and stdin. */
   static struct pollfd *polls;
-  if (!targets || !(polls = calloc(MAX_CONNECTIONS + (size_t)target_count + 1, sizeof *polls))) die("out of memory");
-  for (int i = 0; i < target_count; i++) parse_target(&argv[1 + TARGET_ARGS * i], &targets[i]);
+  if (!(polls = calloc(MAX_CONNECTIONS + (size_t)target_count + 1, sizeof *polls))) die("out of memory");
   struct rlimit files;
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
   signal(SIGPIPE, SIG_DFL);

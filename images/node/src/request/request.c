@@ -5,7 +5,7 @@
  * Stops after three failures to avoid further timeouts.
  *
  *   request [-u [-o] [-w]] [-p] [-d] [-e] [-r] [-l] [-c] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST]
- *           [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] ADDRESS PORT
+ *           [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] [-X METHOD] [-A HEADER]... [-y] [-C] ADDRESS PORT
  *
  *   -u  use UDP, with a new source port for each datagram
  *   -o  send all datagrams from one port
@@ -23,6 +23,8 @@
  *   -x  report whether the response has this text
  *   -c  only connect
  *   -l  read the server's banner line instead of sending an HTTP request
+ *
+ * See common/request-options.h for -X, -A, -y and -C.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -47,6 +49,7 @@
 #include "../common/dns.h"
 #include "../common/numbers.h"
 #include "../common/ports.h"
+#include "../common/request-options.h"
 #include "../common/stream.h"
 
 #define MAX_RESPONSE (64 << 20)
@@ -68,6 +71,7 @@ static long long timeout_ms = 3000, post_bytes = -1, padding_bytes;
 static const char *path = "/json", *host, *message, *wanted_text = "";
 static struct sockaddr_storage target;
 static socklen_t target_len;
+static struct request_options options;
 static struct buf head;
 /* Why the current request has failed, as far as that is known. */
 static const char *failure;
@@ -156,10 +160,9 @@ static int count_unacknowledged_chunks(int fd) {
 }
 
 static void build_http_head(void) {
-  buf_print(&head, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: lvslab\r\nAccept: */*\r\n", post_bytes >= 0 ? "POST" : "GET", path, host);
+  add_request_head(&head, &options, path, host, post_bytes);
   buf_print(&head, "Connection: %s\r\n", asks_to_close() ? "close" : "keep-alive");
   if (padding_bytes > 0) buf_print(&head, "X-Padding: %0*d\r\n", (int)padding_bytes, 0);
-  if (post_bytes >= 0) buf_print(&head, "Content-Length: %lld\r\n", post_bytes);
   buf_add(&head, "\r\n", 2);
 }
 
@@ -258,7 +261,7 @@ int main(int argc, char **argv) {
   long long count = 1;
   int n_sources = 0, failed = 0, option, fd = -1;
   if (!sources) die("out of memory");
-  while ((option = getopt(argc, argv, "+uowpderklcn:t:s:g:b:P:H:m:x:")) != -1) {
+  while ((option = getopt(argc, argv, "+uowpderklcn:t:s:g:b:P:H:m:x:" REQUEST_OPTIONS)) != -1) {
     if (option == 'u') datagram = 1;
     else if (option == 'o') one_port = 1;
     else if (option == 'w') one_way = 1;
@@ -278,10 +281,10 @@ int main(int argc, char **argv) {
     else if (option == 'g') path = optarg;
     else if (option == 'b') post_bytes = require_int_argument("-b", optarg, 0, INT_MAX);
     else if (option == 'P') padding_bytes = require_int_argument("-P", optarg, 0, MAX_RESPONSE);
-    else return 2;
+    else if (!set_request_option(&options, option, optarg)) return 2;
   }
   if (argc - optind != 2) {
-    fputs("usage: request [-uowpderklc] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] ADDRESS PORT\n", stderr);
+    fputs("usage: request [-uowpderklcyC] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] [-X METHOD] [-A HEADER]... ADDRESS PORT\n", stderr);
     return 2;
   }
   if (sctp && (datagram || one_way || dns || encrypted || read_banner)) {
@@ -337,7 +340,8 @@ int main(int argc, char **argv) {
     if (local.ss_family == AF_INET) inet_ntop(AF_INET, &((struct sockaddr_in *)&local)->sin_addr, text, sizeof text);
     else inet_ntop(AF_INET6, &((struct sockaddr_in6 *)&local)->sin6_addr, text, sizeof text);
     struct stream s;
-    if (stream_open(&s, fd, encrypted, host) < 0) die("cannot initialize TLS: out of memory or entropy");
+    if (stream_open(&s, fd, encrypted, options.has_certificate, host) < 0) die("out of memory");
+    if (connected) send_proxy_header(fd, &options);
     if (connected && one_way) send_syslog(fd, &r);
     else if (connected && datagram) request_udp(fd, &r, deadline_ms);
     else if (connected && dns) request_dns(&s, &r, deadline_ms);

@@ -9,6 +9,7 @@ import {
   getRealServerName,
   getRealServerPorts,
 } from '../../../core/model/lookup.ts';
+import type { Page } from '../../../core/model/node.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { describeMasterDownInterval, masterDownIntervalMs } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
@@ -195,11 +196,15 @@ function* findUnserved(service: VirtualService, { lab, virtualServers }: LintSub
       if (server && port && connectPort && !importBlocker && port !== health?.port && !listensOn(lab, server, port))
         yield { at: connectPort.location, message: `nothing serves port ${port} ${describeEffect([server])}` };
     }
-  // Custom files may provide the page.
-  const withoutFiles = builtIn.filter(({ node }) => Object.keys(getNode(lab, node).files).length === 0);
   const probe = health?.probe;
   const page =
     (probe?.kind === 'http' || probe?.kind === 'ssl') && probe.pages.find(({ status = 200 }) => status !== 200);
+  // Custom files may provide the page.
+  const withoutFiles = builtIn.filter(({ node }) => {
+    const { files, pages = [] } = getNode(lab, node);
+    const isExpected = ({ path, status }: Page) => page && path === page.path.split('?')[0] && status === page.status;
+    return Object.keys(files).length === 0 && !pages.some(isExpected);
+  });
   if (page && withoutFiles[0]) {
     const message = `${page.path} returns status 200, not ${page.status}, ${describeEffect(withoutFiles)}`;
     yield { at: locate('health', probe.kind), message };
@@ -212,7 +217,7 @@ function* findUnserved(service: VirtualService, { lab, virtualServers }: LintSub
 
 function listensOn(lab: Lab, { node }: RealServer, port: number): boolean {
   return (
-    getNode(lab, node).serve.some((s) => s.port === port) ||
+    [...getNode(lab, node).serve, ...(getNode(lab, node).standIns ?? [])].some((s) => s.port === port) ||
     lab.services.some(
       (s) =>
         getServiceApp(s).program !== undefined &&

@@ -175,7 +175,10 @@ describe('a health check that expects a certain page', () => {
     ['regex "state: (up|ready)"', { status: 200, content: 'state: up\n' }],
   ])('gets one that passes %s', (lines, page) => {
     const { lab } = importFixture({ 'k.conf': renderChecked(lines) });
-    expect([lab.services.length, getNode(lab, 'rs2').pages]).toEqual([1, [{ path: '/ok.html', ...page }]]);
+    expect([lab.services.length, getNode(lab, 'rs2').pages]).toEqual([
+      1,
+      [{ path: '/ok.html', host: '10.40.0.22', port: 80, ...page }],
+    ]);
   });
 
   it('gets the file next to the configuration that has its digest', () => {
@@ -197,7 +200,7 @@ it('gives the VIP to a sorry server that is a real server of another service', (
   const { lab } = imported;
   expect(lab.services.map(({ sorry }) => sorry?.node)).toEqual(['rs2', 'rs1']);
   expect(JSON.stringify(buildNodeFiles(lab, getNode(lab, 'rs2'), kernels.uml))).toContain('10.40.0.100/32');
-  expect(listImportedSteps(imported)).toContain('rs1: svc stop nginx');
+  expect(listImportedSteps(imported)).toContain('rs1: svc stop responder');
 });
 
 describe('the commands of DPVS', () => {
@@ -319,7 +322,7 @@ describe('directors whose files differ', () => {
   it('are tested with the health checks that only the backup has', () => {
     const unchecked = SERVICE.replaceAll(/TCP_CHECK \{[^}]*\}/g, '');
     const fixture = importFixture(renderPair((p) => renderInstance(p) + (p === 150 ? unchecked : SERVICE)));
-    expect(listImportedSteps(fixture)).toContain('stop:rs1/nginx');
+    expect(listImportedSteps(fixture)).toContain('stop:rs1/responder');
   });
 
   it('must each notice the loss of a BFD peer that one tracks in its sync group', () => {
@@ -347,8 +350,8 @@ it('samples the servers without a health check first, and then one of each backe
   expect(steps.filter((step) => step.includes(':rs'))).toEqual([
     'kill:rs5',
     'kill:rs6',
-    'stop:rs1/nginx',
-    'stop:rs8/nginx',
+    'stop:rs1/responder',
+    'stop:rs8/responder',
   ]);
 });
 
@@ -372,7 +375,7 @@ describe("a backup's own haproxy.cfg", () => {
     );
 
   it('is not tested again if it differs only in its own name', () =>
-    expect(listServerFaults('', '  node lb2')).toEqual(['stop:rs1/nginx']));
+    expect(listServerFaults('', '  node lb2')).toEqual(['stop:rs1/responder']));
 
   it('is not tested again if it differs only in the name of a certificate that the lab supplies', () => {
     const render = (name: string) => renderProxy('').replace(':80\n', `:443 ssl crt /etc/ssl/${name}.pem\n`);
@@ -381,7 +384,7 @@ describe("a backup's own haproxy.cfg", () => {
       'a.cfg': render('one'),
       'b.cfg': render('two'),
     });
-    expect(listImportedSteps(fixture).filter((step) => step.includes('rs1'))).toEqual(['stop:rs1/nginx']);
+    expect(listImportedSteps(fixture).filter((step) => step.includes('rs1'))).toEqual(['stop:rs1/responder']);
   });
 
   it.each([
@@ -400,14 +403,14 @@ describe("a backup's own haproxy.cfg", () => {
 
   it('is tested while the preferred master is stopped', () =>
     expect(listServerFaults('', '  node lb2\n  maxconn 50')).toEqual([
-      'lb1 stop:rs1/nginx',
-      'stop:lb1/keepalived stop:rs1/nginx',
+      'lb1 stop:rs1/responder',
+      'stop:lb1/keepalived stop:rs1/responder',
     ]));
 
   it('is tested after a handover if preemption is off', () =>
     expect(listServerFaults('nopreempt', '  node lb2\n  maxconn 50')).toEqual([
-      'lb1 stop:rs1/nginx',
-      'lb2 stop:rs1/nginx',
+      'lb1 stop:rs1/responder',
+      'lb2 stop:rs1/responder',
     ]));
 });
 

@@ -193,11 +193,11 @@ describe('a pair of proxies', () => {
     expect(imported.lab.blackBoxServices).toMatchObject([
       { name: 'port80', vip: '10.40.0.100', servers: ['rs1', 'rs2'] },
     ]);
-    expect(getNode(imported.lab, 'rs1').serve).toEqual([{ port: 8080, protocol: 'tcp' }]);
+    expect(getNode(imported.lab, 'rs1').standIns).toEqual([{ port: 8080 }]);
     expect(listImportedSteps(imported)).toEqual(
       expect.arrayContaining([
-        'stop:rs1/nginx',
-        'stop:rs2/nginx',
+        'stop:rs1/responder',
+        'stop:rs2/responder',
         ...['reload', 'disable', 'hang'].map((kind) => `${kind}:lb1/${program}`),
         'kill:lb1',
       ]),
@@ -215,7 +215,7 @@ describe('a pair of proxies', () => {
   it('gets backends that speak what it expects', () => {
     const text = renderHaproxy('', 'default-server ssl send-proxy\noption httpchk /up\nhttp-check expect status 204');
     expect(getNode(importPair(text).lab, 'rs1')).toMatchObject({
-      serve: [{ port: 8080, protocol: 'tls', expectsProxyHeader: true }],
+      standIns: [{ port: 8080 }],
       pages: [{ path: '/up', status: 204 }],
     });
   });

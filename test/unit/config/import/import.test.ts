@@ -628,7 +628,6 @@ describe('reports unsupported service settings with their location', () => {
       'real_server 10.0.0.2 80 { HTTP_GET { url { status_code 301 } } }',
       /the page \/, by one that passes its health check/,
     ],
-    ['real_server 10.0.0.2 80 { SMTP_CHECK { connect_port 25 } }', /k\.conf:3: .*SMTP only on the service port/],
     [
       'real_server 10.0.0.2 80 { MISC_CHECK { misc_path /opt/x } }',
       /k\.conf:3 \/opt\/x, by a script that only tests that the server is reachable/,

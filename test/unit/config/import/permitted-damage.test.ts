@@ -59,7 +59,7 @@ describe('stopping a real server', () => {
     ['has other real servers', withCheck('', ['10.40.0.23']), undefined],
   ])('may interrupt another service only if nothing can notice: it %s', (_, service, outage) => {
     const { lab } = importFixture({ 'k.conf': renderService(80) + service });
-    expect(listOutages(lab)).toHaveProperty(['stop:rs1/nginx'], outage);
+    expect(listOutages(lab)).toHaveProperty(['stop:rs1/responder'], outage);
   });
 
   it.each(['MISC_CHECK {\nmisc_path /opt/gone.sh\n}', 'TCP_CHECK {\nconnect_port 80\n}'])(

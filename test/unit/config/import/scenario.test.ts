@@ -99,7 +99,7 @@ describe('a real server fails', () => {
   ])('if it is a director, unless that has a tracker: %j', (script, isStopped) => {
     const conf =
       script + renderInstance(100, `mcast_src_ip 10.40.0.21\n${script && TRACK_SCRIPT}`) + renderVirtualServer();
-    expect(importSteps(conf).includes('stop:lb1/nginx')).toBe(isStopped);
+    expect(importSteps(conf).includes('stop:lb1/responder')).toBe(isStopped);
   });
 
   it('if it is the database of a director at 127.0.0.1', () =>

@@ -158,12 +158,12 @@ describe('the scenario', () => {
       listImportedSteps(importFixture({ 'a.conf': renderVirtualServer('quorum 2\n  sorry_server 10.40.0.9 80') })),
     ).toEqual([
       'contract',
-      'stop:rs1/nginx',
-      'stop:rs2/nginx',
+      'stop:rs1/responder',
+      'stop:rs2/responder',
       'reload:lb1/keepalived',
-      'rs1: svc stop nginx',
+      'rs1: svc stop responder',
       'responds',
-      'rs1: svc start nginx',
+      'rs1: svc start responder',
       'responds',
     ]));
 
@@ -348,7 +348,7 @@ describe('a single real server with a notify_down script', () => {
 
   it('is another machine if both directors forward to it', () =>
     expect(listImportedSteps(importFixture(renderPair((p) => renderDatabaseDirector(p, '10.40.0.21'))))).toContain(
-      'stop:rs1/nginx',
+      'stop:rs1/responder',
     ));
 });
 

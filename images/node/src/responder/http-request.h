@@ -13,6 +13,9 @@ struct http_request {
   size_t path_len;
   const char *key; /* Sec-WebSocket-Key, or NULL if absent */
   size_t key_len;
+  const char *host; /* NULL if absent */
+  size_t host_len;
+  int is_chunked; /* if so, `length` is 0 */
 };
 
 /* Parses the header of a request: returns 1 if it is complete, 0 if more data is needed, -1 if it is not HTTP. */

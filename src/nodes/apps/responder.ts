@@ -1,0 +1,108 @@
+// The server that stands in for those that the user's files name. See images/node/src/responder.
+
+import type { LabNode, Page, StandIn } from '../../core/model/node.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import { mergeNodeConfigs, type NodeConfig, renderLines } from '../base/node-config.ts';
+import type { ServerDefinition } from './app.ts';
+
+export const RESPONDER = 'responder';
+
+/** RFC 5321, section 4.2. */
+export const SMTP_GREETING = '220 lvslab ESMTP\r\n';
+
+/** Long enough for a client's request to pass a proxy, and shorter than the timeout of most health checks. */
+export const GREETING_DELAY_MS = 200;
+
+/** Serves the stand-ins of a node that have no program of their own, and the ports of the servers that it replaces. */
+export const responderServer: ServerDefinition = {
+  transports: ['tcp'],
+  portLimits: [],
+  buildConfig(node, ports) {
+    const shared = (node.standIns ?? []).filter(({ program }) => !program);
+    const replaced = ports.map(({ port, portKind }): StandIn => {
+      if (portKind !== 'smtp') return { port };
+      const isShared = ports.some((other) => other.port === port && other.portKind !== 'smtp');
+      return { port, greeting: SMTP_GREETING, greetingDelayMs: isShared ? GREETING_DELAY_MS : 0 };
+    });
+    return buildProcess(node, node.responder ?? RESPONDER, [...shared, ...replaced], []);
+  },
+};
+
+/** Configures the stand-ins that have a program of their own. Those that start last wait for the programs in `after`. */
+export function buildSeparateResponders(node: LabNode, after: readonly string[]): NodeConfig {
+  const groups = [...groupBy(node.standIns ?? [], ({ program }) => program)];
+  return mergeNodeConfigs(
+    groups.map(([name, own]) => (name ? buildProcess(node, name, own, own[0].startsLast ? after : []) : {})),
+  );
+}
+
+function buildProcess(node: LabNode, name: string, standIns: readonly StandIn[], after: readonly string[]) {
+  if (!standIns[0]) return {};
+  const { pages = [], pageTexts = [] } = node;
+  const path = `/lab/responder/${name}`;
+  const rules = [
+    ...pages.map(buildPageRule),
+    ...pageTexts.map((text) => ['text', '', '', toBytes(text)]),
+    ...standIns.flatMap(listStandInRules),
+  ];
+  const isCovered = ({ port, address }: StandIn) => address && standIns.some((s) => s.port === port && !s.address);
+  const listeners = standIns
+    .filter((standIn) => !isCovered(standIn))
+    .map(({ port, address, socket }) => socket ?? `${port}${address ? `@${address}` : ''}`);
+  return {
+    capabilities: ['NET_BIND_SERVICE'],
+    files: {
+      [path]: renderLines([...new Set(rules.map((fields) => fields.map(encodeField).join('\t')))]),
+      ...buildPageFiles(node),
+    },
+    programs: {
+      [name]: {
+        command: [RESPONDER, '-r', path, node.name, ...new Set(listeners)],
+        ready: [...new Set(standIns.map(({ port, socket }) => socket ?? `tcp:${port}`))],
+        after,
+      },
+    },
+  } satisfies Partial<NodeConfig>;
+}
+
+/** Returns the files of the pages that have their content in one. */
+export function buildPageFiles({ pages = [] }: LabNode): NodeConfig['files'] {
+  const files = pages.flatMap(({ content }, i) =>
+    typeof content === 'string' ? [] : [[`/lab/www/${i}`, { ...content, mode: 0o644 }]],
+  );
+  return Object.fromEntries(files);
+}
+
+/** For the format of rules, see images/node/src/responder/rules.h. */
+type Rule = readonly (string | number)[];
+
+function buildPageRule({ path, status, content, address = '', port, host = '', headers }: Page, index: number): Rule {
+  const isText = typeof content === 'string';
+  const isRedirect = status >= 300 && status < 400;
+  const location = isText && /^[!-~]+$/.test(content) ? content : '/json';
+  const lines = Object.entries({ ...(isRedirect && { location }), ...headers }).map(
+    ([name, value]) => `${name}: ${value}\r\n`,
+  );
+  const texts = [host, path, `${status}`, lines.join(''), isText ? content : `/lab/www/${index}`];
+  return [isText ? 'page' : 'file', address, port ?? '', ...texts.map(toBytes)];
+}
+
+function listStandInRules(standIn: StandIn): readonly Rule[] {
+  const { greeting, greetingDelayMs = GREETING_DELAY_MS, dialogue = [], mailbox, certificateName } = standIn;
+  const scope = [standIn.socket ?? standIn.address ?? '', standIn.port ?? ''];
+  return [
+    ...(greeting ? [['greeting', ...scope, greeting, greetingDelayMs]] : []),
+    ...dialogue.map(({ request, response, isLast }) => ['reply', ...scope, request, response, isLast ? 'close' : '']),
+    ...(certificateName ? [['name', ...scope, certificateName]] : []),
+    ...(mailbox ? [['mailbox', ...scope, mailbox]] : []),
+  ];
+}
+
+/** Returns a string with one character for each byte of a text in UTF-8. */
+export function toBytes(text: string): string {
+  return Buffer.from(text).toString('latin1');
+}
+
+function encodeField(field: string | number): string {
+  return `${field}`.replace(/[^ -$&-~]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
+}
