@@ -176,7 +176,7 @@ export function describeSupply(supply: Supply): string {
       return `the page with "${supply.text}", by the lab's page with that text`;
     case 'file':
       if (supply.linkTo) return `${supply.path}, by a link to ${supply.linkTo}`;
-      return `${supply.path}, by a file with ${supply.text.trim() === '' ? 'no content' : `"${supply.text.trim()}"`}`;
+      return `${supply.path}, by a file with "${supply.text.trim()}"`;
     case 'certificate':
       return `${supply.path}, by a test certificate and its key`;
     case 'folder':

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { PACKAGE_ROOT } from '../core/util/folders.ts';
+import { getStateFolder, PACKAGE_ROOT } from '../core/util/folders.ts';
 import { attempt, isFile } from '../core/util/safe-read.ts';
 
 /** The catalogue that comes with lvslab. */
@@ -19,4 +19,9 @@ export function listLabNames(): readonly string[] {
 /** Lists the names of the subfolders that have a lab.yaml. */
 export function listLabsInFolder(folder: string): string[] {
   return (attempt(() => readdirSync(folder)) ?? []).filter((name) => isFile(join(folder, name, 'lab.yaml'))).sort();
+}
+
+/** Returns the folder for the labs that commands import on the fly, and for the records of what each import was given. */
+export function getImportFolder(): string {
+  return join(getStateFolder(), 'imports');
 }

@@ -6,12 +6,11 @@ import { usageError } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
 import { didYouMean } from '../core/text/suggest.ts';
-import { getStateFolder } from '../core/util/folders.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
 import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
 import { deriveLab } from './derive/derive.ts';
-import { BUNDLED_LABS_FOLDER, getLabFolders, listLabNames } from './discovery.ts';
+import { BUNDLED_LABS_FOLDER, getImportFolder, getLabFolders, listLabNames } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
 import { resolveLab } from './resolve/lab.ts';
 import type { LabOverrides, ReferencedFileReader } from './resolve/resolver.ts';
@@ -148,7 +147,7 @@ function locateInputFile(
 
 function getImportRecord(labFile: string): string {
   const digest = createHash('sha256').update(realpathSync(labFile)).digest('hex');
-  return join(getStateFolder(), 'imports', digest.slice(0, 32));
+  return join(getImportFolder(), digest.slice(0, 32));
 }
 
 function listImportedFiles(labFile: string): readonly string[] {

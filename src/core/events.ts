@@ -97,6 +97,8 @@ export interface CheckResult {
   readonly frames?: readonly FrameRef[];
   /** The check is inconclusive because a node stalled or the machine was too busy. A re-run may reach a verdict. */
   readonly stalled?: true;
+  /** The check is inconclusive because its failure may be due to this guess or stand-in. */
+  readonly doubt?: string;
 }
 
 /** A frame in a report's captures. */

@@ -3,11 +3,12 @@ import { frr } from './frr/index.ts';
 import { haproxy } from './haproxy/index.ts';
 import { ipvs } from './ipvs/index.ts';
 import { keepalived } from './keepalived/index.ts';
+import { netfilter } from './netfilter/index.ts';
 import { nginx } from './nginx/index.ts';
 import type { BuildName, Program, ProgramBuilds, RoutingProgram } from './program.ts';
 
 /** Every program whose files lvslab reads. */
-const PROGRAMS: readonly Program[] = [keepalived, haproxy, nginx, ipvs, frr];
+const PROGRAMS: readonly Program[] = [keepalived, haproxy, nginx, ipvs, netfilter, frr];
 
 /** Returns the program that a configuration is for, or undefined if none recognizes it. */
 export function detectProgram(text: string): Program | undefined {

@@ -80,4 +80,9 @@ export interface RoutingProgram extends ProgramBase {
   configure(lab: Lab, node: LabNode, file: UserFile): Partial<NodeConfig>;
 }
 
-export type Program = DirectorProgram | ProxyProgram | RoutingProgram;
+/** A packet filter, whose rules any node can load. */
+export interface FirewallProgram extends ProgramBase {
+  readonly role: 'firewall';
+}
+
+export type Program = DirectorProgram | ProxyProgram | RoutingProgram | FirewallProgram;

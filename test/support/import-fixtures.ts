@@ -72,7 +72,7 @@ export function tryImportFixture(
   const loaded = readLabFile(join(folder, 'lab.yaml'));
   if (!loaded.ok) return stripFolder(loaded.error.map(formatDiagnostic).join('\n'));
   const { lab, remarks } = loaded.value;
-  const described = describeInputRoles(loaded.value, paths);
+  const described = describeInputRoles(loaded.value, imported.value.files);
   const roles = (described.ok ? described.value : described.error.map(formatDiagnostic)).map(stripFolder);
   const { assumed = [], replaced = [], untested = [] } = lab.caveats ?? {};
   const known = [...remarks, ...replaced, ...untested];

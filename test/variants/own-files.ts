@@ -63,6 +63,33 @@ const SCRIPT_CASES: readonly Case[] = [
     stdout: 'fails without /run/healthy\n',
   },
   {
+    title: 'a script gets a file with content',
+    live: true,
+    files: trackScript('[ -s /run/healthy ]'),
+    code: 0,
+    stdout: 'fails without /run/healthy\n',
+  },
+  {
+    title: 'the failure of a stand-in that cannot tell the servers apart is inconclusive',
+    live: true,
+    files: {
+      'a.conf': renderVirtualServer().replaceAll(
+        /(real_server \S+ 80 \{)[^}]*/g,
+        '$1\n    MISC_CHECK {\n      misc_path /opt/gone.sh\n      misc_timeout 2\n    ',
+      ),
+    },
+    steps: 'rs1 is killed',
+    code: 3,
+    stdout: "due to lvslab's stand-in for /opt/gone.sh",
+  },
+  {
+    title: 'a director loads its firewall rules',
+    live: true,
+    files: { 'a.conf': renderVirtualServer(), 'rules.v4': '*filter\n-A INPUT -p tcp --dport 80 -j REJECT\nCOMMIT\n' },
+    code: 1,
+    stdout: /iptables rule "-A INPUT .* drops packets/,
+  },
+  {
     title: 'a script works if it looks for a command line that is not there',
     live: true,
     files: renderTrackingPair('/usr/bin/pgrep -f varnishd'),
@@ -73,6 +100,7 @@ const SCRIPT_CASES: readonly Case[] = [
     [
       ['ignores a process', 'pidof varnishd && test -n $(pidof hitch)', 'looks for hitch, but still succeeds without'],
       ['accepts either unit', 'systemctl is-active -q varnishd hitch', 'but still succeeds without'],
+      ['has a syntax error', 'if pidof varnishd; then exit 0', 'its interpreter rejects it'],
       ['is inverted', '! nc -z 127.0.0.1 9000', 'fails once that exists'],
       ['finds its own grep', 'ps -ef | grep varnishd', 'succeeds with and without varnishd'],
     ] as const

@@ -46,6 +46,7 @@ export function getKernelRequirements(lab: Lab, node: LabNode): readonly KernelR
   if (node.serve.some(({ protocol }) => protocol === 'sctp')) add('sctp', 'it serves a port over SCTP');
   const twosService = lab.services.find((s) => s.scheduler === 'twos');
   if (twosService && node.kind === 'director') add('twos', `service ${twosService.name} uses it`);
+  if (node.hasFirewall) add('netfilter', 'it loads firewall rules');
   for (const need of node.needs) add(need, 'the lab file requires it');
   for (const need of OPTIONAL_KERNEL_FEATURES) {
     const keyword = KEEPALIVED_KEYWORDS[need] && findCustomStatement(node, KEEPALIVED_KEYWORDS[need]);

@@ -5,6 +5,7 @@ import type { Dependency, FileFinding, Supply, UserScript } from '../../core/mod
 import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
+import type { Ruleset } from '../../programs/netfilter/read.ts';
 import type { Cluster } from '../import/cluster.ts';
 import type { LabSource } from '../source.ts';
 
@@ -58,6 +59,9 @@ export interface ScriptPlan {
   readonly standIns: readonly string[];
 }
 
+/** Firewall rules, and the user's file that has them. */
+export type Firewall = Ruleset & { readonly file: string };
+
 /** What the entries, stand-ins and steps of a lab are derived from. */
 export interface DeriveContext {
   readonly cluster: Cluster;
@@ -72,6 +76,8 @@ export interface DeriveContext {
   readonly notes: ImportNotes;
   /** By director. Filled in while the nodes are resolved. */
   readonly plans: Map<string, ScriptPlan>;
+  /** By node. */
+  readonly firewalls: ReadonlyMap<string, readonly Firewall[]>;
   /** The absolute paths of the lab file's `inputs`. */
   readonly inputs: readonly string[];
   /** Opens the folder of one of the user's files. */

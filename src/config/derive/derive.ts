@@ -1,6 +1,6 @@
 // Completes a lab file from its directors' files. The result passes through the same resolver as a lab that is written by hand.
 
-import { basename } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
 import { describeSupply, extendNode, withSupplies } from '../../cluster/stand-ins.ts';
 import type { Diagnostic } from '../../core/errors/diagnostic.ts';
@@ -33,6 +33,8 @@ import { includesAddress, type VirtualServerConfig } from '../../programs/keepal
 import { preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
 import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
+import { readRulesets } from '../../programs/netfilter/read.ts';
+import { getImportFolder } from '../discovery.ts';
 import {
   buildCluster,
   type Cluster,
@@ -60,6 +62,7 @@ import {
   type ScriptPlan,
   toEntries,
 } from './context.ts';
+import { findFirewallDoubts, findUnloadableRules, withFirewall } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import {
   deriveDirectorKeys,
@@ -71,7 +74,7 @@ import {
 } from './nodes.ts';
 import { deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
-import { getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
+import { findStandInDoubts, getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
 import { deriveInstances, findLoneInstances } from './vrrp.ts';
 
@@ -102,6 +105,7 @@ function derivesFromFiles(file: unknown): file is Entry {
   return (
     file['from_files'] === true ||
     hasOtherFiles ||
+    toEntries(file['nodes']).some(([, node]) => node['firewall']) ||
     (!isDescribed && directors.length > 0 && directors.every((node) => node['keepalived']))
   );
 }
@@ -116,7 +120,7 @@ function previewTopology(source: LabSource, { lab, segments, nodes, driver, inpu
 
 function toMachineFacts(name: string, links: readonly Link[]): MachineFacts {
   const addresses = links.flatMap((link) => listLinkSubnets(link).map((subnet) => ({ ...subnet, dev: link.name })));
-  return { name, addresses, routes: [], onLink: [], marks: [] };
+  return { name, addresses, routes: [], onLink: [], marks: [], firewall: [] };
 }
 
 /** Leaves out the files of other programs, which a wildcard must not include. */
@@ -198,8 +202,20 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
   const facts = nodes.map(({ name, interfaces, devices }) =>
     toMachineFacts(name, [...interfaces.filter(({ segment }) => !isGuessedLink(source, name, segment)), ...devices]),
   );
+  const readFirewall = (name: string) =>
+    [raw.nodes[name]?.firewall ?? raw.nodes[raw.nodes[name]?.backup_of ?? '']?.firewall ?? []]
+      .flat()
+      .flatMap((file) => {
+        const path = access.locate(file);
+        const rulesets = path.ok ? readRulesets(tryReadConfigText(path.value, access) ?? '') : [];
+        const problem = path.ok ? 'has no firewall rules' : path.error;
+        if (!rulesets[0])
+          errors.push(source.createDiagnostic(['nodes', name, 'firewall'], `the file "${file}" ${problem}`));
+        return path.ok ? rulesets.map((rules) => ({ ...rules, file: path.value })) : [];
+      });
+  const firewalls = new Map(nodes.map(({ name }) => [name, readFirewall(name)]));
   const hasErrors = errors.length + notes.diagnostics.count > 0;
-  return { errors, inputs, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes) };
+  return { errors, inputs, firewalls, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes) };
 }
 
 /** Returns a node for each server that the files name and the lab file does not, if it is on a segment of the lab. */
@@ -283,7 +299,7 @@ export function deriveLab(
   const declared = previewTopology(source, original, overrides);
   if (!declared) return undefined;
   const notes = new ImportNotes();
-  const { cluster, inputs, errors } = readDirectors(source, declared, access, notes);
+  const { cluster, inputs, firewalls, errors } = readDirectors(source, declared, access, notes);
   if (!cluster) return fail([...errors, ...notes.listErrors()]);
   const file: Entry = {
     ...original,
@@ -298,6 +314,7 @@ export function deriveLab(
     notes,
     plans: new Map(),
     inputs,
+    firewalls,
     openFolder: (path) => new ConfigFolder(path, { allowOutside: access.allowOutside, inputs }),
   };
   const balanced = [...deriveVirtualServices(context), ...deriveSnatRules(context)];
@@ -320,7 +337,7 @@ export function deriveLab(
     const services = listTestedServices(current, context);
     const completed = source.withValue(buildLabFile(file, current, context));
     const errors = new LabErrors(completed, current.filter(({ isDeclared }) => !isDeclared).map(getEntryKey));
-    const completeNode = (node: LabNode) => supplyNode(node, services, probePorts, context);
+    const completeNode = (node: LabNode) => withFirewall(supplyNode(node, services, probePorts, context), context);
     const result = resolveLab(completed, readAny, { ...overrides, completeNode }, errors);
     // What keepalived accepts but the model does not is not the user's error. It cannot be tested.
     const vetted = current.map((e) => ({ ...e, obstacle: e.obstacle ?? errors.rejections.get(getEntryKey(e)) }));
@@ -461,6 +478,7 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     })),
     ...collect('findings'),
     ...findLoneInstances(context),
+    ...findUnloadableRules(context),
     ...untestable,
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
@@ -510,9 +528,11 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
         ...local.dependencies,
         ...listBfdDependencies(lab, context),
       ]);
+  // The user has never seen a lab file that was imported on the fly.
+  const isGenerated = resolve(source.file).startsWith(getImportFolder());
   const guesses = source.lines.flatMap((line, i) => {
     const [, text] = /# guess: (.*)/.exec(line) ?? [];
-    return text === undefined ? [] : `${basename(source.file)}:${i + 1} ${text}`;
+    return text === undefined ? [] : `${isGenerated ? '' : `${basename(source.file)}:${i + 1} `}${text}`;
   });
   // Each director's file would repeat what is true of all.
   const warnings = uniqueBy(notes.getWarnings(), ({ text }) => text);
@@ -524,10 +544,12 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
       : texts;
   };
   const acceptedTexts = accepted.flatMap((subject) =>
-    /^(script|instance|snat|backend) /.test(subject) ? `${subject}: the lab file lists it as untested` : [],
+    /^firewall$|^(script|instance|snat|backend) /.test(subject) ? `${subject}: the lab file lists it as untested` : [],
   );
+  const doubts = [...findFirewallDoubts(tested, context), ...findStandInDoubts(tested, context)];
   return {
     ...tested,
+    ...(doubts[0] && { doubts }),
     caveats: {
       assumed: listCaveats('assumed', guesses),
       replaced: listCaveats('replaced'),

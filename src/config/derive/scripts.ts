@@ -1,14 +1,23 @@
 // The programs that keepalived runs. A supplied one runs as written, and only a missing one gets a stand-in.
 
 import { basename, dirname, posix } from 'node:path';
-import { canSupplyProgram, extendNode, LOGGING_SCRIPT, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import {
+  canSupplyProgram,
+  extendNode,
+  LOGGING_SCRIPT,
+  NOTIFICATION_LOG,
+  SAFE_NAME,
+  SAFE_PATH,
+} from '../../cluster/stand-ins.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
-import type { FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import type { Doubt, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { type ConfigFolder, toUserFile } from '../../programs/common/config-folder.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import type { ProxyConfig } from '../../programs/common/proxy-config.ts';
-import { stripLaunchers } from '../../programs/common/statements.ts';
+import { getScriptPath, stripLaunchers } from '../../programs/common/statements.ts';
 import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import type {
   RealServerConfig,
@@ -161,19 +170,56 @@ function getFlagFile({ name }: TrackerConfig): string {
   return `/run/failing-${name.replaceAll(/\W/g, '_')}`;
 }
 
-/** Writes a stand-in for a missing program. Several trackers or health checks may run it, each with its own arguments. */
+/** Splits a text as the stand-in does. Quotes are dropped, so that it does not matter how keepalived treats them. */
+function listWords(text: string): readonly string[] {
+  return text.replaceAll(/["'\\]/g, '').match(/[\w.:-]+/g) ?? [];
+}
+
+const WORDS_COMMAND = String.raw`words=" $(printf %s "$*" | tr -d '"\047\134' | tr -c 'A-Za-z0-9_.:-' ' ') "
+has() { for word; do case $words in *" $word "*) ;; *) return 1 ;; esac; done; }
+`;
+
+/** Returns the command with which a stand-in answers a call. */
+function renderTest({ tracker, server }: Call, proxy: ProxyConfig | undefined): string {
+  if (tracker) return `[ ! -e ${getFlagFile(tracker)} ]${proxy ? ` && pidof -q ${proxy.program}` : ''}`;
+  if (!server) return `echo "$0 $*" >> ${NOTIFICATION_LOG}`;
+  const { address, port, protocol } = server;
+  return protocol === 'tcp' ? `nc -z -w 1 ${address.text} ${port}` : `ping -q -c 1 -W 1 ${address.text} > /dev/null`;
+}
+
+/**
+ * Writes a stand-in for a missing program. If several trackers or health checks run it, it recognizes each by the words
+ * that not all of them have. It passes a call that could be for more than one server.
+ */
 function renderStandIn(calls: readonly Call[], proxy: ProxyConfig | undefined): string {
   if (calls.every(({ role }) => role === 'notify')) return LOGGING_SCRIPT;
-  const lines = calls.flatMap(({ command, tracker, server }) => {
-    const args = splitCommand(stripLaunchers(command)).slice(1).join(' ');
-    const { address, port, protocol } = server ?? {};
-    const reach =
-      address &&
-      (protocol === 'tcp' ? `nc -z -w 1 ${address.text} ${port}` : `ping -q -c 1 -W 1 ${address.text} > /dev/null`);
-    const test = tracker ? `[ ! -e ${getFlagFile(tracker)} ]${proxy ? ` && pidof -q ${proxy.program}` : ''}` : reach;
-    return test ? `[ "$*" != '${args.replaceAll("'", String.raw`'\''`)}' ] || { ${test}; } || exit 1\n` : [];
+  const all = calls.map((call) => ({
+    call,
+    words: listWords(splitCommand(stripLaunchers(call.command)).slice(1).join(' ')),
+  }));
+  const isCommon = (word: string) => all.every(({ words }) => words.includes(word));
+  const groups = groupBy(all, ({ words }) => [...new Set(words.filter((word) => !isCommon(word)))].sort().join(' '));
+  const lines = [...groups]
+    .sort(([a], [b]) => b.length - a.length)
+    .map(([words, group]) => {
+      const isAmbiguous = new Set(group.flatMap(({ call }) => call.server?.address.text ?? [])).size > 1;
+      const test = isAmbiguous ? 'true' : [...new Set(group.map(({ call }) => renderTest(call, proxy)))].join(' && ');
+      return words ? `if has ${words}; then ${test}; exit; fi\n` : `${test}\n`;
+    });
+  return `#!/bin/sh\n${groups.size > 1 ? WORDS_COMMAND : ''}${lines.join('')}`;
+}
+
+/** A health check that fails to notice a change says nothing about the user's script if a stand-in runs in its place. */
+export function findStandInDoubts({ services }: Lab, { cluster, plans }: DeriveContext): readonly Doubt[] {
+  const standIns = [...plans.values()].flatMap((plan) => plan.standIns);
+  return cluster.services.flatMap(({ vip, port, realServers }) => {
+    const paths = realServers.flatMap(({ checkers }) =>
+      checkers.map(({ kind, target }) => (kind === 'misc' ? getScriptPath(target) : '')),
+    );
+    const path = paths.find((one) => standIns.includes(getStandInPath(one) ?? ''));
+    const affected = path ? services.filter((s) => s.vip === vip.text && (s.port === port || port === 0)) : [];
+    return affected.map(({ name }) => ({ service: name, text: `lvslab's stand-in for ${path}; give that script too` }));
   });
-  return `#!/bin/sh\n${lines.join('')}`;
 }
 
 /** Plans the programs of a director's keepalived.conf, and reports each stand-in. */

@@ -229,6 +229,8 @@ export interface DirectorSource {
   /** Its keepalived.conf with the included files, if it has one. */
   readonly conf?: PreprocessedConfig | undefined;
   readonly proxy?: ProxyConfig | undefined;
+  /** The given files with its firewall rules. */
+  readonly firewall?: readonly string[];
   /** The name in `@` conditionals, if it cannot be the node's name. */
   readonly configId?: string | undefined;
   /** The `NAME=VALUE` pairs that its configuration uses. */

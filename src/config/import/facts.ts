@@ -14,6 +14,7 @@ import { attempt } from '../../core/util/safe-read.ts';
 import { describeImportLimit, IMPORT_LIMITS, readConfigFile } from '../../programs/common/files.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
 import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
+import { readRulesets } from '../../programs/netfilter/read.ts';
 
 /** A machine's addresses, routes and firewall marks. */
 export interface MachineFacts {
@@ -23,6 +24,8 @@ export interface MachineFacts {
   /** The destinations of routes without a gateway. */
   readonly onLink: readonly Subnet[];
   readonly marks: readonly FirewallMark[];
+  /** The files that have its firewall rules. */
+  readonly firewall: readonly string[];
 }
 
 /** File name parts that describe the content rather than the machine. */
@@ -43,14 +46,15 @@ export function readMachineFacts(folder: string, notes: ImportNotes): readonly M
     }
     const text = result.value.bytes.toString();
     notes.inputs.set(file, text);
-    const facts = machines.get(machine) ?? { addresses: [], routes: [], onLink: [], marks: [] };
+    const facts = machines.get(machine) ?? { addresses: [], routes: [], onLink: [], marks: [], firewall: [] };
     machines.set(machine, facts);
     const marks = parseFirewallMarks(text, (line, reason) => notes.warn({ file, line }, reason));
     const { addresses, routes, onLink } = parseIpText(/^\s*\[/.test(text) ? convertIpJson(text) : text);
-    if (marks.length + addresses.length + routes.length === 0)
+    if (readRulesets(text)[0]) facts.firewall.push(file);
+    else if (marks.length + addresses.length + routes.length === 0)
       notes.warn(
         { file, line: 1 },
-        'this file contains no addresses, gateway routes or destination-based firewall marks (expected the output of ip addr, ip route, iptables-save or nft list ruleset)',
+        'this file contains no addresses, gateway routes or firewall rules (expected the output of ip addr, ip route, iptables-save or nft list ruleset)',
       );
     facts.marks.push(...marks);
     facts.addresses.push(...addresses.filter((f) => !facts.addresses.some((o) => o.address.text === f.address.text)));
@@ -89,8 +93,8 @@ function getMachineName(name: string): string {
 type MutableFacts = { [K in Exclude<keyof MachineFacts, 'name'>]: MachineFacts[K][number][] };
 
 /** Reads `ip addr`, `ip -o addr`, `ip -br addr` and `ip route` (ip-address(8), ip-route(8)). */
-function parseIpText(text: string): Omit<MutableFacts, 'marks'> {
-  const facts: Omit<MutableFacts, 'marks'> = { addresses: [], routes: [], onLink: [] };
+function parseIpText(text: string): Omit<MutableFacts, 'marks' | 'firewall'> {
+  const facts: Omit<MutableFacts, 'marks' | 'firewall'> = { addresses: [], routes: [], onLink: [] };
   let currentDevice = '';
   for (const line of text.split('\n')) {
     currentDevice = /^\d+: ([^\s:@]+)(?:@\S+)?:?\s/.exec(line)?.[1] ?? currentDevice;
@@ -122,7 +126,7 @@ function convertIpJson(text: string): string {
  * Parses the rules that mark packets by destination address (MARK in iptables-extensions(8), `meta mark set` in
  * nft(8)). Calls `warn` for ports that are skipped.
  */
-function parseFirewallMarks(text: string, warn: (line: number, reason: string) => void): FirewallMark[] {
+export function parseFirewallMarks(text: string, warn: (line: number, reason: string) => void): FirewallMark[] {
   return text.split('\n').flatMap((line, i): FirewallMark[] => {
     if (PARTIAL_MATCH.test(line.replace(/ -m comment --comment ("[^"]*"|\S+)/, ''))) return [];
     const rule = / -j MARK /.test(line) ? parseIptablesRule(line) : parseNftRule(line);

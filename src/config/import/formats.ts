@@ -24,7 +24,7 @@ export function describeForeignFormat(text: string): string | undefined {
 export function describeUnusedFile(text: string): string {
   const program = detectProgram(text);
   const reason = program
-    ? `it is for ${program.title ?? program.name}, but no director runs or includes it`
+    ? `it is for ${program.title ?? program.name}, but no node of the lab runs or includes it`
     : 'it is not the configuration of a program that lvslab knows, and no other file refers to it';
   return describeForeignFormat(text) ?? `this file has no role: ${reason}; leave it out, or see \`lab docs import\``;
 }

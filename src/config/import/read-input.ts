@@ -26,6 +26,7 @@ import { createEmptyConfig, type HostContext, readDirectorConfig } from '../../p
 import { toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
 import { type FirewallMark, markAnyAddress, toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
+import { readRulesets } from '../../programs/netfilter/read.ts';
 import type { Program } from '../../programs/program.ts';
 import {
   buildCluster,
@@ -39,7 +40,7 @@ import {
   readProxy,
 } from './cluster.ts';
 import { derivePeerConfigs } from './derive-peers.ts';
-import { type MachineFacts, readMachineFacts } from './facts.ts';
+import { type MachineFacts, parseFirewallMarks, readMachineFacts } from './facts.ts';
 import { describeForeignFormat, describeUnusedFile, detectProxyProgram } from './formats.ts';
 import { guessSubnet } from './subnets.ts';
 
@@ -156,10 +157,13 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const own = selectFiles('director');
   const machines = request.facts === undefined ? [] : readMachineFacts(request.facts, notes);
   // Directors in a cluster usually have the same rules.
-  const allMarks = machines.flatMap((machine) => machine.marks);
+  const firewalls = selectFiles('firewall').files;
+  const readMarks = (file: string) =>
+    parseFirewallMarks(tryReadConfigText(file, request) ?? '', (line, text) => notes.warn({ file, line }, text));
+  const allMarks = [...machines.flatMap((machine) => machine.marks), ...firewalls.flatMap(readMarks)];
   const distinctMarks = uniqueBy(allMarks, (m) => `${m.mark} ${m.protocol} ${m.vip.text} ${m.port}`);
   // A rule that is missing from the facts may be the user's bug, so the lab must not supply it.
-  const marks = request.facts === undefined ? assumeFirewallMarks(own) : distinctMarks;
+  const marks = request.facts === undefined && !firewalls[0] ? assumeFirewallMarks(own) : distinctMarks;
   const sources = readSources(own, marks, notes);
   reportSplitDirector(sources, notes);
   const given = addProxies(selectDirectors(sources, notes), selectFiles('proxy'), notes);
@@ -170,9 +174,24 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const [first, second] = given;
   const texts = first && !second ? derivePeerConfigs(first.config, machines) : [];
   const peers = first ? texts.map((text) => readPeer(first, text, { host: undefined, marks })) : [];
-  const cluster = buildCluster([...given, ...peers], machines, notes);
+  const cluster = buildCluster([...addFirewalls(given, firewalls, request), ...peers], machines, notes);
   reportBrokenDirectRouting(cluster, notes);
   return notes.diagnostics.count > 0 ? undefined : cluster;
+}
+
+/** Gives each director the closest files of firewall rules, and the iptables commands in its script of ipvsadm commands. */
+function addFirewalls(sources: readonly DirectorSource[], files: readonly string[], request: ImportRequest) {
+  const getDistance = (file: string, { config }: DirectorSource) =>
+    relative(dirname(config.file), file).split('../').length;
+  return sources.map((source): DirectorSource => {
+    const { conf, config } = source;
+    const near = files.filter((file) =>
+      sources.every((other) => getDistance(file, source) <= getDistance(file, other)),
+    );
+    const hasOwn =
+      !conf && !config.script && config.services[0] && readRulesets(tryReadConfigText(config.file, request) ?? '')[0];
+    return { ...source, firewall: hasOwn ? [config.file, ...near] : near };
+  });
 }
 
 /** Rejects the file of a second keepalived process that only balances, which would otherwise become a director without the VIP. */

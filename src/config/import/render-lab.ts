@@ -81,7 +81,8 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
   );
   const marked = cluster.services.flatMap(({ name, vip, port, protocol, mark }) => {
     const guess = `a firewall rule marks the packets of ${describeVirtualServer({ vip, port, protocol })}; give the real rules with --facts`;
-    const guesses = request.facts === undefined ? [guess] : [];
+    const hasRules = request.facts !== undefined || cluster.directors.some(({ firewall }) => firewall?.[0]);
+    const guesses = hasRules ? [] : [guess];
     return mark === undefined ? [] : renderEntry(name, { vip: vip.text, port, protocol, mark }, guesses);
   });
   const source = request.files.map((file) => basename(file)).join(', ');
@@ -216,6 +217,10 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     ...renderEntry('backup_of', original, [
       `${name} is a backup with the same files as ${original}, apart from its addresses and a lower priority`,
     ]),
+    ...renderEntry(
+      'firewall',
+      referToAll([...(director.firewall ?? []), ...(director.machine?.firewall ?? [])], context),
+    ),
     ...renderEntry('config_id', director.configId),
     ...renderEntry('environment', toMapping(variables)),
     ...links,
@@ -226,6 +231,14 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   ]);
 }
 
+function referToAll(files: readonly string[], { refer }: ImportContext) {
+  return files[0] && unwrapSingle(files.map(refer));
+}
+
+function findMachine({ assignments }: InferredServer, { machines }: Cluster) {
+  return machines.find(({ addresses }) => addresses.some(({ address }) => includesAddress(assignments, address)));
+}
+
 function renderServer(server: InferredServer, context: ImportContext): readonly string[] {
   const { routes, guesses } = inferReturnRoutes(server, context);
   const hostnames = server.assignments.flatMap(({ address }) => context.topology.hostnames.get(address.text) ?? []);
@@ -234,6 +247,7 @@ function renderServer(server: InferredServer, context: ImportContext): readonly 
     ...buildInterfaces(server.assignments),
     routes: toMapping(routes),
     hostnames: hostnames[0] && hostnames,
+    firewall: referToAll(findMachine(server, context)?.firewall ?? [], context),
   };
   return renderEntry(server.name, node, [...guesses, ...hostnames.map((host) => `${host} is next to the directors`)]);
 }
@@ -292,8 +306,8 @@ function listDirectorRoutes({ name, machine, config }: ImportedDirector, topolog
 
 /** Chooses a server's default routes from the machine facts, or else from the forwarding modes of its services. */
 function inferReturnRoutes(server: InferredServer, context: ImportContext) {
-  const { directors, machines, topology, services, sharedInstances, vips } = context;
-  const machine = machines.find((m) => m.addresses.some((a) => includesAddress(server.assignments, a.address)));
+  const { directors, topology, services, sharedInstances, vips } = context;
+  const machine = findMachine(server, context);
   const masters = sharedInstances.flatMap((s) => findHighestPriorityMember(s)?.director ?? []);
   const directorAddresses = [...masters, ...topology.directors.keys()].flatMap((d) => topology.directors.get(d) ?? []);
   const usedModes = MODES.filter((m) => server.modes.has(m));
@@ -364,6 +378,8 @@ export interface ImportResult {
   readonly yaml: string;
   /** The paths of the files that the lab is derived from. */
   readonly inputs: readonly string[];
+  /** The files that must have a role in the lab: those that were given, and the facts with firewall rules. */
+  readonly files: readonly string[];
   readonly warnings: readonly ImportWarning[];
 }
 
@@ -376,5 +392,6 @@ export function importLab(request: ImportRequest): Result<ImportResult, readonly
   if (violation)
     notes.addFileError(request.files[0] ?? '', `${violation.message}; import a subset of the configuration`);
   if (yaml === undefined || notes.diagnostics.count > 0) return fail(notes.listErrors());
-  return ok({ yaml, inputs: [...notes.inputs.keys()], warnings: notes.getWarnings() });
+  const files = [...request.files, ...(cluster?.machines ?? []).flatMap(({ firewall }) => firewall)];
+  return ok({ yaml, files, inputs: [...notes.inputs.keys()], warnings: notes.getWarnings() });
 }

@@ -246,6 +246,11 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
   ipvsadm: pathSchema(
     'Your ipvsadm rules, or script of ipvsadm and dpip commands, in place of a keepalived.conf',
   ).optional(),
+  firewall: oneOrMore(
+    pathSchema('A file'),
+    'a path',
+    'The output of iptables-save, ip6tables-save, `nft list ruleset` or `ipset save`. The node loads these rules when it starts. Implies `from_files`',
+  ).optional(),
   haproxy: oneOrMore(
     pathSchema('A file'),
     'a path',

@@ -4,7 +4,7 @@ import type { BgpDomain, OspfDomain, StaticDomain } from './routing-protocols.ts
 import type { BlackBoxService, IpvsTimeouts, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
 import type { Step } from './step.ts';
-import type { Caveats, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
+import type { Caveats, Doubt, FileFinding, ProxyTimers, ScriptObservation, UserScript } from './user-files.ts';
 import type { VrrpInstance } from './vrrp.ts';
 
 /**
@@ -48,6 +48,7 @@ export interface Lab {
   /** Set once they have run, and the lab has what they need. */
   readonly scriptObservation?: ScriptObservation;
   readonly findings?: readonly FileFinding[];
+  readonly doubts?: readonly Doubt[];
   readonly proxyTimers?: ProxyTimers;
   /** Set if a warning about a statement without effect fails the test. */
   readonly isStrict?: true;

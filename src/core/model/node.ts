@@ -60,6 +60,8 @@ export interface LabNode {
   readonly pageTexts?: readonly string[];
   /** Shell commands that create what the user's files refer to. They run at every start, before the setup script. */
   readonly preparation?: readonly string[];
+  /** Set if the preparation loads the user's firewall rules. */
+  readonly hasFirewall?: true;
   /** A custom setup script. */
   readonly setup?: UserFile;
   /** A custom keepalived.conf. */

@@ -48,6 +48,14 @@ export interface FileFinding {
   readonly isFatal?: true;
 }
 
+/** A guess or a stand-in that may cause a failure, which is then inconclusive. */
+export interface Doubt {
+  /** Completes "this may be due to ...". */
+  readonly text: string;
+  /** Set if it can only affect the health checks of this service. Otherwise it can affect all traffic. */
+  readonly service?: string;
+}
+
 /** What running the user's scripts has shown. */
 export interface ScriptObservation {
   readonly supplies: readonly Supply[];

@@ -137,12 +137,12 @@ export function configureTcSnat(rule: SnatRule): Partial<NodeConfig> {
 
 /**
  * Marks a service's packets on ingress with tc-skbedit(8), which avoids depending on netfilter. If the director is also
- * a real server, packets from other directors stay unmarked so that they are not balanced twice. A custom setup script
+ * a real server, packets from other directors stay unmarked so that they are not balanced twice. A setup script or firewall
  * must do its own marking.
  */
 export function configureFwmark(lab: Lab, service: VirtualService, node: LabNode): Partial<NodeConfig> {
   const { vip, port, protocol, realServers, entry } = service;
-  if (entry?.kind !== 'mark' || node.setup) return {};
+  if (entry?.kind !== 'mark' || node.setup || node.hasFirewall) return {};
   // All filters at one priority must have the same protocol. Full-NAT and SNAT use other priorities.
   const [family, bypassPriority, markPriority] = getAddressFamily(vip) === 4 ? ['ip', 3, 4] : ['ipv6', 13, 14];
   const isRealServer = realServers.some((r) => r.node === node.name);

@@ -27,3 +27,13 @@ export function splitCommand(command: string): readonly string[] {
   if (SOCKET_REDIRECTION.test(command)) return ['sh', '-c', command];
   return (command.match(/'[^']*'|"[^"]*"|\S+/g) ?? []).map((word) => word.replace(/^(["'])(.*)\1$/, '$2'));
 }
+
+/** Returns the command with which a script's interpreter checks its syntax, without the path. Undefined if the lab lacks that interpreter. */
+export function getSyntaxCommand(path: string, script: string): readonly string[] | undefined {
+  const [, name = path.endsWith('.sh') ? 'sh' : ''] = /^#! ?\S*\/(?:env +)?([\w.]+)/.exec(script) ?? [];
+  // /bin/sh is bash on many distributions, and a script may turn extglob on.
+  if (/^(ba|da)?sh$/.test(name)) return ['bash', '-O', 'extglob', '-n'];
+  return name === 'python3'
+    ? [name, '-c', 'import ast, sys; ast.parse(open(sys.argv[1], "rb").read(), sys.argv[1])']
+    : undefined;
+}

@@ -1,5 +1,6 @@
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { CheckResult } from '../../core/events.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import type { Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { explainByStall, getProbedNodes, type TimingFailure } from '../analysis/stalls.ts';
@@ -14,7 +15,7 @@ import {
 import { CaptureGapError, type Recording, type TimeRange } from '../recording/recording.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf } from './check.ts';
 
-type PriorResult = Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'actual' | 'stalled'>;
+type PriorResult = Pick<CheckResult, 'id' | 'subject' | 'verdict' | 'actual' | 'stalled' | 'doubt'>;
 
 /** An evaluation after prerequisites have been applied. */
 export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, PriorResult {
@@ -25,7 +26,12 @@ export interface Outcome extends Omit<Evaluation, 'verdict' | 'explainedBy'>, Pr
 export function describeBlocker(required: readonly Prerequisite[], prior: readonly PriorResult[]): string | undefined {
   for (const { id, subject, mustPass } of required) {
     const latest = prior.findLast((result) => result.id === id && result.subject === subject);
-    if (latest?.verdict === 'failed' || latest?.stalled || (mustPass && latest?.verdict === 'inconclusive'))
+    if (
+      latest?.verdict === 'failed' ||
+      latest?.stalled ||
+      latest?.doubt ||
+      (mustPass && latest?.verdict === 'inconclusive')
+    )
       return `blocked by ${id} ${subject}`;
     if (latest?.verdict === 'blocked') return latest.actual;
   }
@@ -63,6 +69,25 @@ export function evaluateStage(
     }
   }
   return outcomes;
+}
+
+/** The checks that judge the user's files without sending traffic. */
+const FILE_CHECKS = /^(files|script|configuration)\./;
+
+/** Makes a failure inconclusive if a guess or a stand-in may have caused it, or has caused an earlier one in its step. */
+export function applyDoubts(
+  result: CheckResult,
+  { doubts = [] }: Pick<Lab, 'doubts'>,
+  prior: readonly CheckResult[],
+): CheckResult {
+  const { id, subject, step, verdict } = result;
+  if (verdict !== 'failed' || FILE_CHECKS.test(id)) return result;
+  const doubt =
+    doubts.find(({ service }) => service === undefined || (service === subject && id.startsWith('health.')))?.text ??
+    prior.find((earlier) => earlier.step === step && earlier.doubt)?.doubt;
+  return doubt
+    ? { ...result, verdict: 'inconclusive', actual: `${result.actual}; this may be due to ${doubt}`, doubt }
+    : result;
 }
 
 /** Builds the reported result. A failure that a stall explains becomes inconclusive. */

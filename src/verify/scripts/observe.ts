@@ -22,6 +22,7 @@ import type { FileFinding, ScriptObservation, Supply, UserScript } from '../../c
 import { formatList } from '../../core/text/format.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { shellCommand } from '../../core/util/shell.ts';
 import { LabExecutor } from '../../deploy/executor.ts';
 import { faultInjectors } from '../../deploy/faults/injectors.ts';
 import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
@@ -29,6 +30,7 @@ import { bringUp, type DeployOptions, takeDown } from '../../deploy/lifecycle.ts
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
+import { getSyntaxCommand } from '../../programs/keepalived/script-format.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import type { ScriptRun } from './trace.ts';
 import {
@@ -60,6 +62,8 @@ interface ScriptResult {
   readonly script: UserScript;
   readonly run: ScriptRun;
   readonly effects: readonly Effect[];
+  /** What its interpreter says, if it has failed and does not parse. */
+  readonly syntaxError?: string | undefined;
 }
 
 /**
@@ -158,9 +162,29 @@ async function runScripts(rehearsal: Rehearsal, scripts: readonly UserScript[]):
     for (const supply of listWantedSupplies(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew))
       if (isNew(supply)) wanted.push(supply);
     if (!run.succeeded && !wanted[0]) run = await waitForProxy(rehearsal, script, run);
-    results.push({ script, run, effects: [] });
+    results.push({
+      script,
+      run,
+      effects: [],
+      syntaxError: run.exitCode ? await findSyntaxError(rehearsal, script, run) : undefined,
+    });
   }
   return results;
+}
+
+/** Asks the interpreters of the user's files that a run has used whether they parse. */
+async function findSyntaxError({ executor, lab }: Rehearsal, { node }: UserScript, { foundPaths }: ScriptRun) {
+  const { files } = getNode(lab, node);
+  for (const path of foundPaths) {
+    const check = files[path] && getSyntaxCommand(path, readFileText(files[path]));
+    const command = check && shellCommand('! command -v "$1" > /dev/null || "$@" 2>&1 || true', ...check, path);
+    const output = command ? await executor.run(node, command) : '';
+    const error = output
+      .split('\n')
+      .find((line) => /syntax error|unexpected EOF|^(Syntax|Indentation|Tab)Error/.test(line));
+    if (error) return error.includes(path) ? error : `${path}: ${error}`;
+  }
+  return undefined;
 }
 
 /** A proxy that started before its backends uses them only after its health checks have passed. */
@@ -305,6 +329,7 @@ function judgeScripts(
       ...(!run.succeeded && role !== 'notify' && { isFatal: true }),
     });
     const listLabels = (some: readonly Effect[]) => formatList(some.map(({ label }) => label));
+    if (result.syntaxError) return judge('failed', `on ${node}, its interpreter rejects it: ${result.syntaxError}`);
     if (role === 'notify')
       return run.exitCode === 0 && !listMissingPrograms(run, readSource(lab, script, run))[0]
         ? judge('passed', 'it exits with 0')

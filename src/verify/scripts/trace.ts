@@ -246,6 +246,7 @@ export function listWantedSupplies(
   if (process && !listNodePrograms(lab, node).includes(process)) guesses.push({ kind: 'process', name: process });
   if (path && process) guesses.push({ kind: 'file', path, text: '', linkTo: `/run/${process}.pid` });
   else if (path && /\.(crt|cer|key|pem)$/.test(path)) guesses.push({ kind: 'certificate', path });
-  else if (path) guesses.push({ kind: 'file', path, text: patterns.map((text) => `${text}\n`).join('') });
+  // A script may require content, as with `test -s`. As an exit code or a weight, 0 changes nothing.
+  else if (path) guesses.push({ kind: 'file', path, text: `${patterns.join('\n') || 0}\n` });
   return guesses.filter(isNew);
 }

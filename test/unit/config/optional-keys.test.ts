@@ -680,6 +680,7 @@ const DERIVED_CASES: Readonly<Record<string, readonly [director: string, lab?: s
   from_files: ['keepalived: b.conf', 'from_files: false'],
   proxy_process: ['keepalived: b.conf, nginx: nginx.conf', 'proxy_process: l4lb'],
   inputs: ['keepalived: b.conf, haproxy: haproxy.cfg', 'inputs: [lua/a.lua]'],
+  'nodes.*.firewall': ['keepalived: b.conf, firewall: rules.v4'],
   'nodes.*.backup_of': ['backup_of: lb1'],
   'nodes.*.ipvsadm': ['ipvsadm: rules'],
   'nodes.*.haproxy': ['keepalived: b.conf, haproxy: haproxy.cfg'],
@@ -691,6 +692,7 @@ function readDerivedLab(director: string, keys = ''): Lab {
     ...renderPair(renderInstance),
     rules: '-A -t 10.40.0.100:81 -s rr\n-a -t 10.40.0.100:81 -r 10.40.0.21 -g\n',
     'lua/a.lua': '',
+    'rules.v4': '-P INPUT DROP\n',
     'haproxy.cfg': 'global\n  lua-load /etc/a.lua\nlisten web\n  bind :82\n  server one 10.40.0.21:80\n',
     'nginx.conf': 'server { listen 83; location / { proxy_pass http://10.40.0.21; } }\n',
     'lab.yaml': `lab: x

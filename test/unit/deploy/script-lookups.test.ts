@@ -103,7 +103,7 @@ describe('what a script wants', () => {
 
   it.each([
     ['/usr/bin/jq', 'jq .status', [{ kind: 'program', path: 'jq' }]],
-    ['/etc/ready', '[ -f /etc/ready ]', [{ kind: 'file', path: '/etc/ready', text: '' }]],
+    ['/etc/ready', '[ -f /etc/ready ]', [{ kind: 'file', path: '/etc/ready', text: '0\n' }]],
     ['/etc/pki/client.crt', 'curl --cert /etc/pki/client.crt', [{ kind: 'certificate', path: '/etc/pki/client.crt' }]],
     ['/root/.curlrc', 'curl localhost', []],
     ['/etc/a b', '[ -f "/etc/a b" ]', []],

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { listLabNames } from '../../../config/discovery.ts';
+import { getImportFolder, listLabNames } from '../../../config/discovery.ts';
 import { describeInputRoles } from '../../../config/import/input-roles.ts';
 import type { EnvironmentValue } from '../../../config/import/read-input.ts';
 import { importLab } from '../../../config/import/render-lab.ts';
@@ -14,7 +14,6 @@ import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import { listCaveats } from '../../../core/model/user-files.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatList, pluralize } from '../../../core/text/format.ts';
-import { getStateFolder } from '../../../core/util/folders.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import { createFileExistsFailure, ensureFolder, getDerivedModes } from '../../../core/util/safe-files.ts';
 import { isFile } from '../../../core/util/safe-read.ts';
@@ -125,8 +124,8 @@ function writeLab(
   ensureFolder(folder, modes.folder);
   const header = isMovable ? formatSchemaComment(folder) : '';
   writeFileSync(file, header + imported.value.yaml, { mode: modes.file & 0o644 });
-  recordImport(file, files);
-  return { files, warnings: imported.value.warnings };
+  recordImport(file, imported.value.files);
+  return imported.value;
 }
 
 /**
@@ -162,7 +161,7 @@ export function importArguments(args: readonly string[], options: ImportOptions)
     .digest('hex')
     .slice(0, 6);
   const lab = `${deriveLabName('.').slice(0, 20).replace(/-$/, '')}-${id}`;
-  const file = join(getStateFolder(), 'imports', lab, 'lab.yaml');
+  const file = join(getImportFolder(), lab, 'lab.yaml');
   readImportedLab(file, writeLab(files, { file, lab, isMovable: false }, options).files, options, printError);
   return [file, ...args.filter((arg) => !files.includes(arg))];
 }

@@ -30,12 +30,12 @@ describe('importing a fwmark service', () => {
     const rule = '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 80 -j MARK --set-mark 7\n';
     const ipAddrOutput = '2: eth0: <UP> mtu 1500\n    inet 10.0.0.77/24 scope global eth0\n';
     const { lab, warnings } = importFixture(
-      { 'k.conf': CONF, 'facts/lb1.txt': ipAddrOutput + rule, 'facts/lb2.txt': rule.replace('-d 10.0.0.100/32 ', '') },
+      { 'k.conf': CONF, 'facts/lb1.txt': ipAddrOutput + rule, 'facts/lb2.txt': 'command not found\n' },
       { confs: ['k.conf'], facts: true },
     );
     expect(lab.services.map((s) => s.entry)).toEqual([{ kind: 'mark', mark: 7 }]);
     expect(lab.nodes.find((n) => n.kind === 'director')?.interfaces[0]?.addresses[0]?.address).toBe('10.0.0.77');
-    expect(warnings.join('\n')).toMatch(/lb2\.txt:1 .*contains no .* destination-based firewall marks/);
+    expect(warnings.join('\n')).toMatch(/lb2\.txt:1 .*contains no .* firewall rules/);
   });
   it('supports ipvsadm rules and a health check port shared by all services of the mark', () => {
     const rules = '-A PREROUTING -d 10.0.0.100/32 -p udp -m udp --dport 53:54 -j MARK --set-mark 7\n';

@@ -78,11 +78,6 @@ describe('a tracker', () => {
     expect([Object.keys(getNode(imported.lab, 'lb1').files), imported.lab.scripts]).toEqual([[path], undefined]);
   });
 
-  it('gets a stand-in that fails only for its own arguments', () =>
-    expect(readNodeFile(importFixture(renderTrackingPair('/opt/check db')), 'lb1', '/opt/check')).toContain(
-      `[ "$*" != 'db' ] || { [ ! -e /run/failing-alive ]; } || exit 1`,
-    ));
-
   it.each([
     ['#!/bin/sh\npidof haproxy || systemctl stop keepalived\n', undefined],
     ['#!/bin/sh\ndocker ps | grep nginx\n', undefined],
