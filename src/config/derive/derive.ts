@@ -24,7 +24,6 @@ import { tryStat } from '../../core/util/safe-read.ts';
 import { ConfigFolder } from '../../programs/common/config-folder.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
-import type { ProxyProgram } from '../../programs/common/proxy-config.ts';
 import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../../programs/common/statements.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram } from '../../programs/index.ts';
@@ -35,6 +34,7 @@ import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived
 import type { FirewallMark } from '../../programs/keepalived/read-endpoints.ts';
 import { readRulesets } from '../../programs/netfilter/read.ts';
 import { getImportFolder } from '../discovery.ts';
+import { readRoutingFiles } from '../import/anycast.ts';
 import {
   buildCluster,
   type Cluster,
@@ -51,6 +51,7 @@ import { LabErrors, validateSchema } from '../load.ts';
 import { resolveLab, resolveTopology } from '../resolve/lab.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import type { LabOverrides, ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
+import { listRoutingKeys } from '../resolve/routing.ts';
 import type { LabSource } from '../source.ts';
 import { buildBackend } from './backends.ts';
 import {
@@ -73,6 +74,7 @@ import {
   withServerPorts,
 } from './nodes.ts';
 import { deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
+import { deriveAnycastProbes, reviewRouting, withAssumedMasquerading, withRoutingFiles } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
@@ -134,7 +136,7 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
   const errors: Diagnostic[] = [];
   const { allowOutside } = access;
   const configs = Object.values(raw.nodes)
-    .flatMap(({ keepalived, ipvsadm, haproxy, nginx }) => [keepalived, ipvsadm, haproxy, nginx].flat())
+    .flatMap((node) => [node.keepalived, node.ipvsadm, node.haproxy, node.nginx, listRoutingKeys(node)[0]?.name].flat())
     .flatMap((name) => (name === undefined ? [] : access.locate(name)))
     .flatMap((path) => (path.ok ? path.value : []));
   const inputs = [raw.inputs ?? []].flat().flatMap((file) => {
@@ -147,12 +149,15 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
     return typeof mark === 'number' && address ? ({ mark, vip: address, port, protocol } as FirewallMark) : [];
   });
   const readOwn = ({ name, configId, environment = [] }: LabNode): DirectorSource => {
-    const locate = (key: 'keepalived' | 'ipvsadm' | ProxyProgram) =>
-      [raw.nodes[name]?.[key] ?? []].flat().flatMap((file) => {
-        const path = access.locate(file);
-        if (!path.ok) errors.push(source.createDiagnostic(['nodes', name, key], `the file "${file}" ${path.error}`));
-        return path.ok ? path.value : [];
-      });
+    const locate = (key: string) =>
+      [(raw.nodes[name] as Entry)[key] ?? []]
+        .flat()
+        .map(String)
+        .flatMap((file) => {
+          const path = access.locate(file);
+          if (!path.ok) errors.push(source.createDiagnostic(['nodes', name, key], `the file "${file}" ${path.error}`));
+          return path.ok ? path.value : [];
+        });
     const [[keepalived], [rules]] = [locate('keepalived'), locate('ipvsadm')];
     const program = raw.nodes[name]?.nginx ? 'nginx' : 'haproxy';
     const conf = keepalived
@@ -167,7 +172,10 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
       (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
       (rules ? readIpvsadmRules(rules, text ?? '', marks, notes) : createEmptyConfig(''));
     const proxy = readProxy(program, locate(program), { allowOutside, inputs: selectInputs(inputs, program) }, notes);
-    return { conf, config: { ...config, host: name }, proxy, configId, environment };
+    const [routing] = listRoutingKeys(raw.nodes[name]).flatMap(({ program }) =>
+      locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),
+    );
+    return { conf, config: { ...config, host: name }, proxy, routing, configId, environment };
   };
   const directors = getDirectors({ nodes });
   const own = new Map(
@@ -321,13 +329,17 @@ export function deriveLab(
   const hasProxy = cluster.directors.some(({ proxy }) => proxy);
   const servesTraffic =
     hasProxy || balanced.some(({ obstacle }) => !obstacle) || getDirectors(context).some(({ programs }) => programs);
-  const probes = servesTraffic ? [] : deriveProbeServices(context);
+  const probes = servesTraffic ? [] : [...deriveProbeServices(context), ...deriveAnycastProbes(context)];
   const entries = [...balanced, ...deriveProxyServices(context), ...probes, ...deriveInstances(context)];
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
   // The lab file's own reader would refuse a keepalived.conf outside its folder.
   const readAny: ReferencedFileReader = (name, mayBeExternal) => {
     const conf = cluster.directors.find((d) => !d.derived && declared.raw.nodes[d.name]?.keepalived === name);
     const bytes = conf?.conf?.files[0]?.bytes;
+    const routing = cluster.directors.find(
+      (d) => listRoutingKeys(declared.raw.nodes[d.name])[0]?.name === name,
+    )?.routing;
+    if (routing) return ok(routing.file);
     return conf && bytes
       ? ok({ bytes, mode: (tryStat(conf.config.file)?.mode ?? 0o600) & 0o644 })
       : readFile(name, mayBeExternal);
@@ -386,7 +398,8 @@ function supplyNode(
   const plan = planScripts(director, node, own);
   context.plans.set(node.name, plan);
   const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
-  const balancer = withBalancerFiles(extendNode(backend, { ...plan.extension, serve }), director, own);
+  const routed = withAssumedMasquerading(withRoutingFiles(backend, director, context), context);
+  const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve }), director, own);
   return withNamedInputs(director.proxy ? withProxy(balancer, director.proxy, context) : balancer, director, context);
 }
 
@@ -479,6 +492,7 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findUnloadableRules(context),
+    ...reviewRouting(resolved, context),
     ...untestable,
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);

@@ -27,9 +27,11 @@ import {
   type ProxyRoute,
   type RequiredFile,
 } from '../../programs/common/proxy-config.ts';
+import { listBoundAddresses } from '../import/anycast.ts';
 import { type ImportedDirector, withNames } from '../import/cluster.ts';
 import { findBackendNode, hasUserServer } from './backends.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
+import { listAnycastVips } from './routing.ts';
 
 /** A director's certificate, which names every host that its services are asked for. */
 const CERTIFICATE = '/lab/tls/proxy.pem';
@@ -48,11 +50,13 @@ function buildPortExpectation(backend: Backend | undefined, path = '/', proxy?: 
   return hasSibling && isUniform && !hasOwnPage ? { contains: `:${first?.port}` } : undefined;
 }
 
-/** Lists the addresses at which clients may reach a proxy: those of VRRP, or else the director's own. */
+/** Lists the addresses at which clients may reach a proxy: those of VRRP and the routed ones, or else the directors' own. */
 function listProxyAddresses({ cluster, nodes, source }: DeriveContext): readonly Address[] {
   const file = source.value as Entry;
+  const routed = listAnycastVips({ cluster, nodes, source }).map(({ text }) => text);
   const floating = [
     ...cluster.vips.map(({ address }) => address.text),
+    ...routed,
     ...toEntries(file['vrrp']).flatMap(([, { addresses }]) =>
       Array.isArray(addresses) ? addresses.map((text) => String(text).replace(/\/.*/, '')) : [],
     ),
@@ -60,7 +64,12 @@ function listProxyAddresses({ cluster, nodes, source }: DeriveContext): readonly
   ];
   const isReachable = (address: string) =>
     nodes.some((n) => n.kind === 'client' && (findSubnetLink(n, address) ?? findRoute(n, address)));
-  const texts = floating[0] ? floating : getDirectors({ nodes }).slice(0, 1).flatMap(getNodeAddresses);
+  const own = getDirectors({ nodes }).flatMap(getNodeAddresses);
+  // Beside routed VIPs, an address of a director counts only if a listener names it.
+  const named = routed[0]
+    ? own.filter((address) => cluster.directors.some((d) => listBoundAddresses(d).includes(address)))
+    : [];
+  const texts = floating[0] ? [...floating, ...named] : own;
   return [...new Set(texts)].flatMap((text) => (isReachable(text) && parseAddress(text)) || []);
 }
 

@@ -38,6 +38,7 @@ import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
 import { LOCAL_BACKEND } from './backends.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
 import { findMailbox } from './mail.ts';
+import { listProxyOutages, listRedundantNextHops } from './routing.ts';
 import { getStandInPath } from './scripts.ts';
 import { checksApplication, hasUnmanagedVip } from './services.ts';
 
@@ -88,6 +89,7 @@ function listSteps(context: ScenarioContext): readonly Step[] {
     ...buildServerSteps(context),
     ...buildProxySteps(context),
     ...buildDirectorSteps(context),
+    ...listRedundantNextHops(lab).flatMap((name) => createFaultStep(lab, `kill:${name}`)),
     // Commands come last: after one, faults cannot rely on the declared weights and priorities.
     ...lab.services.flatMap((service) => buildQuorumSteps(service, context)),
     ...buildSnatTakeoverSteps(lab),
@@ -351,7 +353,7 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
   const proxySteps = cluster.directors.flatMap(({ name, proxy, config }, i) => {
     if (!proxy || !(masters[0] ? masters.includes(name) : i === 0)) return [];
     const target = `${name}/${proxy.program}`;
-    const options = masters[0] ? {} : ({ outage: 'until-healed' } as const);
+    const options = masters[0] ? {} : { outage: lab.vrrp[0] ? ('until-healed' as const) : listProxyOutages(lab, name) };
     const missing = [...config.trackers.values()].find((tracker) => runsStandIn(tracker.target, standIns.get(name)));
     const isAccepted = accepted.includes(`hung ${proxy.program}`);
     if (missing ?? isAccepted)

@@ -7,10 +7,12 @@ import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, isLinkLocal, isLoopback } from '../../core/net/cidr.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
+import type { LocalFile } from '../../programs/common/config-folder.ts';
 import { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import type { ProxyConfig, ProxyProgram } from '../../programs/common/proxy-config.ts';
+import type { RoutingHints } from '../../programs/common/routing-hints.ts';
 import { findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
 import { readHaproxyConfig } from '../../programs/haproxy/read.ts';
 import {
@@ -25,6 +27,7 @@ import { type PreprocessedConfig, preprocessConfigFrom } from '../../programs/ke
 import { type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import type { Endpoint } from '../../programs/keepalived/read-endpoints.ts';
 import { readNginxConfig } from '../../programs/nginx/read.ts';
+import type { RoutingProgram } from '../../programs/program.ts';
 import type { MachineFacts } from './facts.ts';
 
 export type Cluster = Readonly<ReturnType<typeof buildCluster>>;
@@ -39,7 +42,8 @@ export function buildCluster(
   notes: ImportNotes,
 ) {
   const given = sources.filter(({ derived }) => !derived);
-  for (const { config, proxy } of given) if (!proxy && config.file !== '') reportEmpty(config, notes);
+  for (const { config, proxy, routing } of given)
+    if (!proxy && !routing && config.file !== '') reportEmpty(config, notes);
   for (const { config } of given) reportMissingLips(config, notes);
   reportSharedSources(given, notes);
   reportSharedLips(given, notes);
@@ -72,12 +76,16 @@ export function readProxy(program: ProxyProgram, paths: readonly string[], acces
 }
 
 /** Returns a peer of a director, given the text that `derivePeerConfigs` made for it. */
-export function readPeer({ config, proxy }: DirectorSource, text: string, context: HostContext): DirectorSource {
+export function readPeer(
+  { config, proxy, routing }: DirectorSource,
+  text: string,
+  context: HostContext,
+): DirectorSource {
   // The notes would repeat those of the original.
   const notes = new ImportNotes();
   const files = createNodeFileSource({ keepalived: createFile(text), files: {} }, '');
   const conf = preprocessConfigFrom(files, config.file, context, notes);
-  return { conf, config: readDirectorConfig(conf, context, notes), proxy, derived: true };
+  return { conf, config: readDirectorConfig(conf, context, notes), proxy, routing, derived: true };
 }
 
 /** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
@@ -231,6 +239,15 @@ export interface DirectorSource {
   readonly proxy?: ProxyConfig | undefined;
   /** The given files with its firewall rules. */
   readonly firewall?: readonly string[];
+  /** The files of its routing daemon. `included` has them by their path on the director. */
+  readonly routing?:
+    | {
+        readonly program: RoutingProgram;
+        readonly file: LocalFile;
+        readonly included: ReadonlyMap<string, LocalFile>;
+        readonly hints: RoutingHints;
+      }
+    | undefined;
   /** The name in `@` conditionals, if it cannot be the node's name. */
   readonly configId?: string | undefined;
   /** The `NAME=VALUE` pairs that its configuration uses. */

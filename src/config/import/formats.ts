@@ -9,14 +9,12 @@ const FOREIGN_FORMATS: readonly (readonly [description: string, pattern: RegExp]
 
 /** Names the format of a file that `lab import` cannot read, or returns undefined if it may be able to. */
 export function describeForeignFormat(text: string): string | undefined {
-  if (detectProgram(text)?.role === 'router')
-    return 'this is a frr.conf, from which no topology can be inferred; name it in `frr` of a director or switch in a lab file';
   if (/^[^#!\n]*<%/m.test(text))
     return 'this is an ERB template, not a configuration; import the rendered file instead';
   const [description] = FOREIGN_FORMATS.find(([, pattern]) => pattern.test(text)) ?? [];
   return (
     description &&
-    `this is ${description}; lvslab reads keepalived.conf, haproxy.cfg, nginx.conf and ipvsadm rules. To add other software to a lab, see \`lab docs import\``
+    `this is ${description}; lvslab reads keepalived.conf, haproxy.cfg, nginx.conf, ipvsadm rules and the files of routing daemons. To add other software to a lab, see \`lab docs import\``
   );
 }
 

@@ -22,12 +22,13 @@ import {
 } from '../../programs/keepalived/config-model.ts';
 import { keepalived } from '../../programs/keepalived/index.ts';
 import { type PreprocessedConfig, preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
-import { createEmptyConfig, type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
+import { type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import { toPortAddress } from '../../programs/keepalived/read-dpvs.ts';
 import { type FirewallMark, markAnyAddress, toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
 import { readRulesets } from '../../programs/netfilter/read.ts';
 import type { Program } from '../../programs/program.ts';
+import { addRoutingFiles, DEFAULT_VIP, listDirectors, readMainRoutingFiles, separateRoutedVips } from './anycast.ts';
 import {
   buildCluster,
   type Cluster,
@@ -145,7 +146,7 @@ function sortFiles(request: ImportRequest, notes: ImportNotes) {
     return {
       ...request,
       files: own.map(({ file }) => file),
-      inputs: [...inputs, ...(role === 'proxy' ? listPaths(own) : [])],
+      inputs: [...inputs, ...(role === 'director' ? [] : listPaths(own))],
     };
   };
 }
@@ -166,7 +167,18 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const marks = request.facts === undefined && !firewalls[0] ? assumeFirewallMarks(own) : distinctMarks;
   const sources = readSources(own, marks, notes);
   reportSplitDirector(sources, notes);
-  const given = addProxies(selectDirectors(sources, notes), selectFiles('proxy'), notes);
+  const proxies = selectFiles('proxy');
+  const routing = readMainRoutingFiles(selectFiles('router'), notes);
+  const directors = addProxies(
+    listDirectors(
+      sources,
+      proxies.files.map((path) => describeProxyFile(path, request)),
+      routing,
+    ),
+    proxies,
+    notes,
+  );
+  const given = separateRoutedVips(addRoutingFiles(directors, routing, notes), notes);
   if (!given[0] && notes.diagnostics.count === 0)
     for (const file of request.files)
       notes.addFileError(file, describeUnusedFile(tryReadConfigText(file, request) ?? ''));
@@ -207,26 +219,27 @@ function reportSplitDirector(sources: readonly DirectorSource[], notes: ImportNo
   }
 }
 
-/** The address of a proxy whose files name none (RFC 5737). */
-const DEFAULT_PROXY_ADDRESS = '192.0.2.10';
+function describeProxyFile(path: string, access: InputAccess) {
+  const text = tryReadConfigText(path, access) ?? '';
+  return { path, program: detectProxyProgram(text), isMain: /^\s*(global\s*$|events\s*\{)/m.test(text) };
+}
 
 /**
  * Gives each director the proxy files that are closest to its keepalived.conf. If each director would get one main file
- * for every director, they are assigned in order. Without a keepalived.conf, a single director has the listeners' addresses.
+ * for every director, they are assigned in order. Without a keepalived.conf, a director has the listeners' addresses.
  */
-function addProxies(sources: readonly DirectorSource[], request: ProgramRequest, notes: ImportNotes) {
+function addProxies(directors: readonly DirectorSource[], request: ProgramRequest, notes: ImportNotes) {
   const getText = (path: string) => tryReadConfigText(path, request) ?? '';
   const paths = request.files.filter((path) => detectProxyProgram(getText(path)));
   const [first] = paths;
-  if (first === undefined) return sources;
+  if (first === undefined) return directors;
   const getCloseness = (path: string, { config }: DirectorSource) =>
     -relative(dirname(config.file), dirname(path))
       .split(sep)
       .filter((part) => part === '..').length;
-  const directors = sources[0] ? sources : [{ config: createEmptyConfig(first) }];
   return directors.map((source, i): DirectorSource => {
     const near = paths.filter((path) => directors.every((d) => getCloseness(path, source) >= getCloseness(path, d)));
-    const mains = near.filter((path) => /^\s*(global\s*$|events\s*\{)/m.test(getText(path)));
+    const mains = near.filter((path) => describeProxyFile(path, request).isMain);
     const main = mains[mains.length === directors.length ? i : 0] ?? near[0] ?? '';
     const text =
       "cannot tell which director this file belongs to; put it in the folder of that director's keepalived.conf";
@@ -234,9 +247,9 @@ function addProxies(sources: readonly DirectorSource[], request: ProgramRequest,
     const program = main && detectProxyProgram(getText(main));
     const others = program === 'haproxy' ? near.filter((path) => path !== main && !mains.includes(path)) : [];
     const proxy = program ? readProxy(program, [main, ...others], request, notes) : undefined;
-    if (sources[0] || !proxy) return { ...source, proxy };
+    if (source.conf || source.config.services[0] || !proxy) return { ...source, proxy };
     const bound = proxy.listeners.flatMap(({ address }) => (address && !isLoopback(address) ? address : []));
-    const addresses = bound[0] ? bound : [parseAddress(DEFAULT_PROXY_ADDRESS) ?? []].flat();
+    const addresses = bound[0] ? bound : [parseAddress(DEFAULT_VIP) ?? []].flat();
     const staticAddresses = addresses.map((address) => toPortAddress(address, 'eth0', { file: first, line: 1 }));
     return { ...source, proxy, config: { ...source.config, staticAddresses } };
   });
@@ -300,21 +313,6 @@ function readDirectorsFromFile(
     taken.push(node);
     return toSource(preprocessConfig(file, { allowOutside, inputs, host, environment }, notes), host, node);
   });
-}
-
-/**
- * Without VRRP, only the first director is imported: routers must be distributing the VIPs, and keepalived.conf does
- * not describe how.
- */
-function selectDirectors(sources: readonly DirectorSource[], notes: ImportNotes): readonly DirectorSource[] {
-  if (sources.some((s) => s.config.instances.length > 0)) return sources;
-  const [first, ...others] = sources;
-  for (const { config } of others)
-    notes.warn(
-      { file: config.file, line: 1 },
-      'this director was not imported: it shares no vrrp_instance with the first one; if routers distribute the VIPs, add it to the lab with `ospf:` or `bgp:`',
-    );
-  return first ? [first] : [];
 }
 
 /**

@@ -16,6 +16,8 @@ import { findServiceObstacle } from '../derive/services.ts';
 import { findLimitViolation } from '../source.ts';
 import { type Cluster, describeVirtualServer, findHighestPriorityMember, type ImportedDirector } from './cluster.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
+import type { RoutedTopology } from './routing.ts';
+import { withRouters } from './routing.ts';
 import type { SnatSide } from './snat.ts';
 import {
   type AddressAssignment,
@@ -30,7 +32,7 @@ type RoutedFamily = 4 | 6 | undefined;
 
 /** A cluster with only the services that a lab can test, and its network. */
 interface ImportContext extends Cluster {
-  readonly topology: InferredTopology;
+  readonly topology: RoutedTopology;
   readonly routedFamily: RoutedFamily;
   /** Returns the path under which the lab file refers to a file. */
   readonly refer: (file: string) => string;
@@ -66,7 +68,7 @@ function toMapping(entries: readonly (readonly [string, unknown])[]): object | u
 
 function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: ImportNotes): string {
   const services = cluster.services.filter((service) => !findServiceObstacle(service, cluster));
-  const topology = new TopologyBuilder(cluster, services).build(notes);
+  const topology = withRouters(new TopologyBuilder(cluster, services).build(notes), cluster);
   const referred = new Set<string>();
   const refer = (file: string) => {
     referred.add(resolve(file));
@@ -99,11 +101,17 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
 }
 
 function renderNodes(context: ImportContext): readonly string[] {
-  const { clients, router, backendRouters, servers, directors } = context.topology;
-  const gateway = router[0] && { kind: 'switch', ...buildInterfaces(router) };
+  const { clients, router, otherRouters, staticRoutes, routeGuesses, backendRouters, servers, directors } =
+    context.topology;
+  const gateway = router[0] && { kind: 'switch', ...buildInterfaces(router), routes: toMapping(staticRoutes) };
   return [
     ...clients.flatMap((client, i) => renderClient(client, i > 0, context)),
-    ...renderEntry('gw', gateway, describeGuessedAddresses(router, 'the router')),
+    ...renderEntry('gw', gateway, [...routeGuesses, ...describeGuessedAddresses(router, 'the router')]),
+    ...otherRouters.flatMap((assignments, i) =>
+      renderEntry(`gw${i + 2}`, { kind: 'switch', ...buildInterfaces(assignments) }, [
+        `gw${i + 2} must learn the same routes as gw, but no client is behind it`,
+      ]),
+    ),
     ...backendRouters.flatMap(({ front, back, via }, i) => {
       const subnets = back.map((a) => formatSubnet(a.subnet)).join(' and ');
       const node = { kind: 'switch', ...buildInterfaces([front, ...back]), routes: toMapping([toDefaultRoute(via)]) };
@@ -171,7 +179,7 @@ function renderClient(client: Client, isFar: boolean, context: ImportContext): r
 
 function renderDirector(director: ImportedDirector, context: ImportContext): readonly string[] {
   const { directors, topology, services, vips, routedFamily, refer } = context;
-  const { name, config, conf, proxy, derived, environment = [] } = director;
+  const { name, config, conf, proxy, routing, derived, environment = [] } = director;
   const assignments = topology.directors.get(name) ?? [];
   const original = derived ? directors[0]?.name : undefined;
   const fixed = services
@@ -204,6 +212,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
   const files = {
     keepalived: conf && refer(config.file),
     ipvsadm: !conf && (config.services[0] ?? config.snat[0]) ? refer(config.file) : undefined,
+    ...(routing && { [routing.program.name]: refer(routing.file.path) }),
     ...(proxy && { [proxy.program]: unwrapSingle(proxy.sources.map(refer)) }),
   };
   const variables = environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)] as const);

@@ -24,6 +24,7 @@ import {
   type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
 import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
+import { listRoutedVips, listSessionAddresses } from './anycast.ts';
 import {
   type Cluster,
   findUnusedName,
@@ -33,7 +34,7 @@ import {
   listServers,
 } from './cluster.ts';
 import { getCoveringSubnet, inferSnatRules, listSnatAddresses } from './snat.ts';
-import { CLIENT_SUBNETS, findUnusedSubnet, SubnetPlanner } from './subnets.ts';
+import { CLIENT_SUBNETS, findUnusedSubnet, guessSubnet, SubnetPlanner } from './subnets.ts';
 
 /** A segment of the lab, with the devices that are on it. */
 interface InferredSegment {
@@ -180,13 +181,17 @@ function nameSegments(segments: readonly InferredSegment[], vips: readonly Addre
 /** The host ID from which allocation counts down in a large IPv6 subnet. */
 const MAX_IPV6_HOST_ID = 0xfffen;
 
-/** Adds the segment of a client that is behind the router to `segments`, and returns the addresses of both on it. */
+/**
+ * Adds the segment of a client that is behind the router to `segments`, and returns the addresses of both on it.
+ * @param routed The routed VIPs and the ends of routing sessions, which may be on no segment yet.
+ */
 function addClientSegment(
   segments: InferredSegment[],
   services: readonly VirtualServerConfig[],
   planner: SubnetPlanner,
+  routed: readonly Address[],
 ) {
-  const families = [...new Set(services.map((s) => s.vip.family))].sort();
+  const families = [...new Set([...services.map((s) => s.vip), ...routed].map(({ family }) => family))].sort();
   const denied = services.flatMap(({ dpvs }) => dpvs.deny ?? []);
   const countDenied = (cidr: string) => denied.filter((entry) => isInNetwork(entry.replace(/\/.*/, ''), cidr)).length;
   const guesses = ['the client network is unknown; assuming that clients are behind a router'];
@@ -203,7 +208,7 @@ function addClientSegment(
     const candidates = CLIENT_SUBNETS[family].toSorted((a, b) => countDenied(a) - countDenied(b));
     const subnet =
       (allowed && planner.choose(allowed, undefined, { subnets: known })) ??
-      findUnusedSubnet(family, known, candidates);
+      findUnusedSubnet(family, [...known, ...routed.map(guessSubnet)], candidates);
     const getHost = (id: bigint) => toAddress(subnet.address.value + id, subnet.address);
     segment.subnets.push(subnet);
     client.push({ segment, subnet, address: allowed ?? getHost(10n), isGuessed: false });
@@ -248,6 +253,8 @@ export class TopologyBuilder {
   readonly #servers: ReturnType<typeof listServers>;
   readonly #usedAddresses = new Set<string>();
   readonly #vips: readonly Address[];
+  /** They need no segment. `withRouters` adds the way to them. */
+  readonly #routedVips: readonly Address[];
   #planner = new SubnetPlanner([], 0);
   readonly #segments: InferredSegment[] = [];
   /** The subnets that only a single address suggests. */
@@ -260,6 +267,7 @@ export class TopologyBuilder {
     this.#cluster = cluster;
     this.#services = services;
     this.#servers = this.#services.flatMap(listServers);
+    this.#routedVips = listRoutedVips(cluster.directors);
     this.#vips = [
       ...cluster.sharedInstances.flatMap((s) => s.members.flatMap((m) => m.instance.vips.map((v) => v.address))),
       ...cluster.services.map((s) => s.vip),
@@ -276,7 +284,9 @@ export class TopologyBuilder {
     const backends = hosts
       .flatMap((host) => parseAddress(host) ?? [])
       .filter((address) => !isLoopback(address) && !this.#vips.some(({ text }) => text === address.text));
+    const routed = this.#routedVips[0] ? [...this.#routedVips, ...listSessionAddresses(directors)] : [];
     const known = [
+      ...routed,
       ...backends,
       ...directors.flatMap(({ config }) => config.bfdSessions.map(({ peer }) => peer)),
       ...this.#vips,
@@ -307,6 +317,7 @@ export class TopologyBuilder {
     for (const address of backends)
       if (!this.#findSegment(address))
         this.#guessSubnet(this.#findEmptySegment() ?? this.#addSegment(directors), address, 'the backend');
+    if (names[0] && !this.#segments[0]) this.#addSegment(directors);
     for (const segment of this.#segments) {
       const family = linkLocalSegments.includes(segment) ? 6 : 4;
       if (segment.subnets.some(({ address }) => family === 4 || address.family === 6)) continue;
@@ -323,11 +334,12 @@ export class TopologyBuilder {
     const router = this.#assignRouterAddresses([...directorAddresses.values()].flat());
     const backendRouters = [...this.#backendGateways].flatMap(([back, via]) => this.#buildBackendRouter(back, via));
     const { client, gateway } =
-      this.#services.length > 0
-        ? addClientSegment(this.#segments, this.#services, this.#planner)
+      (this.#services[0] ?? routed[0])
+        ? addClientSegment(this.#segments, this.#services, this.#planner, routed)
         : { client: this.#placeOnLinkClients(), gateway: [] };
     nameSegments(this.#segments, this.#services.length === 0 ? this.#vips : this.#services.map((s) => s.vip));
-    const [near] = [...backends, ...this.#vips].flatMap((address) => locateAddress(this.#segments, address));
+    const places = [...backends, ...this.#vips, ...[...directorAddresses.values()].flat().map((a) => a.address)];
+    const [near] = places.flatMap((address) => locateAddress(this.#segments, address));
     const named = names.flatMap((host) => {
       const address = near && this.#allocateAddress(near.subnet);
       return address ? { host, address } : [];
@@ -337,7 +349,7 @@ export class TopologyBuilder {
     const serverLinks = servers.flatMap((s) => s.assignments);
     const others = [...router, ...gateway, ...backendRouters.map((r) => r.front), ...client, ...serverLinks];
     const extraAddresses = this.#populateSwitchedSegments(new Set(others.map((p) => p.segment)));
-    const [routerExtras, clientExtras] = router[0] ? [extraAddresses, []] : [[], extraAddresses];
+    const [routerExtras, clientExtras] = (router[0] ?? gateway[0]) ? [extraAddresses, []] : [[], extraAddresses];
     return {
       segments: this.#segments,
       directors: directorAddresses,
@@ -494,7 +506,7 @@ export class TopologyBuilder {
   #placeVips(): void {
     let segment: InferredSegment | undefined;
     for (const { vip } of this.#cluster.services) {
-      if (this.#findSegment(vip) || isLoopback(vip)) continue;
+      if (this.#findSegment(vip) || isLoopback(vip) || this.#routedVips[0]) continue;
       segment ??= this.#addSegment(this.#cluster.directors);
       this.#guessSubnet(segment, vip, 'the VIP');
     }

@@ -203,14 +203,15 @@ function* inspectRoutes(lab: Lab, node: LabNode, reference: NodeConfig, { output
     const route = line.replace(/ ?(\b(scope|pref|linkdown)\b|\\).*/, '').trim();
     const to = getRouteDestination(route);
     // Routes of the kernel and of daemons have another protocol.
-    return to && !/ (table|proto(?! static)) /.test(line) ? { to: toSubnet(to, line), route } : [];
+    return to && !/ (table|proto(?! static)) /.test(line) ? { to: toSubnet(to, line), route, line } : [];
   });
   const wanted = node.routes.flatMap(({ to, via, bfd }) => (bfd ? [] : { to: toSubnet(to, via ?? ''), via }));
   const generated = reference.ip.filter((line) => line.startsWith('route ')).flatMap((line) => line.split(' '));
   const mayHaveVirtualRoutes = node.keepalived && getNodeVrrpInstances(lab, node).length > 0;
-  for (const { to, route } of actual) {
+  for (const { to, route, line } of actual) {
     const own = wanted.find((one) => one.to === to);
-    if (own?.via && !route.includes(` via ${own.via} `)) {
+    // The gateways of a multipath route follow on further lines.
+    if (own?.via && !line.includes(` via ${own.via} `)) {
       const replacement = `${to} via ${own.via}`;
       const apply = `ip route del ${route}; ${formatAddRoute(replacement)}`;
       const details = correct(`the route ${replacement}`, apply, '', 'route', route.split(' ')[2] ?? '');

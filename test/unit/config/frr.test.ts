@@ -209,6 +209,12 @@ describe("a user's frr.conf", () => {
   });
 });
 
+it('announces the VIP of a service without a mode, which each director then has', () => {
+  const lab = load({ sections: section('hold: 6s') }, (yaml) => yaml.replace(/, mode: dr.*/, ' }'));
+  expect(lab.bgp).toMatchObject([{ services: ['web'] }]);
+  expect(buildNodeConfig(lab, getNode(lab, 'lb2')).ip).toContain(`addr replace ${VIP}/32 dev lo`);
+});
+
 it.each<[Design, RegExp]>([
   [
     { ...bgpPair(), sections: section('hold: 6s') },

@@ -20,6 +20,7 @@ import {
 import { includesAddress, parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../../nodes/base/devices.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
 import { formatTableEntryKey, type ServiceTable } from '../../../programs/drivers/table-entry.ts';
+import { getRoutingProgram } from '../../../programs/index.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { CommandLimitError, type Container, type Engine } from '../../../runtime/engine/engine.ts';
 import { EngineError, hasHttpStatus } from '../../../runtime/engine/engine-error.ts';
@@ -68,6 +69,8 @@ interface NodeView {
    */
   readonly masterOf: readonly string[];
   readonly table?: ServiceTable;
+  /** What the routing daemon says about its sessions, if it runs the user's file. */
+  readonly sessions?: string;
   /** Errors from commands whose output could not be read. */
   readonly unreadable: readonly string[];
 }
@@ -119,6 +122,8 @@ function printLab(view: Omit<Awaited<ReturnType<typeof inspectLab>>, 'accessErro
     print(`${name} (id ${id} on ${segment}): ${senders.join('; ') || 'no director sends adverts'}`);
   }
   for (const node of view.nodes) for (const message of node.unreadable) print(`${node.name}: ${message}`);
+  for (const { name, sessions } of view.nodes)
+    if (sessions) print(`\nsessions of ${name}\n${sessions.trim().split('\n').map(escapeToSingleLine).join('\n')}`);
   for (const { name, table, masterOf } of view.nodes) {
     if (!table || table.services.length + view.services.length === 0) continue;
     const role = masterOf.length > 0 ? `master of ${masterOf.join(', ')}` : 'backup';
@@ -207,12 +212,13 @@ async function inspectNode(
   const isDirector = lab !== undefined && getDirectors(lab).includes(node);
   const admin = isDirector ? getDriver(node).createAdmin(run, node) : undefined;
   try {
-    const [addresses = [], programText, memoryBytes, instances, table] = await Promise.all([
+    const [addresses = [], programText, memoryBytes, instances, table, sessions] = await Promise.all([
       (admin ? admin.listAddresses() : run(SHOW_ADDRESSES_COMMAND).then(parseIpAddrOutput)).catch(noteUnreadable),
       run(['svc', 'status']),
       engine.getMemoryBytes(container.id),
       vrrpStates,
       admin?.readTable().catch(noteUnreadable),
+      node.routing && run(getRoutingProgram(node.routing.program).inspectCommand),
     ]);
     const masterOf = (isDirector ? listServices(lab) : []).filter(({ vip }) => {
       const instance = instances.find(({ vrrp }) => vrrp.addresses.some((a) => a.address === vip));
@@ -226,6 +232,7 @@ async function inspectNode(
       memoryMb: Math.round(memoryBytes / 1024 / 1024),
       masterOf: masterOf.map((s) => s.name),
       ...(table && { table }),
+      ...(sessions && { sessions }),
     };
   } catch (error) {
     // The node has just exited or is frozen.

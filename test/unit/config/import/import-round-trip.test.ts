@@ -105,12 +105,6 @@ describe('importing multiple configurations', () => {
 }
 `;
 
-  it('keeps only the first director without VRRP', () => {
-    const conf = virtualServerConf('10.0.0.100 80');
-    const { lab, warnings } = importFixture({ 'a.conf': conf, 'b.conf': conf });
-    expect(getDirectors(lab).map((d) => d.name)).toEqual(['lb1']);
-    expect(warnings.join()).toMatch(/b\.conf:1 this director was not imported: it shares no vrrp_instance/);
-  });
   it('fails and lists the omissions if nothing can be imported', () => {
     const conf = virtualServerConf('group missing');
     expect(tryImportFixture({ 'a.conf': conf, 'b.conf': conf })).toMatch(

@@ -1,0 +1,179 @@
+// What directors without VRRP need: the services on their routed VIPs, the loss of one, and what stays untested.
+
+import { extendNode } from '../../cluster/stand-ins.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import {
+  findNodeByAddress,
+  findRoute,
+  findRoutingDomain,
+  getDirectors,
+  getRoutingDomains,
+  listServices,
+} from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-protocols.ts';
+import type { FaultStep } from '../../core/model/step.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
+import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
+import { type Address, formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { toUserFile } from '../../programs/common/config-folder.ts';
+import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
+import { findRoutingObstacle, listRoutedVips } from '../import/anycast.ts';
+import { type ImportedDirector, listServers } from '../import/cluster.ts';
+import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
+
+type TopologyContext = Pick<DeriveContext, 'cluster' | 'nodes' | 'source'>;
+
+/** Returns whether the lab file leaves everything but the topology to the files, as that of an import does. */
+function isImported({ source }: TopologyContext): boolean {
+  return (source.value as Entry)['from_files'] === true;
+}
+
+/** Lists the VIPs of the directors' files to which a routing protocol or a switch's route leads in this lab. */
+export function listAnycastVips({ cluster, nodes, source }: TopologyContext): readonly Address[] {
+  const { vrrp, bgp, ospf } = source.value as Entry;
+  const isAnnounced = !!(bgp ?? ospf) || cluster.directors.some(({ routing }) => routing);
+  const hasRoute = ({ text }: Address) =>
+    nodes.some((node) => node.kind === 'switch' && findRoute(node, text)?.gateways);
+  return (vrrp ? [] : listRoutedVips(cluster.directors, isAnnounced)).filter(
+    (vip) => !findNodeByAddress({ nodes }, vip.text) && (isAnnounced || hasRoute(vip)),
+  );
+}
+
+/** The port of the web server that stands in for whatever a routing file announces. */
+const STAND_IN_PORT = 80;
+
+/** Derives a service on each announced address of directors that have nothing else to serve. */
+export function deriveAnycastProbes(context: DeriveContext): readonly DerivedEntry[] {
+  const vips = listAnycastVips(context);
+  if (vips[0])
+    context.notes.replace(
+      undefined,
+      `the service on ${formatList(vips.map(({ text }) => text))}, by a web server on each director`,
+    );
+  return vips.map(({ text: vip }, i) => ({
+    section: 'services',
+    name: `anycast${i + 1}`,
+    subject: `tcp ${formatEndpoint(vip, STAND_IN_PORT)}`,
+    value: { vip, port: STAND_IN_PORT, app: 'http' },
+    probePort: STAND_IN_PORT,
+  }));
+}
+
+/** Returns a director with the files that its routing file includes, or without a daemon that the lab cannot run. */
+export function withRoutingFiles(node: LabNode, { routing }: ImportedDirector, context: DeriveContext): LabNode {
+  if (!routing) return node;
+  const files = Object.fromEntries([...routing.included].map(([path, file]) => [path, toUserFile(file)]));
+  if (!isImported(context) || !findRoutingObstacle(context.cluster.directors)) return extendNode(node, { files });
+  const { routing: _, packages = [], ...rest } = node;
+  return extendNode(rest, { files, packages: packages.filter((name) => !routing.program.packages.includes(name)) });
+}
+
+/** Behind ECMP, a NAT reply finds the director of its connection only if that has replaced the client's address. */
+export function withAssumedMasquerading(node: LabNode, context: DeriveContext): LabNode {
+  const { cluster, notes } = context;
+  const servers = cluster.services
+    .flatMap(listServers)
+    .filter(({ mode }) => requiresDirectorAsGateway(modes[mode].forwardingPath));
+  if (!servers[0] || !cluster.directors[1] || !isImported(context) || !listAnycastVips(context)[0]) return node;
+  notes.assume(undefined, 'the directors masquerade their clients, without which NAT cannot work behind ECMP');
+  const rules = servers.map(
+    ({ address }) => `add rule inet lab source ip${address.family === 6 ? 6 : ''} daddr ${address.text} masquerade`,
+  );
+  const commands = [
+    'add table inet lab',
+    'add chain inet lab source { type nat hook postrouting priority srcnat; }',
+    ...new Set(rules),
+  ];
+  return {
+    ...extendNode(node, { preparation: [`nft '${commands.join('; ')}'`] }),
+    needs: [...new Set([...node.needs, 'netfilter' as const])],
+    sysctls: { 'net.ipv4.vs.conntrack': '1', ...node.sysctls },
+  };
+}
+
+/** Finds the routing files, VIPs and neighbours that the lab does not test, and notes what it assumes about the others. */
+export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFinding[] {
+  const { cluster, notes, accepted } = context;
+  const domains = getRoutingDomains(lab);
+  const [first] = cluster.directors.flatMap(({ routing }) => routing ?? []);
+  if (!isImported(context)) return [];
+  if (domains.some((domain) => isStatic(domain) && !domain.bfd && domain.members[1]))
+    notes.warn(undefined, 'the loss of a director: no routing daemon tells the router');
+  if (!first) return [];
+  const createFinding = (subject: string, actual: string): FileFinding | [] =>
+    accepted.includes(subject)
+      ? []
+      : { id: 'files.tested', subject, verdict: 'inconclusive', actual: notes.redact(actual) };
+  const { name: program, title = program } = first.program;
+  const obstacle = findRoutingObstacle(cluster.directors);
+  if (obstacle) {
+    const actual = `${formatConfigLocation(obstacle.location)}: ${obstacle.text}; the lab runs without ${title}`;
+    return [createFinding(obstacle.program.name, actual)].flat();
+  }
+  const routed = listServices(lab).flatMap(({ name, vip }) => {
+    const domain = findRoutingDomain(lab, name);
+    return domain ? { vip, domain } : [];
+  });
+  const listVips = (isAnnounced: boolean) => [
+    ...new Set(routed.flatMap(({ vip, domain }) => (isStatic(domain) === isAnnounced ? [] : vip))),
+  ];
+  const [announced, unannounced] = [listVips(true), listVips(false)];
+  const { device, isRoute } = first.hints.source;
+  const assumed = announced.filter(
+    (vip) => !first.hints.addresses.some(({ address }) => address.startsWith(`${vip}/`)),
+  );
+  if (assumed[0])
+    notes.assume(
+      undefined,
+      `each director has ${formatList(assumed)} on ${device}${isRoute ? ', and a route to it' : ''}`,
+    );
+  const proxy = cluster.directors.find((director) => director.proxy)?.proxy?.program;
+  if (proxy && announced[0]) notes.warn(undefined, `a withdrawal when only ${proxy} fails: no given file does that`);
+  for (const domain of domains) {
+    const last = listStandbys(domain).filter((name) => !listNextHops(domain, listNextHops(domain)[0]).includes(name));
+    if (last[0])
+      notes.warn(
+        undefined,
+        `traffic through ${formatList(last)}, which only the loss of several directors would cause`,
+      );
+  }
+  const file = toDisplayPath(first.file.path);
+  const lacking = cluster.directors.flatMap(({ name, routing }) =>
+    (routing?.hints.neighbours ?? []).flatMap(({ address }) =>
+      parseAddress(address) && !findNodeByAddress(lab, address) ? `${address} of ${name}` : [],
+    ),
+  );
+  if (lacking[0] && announced[0]) notes.warn(undefined, `the session with the neighbour ${formatList(lacking)}`);
+  return [
+    ...unannounced.flatMap((vip) =>
+      createFinding(
+        `route ${vip}`,
+        `not every director has a BGP neighbour or an OSPF link in the address family of ${vip}; the lab has a static route instead`,
+      ),
+    ),
+    ...(routed[0]
+      ? []
+      : [createFinding(program, `${file} announces no address of a service that the lab tests`)].flat()),
+  ];
+}
+
+/** Returns what the failure of a director's proxy costs each service, if no VRRP instance moves its VIP. */
+export function listProxyOutages(lab: Lab, director: string): NonNullable<FaultStep['outage']> {
+  const outages = (lab.blackBoxServices ?? []).flatMap(({ name, vip }) => {
+    const domain = findRoutingDomain(lab, name);
+    const owner = findNodeByAddress(lab, vip) ?? getDirectors(lab)[0];
+    const [first, second] = domain ? listNextHops(domain) : [owner?.name];
+    const isUsed = domain ? listNextHops(domain).includes(director) : first === director;
+    return isUsed ? [[name, second ? 'partial' : 'until-healed'] as const] : [];
+  });
+  const isTotal = outages.filter(([, outage]) => outage === 'until-healed').length === listServices(lab).length;
+  return isTotal ? 'until-healed' : Object.fromEntries(outages);
+}
+
+/** Lists the directors whose loss the routers must notice: a next hop of each domain that has another director. */
+export function listRedundantNextHops(lab: Lab): readonly string[] {
+  const domains = getRoutingDomains(lab).filter((domain) => domain.members[1] && (!isStatic(domain) || domain.bfd));
+  return [...new Set(domains.flatMap((domain) => listNextHops(domain).slice(0, 1)))];
+}

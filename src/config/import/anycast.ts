@@ -1,0 +1,218 @@
+// Directors without VRRP share their VIPs: each has all of them, and routers spread the connections.
+
+import { basename, dirname, posix, relative, sep } from 'node:path';
+import {
+  type Address,
+  getHostPrefix,
+  getHostRange,
+  isInNetwork,
+  isLoopback,
+  parseAddress,
+  parseSubnet,
+  subnetContains,
+} from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { ConfigFolder, type LocalFile } from '../../programs/common/config-folder.ts';
+import { type InputAccess, tryReadConfigText } from '../../programs/common/files.ts';
+import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import type { RoutingHints } from '../../programs/common/routing-hints.ts';
+import { detectProgram } from '../../programs/index.ts';
+import { createEmptyConfig } from '../../programs/keepalived/read-director.ts';
+import type { RoutingProgram } from '../../programs/program.ts';
+import type { DirectorSource } from './cluster.ts';
+import { guessSubnet } from './subnets.ts';
+
+/** The address of directors whose files name none (RFC 5737). */
+export const DEFAULT_VIP = '192.0.2.10';
+
+type RoutingSource = NonNullable<DirectorSource['routing']>;
+
+/** Reads the files of a routing daemon. Returns undefined if the main one is unreadable, which `notes` then says. */
+export function readRoutingFiles(program: RoutingProgram, path: string, access: InputAccess, notes: ImportNotes) {
+  const folder = new ConfigFolder(path, access);
+  const main = folder.read(path);
+  if (!main.ok) return void notes.addFileError(path, main.error);
+  const included = new Map<string, LocalFile>();
+  const include = (pattern: string) => {
+    // A wildcard in the folder of the main file would match that too.
+    const found = [...folder.findAll(posix.normalize(pattern))].filter(([, file]) => file.path !== main.value.path);
+    for (const [target, file] of found) included.set(target, file);
+    return found.map(([, file]) => file.bytes.toString());
+  };
+  const hints = program.read(main.value.bytes.toString(), include);
+  for (const file of [main.value, ...included.values()]) notes.inputs.set(file.path, file.bytes.toString());
+  return { program, file: main.value, included, hints };
+}
+
+type Request = InputAccess & { readonly files: readonly string[] };
+
+/** Leaves out the routing files that another one includes. */
+export function readMainRoutingFiles(request: Request, notes: ImportNotes): readonly RoutingSource[] {
+  const all = request.files.flatMap((path) => {
+    const program = detectProgram(tryReadConfigText(path, request) ?? '');
+    return (program?.role === 'router' && readRoutingFiles(program, path, request, notes)) || [];
+  });
+  return all.filter(
+    ({ file }) => !all.some(({ included }) => [...included.values()].some((f) => f.path === file.path)),
+  );
+}
+
+/**
+ * Returns the directors to which the files of proxies and routing daemons are then added. Without a file for keepalived
+ * or ipvsadm each, there is one for each main file of a proxy, or for each routing file.
+ */
+export function listDirectors(
+  sources: readonly DirectorSource[],
+  proxyFiles: readonly { readonly path: string; readonly program: unknown; readonly isMain: boolean }[],
+  routing: readonly RoutingSource[],
+): readonly DirectorSource[] {
+  const [first, second] = sources;
+  if (first && !second && !first.config.instances[0] && routing[1]) return routing.map(() => first);
+  if (first) return sources;
+  const [proxy] = [...proxyFiles.filter(({ isMain }) => isMain), ...proxyFiles];
+  const mains = proxyFiles.filter(
+    ({ path, program, isMain }) =>
+      program === proxy?.program && (isMain || basename(path) === basename(proxy?.path ?? '')),
+  );
+  const files = mains.length >= routing.length ? mains : routing.map(({ file }) => file);
+  return files.map(({ path }) => ({ config: createEmptyConfig(path) }));
+}
+
+/** Gives each director the routing file that is closest to its other files. Equally close ones are assigned in order. */
+export function addRoutingFiles(
+  directors: readonly DirectorSource[],
+  routing: readonly RoutingSource[],
+  notes: ImportNotes,
+): readonly DirectorSource[] {
+  const isOneEach = routing.length === directors.length;
+  const assigned = new Set<RoutingSource>();
+  return directors.map((director) => {
+    const getDistance = ({ file }: RoutingSource) =>
+      relative(dirname(director.config.file), dirname(file.path)).split(sep).filter(Boolean).length;
+    const candidates = routing.filter((one) => !isOneEach || !assigned.has(one));
+    const [own] = candidates.sort((a, b) => getDistance(a) - getDistance(b));
+    if (!own) return director;
+    const address = assigned.has(own) && !director.config.instances[0] && listOwnAddresses(own.hints)[0];
+    if (address)
+      notes.addFileError(own.file.path, `${address} can belong to only one director; give the routing file of each`);
+    assigned.add(own);
+    return { ...director, routing: own };
+  });
+}
+
+/** Lists the addresses from which a daemon opens its sessions. */
+function listOwnAddresses({ neighbours }: RoutingHints): readonly string[] {
+  return neighbours.flatMap(({ localAddress }) => localAddress ?? []);
+}
+
+/** Lists the addresses of the two ends of every session that the directors' files name. */
+export function listSessionAddresses(directors: readonly DirectorSource[]): readonly Address[] {
+  return directors
+    .flatMap(({ routing }) => (routing?.hints.neighbours ?? []).map((one) => ({ ...one, id: routing?.hints.routerId })))
+    .flatMap(({ address, localAddress, id = '' }) => {
+      const [neighbour, routerId] = [parseAddress(address), parseAddress(id)];
+      const isOnLink = neighbour && routerId && subnetContains(guessSubnet(neighbour), routerId);
+      return [neighbour ?? [], parseAddress(localAddress ?? (isOnLink ? id : '')) ?? []].flat();
+    });
+}
+
+/** Lists what a director's proxy listens on. `address` is undefined for a wildcard. */
+function listBindings({ proxy }: DirectorSource) {
+  return (proxy?.listeners ?? [])
+    .map(({ address, port, routes }) => ({ address, port, isStatusPage: !routes[0] }))
+    .filter(({ address }) => !address || !isLoopback(address));
+}
+
+export function listBoundAddresses(director: DirectorSource): readonly string[] {
+  return listBindings(director).flatMap(({ address }) => address?.text ?? []);
+}
+
+/** Lists an address for each network that a director seems to announce for its services, rather than for itself. */
+function listAnnouncedAddresses({ routing }: DirectorSource, sessionAddresses: readonly Address[]): readonly Address[] {
+  const { prefixes = [], routerId } = routing?.hints ?? {};
+  const addresses = prefixes.flatMap(({ network, isRange }) => {
+    const subnet = parseSubnet(network);
+    if (!subnet || (!isRange && sessionAddresses.some((address) => subnetContains(subnet, address)))) return [];
+    const { first, last } = getHostRange(network);
+    // The addresses of hosts and routers tend to be at the start of a range.
+    return parseAddress(isRange ? last : first) ?? [];
+  });
+  const others = addresses.filter(({ text }) => text !== routerId);
+  return others[0] ? others : addresses;
+}
+
+/**
+ * Lists the VIPs that only a route leads to: those of the virtual servers and the listeners, and the announced addresses
+ * if anything listens on every address. It is empty with VRRP, and for a single director that nothing announces.
+ */
+export function listRoutedVips(directors: readonly DirectorSource[], isAnnounced = false): readonly Address[] {
+  const hasRouting = isAnnounced || directors.some(({ routing }) => routing);
+  if (directors.some(({ config }) => config.instances[0]) || !(hasRouting || directors[1])) return [];
+  const sessions = listSessionAddresses(directors);
+  const countDirectors = (list: (director: DirectorSource) => readonly (Address | undefined)[], { text }: Address) =>
+    directors.filter((director) => list(director).some((address) => address?.text === text)).length;
+  const listBound = (director: DirectorSource) => listBindings(director).map(({ address }) => address);
+  const networks = directors.flatMap(({ routing }) => routing?.hints.prefixes.map(({ network }) => network) ?? []);
+  const isNamed = ({ text }: Address) => networks.some((network) => isInNetwork(text, network));
+  const bindings = directors.flatMap(listBindings);
+  const bound = bindings.flatMap(({ address, isStatusPage }) => {
+    if (!address || sessions.some(({ text }) => text === address.text)) return [];
+    if (networks.includes(`${address.text}/${getHostPrefix(address.family)}`)) return address;
+    if (directors[1]) return countDirectors(listBound, address) > 1 ? address : [];
+    const isOnUplink = sessions.some((other) => subnetContains(guessSubnet(other), address));
+    return isOnUplink || (isStatusPage && !isNamed(address)) ? [] : address;
+  });
+  const balanced = directors.flatMap(({ config }) => config.services.map(({ vip }) => vip));
+  const named = [...balanced.filter((vip) => !isLoopback(vip)), ...bound];
+  const hasWildcard = bindings.some(({ address, isStatusPage }) => !address && !isStatusPage);
+  if (!hasWildcard && (balanced[0] || bindings[0])) return uniqueBy(named, ({ text }) => text);
+  const listAnnounced = (director: DirectorSource) => listAnnouncedAddresses(director, sessions);
+  const announced = directors.flatMap(listAnnounced);
+  const shared = announced.filter((address) => countDirectors(listAnnounced, address) > 1);
+  const isCovered = ({ text }: Address) =>
+    networks.some((network) => isInNetwork(text, network) && named.some((vip) => isInNetwork(vip.text, network)));
+  const others = (shared[0] ? shared : announced).filter((address) => !isCovered(address));
+  const vips = uniqueBy([...named, ...others], ({ text }) => text);
+  const needsVip = hasRouting || directors.some((director) => !listBound(director).some(Boolean));
+  return vips[0] || !needsVip ? vips : [parseAddress(DEFAULT_VIP) ?? []].flat();
+}
+
+/** Returns the directors without the routed VIPs among their own addresses. Rejects one that has nothing in common with the first. */
+export function separateRoutedVips(
+  directors: readonly DirectorSource[],
+  notes: ImportNotes,
+): readonly DirectorSource[] {
+  const vips = listRoutedVips(directors).map(({ text }) => text);
+  const [first, ...others] = directors;
+  if (!first || !vips[0]) return directors;
+  const listEndpoints = (director: DirectorSource) => [
+    ...director.config.services.map(({ vip }) => vip.text),
+    ...listBindings(director).map(({ port }) => port),
+  ];
+  const endpoints = listEndpoints(first);
+  const text = `this director has no VRRP instance, VIP or port in common with ${toDisplayPath(first.config.file)}; test it separately`;
+  for (const other of endpoints[0] ? others : [])
+    if (!listEndpoints(other).some((endpoint) => endpoints.includes(endpoint)))
+      notes.addFileError(other.config.file, text);
+  return directors.map(({ config, ...director }) => {
+    const staticAddresses = config.staticAddresses.filter(
+      ({ address }) => ![DEFAULT_VIP, ...vips].includes(address.text),
+    );
+    return { ...director, config: { ...config, staticAddresses } };
+  });
+}
+
+/** Returns why a lab cannot run the directors' routing daemons, and the line that it concerns. */
+export function findRoutingObstacle(directors: readonly DirectorSource[]) {
+  const hasVrrp = directors.some(({ config }) => config.instances[0]);
+  return directors.flatMap(({ routing }) => {
+    if (!routing) return [];
+    const { hints, file, program } = routing;
+    const [unmatched] = hints.unmatched;
+    const obstacle =
+      hints.obstacle ??
+      (unmatched && { ...unmatched, text: `the lab's router cannot match ${unmatched.text}` }) ??
+      (hasVrrp ? { line: 1, text: 'a lab does not follow the routes of addresses that VRRP moves' } : undefined);
+    return obstacle ? { program, location: { file: file.path, line: obstacle.line }, text: obstacle.text } : [];
+  })[0];
+}

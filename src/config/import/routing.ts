@@ -1,0 +1,279 @@
+// Connects directors without VRRP to the routers that their routing files expect, or else to one with static routes.
+
+import {
+  type Address,
+  describeReservedAddress,
+  formatSubnet,
+  getHostPrefix,
+  parseAddress,
+  parseSubnet,
+  type Subnet,
+  subnetContains,
+  subnetsOverlap,
+  toNetwork,
+} from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
+import { findRoutingObstacle, listRoutedVips, listSessionAddresses } from './anycast.ts';
+import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
+import { findUnusedSubnet, guessSubnet } from './subnets.ts';
+import { type AddressAssignment, type InferredTopology, locateAddress } from './topology.ts';
+
+/** What a director's file says about a link to a router. Any part may be unknown. */
+interface Uplink {
+  readonly family: 4 | 6;
+  readonly neighbour?: Address | undefined;
+  readonly local?: Address | undefined;
+  readonly device?: string | undefined;
+  /** The link's subnet, or a larger network that has it. */
+  readonly network?: Subnet | undefined;
+  readonly isPointToPoint?: boolean | undefined;
+}
+
+/** Lists the links on which a director's daemon looks for routers. Other directors are no routers. */
+function listUplinks({ routing }: ImportedDirector, cluster: Cluster, vips: readonly Address[]): readonly Uplink[] {
+  if (!routing || findRoutingObstacle(cluster.directors)) return [];
+  const { neighbours, addresses, ospfLinks, findOspfSettings } = routing.hints;
+  const id = parseAddress(routing.hints.routerId ?? '');
+  const isNextTo = (other?: Address) =>
+    id && other && subnetContains(guessSubnet(other), id) && !vips.some(({ text }) => text === id.text);
+  const directorAddresses = cluster.directors.flatMap(({ routing: other }) => [
+    other?.hints.routerId,
+    ...(other?.hints.neighbours ?? []).map(({ localAddress }) => localAddress),
+  ]);
+  const assigned = addresses.flatMap(({ device, address }) => {
+    const subnet = parseSubnet(address);
+    return subnet ? { device, subnet } : [];
+  });
+  const bgp = neighbours
+    .filter(({ address }) => !directorAddresses.includes(address))
+    .map(({ address, localAddress = '', device }): Uplink => {
+      const [neighbour, range] = [parseAddress(address), parseSubnet(address)];
+      // FRR takes the other address of a /30 for a neighbour that is named by its interface.
+      if (!neighbour && !range) return { family: 4, device: address, isPointToPoint: true };
+      const link = assigned.find(({ subnet }) => neighbour && subnetContains(subnet, neighbour));
+      return {
+        family: (neighbour ?? range?.address)?.family ?? 4,
+        neighbour,
+        local: link?.subnet.address ?? parseAddress(localAddress) ?? (isNextTo(neighbour) ? id : undefined),
+        device: link?.device ?? device,
+        network: link?.subnet ?? range,
+      };
+    });
+  const ospf = ospfLinks.map(({ family, device, network: text = '' }): Uplink => {
+    const network = parseSubnet(text);
+    const own = assigned.find(({ device: name, subnet }) =>
+      device
+        ? name === device && subnet.address.family === family
+        : network && subnetsOverlap(network, subnet) && subnet.prefix < getHostPrefix(family),
+    );
+    const { address: { text: address = '' } = {}, prefix = 0 } = own?.subnet ?? network ?? {};
+    const name = own?.device ?? device;
+    const settings = findOspfSettings({ name: name ?? 'eth0', addresses: [{ address, prefix }] }, family);
+    return {
+      family,
+      device: name,
+      local: own?.subnet.address,
+      network: own?.subnet ?? network,
+      isPointToPoint: settings?.isPointToPoint,
+    };
+  });
+  const hasVip = ({ network }: Uplink) => Number(vips.some((vip) => network && subnetContains(network, vip)));
+  return [
+    ...bgp,
+    ...uniqueBy(
+      ospf.sort((a, b) => hasVip(a) - hasVip(b)),
+      ({ family }) => family,
+    ),
+  ];
+}
+
+/** The prefix length of a link that nothing else describes, and of one with only two addresses. */
+const LINK_PREFIXES = { 4: { shared: 24, pointToPoint: 30 }, 6: { shared: 64, pointToPoint: 126 } } as const;
+
+type Segment = InferredTopology['segments'][number];
+
+/** Extends a topology by the links between its directors and their routers. */
+class UplinkBuilder {
+  readonly segments: Segment[];
+  readonly directors: Map<string, AddressAssignment[]>;
+  /** The clients are behind the first. The others stand for a director's further neighbours, and only learn routes. */
+  readonly routers: AddressAssignment[][];
+  readonly #vips: readonly Address[];
+  /** The addresses that the files name, and those of the servers. */
+  readonly #reserved: readonly Address[];
+
+  constructor(topology: InferredTopology, cluster: Cluster, vips: readonly Address[]) {
+    this.segments = [...topology.segments];
+    this.directors = new Map([...topology.directors].map(([name, assignments]) => [name, [...assignments]]));
+    this.routers = [[...topology.router]];
+    this.#vips = vips;
+    this.#reserved = [
+      ...vips,
+      ...listSessionAddresses(cluster.directors),
+      ...topology.servers.flatMap(({ assignments }) => assignments.map(({ address }) => address)),
+      ...[...topology.lips.values()].flat(),
+    ];
+  }
+
+  /** Gives a director and a router addresses on a common link. Returns the director's. */
+  connect(director: ImportedDirector, uplink: Uplink, routerIndex: number): AddressAssignment {
+    const { name, machine } = director;
+    const { segment, subnet } = this.#findLink(name, uplink) ?? this.#addLink(name, uplink);
+    const findUnusedDevice = () =>
+      findUnusedName(
+        'eth',
+        this.segments.map(({ devices }) => devices.get(name)),
+        0,
+      );
+    const { device = segment.devices.get(name) ?? findUnusedDevice() } = uplink;
+    const other = this.segments.find((s) => s !== segment && s.devices.get(name) === device);
+    if (!machine || !segment.devices.has(name)) segment.devices.set(name, device);
+    other?.devices.set(name, findUnusedDevice());
+    const local = uplink.local && subnetContains(subnet, uplink.local) ? uplink.local : undefined;
+    const own = this.#assign(this.directors.get(name) ?? [], { segment, subnet }, local);
+    this.addRouter({ segment, subnet }, routerIndex, uplink.neighbour);
+    return own;
+  }
+
+  addRouter(link: Link, index: number, address?: Address): void {
+    this.routers[index] ??= [];
+    this.#assign(this.routers[index], link, address);
+  }
+
+  /** Adds an address to those of a node, in place of a guessed one. Without `address`, any on that link will do. */
+  #assign(assignments: AddressAssignment[], { segment, subnet }: Link, address: Address | undefined) {
+    const own = assignments.filter((assignment) => assignment.subnet === subnet);
+    const existing = own.find((assignment) => !address || assignment.address.text === address.text);
+    if (existing) return existing;
+    const assignment = { segment, subnet, address: address ?? this.#findFreeAddress(subnet), isGuessed: !address };
+    const guessed = own.find(({ isGuessed }) => isGuessed);
+    assignments.splice(guessed ? assignments.indexOf(guessed) : assignments.length, Number(!!guessed), assignment);
+    return assignment;
+  }
+
+  #findFreeAddress(subnet: Subnet): Address {
+    const assigned = [...this.directors.values(), ...this.routers].flat().map(({ address }) => address);
+    const isFree = (address: Address) =>
+      !describeReservedAddress(subnet, address) &&
+      ![...assigned, ...this.#reserved].some(({ text }) => text === address.text);
+    let address = subnet.address;
+    while (!isFree(address)) address = toAddress(address.value + 1n, address);
+    return address;
+  }
+
+  #findLink(director: string, { family, neighbour, local, network, device, isPointToPoint }: Uplink): Link | undefined {
+    const address = neighbour ?? local;
+    if (address) return locateAddress(this.segments, address)[0];
+    const links = this.segments.flatMap((segment) => segment.subnets.map((subnet) => ({ segment, subnet })));
+    const hasOtherRole = (segment: Segment) =>
+      segment.devices.size === 0 ||
+      (device && segment.devices.has(director) && segment.devices.get(director) !== device);
+    const matches = ({ segment, subnet }: Link) =>
+      subnet.address.family === family &&
+      subnet.prefix < LINK_PREFIXES[family].pointToPoint &&
+      (network ? segment.devices.size > 0 && subnetsOverlap(network, subnet) : !hasOtherRole(segment));
+    return isPointToPoint ? undefined : links.find(matches);
+  }
+
+  /** Adds a subnet, to a new segment unless the director's interface already has one of the other family. */
+  #addLink(director: string, uplink: Uplink): Link {
+    const subnet = this.#chooseSubnet(uplink);
+    const isOtherFamily = ({ devices, subnets }: Segment) =>
+      uplink.device &&
+      devices.get(director) === uplink.device &&
+      subnets.every((s) => s.address.family !== uplink.family);
+    const taken = this.segments.map(({ name }) => name);
+    const name = taken.includes('uplink') ? findUnusedName('uplink', taken, 2) : 'uplink';
+    const segment: Segment = this.segments.find(isOtherFamily) ?? {
+      name,
+      subnets: [],
+      guesses: [],
+      devices: new Map(),
+    };
+    if (!this.segments.includes(segment)) this.segments.push(segment);
+    segment.subnets.push(subnet);
+    if (uplink.network?.prefix !== subnet.prefix)
+      segment.guesses.push(`${formatSubnet(subnet)} is a link between directors and a router`);
+    return { segment, subnet };
+  }
+
+  #chooseSubnet({ family, neighbour, local, network, isPointToPoint }: Uplink): Subnet {
+    const used = this.segments.flatMap(({ subnets }) => subnets);
+    const hostPrefix = getHostPrefix(family);
+    const vips = this.#vips.map((address) => ({ address, prefix: getHostPrefix(address.family) }));
+    const isApart = (others: readonly Subnet[]) => (subnet: Subnet) =>
+      !others.some((other) => subnetsOverlap(other, subnet));
+    const address = neighbour ?? local;
+    if (address) {
+      const widest = local && network ? network.prefix : guessSubnet(address).prefix;
+      const candidates = Array.from({ length: hostPrefix - widest }, (_, i) =>
+        toNetwork({ address, prefix: widest + i }),
+      )
+        .filter(isApart(used))
+        .filter((subnet) => ![address, ...this.#reserved].some((one) => describeReservedAddress(subnet, one)));
+      const hasBothEnds = (subnet: Subnet) =>
+        !local || subnetContains(subnet, local) || !subnetContains(candidates[0] ?? subnet, local);
+      const roomy = candidates.filter(
+        (subnet) => hasBothEnds(subnet) && subnet.prefix < LINK_PREFIXES[family].pointToPoint - 1,
+      );
+      return roomy.find(isApart(vips)) ?? candidates[0] ?? toNetwork({ address, prefix: hostPrefix - 1 });
+    }
+    const base = network && network.prefix > 0 ? toNetwork(network) : findUnusedSubnet(family, [...used, ...vips]);
+    const prefix = Math.max(base.prefix, LINK_PREFIXES[family][isPointToPoint ? 'pointToPoint' : 'shared']);
+    const blocks = Array.from({ length: Math.min(256, 2 ** (prefix - base.prefix)) }, (_, i) => ({
+      address: toAddress(base.address.value + (BigInt(i) << BigInt(hostPrefix - prefix)), base.address),
+      prefix,
+    }));
+    return (
+      blocks.find(isApart([...used, ...vips])) ??
+      blocks.find(isApart(used)) ??
+      findUnusedSubnet(family, [...used, ...vips])
+    );
+  }
+}
+
+type Link = Pick<AddressAssignment, 'segment' | 'subnet'>;
+
+export type RoutedTopology = ReturnType<typeof withRouters>;
+
+/**
+ * Returns a topology in which routers lead to the routed VIPs. `staticRoutes` has the gateways of each VIP whose address
+ * family the directors' daemons do not announce, and `otherRouters` the routers besides that of the clients.
+ */
+export function withRouters(topology: InferredTopology, cluster: Cluster) {
+  const { directors } = cluster;
+  const vips = listRoutedVips(directors);
+  const builder = new UplinkBuilder(topology, cluster, vips);
+  const staticRoutes: (readonly [destination: string, gateways: readonly string[]])[] = [];
+  for (const family of new Set(vips.map((vip) => vip.family))) {
+    const uplinks = directors.map((d) => listUplinks(d, cluster, vips).filter((uplink) => uplink.family === family));
+    // Every router must have a session with every director.
+    const routerCount = Math.min(...uplinks.map(({ length }) => length));
+    for (let index = 0; index < routerCount; index++)
+      for (const [i, director] of directors.entries())
+        builder.connect(director, uplinks[i]?.[index] ?? { family }, index);
+    if (routerCount > 0) continue;
+    const gateways = directors.map((director) => builder.connect(director, { family }, 0).address.text);
+    for (const vip of vips.filter((one) => one.family === family))
+      staticRoutes.push([`${vip.text}/${getHostPrefix(family)}`, gateways]);
+  }
+  // Clients also reach a proxy at the director's own addresses.
+  const own = vips[0] ? directors.flatMap(({ proxy, config }) => (proxy ? config.staticAddresses : [])) : [];
+  for (const link of own.flatMap(({ address }) => locateAddress(builder.segments, address))) builder.addRouter(link, 0);
+  const [router = [], ...otherRouters] = builder.routers;
+  const names = formatList(directors.map(({ name }) => name));
+  const routeGuesses = staticRoutes[0]
+    ? [`a router with static routes spreads the connections over ${names} (ECMP)`]
+    : [];
+  return {
+    ...topology,
+    segments: builder.segments,
+    directors: builder.directors,
+    router,
+    otherRouters,
+    staticRoutes,
+    routeGuesses,
+  };
+}

@@ -1,0 +1,129 @@
+import { describe, expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
+import type { Lab } from '../../../../src/core/model/lab.ts';
+import { getNode, getNodeAddresses, getRoutingDomains, listServices } from '../../../../src/core/model/lookup.ts';
+import { readFileText } from '../../../../src/nodes/base/node-config.ts';
+import { findFaultStep, importFixture, listImportedSteps, tryImportFixture } from '../../../support/import-fixtures.ts';
+
+const VIP = '198.51.100.53';
+
+const renderLvs = (vip = '10.1.1.100', mode = 'DR') =>
+  `virtual_server ${vip} 80 {\n lb_algo rr\n lb_kind ${mode}\n protocol TCP\n real_server 10.1.1.21 80 {\n }\n}\n`;
+const renderProxy = (bind: string) =>
+  `defaults\n mode http\n timeout connect 1s\nlisten web\n bind ${bind}\n server a 10.7.0.21:80 check\n`;
+const renderBgp = (neighbour = '10.8.0.1', more = `network ${VIP}/32`) =>
+  `router bgp 64512\n neighbor ${neighbour} remote-as 64513\n ${more}\n`;
+const pair = (name: string, first: string, second = first) => ({ [`a/${name}`]: first, [`b/${name}`]: second });
+
+const listVips = (lab: Lab) => listServices(lab).map(({ vip }) => vip);
+const listAddresses = (lab: Lab, node: string) => getNodeAddresses(getNode(lab, node));
+const listCommands = (lab: Lab, node: string) => buildNodeConfig(lab, getNode(lab, node)).ip.join('\n');
+const readRouterConf = (lab: Lab, node = 'gw') =>
+  Object.values(buildNodeConfig(lab, getNode(lab, node)).files)
+    .map(readFileText)
+    .join('');
+
+describe('directors without VRRP', () => {
+  it.each([
+    ['keepalived.conf', renderLvs(), '10.1.1.100'],
+    ['keepalived.conf', renderLvs(VIP), VIP],
+    ['haproxy.cfg', renderProxy(`${VIP}:80`), VIP],
+    ['haproxy.cfg', renderProxy(':80'), '192.0.2.10'],
+  ])('are all next hops of a static route (%s, %#)', (name, text, vip) => {
+    const { lab, warnings } = importFixture(pair(name, text));
+    expect([listVips(lab), lab.staticDomains]).toMatchObject([[vip], [{ name: vip, members: ['lb1', 'lb2'] }]]);
+    expect(listCommands(lab, 'lb2')).toContain(`addr replace ${vip}/32`);
+    expect(warnings.join()).toContain('the loss of a director');
+  });
+
+  it('are each tested at their own address if they have no common one', () => {
+    const fixture = importFixture(pair('haproxy.cfg', renderProxy('10.7.0.11:80'), renderProxy('10.7.0.12:80')));
+    expect(listVips(fixture.lab)).toEqual(['10.7.0.11', '10.7.0.12']);
+    expect(findFaultStep(fixture, 'disable:lb1/haproxy')?.outage).toEqual({ port80: 'until-healed' });
+  });
+
+  it('masquerade in NAT mode', () =>
+    expect(
+      getNode(importFixture(pair('keepalived.conf', renderLvs(VIP, 'NAT'))).lab, 'lb2').preparation,
+    ).toContainEqual(expect.stringContaining('ip daddr 10.1.1.21 masquerade')));
+
+  it('must have something in common', () =>
+    expect(tryImportFixture(pair('keepalived.conf', renderLvs(), renderLvs(VIP)))).toMatch(
+      /b\/keepalived.conf.* no VRRP instance, VIP or port in common/,
+    ));
+});
+
+describe('a routing file', () => {
+  it('is the only way to the VIP of a proxy', () => {
+    const { lab } = importFixture({ 'frr.conf': renderBgp(), 'haproxy.cfg': renderProxy(`${VIP}:80`) });
+    expect(lab.bgp).toMatchObject([
+      { as: 64512, peer: 64513, members: ['lb1'], routers: ['gw'], services: ['port80'] },
+    ]);
+    expect([getNode(lab, 'gw').routes, lab.segments.flatMap(({ subnets }) => subnets)]).toEqual([
+      [],
+      ['10.7.0.0/24', '203.0.113.0/24', '10.8.0.0/24'],
+    ]);
+    expect(listAddresses(lab, 'gw')).toContain('10.8.0.1');
+  });
+
+  it('must announce the VIP even if it names another address', () =>
+    expect(
+      importFixture({ 'frr.conf': renderBgp(), 'keepalived.conf': renderLvs('192.0.2.35') }).lab.bgp,
+    ).toMatchObject([{ name: '192.0.2.35' }]));
+
+  it.each([
+    ['a network', renderBgp(), VIP],
+    ['a larger network', renderBgp('10.8.0.1', 'network 192.0.2.0/24'), '192.0.2.1'],
+    ['its own address', `interface lo\n ip address ${VIP}/32\n${renderBgp('10.8.0.1', 'redistribute connected')}`, VIP],
+    [
+      'a prefix list',
+      `${renderBgp('10.8.0.1', 'redistribute connected route-map A')}ip prefix-list L permit 10.3.0.0/24 ge 32\nroute-map A permit 10\n match ip address prefix-list L`,
+      '10.3.0.254',
+    ],
+    ['no address', renderBgp('10.8.0.1', 'redistribute connected'), '192.0.2.10'],
+    ['an unnumbered neighbour', renderBgp('swp1 interface'), VIP],
+    ['an IPv6 network', renderBgp('fd00::1', 'address-family ipv6\n network fd00:53::53/128'), 'fd00:53::53'],
+    ['OSPF networks', `router ospf\n network 10.8.0.0/16 area 1\n network ${VIP}/32 area 1`, VIP],
+    [
+      'OSPF interfaces',
+      `router ospf\ninterface ens3\n ip ospf area 0\n ip ospf network point-to-point\ninterface lo\n ip address ${VIP}/32\n ip ospf area 0`,
+      VIP,
+    ],
+  ])('with %s gets a stand-in server, and a pair loses a director', (_, text, vip) => {
+    const fixture = importFixture(pair('frr.conf', text));
+    const { lab } = fixture;
+    expect([listVips(lab), lab.findings, lab.staticDomains]).toEqual([[vip], [], undefined]);
+    expect(getRoutingDomains(lab)).toMatchObject([{ members: ['lb1', 'lb2'] }]);
+    expect(listImportedSteps(fixture)).toEqual(['contract', 'kill:lb1']);
+  });
+
+  it('has a router for each neighbour, in the AS that each director expects', () => {
+    const render = (n: number) =>
+      `${renderBgp(`10.8.0.${2 * n}`).replace('64513', `6500${n}`)} neighbor 10.9.0.1 remote-as 7\n`;
+    const { lab } = importFixture(pair('frr.conf', render(0), render(1)));
+    expect(lab.segments.flatMap(({ subnets }) => subnets)).toContain('10.8.0.0/31');
+    expect(readRouterConf(lab)).toMatch(/router bgp 65000[\s\S]*local-as 65001/);
+    expect(readRouterConf(lab, 'gw2')).toContain('router bgp 7\n');
+  });
+
+  it('cannot give two directors the same address', () =>
+    expect(
+      tryImportFixture({
+        ...pair('keepalived.conf', renderLvs()),
+        'frr.conf': renderBgp('10.8.0.1', 'neighbor 10.8.0.1 update-source 10.8.0.2'),
+      }),
+    ).toContain('10.8.0.2 can belong to only one director'));
+
+  const vrrp =
+    'vrrp_instance V {\n interface eth0\n virtual_router_id 1\n virtual_ipaddress {\n 10.1.1.100/24\n }\n}\n';
+  it.each([
+    [{ 'frr.conf': `${renderBgp()}router isis x` }, /frr.conf:4: "router isis x" needs a daemon/],
+    [{ 'frr.conf': renderBgp(), 'keepalived.conf': vrrp }, /addresses that VRRP moves/],
+    [{ 'frr.conf': renderBgp(), 'haproxy.cfg': renderProxy('[fd00::53]:80') }, /in the address family of fd00::53/],
+    [{ 'frr.conf': renderBgp(), 'haproxy.cfg': renderProxy('10.8.0.11:80') }, /announces no address of a service/],
+  ])('is inconclusive if the lab cannot follow it (%#)', (files, actual) =>
+    expect(importFixture(files).lab.findings).toMatchObject([
+      { verdict: 'inconclusive', actual: expect.stringMatching(actual) },
+    ]),
+  );
+});
