@@ -26,7 +26,7 @@ const SUBFOLDER_ORDER = {
   cluster: ['provision', 'faults', 'paths'],
   config: ['schema', 'resolve', 'lint'],
   runtime: ['engine|images', 'fabric'],
-  verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'scripts', 'scenario'],
+  verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'proxies|scripts', 'scenario'],
   report: ['graph', 'terminal', 'page'],
   app: ['library', 'live', 'fleet', 'cli'],
 };

@@ -11,7 +11,7 @@ import {
   hasAddress,
   type Link,
 } from '../core/model/lookup.ts';
-import type { LabNode, Page, UserProgram } from '../core/model/node.ts';
+import type { Interface, LabNode, Page, UserProgram } from '../core/model/node.ts';
 import { findAddressOwners } from '../core/model/routing.ts';
 import type { Supply } from '../core/model/user-files.ts';
 import { getHostPrefix } from '../core/net/cidr.ts';
@@ -244,22 +244,14 @@ function withHost(lab: Lab, address: string): Lab {
   const addresses = [{ address: via, prefix: own.prefix }];
   if (!subnetLink) addresses.push({ address, prefix: getHostPrefix(family) });
   const mac = `02:ff:00:00:${[number >> 8, number & 255].map((byte) => byte.toString(16).padStart(2, '0')).join(':')}`;
-  const host: LabNode = {
-    name: `host${number}`,
-    kind: 'host',
-    kernel: HOST_KERNEL,
-    needs: [],
-    interfaces: [{ name: 'eth0', segment: getLinkSegment(director, link), addresses, mac }],
-    carrier: false,
-    devices: [],
-    routes: [],
-    lips: [],
-    sysctls: {},
-    serve: [],
-    manual: false,
-    files: {},
-  };
+  const host = createHost(`host${number}`, { name: 'eth0', segment: getLinkSegment(director, link), addresses, mac });
   const routes = subnetLink ? [] : [{ to: address, via }];
   const routed = extendNodes(lab, (node) => node.kind === 'director' && { routes });
   return { ...routed, nodes: [...routed.nodes, host] };
+}
+
+/** Returns a node that has one interface, and runs nothing. */
+export function createHost(name: string, link: Interface): LabNode {
+  const empty = { needs: [], devices: [], routes: [], lips: [], sysctls: {}, serve: [], files: {} };
+  return { ...empty, name, kind: 'host', kernel: HOST_KERNEL, interfaces: [link], carrier: false, manual: false };
 }

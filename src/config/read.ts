@@ -2,9 +2,12 @@ import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
 import type { Diagnostic } from '../core/errors/diagnostic.ts';
-import { usageError } from '../core/errors/failure.ts';
+import { formatDiagnostic } from '../core/errors/diagnostic.ts';
+import { environmentError, usageError } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { requireDefined } from '../core/model/lookup.ts';
+import type { ProxyObservation } from '../core/model/proxy.ts';
 import { didYouMean } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
@@ -84,6 +87,27 @@ const USER_FILE_LIMITS = {
 export function readLab(file: string, options: ReadOptions = {}): Result<Lab, readonly Diagnostic[]> {
   const result = readLabFile(file, options);
   return result.ok ? ok(result.value.lab) : result;
+}
+
+/**
+ * Reads a lab's file again, with what its proxies were seen to serve. What the caller has changed about its nodes stays.
+ * @throws Failure if that leaves nothing that a lab can run.
+ */
+export function withProxyObservations(lab: Lab, proxyObservations: readonly ProxyObservation[]): Lab {
+  const { file, allowOutside, overrides } = requireDefined(lab.origin, 'origin');
+  const result = readLab(file, { ...overrides, name: lab.name, allowOutside, proxyObservations });
+  if (!result.ok)
+    throw environmentError(
+      'proxy-not-testable',
+      result.error.map(formatDiagnostic).join('\n'),
+      'the lab cannot test what the proxy serves',
+    );
+  const nodes = result.value.nodes.map((node) => {
+    const { kernel = node.kernel, container } = lab.nodes.find(({ name }) => name === node.name) ?? {};
+    return { ...node, kernel, ...(container && { container }) };
+  });
+  const { from, origin, labels } = lab;
+  return { ...result.value, nodes, ...(from && { from }), ...(origin && { origin }), ...(labels && { labels }) };
 }
 
 /** A lab with the file that it was read from. */

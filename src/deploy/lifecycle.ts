@@ -15,6 +15,7 @@ import { acquireLabLock, type LockedLabState } from './lab-lock.ts';
 import type { KernelsByNode, LabDeployment, RunningLab } from './lab-state.ts';
 import { formatUpCommand, inspectDeployment, requireRunningLab } from './observe.ts';
 import { type DeploymentPlan, diffLabs, getStartedNodes, planRemoval, reconcile } from './reconcile.ts';
+import { requireProxiesStart } from './start-failure.ts';
 import { waitFor } from './wait.ts';
 
 export interface DeployOptions {
@@ -33,6 +34,7 @@ export interface LabUpResult {
 
 /** Returns the kernels of a lab's nodes. Probes kernels, and builds images that are missing. */
 export async function prepareLab(engine: Engine, lab: Lab, emit: EventSink): Promise<KernelsByNode> {
+  requireProxiesStart(lab);
   await ensureLabImages(engine, lab, emit);
   return chooseKernels(engine, lab, (image) => ensureImages(engine, [image], (text) => emit({ type: 'note', text })));
 }

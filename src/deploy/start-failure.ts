@@ -1,4 +1,5 @@
 import { environmentError, Failure } from '../core/errors/failure.ts';
+import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 
 /** Why a node did not start. */
@@ -65,6 +66,12 @@ export function createStartFailure(problems: readonly StartProblem[], output: st
     message,
     hint ?? "see the output above, fix the node's setup script or configuration, and try again",
   );
+}
+
+/** @throws Failure if a proxy of the lab was seen to reject its configuration. */
+export function requireProxiesStart({ proxyRejection }: Lab): void {
+  if (proxyRejection)
+    throw new Failure(proxyRejection.kind, 'proxy-rejected', proxyRejection.message, proxyRejection.hint);
 }
 
 /** Returns whether an error is one of `createStartFailure`. */

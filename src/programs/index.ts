@@ -5,7 +5,7 @@ import { ipvs } from './ipvs/index.ts';
 import { keepalived } from './keepalived/index.ts';
 import { netfilter } from './netfilter/index.ts';
 import { nginx } from './nginx/index.ts';
-import type { BuildName, Program, ProgramBuilds, RoutingProgram } from './program.ts';
+import type { BuildName, Program, ProgramBuilds, ProxyProgram, RoutingProgram } from './program.ts';
 
 /** Every program whose files lvslab reads. */
 const PROGRAMS: readonly Program[] = [keepalived, haproxy, nginx, ipvs, netfilter, frr];
@@ -13,6 +13,12 @@ const PROGRAMS: readonly Program[] = [keepalived, haproxy, nginx, ipvs, netfilte
 /** Returns the program that a configuration is for, or undefined if none recognizes it. */
 export function detectProgram(text: string): Program | undefined {
   return PROGRAMS.find((program) => program.recognizes(text));
+}
+
+export const PROXY_PROGRAMS: readonly ProxyProgram[] = PROGRAMS.filter((program) => program.role === 'proxy');
+
+export function getProxyProgram(name: string): ProxyProgram {
+  return getByName(PROXY_PROGRAMS, 'proxy', name);
 }
 
 /** Returns how messages call the program that a node's key names. Any other key stands for itself. */

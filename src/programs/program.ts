@@ -3,8 +3,11 @@
 import type { DriverName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode, UserFile } from '../core/model/node.ts';
+import type { ServerState } from '../core/model/proxy.ts';
 import type { NodeConfig } from '../nodes/base/node-config.ts';
 import type { Image } from '../nodes/images/images.ts';
+import type { ConfigFolder, LocalFile } from './common/config-folder.ts';
+import type { ProxyConfig } from './common/proxy-config.ts';
 import type { IncludeReader, RoutingHints } from './common/routing-hints.ts';
 
 /** The programs that a lab can replace: the keys of `builds`, and the names of their flags and matrix axes. */
@@ -61,6 +64,26 @@ export interface DirectorProgram extends ProgramBase {
 /** A program that accepts connections and opens its own to the backends. */
 export interface ProxyProgram extends ProgramBase {
   readonly role: 'proxy';
+  readonly builds: ProgramBuilds;
+  /** Returns whether a file is the first of a process, rather than a further one. */
+  isMainFile(text: string): boolean;
+  /** @param environment `NAME=VALUE` pairs. */
+  read(files: readonly LocalFile[], folder: ConfigFolder, environment: readonly string[]): ProxyConfig;
+  /** Matches the lines of its output that say why it does not start. */
+  readonly errorPattern: RegExp;
+  /** Matches such a line if the statement is one that an older version had. */
+  readonly obsoletePattern: RegExp;
+  /** A shell command that succeeds once it serves. */
+  readonly readyCommand: string;
+  /** Present if it checks its servers, and reports on them. */
+  readonly state?: {
+    readonly command: string;
+    parse(output: string): readonly ServerState[];
+    /** A shell command that prints `NAME,COUNT` for each backend, with the number of requests so far. */
+    readonly countCommand: string;
+    /** Replacements for the lab's own files, with which the first health checks run at once. */
+    readonly quickStartFiles: Readonly<Record<string, string>>;
+  };
 }
 
 /** A routing daemon. A node's key of its name has the main file. */

@@ -20,6 +20,7 @@ import type { Engine } from '../../runtime/engine/engine.ts';
 import { discoverServices } from '../../verify/actions/discover-services.ts';
 import { waitForFirstResponses } from '../../verify/actions/first-response.ts';
 import { findUntestedFailure, type Report } from '../../verify/results/history.ts';
+import { observeLab } from '../../verify/scenario/observe-lab.ts';
 import { testLab } from '../../verify/scenario/test-lab.ts';
 import { buildTcpdumpCommand, waitForCaptureStart } from './capture.ts';
 import { EventChannel } from './channel.ts';
@@ -88,13 +89,13 @@ export class Lab implements AsyncDisposable {
    */
   static async test(lab: string, options: RunOptions & TestOptions = {}): Promise<Report> {
     applyBuildOverrides(options);
-    return requireTested(await testOnce(loadLabModel(lab, options), lab, options));
+    return requireTested(await withObservedLab(lab, options, (model, test) => test(model)));
   }
 
   /** Starts a lab, measures a fault and removes the lab, like `lab measure`. It can use virtual time. */
   static async outage(lab: string, options: RunOptions & OutageOptions): Promise<OutageResult> {
     applyBuildOverrides(options);
-    return measureOutage(loadLabModel(lab, options), options, (model) => testOnce(model, lab, options));
+    return withObservedLab(lab, options, (model, test) => measureOutage(model, options, test));
   }
 
   /** Attaches to a running lab. Disposing of the returned object leaves the lab running. */
@@ -278,9 +279,20 @@ async function runTest(
   return report;
 }
 
-async function testOnce(lab: LabModel, argument: string, options: RunOptions & TestOptions): Promise<Report> {
+/** Loads a lab that is not running, and lets `work` test it once. */
+async function withObservedLab<T>(
+  argument: string,
+  options: RunOptions & TestOptions,
+  work: (lab: LabModel, test: (lab: LabModel) => Promise<Report>) => Promise<T>,
+): Promise<T> {
+  const loaded = loadLabModel(argument, options);
   const context = await createContext(options);
   const { report, bail = false, clock, seed } = options;
-  const run = { lab, argument, alreadyRunning: false, keep: false, bail, report, clock, seed };
-  return runTest(context, run).finally(() => closeContext(context));
+  const run = { argument, alreadyRunning: false, keep: false, bail, report, clock, seed };
+  try {
+    const observed = await observeLab(context.engine, loaded, { ...context, emit: context.events.send });
+    return await work(observed, (lab) => runTest(context, { ...run, lab }));
+  } finally {
+    closeContext(context);
+  }
 }

@@ -6,7 +6,7 @@ import { getFaultFiles } from '../../cluster/provision/files.ts';
 import { withContainers } from '../../config/containers.ts';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
 import { listLabNames } from '../../config/discovery.ts';
-import { findLabFile } from '../../config/read.ts';
+import { findLabFile, withProxyObservations } from '../../config/read.ts';
 import { usageError } from '../../core/errors/failure.ts';
 import type { EventSink } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
@@ -31,7 +31,7 @@ import { diffLabs } from '../../deploy/reconcile.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { prepareReloadConfirmation } from '../../verify/actions/confirm-reload.ts';
-import { observeScripts } from '../../verify/scripts/observe.ts';
+import { observeLab } from '../../verify/scenario/observe-lab.ts';
 import { type LabOptions, loadLab } from './load-lab.ts';
 
 interface ReloadOptions {
@@ -66,8 +66,12 @@ export function reloadRunningLab(running: Lab, emit: EventSink, options: ReloadO
   return lab;
 }
 
-/** Adds what a running lab has but its file does not: containers and labels from the library, and what its scripts need. */
-function withAttachments(loaded: Lab, { nodes, labels, scriptObservation }: Lab): Lab {
+/** Adds what a running lab has but its file does not: containers and labels from the library, and what its proxies and scripts need. */
+function withAttachments(guessed: Lab, { nodes, labels, scriptObservation, proxyObservations }: Lab): Lab {
+  const loaded =
+    proxyObservations && guessed.proxies && !guessed.proxyObservations
+      ? withProxyObservations(guessed, proxyObservations)
+      : guessed;
   const lab =
     scriptObservation && loaded.scripts && !loaded.scriptObservation
       ? withScriptObservation(loaded, scriptObservation)
@@ -110,7 +114,7 @@ type UpdateOptions = DeployOptions & { readonly signal: AbortSignal };
  * Like `bringUp`, but also clears the faults that had killed a restarted node and re-injects its other active faults.
  */
 export async function startLab(engine: Engine, lab: Lab, options: UpdateOptions): Promise<LabUpResult> {
-  const up = await bringUp(engine, await observeScripts(engine, lab, options), options);
+  const up = await bringUp(engine, await observeLab(engine, lab, options), options);
   if (up.outcome !== 'completed') return up;
   const executor = new LabExecutor(engine, up.running, options.signal);
   for (const fault of await listActiveFaults(executor)) {
@@ -141,7 +145,7 @@ export async function withRunningOverrides(engine: Engine, lab: Lab, load: (over
  * @throws Failure if the edit is invalid or the lab has active faults. The running lab is then as it was before.
  */
 export async function startOrUpdateLab(engine: Engine, loaded: Lab, options: UpdateOptions): Promise<LabUpdateResult> {
-  const lab = await observeScripts(engine, loaded, options);
+  const lab = await observeLab(engine, loaded, options);
   const edit = await findEdit(engine, lab, options);
   const updated = edit && (await updateWithLocks(engine, edit.running, edit.plan, options));
   if (updated) return updated;

@@ -1,105 +1,85 @@
-// The stand-ins for the servers behind the directors' proxies.
+// Which servers exist behind the proxies: those that the first director's files name. A typo in a backup's then fails.
 
+import { buildBackendStandIns, listServerPorts, listServerUses } from '../../cluster/backend-stand-ins.ts';
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
-import { getPageKey } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
-import { findNodeByAddress, getNode, getNodeAddresses } from '../../core/model/lookup.ts';
-import type { LabNode, Page, StandIn } from '../../core/model/node.ts';
-import { isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import type { BackendServer } from '../../core/model/proxy.ts';
+import { isSocket, listensOn } from '../../core/model/proxy.ts';
+import { findServerNode, getServerAddress } from '../../core/model/proxy-servers.ts';
+import type { FileFinding } from '../../core/model/user-files.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import { groupBy } from '../../core/util/lists.ts';
-import type { Backend, BackendServer } from '../../programs/common/proxy-config.ts';
-import { listensOn } from '../../programs/common/proxy-config.ts';
-import type { DeriveContext } from './context.ts';
-
-/** The program of the backends that are on a director itself. */
-export const LOCAL_BACKEND = 'backend';
-
-/** Finds the node of a backend server. A loopback address, or the path of a Unix socket, is on the director itself. */
-export function findBackendNode(
-  { host }: Pick<BackendServer, 'host'>,
-  director: string,
-  { nodes }: DeriveContext,
-): LabNode | undefined {
-  const address = parseAddress(host);
-  if (host === 'localhost' || host.startsWith('/') || (address && isLoopback(address)))
-    return getNode({ nodes }, director);
-  return address
-    ? findNodeByAddress({ nodes }, address.text)
-    : nodes.find(({ hostnames }) => hostnames?.includes(host));
-}
+import type { DeriveContext, DerivedProxy } from './context.ts';
 
 /** Returns whether the lab file gives a node the server itself, so that the lab adds none. */
 export function hasUserServer(node: LabNode, { port, protocol }: Pick<BackendServer, 'port' | 'protocol'>): boolean {
-  return node.container !== undefined || hasOwnServer(node, protocol === 'udp' ? 'udp' : 'tcp', port);
+  return node.container !== undefined || hasOwnServer(node, protocol, port);
 }
 
-/** Returns whether the proxy or another of the user's programs on a director takes a TCP port of an address. */
-export function isPortTaken(node: LabNode, port: number, address: string, { cluster, nodes }: DeriveContext): boolean {
-  const listeners = cluster.directors.find(({ name }) => name === node.name)?.proxy?.listeners ?? [];
-  const parsed = parseAddress(address);
+/** Returns whether a proxy or another of the user's programs takes a TCP port of an address. */
+export function isPortTaken(
+  node: LabNode,
+  port: number,
+  address: string | undefined,
+  { proxies, nodes }: DeriveContext,
+): boolean {
+  const { listeners = [] } = proxies.find((proxy) => proxy.node === node.name) ?? {};
   return (
     nodes.some((declared) => declared.name === node.name && hasOwnServer(declared, 'tcp', port)) ||
-    listeners.some((l) => l.protocol === 'tcp' && l.port === port && parsed && listensOn(l, parsed))
+    listeners.some((l) => l.protocol === 'tcp' && l.port === port && (address === undefined || listensOn(l, address)))
   );
 }
 
-/** Returns what a node must serve as a backend of the proxies. */
-export function buildBackend(node: LabNode, context: DeriveContext): NodeExtension {
-  const uses = context.cluster.directors.flatMap(({ name, proxy }) =>
-    (proxy?.backends ?? []).flatMap((backend) =>
-      backend.servers
-        .filter((server) => findBackendNode(server, name, context)?.name === node.name && !hasUserServer(node, server))
-        .map((server) => ({ server, backend })),
-    ),
-  );
-  const [datagrams, streams] = [uses.filter(isUdp), uses.filter((use) => !isUdp(use))];
-  return {
-    pages: mergePages(uses.flatMap(({ server, backend }) => listPages(server, backend))),
-    serve: node.kind === 'director' ? [] : datagrams.map(({ server: { port } }) => ({ port, protocol: 'udp' })),
-    standIns: streams.flatMap(({ server, backend }) => listStandIns(node, server, backend, context)),
+/** Lists a proxy's servers with their nodes. The key is the same for a server and its counterpart on another director. */
+function listPlacedServers({ node: own, backends }: DerivedProxy, context: DeriveContext) {
+  return listServerUses(backends).flatMap((use) => {
+    const { server } = use;
+    const node = findServerNode(context, server, own);
+    const isLocal = context.proxies.some((proxy) => proxy.node === node?.name);
+    const key = `${isLocal ? '' : node?.name} ${server.protocol} ${isSocket(server) ? server.host : server.port}`;
+    return node ? { ...use, node, key, ...(isLocal && { address: getServerAddress(context, server) }) } : [];
+  });
+}
+
+/** Lists the servers of every proxy, each with the first proxy's counterpart if there is one. */
+function listAllServers(context: DeriveContext) {
+  const lists = context.proxies.map((proxy) => listPlacedServers(proxy, context).map((use) => ({ ...use, proxy })));
+  const originals = groupBy(lists[0] ?? [], ({ key }) => key);
+  return lists.flat().map((use) => ({ ...use, originals: originals.get(use.key) ?? [] }));
+}
+
+/** Returns a function that gives the stand-ins that a node needs as a backend. */
+export function planBackends(context: DeriveContext): (node: LabNode) => NodeExtension {
+  const byNode = groupBy(listAllServers(context), ({ node }) => node.name);
+  return (node) => {
+    const uses = (byNode.get(node.name) ?? [])
+      .filter(({ server }) => !hasUserServer(node, server))
+      .flatMap(({ address, originals }) =>
+        originals.map(({ server, responses }) => ({ server, responses, ...(address && { address }) })),
+      );
+    return buildBackendStandIns(uses, (port, address) => isPortTaken(node, port, address, context));
   };
 }
 
-function isUdp({ server }: { readonly server: BackendServer }): boolean {
-  return server.protocol === 'udp';
-}
-
-function listPages(server: BackendServer, { pages }: Backend) {
-  return pages.map(({ text, port = (server.check ?? server).port, ...page }) => ({
-    ...page,
-    content: text,
-    ...(server.host.startsWith('/') ? { address: server.host } : { port }),
-  }));
-}
-
-/** Several backends may check the same page of a server, each for its own text. */
-function mergePages(pages: ReturnType<typeof listPages>): readonly Page[] {
-  return [...groupBy(pages, getPageKey).values()]
-    .map((same) => {
-      const headers = Object.assign({}, ...same.map((page) => page.headers));
-      const content = [...new Set(same.flatMap((page) => page.content || []))].join('\n');
-      return { ...same[0], content, ...(same.some((page) => page.headers) && { headers }) };
-    })
-    .sort((a, b) => Number(!a.host) - Number(!b.host));
-}
-
-function listStandIns(
-  node: LabNode,
-  server: BackendServer,
-  backend: Backend,
-  context: DeriveContext,
-): readonly StandIn[] {
-  const { host, certificateName } = server;
-  const checkPort = (server.check ?? server).port;
-  const ports = [{ port: server.port }, { port: checkPort }, ...(backend.checkPorts ?? [])].map(
-    ({ port = checkPort, ...speech }) => ({ ...speech, port, ...(certificateName && { certificateName }) }),
-  );
-  if (node.kind !== 'director') return ports.filter(({ port }) => !hasOwnServer(node, 'tcp', port));
-  if (host.startsWith('/'))
-    return ports.map(({ port: _, ...speech }) => ({ ...speech, socket: host, program: LOCAL_BACKEND }));
-  // The proxy may listen on the same ports of a VIP.
-  const address = host === 'localhost' ? '127.0.0.1' : (parseAddress(host)?.text ?? getNodeAddresses(node)[0] ?? '');
-  return ports
-    .filter(({ port }) => !isPortTaken(node, port, address, context))
-    .map((port) => ({ ...port, address, program: LOCAL_BACKEND }));
+/** Finds the ports to which only a backup connects. The lab does not supply them, unless the lab file does. */
+export function findUnsuppliedServers(context: DeriveContext): readonly FileFinding[] {
+  const [first] = context.proxies;
+  return listAllServers(context).flatMap((use) => {
+    const { proxy, server, node, originals } = use;
+    const known = originals
+      .flatMap((original) => [original.server, ...listServerPorts(original)])
+      .map(({ port }) => port);
+    const isSupplied = (port: number) =>
+      known.includes(port) ||
+      hasUserServer(node, { ...server, port }) ||
+      node.serve.some((served) => served.port === port);
+    const ports = [server, ...listServerPorts(use)].map(({ port }) => port).filter((port) => !isSupplied(port));
+    return ports.map((port): FileFinding => {
+      const endpoint = isSocket(server) ? server.host : formatEndpoint(server.host, port);
+      const advice = `if that server exists, add \`serve: [${port}/${server.protocol}]\` to ${node.name} in the lab file`;
+      const actual = `${proxy.node} uses it and ${first?.node} does not, so the lab has no server there${isSocket(server) ? '' : `; ${advice}`}`;
+      return { id: 'files.match', subject: `server ${endpoint}`, verdict: 'failed', actual };
+    });
+  });
 }

@@ -1,12 +1,13 @@
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
 import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { Ruleset } from '../../programs/netfilter/read.ts';
-import type { Cluster } from '../import/cluster.ts';
+import type { Cluster, ProxyFiles } from '../import/cluster.ts';
 import type { LabSource } from '../source.ts';
 
 /** An entry of a lab file, with the values that a user would write. */
@@ -61,6 +62,11 @@ export interface ScriptPlan {
 
 /** Firewall rules, and the user's file that has them. */
 export type Firewall = Ruleset & { readonly file: string };
+/** A proxy on a node, with what it serves. Until it has run, that is what its hints suggest. */
+export interface DerivedProxy extends ProxyObservation {
+  readonly config: ProxyFiles;
+  readonly hints: UnobservedProxy;
+}
 
 /** What the entries, stand-ins and steps of a lab are derived from. */
 export interface DeriveContext {
@@ -71,6 +77,8 @@ export interface DeriveContext {
   readonly nodes: readonly LabNode[];
   /** The subjects that the lab file lists as `untested`. */
   readonly accepted: readonly string[];
+  /** The first is the one whose files say which servers exist. */
+  readonly proxies: readonly DerivedProxy[];
   /** The name of the proxy's processes, if it is not the usual one. */
   readonly proxyProcess: string | undefined;
   readonly notes: ImportNotes;

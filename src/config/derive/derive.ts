@@ -26,7 +26,7 @@ import { tryReadConfigText } from '../../programs/common/files.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { flattenTree, formatLabDuration, hasNoBreakSpace } from '../../programs/common/statements.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
-import { detectProgram } from '../../programs/index.ts';
+import { detectProgram, PROXY_PROGRAMS } from '../../programs/index.ts';
 import { readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
@@ -53,7 +53,7 @@ import { listLinkSubnets } from '../resolve/links.ts';
 import type { LabOverrides, ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
 import { listRoutingKeys } from '../resolve/routing.ts';
 import type { LabSource } from '../source.ts';
-import { buildBackend } from './backends.ts';
+import { findUnsuppliedServers, planBackends } from './backends.ts';
 import {
   type DeriveContext,
   type DerivedEntry,
@@ -73,7 +73,7 @@ import {
   withResponder,
   withServerPorts,
 } from './nodes.ts';
-import { deriveProxyServices, findUnreachedBackends, withProxy } from './proxies.ts';
+import { deriveProxyServices, findUnreachedBackends, listProxies, toUserProxy, withProxy } from './proxies.ts';
 import { deriveAnycastProbes, reviewRouting, withAssumedMasquerading, withRoutingFiles } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
@@ -159,7 +159,7 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
           return path.ok ? path.value : [];
         });
     const [[keepalived], [rules]] = [locate('keepalived'), locate('ipvsadm')];
-    const program = raw.nodes[name]?.nginx ? 'nginx' : 'haproxy';
+    const program = PROXY_PROGRAMS.find((one) => (raw.nodes[name] as Entry)[one.name]);
     const conf = keepalived
       ? preprocessConfig(
           keepalived,
@@ -171,7 +171,14 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
     const config =
       (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
       (rules ? readIpvsadmRules(rules, text ?? '', marks, notes) : createEmptyConfig(''));
-    const proxy = readProxy(program, locate(program), { allowOutside, inputs: selectInputs(inputs, program) }, notes);
+    const proxy =
+      program &&
+      readProxy(
+        program,
+        locate(program.name),
+        { allowOutside, inputs: selectInputs(inputs, program.name), environment },
+        notes,
+      );
     const [routing] = listRoutingKeys(raw.nodes[name]).flatMap(({ program }) =>
       locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),
     );
@@ -313,10 +320,10 @@ export function deriveLab(
     ...original,
     nodes: { ...(original['nodes'] as Entry), ...deriveMissingServers(cluster, declared) },
   };
+  const topology = { cluster, source, nodes: previewTopology(source, file, overrides)?.nodes ?? declared.nodes };
   const context: DeriveContext = {
-    cluster,
-    source,
-    nodes: previewTopology(source, file, overrides)?.nodes ?? declared.nodes,
+    ...topology,
+    proxies: listProxies(topology, overrides.proxyObservations),
     accepted: [file['untested'] ?? []].flat().map(String),
     proxyProcess: /^\w[\w.-]*$/.exec(String(file['proxy_process'] ?? ''))?.[0],
     notes,
@@ -326,9 +333,10 @@ export function deriveLab(
     openFolder: (path) => new ConfigFolder(path, { allowOutside: access.allowOutside, inputs }),
   };
   const balanced = [...deriveVirtualServices(context), ...deriveSnatRules(context)];
-  const hasProxy = cluster.directors.some(({ proxy }) => proxy);
   const servesTraffic =
-    hasProxy || balanced.some(({ obstacle }) => !obstacle) || getDirectors(context).some(({ programs }) => programs);
+    context.proxies[0] ||
+    balanced.some(({ obstacle }) => !obstacle) ||
+    getDirectors(context).some(({ programs }) => programs);
   const probes = servesTraffic ? [] : [...deriveProbeServices(context), ...deriveAnycastProbes(context)];
   const entries = [...balanced, ...deriveProxyServices(context), ...probes, ...deriveInstances(context)];
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
@@ -345,11 +353,13 @@ export function deriveLab(
       : readFile(name, mayBeExternal);
   };
   const probePorts = probes.flatMap(({ probePort }) => probePort ?? []);
+  const buildBackend = planBackends(context);
   const build = (current: readonly DerivedEntry[]) => {
     const services = listTestedServices(current, context);
     const completed = source.withValue(buildLabFile(file, current, context));
     const errors = new LabErrors(completed, current.filter(({ isDeclared }) => !isDeclared).map(getEntryKey));
-    const completeNode = (node: LabNode) => withFirewall(supplyNode(node, services, probePorts, context), context);
+    const completeNode = (node: LabNode) =>
+      withFirewall(supplyNode(node, services, probePorts, buildBackend, context), context);
     const result = resolveLab(completed, readAny, { ...overrides, completeNode }, errors);
     // What keepalived accepts but the model does not is not the user's error. It cannot be tested.
     const vetted = current.map((e) => ({ ...e, obstacle: e.obstacle ?? errors.rejections.get(getEntryKey(e)) }));
@@ -363,9 +373,16 @@ export function deriveLab(
   const resolved = trial.hasRejections ? build(trial.vetted).result : trial.result;
   if (!resolved.ok) return resolved;
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
-  const lab = completeLab(resolved.value, trial.vetted, context);
+  const { proxyObservations } = overrides;
+  const proxies = context.proxies.map((proxy) => toUserProxy(proxy, proxyObservations !== undefined));
+  const lab = {
+    ...completeLab(resolved.value, trial.vetted, context),
+    ...(proxies[0] && { proxies }),
+    ...(proxyObservations && { proxyObservations }),
+  };
   const remarks = notes.getWarnings().filter(({ kind }) => kind === 'remark');
-  if (lab.scenario[0] || file['scenario']) return ok({ lab, remarks: remarks.map(formatImportWarning) });
+  if (lab.scenario[0] || file['scenario'] || (proxies[0] && !proxyObservations))
+    return ok({ lab, remarks: remarks.map(formatImportWarning) });
   const origin = toDisplayPath(cluster.directors[0]?.config.file || source.file);
   const reasons = (lab.findings ?? []).map(({ subject, actual }) => ({
     file: origin,
@@ -387,10 +404,11 @@ function supplyNode(
   node: LabNode,
   services: readonly VirtualServerConfig[],
   probePorts: number[],
+  buildBackend: ReturnType<typeof planBackends>,
   context: DeriveContext,
 ) {
   const server = withServerPorts(withResponder(node, probePorts, context), services, context);
-  const backend = extendNode(server, buildBackend(server, context));
+  const backend = extendNode(server, buildBackend(server));
   const director = context.cluster.directors.find(({ name }) => name === node.name);
   if (!director) return backend;
   // A derived backup would repeat the notes of its original, with the line numbers of a generated text.
@@ -398,9 +416,10 @@ function supplyNode(
   const plan = planScripts(director, node, own);
   context.plans.set(node.name, plan);
   const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
+  const proxy = context.proxies.find((one) => one.node === node.name);
   const routed = withAssumedMasquerading(withRoutingFiles(backend, director, context), context);
   const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve }), director, own);
-  return withNamedInputs(director.proxy ? withProxy(balancer, director.proxy, context) : balancer, director, context);
+  return withNamedInputs(proxy ? withProxy(balancer, proxy, context) : balancer, director, context);
 }
 
 function getEntryKey({ section, name }: DerivedEntry): string {
@@ -476,7 +495,7 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(obstacle)}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
     return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
-  const idle = cluster.directors.find(({ proxy }) => proxy && !proxy.listeners.some(({ routes }) => routes[0]))?.proxy;
+  const idle = context.proxies.find(({ listeners }) => !listeners.some(({ routes }) => routes[0]))?.config;
   if (idle) {
     const actual = `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`;
     untestable.push({ id: 'files.tested', subject: idle.program, verdict: 'inconclusive', actual });
@@ -485,7 +504,7 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
   );
   const findings = [
-    ...[...mismatches, ...findUnreachedBackends(context)].map((finding) => ({
+    ...[...mismatches, ...findUnsuppliedServers(context), ...findUnreachedBackends(context)].map((finding) => ({
       ...finding,
       actual: notes.redact(finding.actual),
     })),

@@ -1,7 +1,9 @@
-// The services of the directors' proxies, and what the lab supplies so that their files run unchanged.
+// The services of the user's proxies, and what the lab supplies so that their files run unchanged.
 
 import { posix } from 'node:path';
-import { AUTHORITY, extendNode, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import { formatHostCommand, listFileCommands } from '../../cluster/proxy-supplies.ts';
+import type { NodeExtension } from '../../cluster/stand-ins.ts';
+import { extendNode, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import {
   findNodeByAddress,
   findRoute,
@@ -12,46 +14,37 @@ import {
   hasAddress,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { Listener, ObservedBackend, ProxyObservation, Route, UserProxy } from '../../core/model/proxy.ts';
+import {
+  findListenerHints,
+  isWildcard,
+  listensOn,
+  listUnreachedBackends,
+  MAX_REQUIRED_SERVERS,
+} from '../../core/model/proxy.ts';
+import { findServerNode, formatServerEndpoint, guessRoutes, isInnerServer } from '../../core/model/proxy-servers.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
-import { type Address, formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import type { Address } from '../../core/net/cidr.ts';
+import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
-import {
-  type Backend,
-  type Listener,
-  listensOn,
-  type ProxyConfig,
-  type ProxyRoute,
-  type RequiredFile,
-} from '../../programs/common/proxy-config.ts';
+import { toDisplayPath } from '../../programs/common/notes.ts';
 import { listBoundAddresses } from '../import/anycast.ts';
-import { type ImportedDirector, withNames } from '../import/cluster.ts';
-import { findBackendNode, hasUserServer } from './backends.ts';
+import { withNames } from '../import/cluster.ts';
+import { hasUserServer } from './backends.ts';
+import type { DerivedProxy } from './context.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
 import { listAnycastVips } from './routing.ts';
 
-/** A director's certificate, which names every host that its services are asked for. */
-const CERTIFICATE = '/lab/tls/proxy.pem';
-
-/** More servers than this are not all required to respond: 32 clients may miss one. */
-const MAX_REQUIRED_SERVERS = 4;
-
-/** If another backend is on the same hosts, only the port in a server's default page shows which one has responded. */
-function buildPortExpectation(backend: Backend | undefined, path = '/', proxy?: ProxyConfig): Entry | undefined {
-  const [first] = backend?.servers ?? [];
-  const hasSibling = proxy?.backends.some((b) =>
-    b.servers.some((s) => s.host === first?.host && s.port !== first.port),
-  );
-  const hasOwnPage = proxy?.backends.some(({ pages }) => pages.some((page) => page.path === path));
-  const isUniform = backend?.servers.every(({ port }) => port === first?.port);
-  return hasSibling && isUniform && !hasOwnPage ? { contains: `:${first?.port}` } : undefined;
-}
-
 /** Lists the addresses at which clients may reach a proxy: those of VRRP and the routed ones, or else the directors' own. */
-function listProxyAddresses({ cluster, nodes, source }: DeriveContext): readonly Address[] {
+function listProxyAddresses({
+  cluster,
+  nodes,
+  source,
+}: Pick<DeriveContext, 'cluster' | 'nodes' | 'source'>): readonly Address[] {
   const file = source.value as Entry;
   const routed = listAnycastVips({ cluster, nodes, source }).map(({ text }) => text);
   const floating = [
@@ -73,73 +66,188 @@ function listProxyAddresses({ cluster, nodes, source }: DeriveContext): readonly
   return [...new Set(texts)].flatMap((text) => (isReachable(text) && parseAddress(text)) || []);
 }
 
-/** Finds the backends to which no service of the lab leads. A listener on a loopback address may be a second stage. */
-export function findUnreachedBackends(context: DeriveContext): readonly FileFinding[] {
-  const { cluster, accepted } = context;
-  const vips = listProxyAddresses(context);
-  return cluster.directors.flatMap(({ proxy }) => {
-    const reached = (proxy?.listeners ?? [])
-      .filter((l) => vips.some((vip) => listensOn(l, vip)) || (l.address && isLoopback(l.address)))
-      .flatMap(({ routes }) => routes.map(({ backend }) => backend?.name));
-    return (proxy?.backends ?? []).flatMap(({ name, servers }): FileFinding | [] => {
-      const subject = `backend ${name}`;
-      const actual = `the lab knows no request to a VIP that leads to it; if that is intended, add \`untested: ["${subject}"]\` to the lab file, and a service with that \`request\``;
-      return servers[0] && !reached.includes(name) && !accepted.includes(subject)
-        ? { id: 'files.tested', subject, verdict: 'inconclusive', actual }
-        : [];
+/** Lists the proxies of a lab, each with its observation if there is one. */
+export function listProxies(
+  context: Pick<DeriveContext, 'cluster' | 'nodes' | 'source'>,
+  observations: readonly ProxyObservation[] = [],
+): readonly DerivedProxy[] {
+  const vips = listProxyAddresses(context).map(({ text }) => text);
+  const directors = context.cluster.directors.flatMap(({ name, proxy }) =>
+    proxy ? { node: name, config: proxy } : [],
+  );
+  const lab = {
+    nodes: context.nodes,
+    proxies: directors.map(({ node, config }) => ({ node, program: config.program })),
+  };
+  return directors.map(({ node, config }) => {
+    const { listeners, internalPorts, backends, requests } = config;
+    const sources = [...config.files].flatMap(([path, file]) =>
+      typeof file === 'string' ? [] : [[path, toDisplayPath(file.path)]],
+    );
+    const hints = { listeners, internalPorts, backends, requests, vips, sources: Object.fromEntries(sources) };
+    const sockets = uniqueBy(
+      listeners.map(({ protocol, address, port }) => ({ protocol, address, port })),
+      (l) => JSON.stringify(l),
+    );
+    const guess = () => ({
+      node,
+      files: {},
+      names: [],
+      listeners: sockets.map((listener) => ({ ...listener, routes: guessRoutes(lab, hints, listener) })),
+      backends: backends.map((backend) => ({
+        ...backend,
+        servers: backend.servers.map((server) => ({ ...server, isInner: isInnerServer(lab, server, sockets, vips) })),
+      })),
     });
+    return { ...(observations.find((observation) => observation.node === node) ?? guess()), config, hints };
   });
 }
 
-/** Describes the service that a route of a director's listener provides, on whichever address. */
-function describeRoute(route: ProxyRoute, listener: Listener, director: ImportedDirector, context: DeriveContext) {
-  const { request, backend } = route;
-  const { port, protocol, isTransparent } = listener;
-  const servers = (backend?.servers ?? []).map((s) => ({ ...s, node: findBackendNode(s, director.name, context) }));
-  const backends = [...new Set(servers.flatMap(({ node }) => node?.name ?? []))];
-  const supplied = servers.filter((server) => hasUserServer(server.node ?? getNode(context, director.name), server));
+/** Returns what the model says about a proxy. It needs the hints only in order to observe it. */
+export function toUserProxy({ node, config, hints }: DerivedProxy, isObserved: boolean): UserProxy {
+  return { node, program: config.program, ...(!isObserved && { hints }) };
+}
+
+/** Finds the backends to which no service of the lab leads. */
+export function findUnreachedBackends({ proxies, accepted }: DeriveContext): readonly FileFinding[] {
+  return proxies.flatMap(listUnreachedBackends).flatMap(({ name, obstacle, servers }): FileFinding | [] => {
+    const subject = `backend ${name}`;
+    const reason =
+      obstacle ??
+      (servers[0]
+        ? 'the lab found no request to a VIP that gets a response from it'
+        : 'its servers have no fixed addresses');
+    const actual = `${reason}; declare a service whose \`request\` leads to it, and add \`untested: ["${subject}"]\` to the lab file`;
+    return accepted.includes(subject) ? [] : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+  });
+}
+
+/** If another backend is on the same hosts, only the port in a server's default page shows which one has responded. */
+function buildPortExpectation(
+  own: readonly ObservedBackend[],
+  path: string,
+  { backends }: DerivedProxy,
+): Entry | undefined {
+  const servers = own.flatMap((backend) => backend.servers.filter(({ isInner }) => !isInner));
+  const [first] = servers;
+  const hasSibling = backends.some((b) => b.servers.some((s) => s.host === first?.host && s.port !== first.port));
+  const hasOwnPage = backends.some(({ responses }) => responses?.pages.some((page) => page.path === path));
+  const isUniform = servers.every(({ port }) => port === first?.port);
+  return hasSibling && isUniform && !hasOwnPage ? { contains: `:${first?.port}` } : undefined;
+}
+
+/** Describes the service that a route provides. */
+function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, context: DeriveContext) {
+  const { vip, request } = route;
+  const { port, protocol } = listener;
+  const [hint] = findListenerHints(proxy.hints, { ...listener, address: vip });
+  const own = proxy.backends.filter(({ name }) => route.backends.includes(name));
+  const servers = own
+    .flatMap((backend) => backend.servers.filter((server) => !server.isInner && server.protocol === protocol))
+    .map((server) => ({
+      ...server,
+      node: findServerNode(context, server, proxy.node),
+      isUsed: route.servers.includes(formatServerEndpoint(context, server)),
+    }));
+  const listNodes = (some: typeof servers) => [...new Set(some.flatMap(({ node }) => node?.name ?? []))];
+  const backends = listNodes(servers);
+  const supplied = servers.filter((server) => server.node && hasUserServer(server.node, server));
   const missing = servers.find(({ node }) => !node);
+  const failing = own.find((backend) => backend.obstacle && supplied.length < servers.length);
   const obstacle = [
-    listener.obstacle,
-    missing && `no node of the lab is ${missing.host}; add one with that address or with \`hostnames\``,
-    backend?.obstacle &&
-      (!servers[0] || supplied.length < servers.length) &&
-      `backend ${backend.name}: ${backend.obstacle}; give its nodes an \`image\`, or \`programs\` with \`ready\``,
-  ].find((text) => typeof text === 'string');
-  const areAllUsed =
-    backend?.usesAllServers &&
-    !listener.mayRefuse &&
-    backends.length <= MAX_REQUIRED_SERVERS &&
-    !servers.some(({ isSpare }) => isSpare);
-  const isLocal = backends.includes(director.name) && backends.length === 1;
+    missing && `no node of the lab is ${missing.host}; add one with that address`,
+    failing &&
+      `backend ${failing.name}: ${failing.obstacle}; give its nodes an \`image\`, or \`programs\` with \`ready\``,
+  ].find(Boolean);
+  const preferred = listNodes(servers.filter(({ isUsed }) => isUsed));
+  const isLocal = backends.join() === proxy.node;
   const reachesStandIns = backends.length > 0 && !supplied[0] && protocol === 'tcp';
-  const scheme = listener.usesTls || (isTransparent && backend?.forwardsTls) ? 'https' : 'http';
-  const value = {
-    port,
-    protocol,
-    app: protocol === 'tcp' && !(isTransparent && supplied[0]) ? scheme : undefined,
-    request: (request.host ?? request.path) ? request : undefined,
-    response: supplied[0] ? undefined : buildPortExpectation(backend, request.path, director.proxy),
-    servers: areAllUsed && reachesStandIns && !isLocal ? backends : undefined,
-  };
-  const preferred = [...new Set(servers.flatMap(({ node, isSpare }) => (node && !isSpare ? node.name : [])))];
-  const { location } = listener;
+  const areAllUsed = preferred.length === backends.length && backends.length <= MAX_REQUIRED_SERVERS;
+  const isSticky = own.some((backend) => backend.isSticky);
+  const scheme = route.usesTls ? 'https' : 'http';
+  const fullRequest = { ...request, ...(route.sendsProxyHeader && { proxy_protocol: true }) };
+  const tcpApp = hint?.isTransparent && supplied[0] ? undefined : scheme;
   return {
-    location,
+    section: 'services' as const,
+    subject: `${protocol} ${formatEndpoint(vip, port)}`,
+    ...(hint && { location: hint.location }),
     obstacle,
-    value,
+    value: {
+      vip,
+      port,
+      protocol,
+      app: protocol === 'tcp' ? tcpApp : (hint?.isOneWay && 'syslog') || undefined,
+      request: Object.keys(fullRequest)[0] ? fullRequest : undefined,
+      response: supplied[0] || protocol === 'udp' ? undefined : buildPortExpectation(own, request.path ?? '/', proxy),
+      servers:
+        hint?.isOneWay || (areAllUsed && reachesStandIns && !backends.includes(proxy.node) && !isSticky)
+          ? backends
+          : undefined,
+    },
     backends: isLocal ? [] : backends,
     preferred,
-    isSticky: backend?.isSticky,
+    isSticky,
     reachesStandIns,
   };
+}
+
+type RouteEntry = ReturnType<typeof describeRoute>;
+
+/** Lists the services of a listener. One that the lab cannot use gets an entry with an obstacle. */
+function describeListener(
+  listener: DerivedProxy['listeners'][number],
+  proxy: DerivedProxy,
+  context: DeriveContext,
+): readonly RouteEntry[] {
+  const { address, port, routes } = listener;
+  const hints = findListenerHints(proxy.hints, listener);
+  const [hint] = hints;
+  const isStatusPage = hints.some((one) => one.isStatusPage);
+  const tested = routes.filter(({ backends }) => backends[0] ?? !isStatusPage);
+  if (hint?.lastPort)
+    context.notes.warn(hint.location, `ports ${port + 1} to ${hint.lastPort}: port ${port} stands for them`);
+  if (tested[0]) return tested.map((route) => describeRoute(route, listener, proxy, context));
+  const hasBackends = hints.some(({ rules }) =>
+    rules.some((rule) => proxy.backends.some(({ name }) => name === rule.backend)),
+  );
+  const vip = proxy.hints.vips.find((one) => listensOn(listener, one));
+  const describe = (at: string, obstacle: string | undefined) => {
+    const route = {
+      vip: at,
+      request: {},
+      usesTls: hint?.usesTls === true,
+      sendsProxyHeader: false,
+      backends: [],
+      servers: [],
+    };
+    return [{ ...describeRoute(route, listener, proxy, context), obstacle }];
+  };
+  if (vip !== undefined && (hasBackends || !isStatusPage))
+    // Without any backend, the test shows what is wrong.
+    return describe(
+      vip,
+      hasBackends || listener.protocol === 'udp' ? 'the lab found no request that it serves' : undefined,
+    );
+  const parsed = parseAddress(address);
+  const isForeign = parsed && !isWildcard(listener) && !isLoopback(parsed) && !findNodeByAddress(context, address);
+  // Without any backend, it may be on an address of the director that the lab does not know.
+  if (vip === undefined && isForeign && hasBackends)
+    return describe(address, `no VRRP instance manages ${address}, and no director has it`);
+  if (!parsed || !isLoopback(parsed))
+    context.notes.warn(
+      hint?.location,
+      vip === undefined
+        ? `${formatEndpoint(address, port)}: it is on no VIP`
+        : `port ${port}: it serves only statistics or a health page`,
+    );
+  return [];
 }
 
 /**
  * Lists the nodes that only some directors prefer on a route, as when each has the other rack as its spare. Lists none
  * if a director has other nodes or prefers fewer, because a failover then changes what the service can do.
  */
-function listAlternateServers(routes: readonly ReturnType<typeof describeRoute>[]): readonly string[] {
+function listAlternateServers(routes: readonly RouteEntry[]): readonly string[] {
   const shapes = new Set(routes.map(({ backends, preferred }) => `${backends.toSorted()} ${preferred.length}`));
   const nodes = shapes.size === 1 ? [...new Set(routes.flatMap(({ preferred }) => preferred))] : [];
   return nodes.filter((node) => routes.some(({ preferred }) => !preferred.includes(node)));
@@ -147,32 +255,15 @@ function listAlternateServers(routes: readonly ReturnType<typeof describeRoute>[
 
 /** Derives a service for each route of each listener, on each address at which clients may reach it. */
 export function deriveProxyServices(context: DeriveContext): readonly DerivedEntry[] {
-  const vips = listProxyAddresses(context);
-  const entries = context.cluster.directors.flatMap((director) =>
-    (director.proxy?.listeners ?? []).flatMap((listener) => {
-      const { address, port, protocol, location, routes } = listener;
-      const served = vips.filter((vip) => listensOn(listener, vip));
-      const isForeign = address && !served[0] && !isLoopback(address) && !findNodeByAddress(context, address.text);
-      if (!routes[0] && served[0])
-        context.notes.warn(location, `port ${port}: it serves only statistics or a health page`);
-      const services = routes.map((route) => describeRoute(route, listener, director, context));
-      // Without any backend, it may be on an address of the director that the lab does not know.
-      return (isForeign && routes.some(({ backend }) => backend) ? [address] : served).flatMap((vip) =>
-        services.map((service) => ({
-          ...service,
-          section: 'services' as const,
-          subject: `${protocol} ${formatEndpoint(vip.text, port)}`,
-          obstacle: isForeign ? `no VRRP instance manages ${vip.text}, and no director has it` : service.obstacle,
-          value: { vip: vip.text, ...service.value },
-        })),
-      );
-    }),
+  const entries = context.proxies.flatMap((proxy) =>
+    proxy.listeners.flatMap((listener) => describeListener(listener, proxy, context)),
   );
-  const getKey = ({ subject, value: { request } }: (typeof entries)[number]) =>
-    `${subject} ${request?.host} ${request?.path ?? '/'}`;
-  const unique = uniqueBy(entries, getKey).map((entry) => {
+  const getKey = ({ subject, value: { request } }: RouteEntry) =>
+    `${subject} ${JSON.stringify({ ...request, path: request?.path ?? '/' })}`;
+  const unique = [...groupBy(entries, getKey).values()].map((alike) => {
+    const [entry] = alike;
     if (entry.isSticky) return { ...entry, alternateServers: entry.backends };
-    const alternateServers = listAlternateServers(entries.filter((other) => getKey(other) === getKey(entry)));
+    const alternateServers = listAlternateServers(alike);
     if (!alternateServers[0]) return entry;
     context.notes.assume(
       entry.location,
@@ -183,79 +274,132 @@ export function deriveProxyServices(context: DeriveContext): readonly DerivedEnt
   return withNames(unique, ({ value }) => `port${value.port}${value.protocol === 'udp' ? 'udp' : ''}`);
 }
 
-/** The shell commands that create each kind of missing file, except those that only the user has. */
-const FILE_COMMANDS: Readonly<Record<Exclude<RequiredFile['kind'], 'own'>, (path: string) => string>> = {
-  bundle: (path) => `cat ${CERTIFICATE} ${AUTHORITY.key} > ${path}`,
-  certificate: (path) => `cp ${CERTIFICATE} ${path}`,
-  key: (path) => `cp ${AUTHORITY.key} ${path}`,
-  authority: (path) => `cp ${AUTHORITY.certificate} ${path}`,
-  dhparam: (path) => `openssl genpkey -genparam -algorithm DH -pkeyopt group:ffdhe2048 -out ${path}`,
-  empty: (path) => `touch ${path}`,
-  'error-page': (path) =>
-    `printf 'HTTP/1.0 ${/\d{3}/.exec(posix.basename(path))?.[0] ?? 503} Error\\r\\nConnection: close\\r\\n\\r\\n' > ${path}`,
-};
-
 /** Returns the command that creates a user and its group, unless they exist. */
 export function formatAccountCommand(user: string, group = user): readonly string[] {
   const command = `getent group ${group} > /dev/null || groupadd ${group}; getent passwd ${user} > /dev/null || useradd -g ${group} ${user}`;
   return SAFE_NAME.test(user) && SAFE_NAME.test(group) ? [command] : [];
 }
 
-/** Returns a director that runs its proxy on the user's files. */
-export function withProxy(node: LabNode, proxy: ProxyConfig, { notes, proxyProcess }: DeriveContext): LabNode {
-  const { program, check, listeners, logSocket, accounts } = proxy;
+/** Returns the peer that each proxy is: the one with its address or its name, or else the next one with a host name. */
+function assignPeers({ proxies, nodes }: DeriveContext) {
+  const taken = new Set<string>();
+  return proxies.flatMap(({ node: name, config }) => {
+    const node = getNode({ nodes }, name);
+    const free = config.peers.filter((peer) => !taken.has(peer.name));
+    const peer =
+      config.peers.find(({ host }) => hasAddress(node, host)) ??
+      free.find((one) => one.name === name) ??
+      free.find(({ host }) => !parseAddress(host));
+    if (peer) taken.add(peer.name);
+    return peer ? { ...peer, node } : [];
+  });
+}
+
+/** Returns the commands with which the names in a proxy's files resolve, other than those of the lab's nodes. */
+function listHostCommands(proxy: DerivedProxy, context: DeriveContext): readonly string[] {
+  const [first = proxy] = context.proxies;
+  const entries = [
+    ...assignPeers(context).map(({ host, node }) => [host, getNodeAddresses(node)[0]]),
+    ...proxy.hints.listeners.map(({ address }) => [address, proxy.hints.vips[0]]),
+    // A name that only a backup looks up may be a typo.
+    ...first.names.map((name) => [name]),
+  ];
+  if (first.names[0])
+    context.notes.replace(undefined, `${formatList(first.names)}, by the director's loopback address`);
+  return entries.flatMap(([name = '', address]) =>
+    SAFE_NAME.test(name) && !parseAddress(name) ? formatHostCommand(name, address) : [],
+  );
+}
+
+/** Returns name servers that know the lab's host names, at the addresses that a proxy asks. It runs on the proxy's node. */
+function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContext): NodeExtension['programs'] {
+  const endpoints = config.nameServers.flatMap(({ host, port = 53 }) => {
+    const address = parseAddress(host)?.text ?? '127.0.0.1';
+    const isOwn = hints.listeners.some((listener) => listener.port === port && listensOn(listener, address));
+    // Another node, or a VIP, cannot move to this one.
+    return isOwn || findNodeByAddress(context, address) || hints.vips.includes(address) ? [] : { address, port };
+  });
+  const services = hints.backends.flatMap(({ servers }) =>
+    servers.filter(({ host }) => host.startsWith('_') && SAFE_NAME.test(host)),
+  );
+  return [...groupBy(endpoints, ({ port }) => port)].map(([port, own], i) => {
+    const addresses = [...new Set(own.map(({ address }) => address))];
+    context.notes.replace(undefined, `the name server ${formatList(addresses)}, by dnsmasq on each director`);
+    const options = [
+      ...[
+        '--keep-in-foreground',
+        '--user=root',
+        '--pid-file=',
+        '--no-resolv',
+        '--bind-interfaces',
+        '--local=/#/',
+        '--local-ttl=30',
+        `--port=${port}`,
+      ],
+      ...addresses.map((address) => `--listen-address=${address}`),
+      ...uniqueBy(services, ({ host }) => host).map(({ host, port: target }) => `--srv-host=${host},${host},${target}`),
+    ];
+    const assignments = addresses.map((address) => `ip address replace ${address} dev lo scope host\n`);
+    return {
+      name: `dns${i || ''}`,
+      command: `${assignments.join('')}exec dnsmasq ${options.join(' ')}`,
+      ready: [`udp:${port}`],
+    };
+  });
+}
+
+/** Returns a node that runs its proxy on the user's files. */
+export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveContext): LabNode {
+  const { notes, proxyProcess } = context;
+  const { config, listeners, hints } = proxy;
+  const { program, check, logSocket, accounts } = config;
   // A process gets the name of the link through which it was started.
   const link = proxyProcess && `/usr/local/sbin/${proxyProcess}`;
-  const command = link ? proxy.command.replace(/^\S+/, link) : proxy.command;
-  const missing = proxy.missingFiles.flatMap(({ path, kind }) =>
-    kind !== 'own' && SAFE_PATH.test(path) && !node.files[path] ? { path, kind } : [],
-  );
-  const names = new Set([
-    'lvslab',
-    ...listeners.flatMap(({ routes }) => routes.flatMap(({ request }) => request.host ?? [])),
-  ]);
-  const certificate = `openssl req -x509 -key ${AUTHORITY.key} -days 36500 -not_before 20000101000000Z -subj /CN=lvslab -addext subjectAltName=${[...names].map((name) => `DNS:${name}`).join(',')} -out ${CERTIFICATE}`;
-  const folders = [
-    ...proxy.folders,
-    ...[...missing.map(({ path }) => path), logSocket ?? []].flat().map(posix.dirname),
-  ].filter((path) => SAFE_PATH.test(path));
-  const replaced = missing.filter(({ kind }) => kind !== 'error-page').map(({ path }) => path);
-  if (replaced[0])
-    notes.replace(undefined, `${formatList([...new Set(replaced)])}, by test certificates and empty files`);
-  const foreign = listeners.find(({ address }) => address && !isLoopback(address) && !hasAddress(node, address.text));
-  if (foreign)
+  const peer = assignPeers(context).find((one) => one.node.name === node.name && SAFE_NAME.test(one.name));
+  if (config.peers[0] && !peer) notes.warn(undefined, `the peers of ${program}: ${node.name} has the address of none`);
+  const command = [link ? config.command.replace(/^\S+/, link) : config.command, peer?.option ?? []].flat().join(' ');
+  const replaced = Object.keys(proxy.files).filter((path) => proxy.files[path] !== 'folder');
+  if (replaced[0]) notes.replace(undefined, `${formatList(replaced)}, by test certificates and empty files`);
+  for (const { location, text } of config.remarks) notes.remark(location, text);
+  const foreign = [...listeners, ...hints.listeners]
+    .flatMap((listener) => (isWildcard(listener) ? [] : (parseAddress(listener.address) ?? [])))
+    .filter((address) => !isLoopback(address) && !hasAddress(node, address.text));
+  if (foreign[0])
     notes.assume(undefined, `the directors have ip_nonlocal_bind, without which ${program} cannot start on a backup`);
-  // A backend on the director itself may have some of the same ports.
-  const taken = node.programs?.flatMap(({ ready }) => ready) ?? [];
-  const ready = [...new Set(listeners.map(({ protocol, port }) => `${protocol}:${port}`))].filter(
-    (condition) => !taken.includes(condition),
-  );
   const syslog = logSocket &&
     SAFE_PATH.test(logSocket) && {
       name: 'syslog',
-      command: `[ ${logSocket} = /dev/log ] || ln -sf ${logSocket} /dev/log; exec ${scriptCommand('syslog', logSocket).join(' ')} >> /var/log/syslog`,
+      command: `mkdir -p ${posix.dirname(logSocket)}; [ ${logSocket} = /dev/log ] || ln -sf ${logSocket} /dev/log; exec ${scriptCommand('syslog', logSocket).join(' ')} >> /var/log/syslog`,
       ready: [],
     };
-  const files = [...proxy.files].map(([path, file]) => [
+  const helpers = [...(syslog ? [syslog] : []), ...(buildNameServers(proxy, context) ?? [])];
+  // A stand-in on the node itself may have some of the same ports.
+  const taken = [
+    ...[...(node.programs ?? []), ...helpers].flatMap(({ ready }) => ready),
+    ...(node.standIns ?? []).map(({ port }) => `tcp:${port}`),
+  ];
+  const ready = [...new Set(listeners.map(({ protocol, port }) => `${protocol}:${port}`))].filter(
+    (condition) => !taken.includes(condition),
+  );
+  const files = [...config.files].map(([path, file]) => [
     path,
     typeof file === 'string' ? createFile(file) : toUserFile(file),
   ]);
   return {
     ...extendNode(node, {
-      packages: proxy.packages,
+      packages: config.packages,
       files: Object.fromEntries(files),
-      programs: [
-        ...(syslog ? [syslog] : []),
-        { name: program, command, ready, check, configPaths: [...proxy.files.keys()] },
-      ],
+      programs: [...helpers, { name: program, command, ready, check, configPaths: [...config.files.keys()] }],
       preparation: [
         ...(link ? [`ln -sf /usr/sbin/${program} ${link}`] : []),
         ...accounts.flatMap(({ user, group }) => formatAccountCommand(user, group)),
-        `mkdir -p /run/${program} ${[...new Set(folders)].join(' ')}`,
-        ...(missing.some(({ kind }) => kind === 'bundle' || kind === 'certificate') ? [certificate] : []),
-        ...missing.map(({ path, kind }) => `[ -e ${path} ] || ${FILE_COMMANDS[kind](path)}`),
+        ...listHostCommands(proxy, context),
+        ...listFileCommands(proxy.files, hints),
       ],
     }),
-    sysctls: { ...(foreign && { [`net.ipv${foreign.address?.family}.ip_nonlocal_bind`]: '1' }), ...node.sysctls },
+    sysctls: {
+      ...Object.fromEntries(foreign.map(({ family }) => [`net.ipv${family}.ip_nonlocal_bind`, '1'])),
+      ...node.sysctls,
+    },
   };
 }

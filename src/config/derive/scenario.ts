@@ -1,5 +1,6 @@
 // The default scenario of a lab that is derived from files. It exercises each mechanism that they configure.
 
+import { LOCAL_BACKEND } from '../../cluster/backend-stand-ins.ts';
 import { listNodePrograms, validateFaultProgram } from '../../cluster/faults/enumerate.ts';
 import { createStopFault } from '../../cluster/faults/fault.ts';
 import { parseFault } from '../../cluster/faults/parse.ts';
@@ -15,9 +16,9 @@ import {
   getNodeAddresses,
   getPreferredMasters,
   getVrrpMemberNames,
-  hasAddress,
   listServices,
 } from '../../core/model/lookup.ts';
+import { findServerNode } from '../../core/model/proxy-servers.ts';
 import { getSchedulableServers } from '../../core/model/scheduling.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
@@ -35,7 +36,6 @@ import { matchesLabService } from '../../programs/keepalived/custom-configs.ts';
 import { type ImportedDirector, listTakeoverPrograms } from '../import/cluster.ts';
 import { isOnSegments } from '../resolve/routing.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
-import { LOCAL_BACKEND } from './backends.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
 import { findMailbox } from './mail.ts';
 import { listProxyOutages, listRedundantNextHops } from './routing.ts';
@@ -280,16 +280,16 @@ function buildServerSteps(context: ScenarioContext): readonly Step[] {
  * Returns whether two directors' proxies have the same files, except that each may name its own host and addresses, and
  * its own copy of a certificate that the lab supplies.
  */
-function haveSameProxyFiles(lab: Lab, a: ImportedDirector, b: ImportedDirector): boolean {
+function haveSameProxyFiles({ lab, proxies }: ScenarioContext, a: ImportedDirector, b: ImportedDirector): boolean {
   const [wordsA = [], wordsB = []] = [a, b].map(({ proxy }) =>
     [...(proxy?.files.values() ?? [])].flatMap((file) =>
       (typeof file === 'string' ? file : file.bytes.toString()).split(/\s+/),
     ),
   );
-  const [ownA = [], ownB = []] = [a, b].map(({ name, proxy }) => [
+  const [ownA = [], ownB = []] = [a, b].map(({ name }) => [
     name,
     ...getNodeAddresses(getNode(lab, name)),
-    ...(proxy?.missingFiles ?? []).map(({ path }) => path),
+    ...Object.keys(proxies.find(({ node }) => node === name)?.files ?? {}),
   ]);
   const isSame = (word: string, i: number) =>
     word === wordsB[i] || ownA.some((own, n) => word.replace(own, ownB[n] ?? own) === wordsB[i]);
@@ -297,11 +297,12 @@ function haveSameProxyFiles(lab: Lab, a: ImportedDirector, b: ImportedDirector):
 }
 
 /** Repeats steps behind each proxy whose files differ from those already tested, because only a master gets requests. */
-function repeatBehindBackups(steps: readonly FaultStep[], { lab, cluster }: ScenarioContext): readonly Step[] {
+function repeatBehindBackups(steps: readonly FaultStep[], context: ScenarioContext): readonly Step[] {
+  const { lab, cluster } = context;
   const instances = lab.vrrp.filter(({ members }) => members[1]);
   const names = instances[0] ? getVrrpMemberNames(instances[0]) : [];
   const directors = names.flatMap((node) => cluster.directors.filter(({ name }) => name === node));
-  const distinct = directors.filter((b, i) => !directors.slice(0, i).some((a) => haveSameProxyFiles(lab, a, b)));
+  const distinct = directors.filter((b, i) => !directors.slice(0, i).some((a) => haveSameProxyFiles(context, a, b)));
   if (!distinct[1]) return steps;
   const canHoldAll = ({ name }: ImportedDirector) =>
     instances.every((vrrp) => getPreferredMasters(vrrp).some(({ node }) => node === name));
@@ -320,10 +321,12 @@ function repeatBehindBackups(steps: readonly FaultStep[], { lab, cluster }: Scen
 }
 
 /** Returns whether a director's proxy would keep using a failed node, although it has another. */
-function isUncheckedBackend(name: string, { lab, cluster }: ScenarioContext): boolean {
-  return cluster.directors
-    .flatMap(({ proxy }) => proxy?.backends ?? [])
-    .some(({ servers }) => servers[1] && servers.some((s) => s.isUnchecked && hasAddress(getNode(lab, name), s.host)));
+function isUncheckedBackend(name: string, { lab, proxies }: ScenarioContext): boolean {
+  return proxies.some(({ node, backends }) =>
+    backends.some(
+      ({ servers }) => servers[1] && servers.some((s) => s.isUnchecked && findServerNode(lab, s, node)?.name === name),
+    ),
+  );
 }
 
 /** Stops the backends in turn, and then reloads, kills and suspends the proxy on each master. */

@@ -16,7 +16,6 @@ import { groupBy } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
 import { type ConfigFolder, toUserFile } from '../../programs/common/config-folder.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
-import type { ProxyConfig } from '../../programs/common/proxy-config.ts';
 import { getScriptPath, stripLaunchers } from '../../programs/common/statements.ts';
 import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import type {
@@ -32,7 +31,7 @@ import {
   SOCKET_REDIRECTION,
   splitCommand,
 } from '../../programs/keepalived/script-format.ts';
-import type { Cluster, ImportedDirector } from '../import/cluster.ts';
+import type { Cluster, ImportedDirector, ProxyFiles } from '../import/cluster.ts';
 import { isBalancerConfig } from '../import/formats.ts';
 import type { DeriveContext, ScriptPlan } from './context.ts';
 
@@ -180,7 +179,7 @@ has() { for word; do case $words in *" $word "*) ;; *) return 1 ;; esac; done; }
 `;
 
 /** Returns the command with which a stand-in answers a call. */
-function renderTest({ tracker, server }: Call, proxy: ProxyConfig | undefined): string {
+function renderTest({ tracker, server }: Call, proxy: ProxyFiles | undefined): string {
   if (tracker) return `[ ! -e ${getFlagFile(tracker)} ]${proxy ? ` && pidof -q ${proxy.program}` : ''}`;
   if (!server) return `echo "$0 $*" >> ${NOTIFICATION_LOG}`;
   const { address, port, protocol } = server;
@@ -191,7 +190,7 @@ function renderTest({ tracker, server }: Call, proxy: ProxyConfig | undefined): 
  * Writes a stand-in for a missing program. If several trackers or health checks run it, it recognizes each by the words
  * that not all of them have. It passes a call that could be for more than one server.
  */
-function renderStandIn(calls: readonly Call[], proxy: ProxyConfig | undefined): string {
+function renderStandIn(calls: readonly Call[], proxy: ProxyFiles | undefined): string {
   if (calls.every(({ role }) => role === 'notify')) return LOGGING_SCRIPT;
   const all = calls.map((call) => ({
     call,

@@ -1,6 +1,7 @@
 // Directors without VRRP share their VIPs: each has all of them, and routers spread the connections.
 
 import { basename, dirname, posix, relative, sep } from 'node:path';
+import { isWildcard } from '../../core/model/proxy.ts';
 import {
   type Address,
   getHostPrefix,
@@ -119,7 +120,13 @@ export function listSessionAddresses(directors: readonly DirectorSource[]): read
 /** Lists what a director's proxy listens on. `address` is undefined for a wildcard. */
 function listBindings({ proxy }: DirectorSource) {
   return (proxy?.listeners ?? [])
-    .map(({ address, port, routes }) => ({ address, port, isStatusPage: !routes[0] }))
+    .map((listener) => ({
+      address: isWildcard(listener) ? undefined : parseAddress(listener.address),
+      port: listener.port,
+      isStatusPage:
+        listener.isStatusPage &&
+        !listener.rules.some((rule) => proxy?.backends.some(({ name }) => name === rule.backend)),
+    }))
     .filter(({ address }) => !address || !isLoopback(address));
 }
 

@@ -3,18 +3,26 @@
 import { basename, dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Mode } from '../../core/model/keywords.ts';
+import { isSocket } from '../../core/model/proxy.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { modes } from '../../core/modes/index.ts';
-import { type Address, formatEndpoint, isLinkLocal, isLoopback } from '../../core/net/cidr.ts';
+import {
+  type Address,
+  describeSpecialAddress,
+  formatEndpoint,
+  isLinkLocal,
+  isLoopback,
+  parseAddress,
+} from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
 import type { LocalFile } from '../../programs/common/config-folder.ts';
 import { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
-import type { ProxyConfig, ProxyProgram } from '../../programs/common/proxy-config.ts';
+import type { ProxyConfig } from '../../programs/common/proxy-config.ts';
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
 import { findLastStatement, getScriptPath, stripDeviceAlias } from '../../programs/common/statements.ts';
-import { readHaproxyConfig } from '../../programs/haproxy/read.ts';
 import {
   type DirectorConfig,
   includesAddress,
@@ -26,8 +34,7 @@ import { createNodeFileSource } from '../../programs/keepalived/file-source.ts';
 import { type PreprocessedConfig, preprocessConfigFrom } from '../../programs/keepalived/preprocessor.ts';
 import { type HostContext, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
 import type { Endpoint } from '../../programs/keepalived/read-endpoints.ts';
-import { readNginxConfig } from '../../programs/nginx/read.ts';
-import type { RoutingProgram } from '../../programs/program.ts';
+import type { ProxyProgram, RoutingProgram } from '../../programs/program.ts';
 import type { MachineFacts } from './facts.ts';
 
 export type Cluster = Readonly<ReturnType<typeof buildCluster>>;
@@ -61,7 +68,12 @@ export function buildCluster(
 }
 
 /** Reads the files of a proxy. Returns undefined if one is unreadable, which `notes` then says. */
-export function readProxy(program: ProxyProgram, paths: readonly string[], access: InputAccess, notes: ImportNotes) {
+export function readProxy(
+  program: ProxyProgram,
+  paths: readonly string[],
+  access: InputAccess & { readonly environment?: readonly string[] },
+  notes: ImportNotes,
+): ProxyFiles | undefined {
   const openFolder = (path: string) => new ConfigFolder(path, access);
   const files = paths.flatMap((path) => {
     const result = openFolder(path).read(path);
@@ -71,8 +83,7 @@ export function readProxy(program: ProxyProgram, paths: readonly string[], acces
   });
   const [main] = files;
   if (!main || files.length < paths.length) return undefined;
-  const folder = openFolder(main.path);
-  return program === 'haproxy' ? readHaproxyConfig(files, folder) : readNginxConfig(main, folder);
+  return { ...program.read(files, openFolder(main.path), access.environment ?? []), program: program.name };
 }
 
 /** Returns a peer of a director, given the text that `derivePeerConfigs` made for it. */
@@ -184,10 +195,12 @@ export function listServers({ realServers, sorry, mode }: VirtualServerConfig): 
   return [...realServers, ...(sorry && !isLoopback(sorry.address) ? [{ address: sorry.address, mode }] : [])];
 }
 
-/** Lists the servers of all backends of the directors' proxies, by address or host name. */
+/** Lists the servers of all backends of the directors' proxies, by address or host name. A socket has no host. */
 export function listBackendHosts({ directors }: Cluster): readonly string[] {
   const backends = directors.flatMap(({ proxy }) => proxy?.backends ?? []);
-  return [...new Set(backends.flatMap(({ servers }) => servers.map(({ host }) => host)))];
+  return [
+    ...new Set(backends.flatMap(({ servers }) => servers.flatMap((server) => (isSocket(server) ? [] : server.host)))),
+  ];
 }
 
 /** Returns what differs between a service's definitions on two directors. */
@@ -231,12 +244,14 @@ export function findLocalServers({ services, instances }: DirectorConfig) {
   });
 }
 
+export type ProxyFiles = ProxyConfig & { readonly program: string };
+
 /** The files of a director. */
 export interface DirectorSource {
   readonly config: DirectorConfig;
   /** Its keepalived.conf with the included files, if it has one. */
   readonly conf?: PreprocessedConfig | undefined;
-  readonly proxy?: ProxyConfig | undefined;
+  readonly proxy?: ProxyFiles | undefined;
   /** The given files with its firewall rules. */
   readonly firewall?: readonly string[];
   /** The files of its routing daemon. `included` has them by their path on the director. */
@@ -333,6 +348,7 @@ function buildImportedDirectors(sources: readonly DirectorSource[], machines: re
         .map((local) => ({ address: local.server.address, dev: getInstanceDevice(local) }))
         .filter(({ address }) => !isLoopback(address)),
     ];
+    knownAddresses.push(...findPeerAddress(source, { name, index: i, knownAddresses }));
     const isOnlyGiven = i === 0 && sources.slice(1).every((s) => s.derived);
     const machine =
       unmatched.find((m) => m.name === config.host) ??
@@ -343,6 +359,18 @@ function buildImportedDirectors(sources: readonly DirectorSource[], machines: re
     const addresses = [...knownAddresses, ...(machine?.addresses ?? [])].map((a) => a.address);
     return { ...source, name, config: resolveLoopbackServers(config, addresses), machine, knownAddresses };
   });
+}
+
+/** A proxy listens on the address of the peer that it is. Unless the director has one of them, that is the one with its name or its position. */
+function findPeerAddress(
+  { proxy, config }: DirectorSource,
+  { name, index, knownAddresses }: Pick<ImportedDirector, 'name' | 'knownAddresses'> & { readonly index: number },
+): readonly DeviceAddress[] {
+  const peers = uniqueBy(proxy?.peers ?? [], (peer) => peer.name);
+  const address = parseAddress((peers.find((peer) => peer.name === name) ?? peers[index])?.host ?? '');
+  const isKnown = peers.some(({ host }) => knownAddresses.some((known) => known.address.text === host));
+  const dev = getInstanceDevice(config.instances[0] ?? { device: undefined });
+  return address && !isKnown && !describeSpecialAddress(address) ? [{ address, dev }] : [];
 }
 
 /** Replaces real servers at 127.0.0.1 or ::1 with the director's address. */

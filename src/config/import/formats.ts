@@ -1,5 +1,5 @@
-import type { ProxyProgram } from '../../programs/common/proxy-config.ts';
 import { detectProgram } from '../../programs/index.ts';
+import type { ProxyProgram } from '../../programs/program.ts';
 
 const FOREIGN_FORMATS: readonly (readonly [description: string, pattern: RegExp])[] = [
   ['an ldirectord.cf', /^virtual6?[ \t]*=/m],
@@ -29,7 +29,7 @@ export function describeUnusedFile(text: string): string {
 
 export function detectProxyProgram(text: string): ProxyProgram | undefined {
   const program = detectProgram(text);
-  return program?.role === 'proxy' ? (program.name as ProxyProgram) : undefined;
+  return program?.role === 'proxy' ? program : undefined;
 }
 
 /** Returns whether a text is the configuration of a load balancer. */

@@ -2,8 +2,8 @@ import { basename, dirname, relative, resolve, sep } from 'node:path';
 import { modes, requiresSharedLink } from '../../core/modes/index.ts';
 import {
   type Address,
+  describeSpecialAddress,
   getHostPrefix,
-  isLoopback,
   parseAddress,
   parseDestination,
   subnetContains,
@@ -221,7 +221,8 @@ function reportSplitDirector(sources: readonly DirectorSource[], notes: ImportNo
 
 function describeProxyFile(path: string, access: InputAccess) {
   const text = tryReadConfigText(path, access) ?? '';
-  return { path, program: detectProxyProgram(text), isMain: /^\s*(global\s*$|events\s*\{)/m.test(text) };
+  const program = detectProxyProgram(text);
+  return { path, program: program?.name, isMain: program?.isMainFile(text) === true };
 }
 
 /**
@@ -245,13 +246,21 @@ function addProxies(directors: readonly DirectorSource[], request: ProgramReques
       "cannot tell which director this file belongs to; put it in the folder of that director's keepalived.conf";
     if (mains[1] !== undefined && mains.length !== directors.length) notes.addFileError(mains[1], text);
     const program = main && detectProxyProgram(getText(main));
-    const others = program === 'haproxy' ? near.filter((path) => path !== main && !mains.includes(path)) : [];
-    const proxy = program ? readProxy(program, [main, ...others], request, notes) : undefined;
-    if (source.conf || source.config.services[0] || !proxy) return { ...source, proxy };
-    const bound = proxy.listeners.flatMap(({ address }) => (address && !isLoopback(address) ? address : []));
+    const others = near.filter(
+      (path) => path !== main && !mains.includes(path) && detectProxyProgram(getText(path)) === program,
+    );
+    const values = selectEnvironment(request, main).filter((pair) =>
+      [main, ...others].some((path) => getText(path).includes(pair.replace(/=.*/s, ''))),
+    );
+    const environment = [...new Set([...(source.environment ?? []), ...values])];
+    const proxy = program ? readProxy(program, [main, ...others], { ...request, environment }, notes) : undefined;
+    if (source.conf || source.config.services[0] || !proxy) return { ...source, proxy, environment };
+    const bound = [...proxy.listeners.map(({ address }) => address), ...proxy.peers.slice(0, 1).map(({ host }) => host)]
+      .flatMap((text) => parseAddress(text) ?? [])
+      .filter((address) => !describeSpecialAddress(address));
     const addresses = bound[0] ? bound : [parseAddress(DEFAULT_VIP) ?? []].flat();
     const staticAddresses = addresses.map((address) => toPortAddress(address, 'eth0', { file: first, line: 1 }));
-    return { ...source, proxy, config: { ...source.config, staticAddresses } };
+    return { ...source, proxy, environment, config: { ...source.config, staticAddresses } };
   });
 }
 
@@ -259,6 +268,13 @@ function readSources(request: ProgramRequest, marks: readonly FirewallMark[], no
   const sources: DirectorSource[] = [];
   for (const file of request.files) sources.push(...readDirectorsFromFile(file, sources, { ...request, marks }, notes));
   return sources;
+}
+
+/** Returns the `NAME=VALUE` pairs that apply to a file. */
+function selectEnvironment({ environment = [] }: Pick<ImportRequest, 'environment'>, file: string): readonly string[] {
+  return environment.flatMap((v) =>
+    v.file === undefined || resolve(v.file) === resolve(file) ? `${v.name}=${v.value}` : [],
+  );
 }
 
 const NODE_NAME = /^[a-z][a-z0-9-]{0,11}$/;
@@ -280,14 +296,13 @@ function readDirectorsFromFile(
     notes.addFileError(file, foreignFormat);
     return [];
   }
-  const ownValues = values.filter((v) => v.file === undefined || resolve(v.file) === resolve(file));
-  const environment = ownValues.map(({ name, value }) => `${name}=${value}`);
+  const environment = selectEnvironment({ environment: values }, file);
   const toSource = (conf: PreprocessedConfig, host?: string, node = host): DirectorSource => {
     const [firstUse] = conf.environmentUses.values();
     if (firstUse) notes.remark(firstUse, `${describeKeywordVersions('_ENV')}; choose the version with --keepalived`);
     for (const [name, location] of conf.environmentUses) {
       const text = `the environment variable ${name} has no value; add --env ${name}=VALUE, or --env ${file}:${name}=VALUE`;
-      if (!ownValues.some((v) => v.name === name)) notes.addError(location, text);
+      if (!environment.some((pair) => pair.startsWith(`${name}=`))) notes.addError(location, text);
     }
     return {
       conf,

@@ -6,11 +6,11 @@ import type { Diagnostic } from '../../core/errors/diagnostic.ts';
 import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { addsAddressWithDpip } from '../../core/model/dpvs.ts';
 import { MODES } from '../../core/model/keywords.ts';
+import { listensOn } from '../../core/model/proxy.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatSubnet, subnetContains } from '../../core/net/cidr.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
-import { listensOn } from '../../programs/common/proxy-config.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { findServiceObstacle } from '../derive/services.ts';
 import { findLimitViolation } from '../source.ts';
@@ -163,7 +163,7 @@ function renderClient(client: Client, isFar: boolean, context: ImportContext): r
   const listeners = directors.flatMap(({ proxy }) => proxy?.listeners ?? []);
   const isServed = ({ shared, address }: (typeof vips)[number]) =>
     listeners[0]
-      ? listeners.some((listener) => listensOn(listener, address))
+      ? listeners.some((listener) => listensOn(listener, address.text))
       : !shared.instance.keywordLocations.has('no_accept');
   // Every client must reach a service, which a node on a heartbeat link cannot.
   const isClient = gateways[0] ?? (!topology.snat[0] && (vips.some(isServed) || (listeners[0] && !sharedInstances[0])));

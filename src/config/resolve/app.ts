@@ -133,8 +133,11 @@ export function resolveBlackBoxService(scope: Resolver, name: string, raw: RawEn
   scope.at('vip').validateAssignable(vip);
   const app = raw.app ?? (request?.data === undefined ? undefined : 'raw');
   const service = { name, vip: vip.text, port, protocol, ...describeCustomApp(protocol, app) };
-  if (validateTransport(scope, service) && getServiceApp(service).oneWay)
-    scope.reject('app', `${service.app} sends no response, so it needs a mode and real servers to observe`);
+  if (validateTransport(scope, service) && getServiceApp(service).oneWay && !servers)
+    scope.reject(
+      'app',
+      `${service.app} sends no response, so it needs \`servers\`, or a mode and real servers, to observe`,
+    );
   return { ...service, ...(servers && { servers }), ...resolveExchange(scope, service, raw) };
 }
 

@@ -8,6 +8,7 @@ import {
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, listServices, requireDefined } from '../../core/model/lookup.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
+import type { ProxyObservation } from '../../core/model/proxy.ts';
 import type { Service } from '../../core/model/service.ts';
 import {
   type Address,
@@ -44,6 +45,8 @@ export type BuildLocator = (path: string, kind: 'file' | 'folder' | 'file or fol
 
 /** Options that the caller gives in addition to the lab file. */
 export interface LabOverrides {
+  /** What running the lab's proxies has shown. Without it, their services are guessed. */
+  readonly proxyObservations?: readonly ProxyObservation[] | undefined;
   /** The name of the running instance. Defaults to the lab name. */
   readonly name?: string | undefined;
   /** Adds what a node needs besides its entry in the lab file. */

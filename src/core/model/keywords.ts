@@ -196,6 +196,7 @@ export const LINT_RULE_IDS = [
   'ftp-address',
   'haproxy-agent-weight',
   'nginx-random-two',
+  'nginx-udp-sessions',
   'synproxy-direct-reply',
   'proxy-server-first',
   'uoa-unread',

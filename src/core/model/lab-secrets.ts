@@ -1,5 +1,6 @@
 import { Redactor } from '../text/secrets.ts';
 import type { Lab } from './lab.ts';
+import { listServices } from './lookup.ts';
 import type { UserFile } from './node.ts';
 import { listStepFaults } from './step.ts';
 
@@ -19,6 +20,8 @@ export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor
     ...lab.ospf.flatMap((d) => d.authentication ?? []),
   ];
   for (const { password } of [...lab.vrrp, ...routing]) if (password !== undefined) redactor.addSecret(password);
+  for (const [name, value] of listServices(lab).flatMap(({ request }) => Object.entries(request?.headers ?? {})))
+    if (/auth|token|secret|key|pass/i.test(name)) redactor.addSecret(value);
   // auth_hmac can read a key from a file: `key 1 file:/etc/keepalived/key`.
   const keyPaths = new Set(texts.flatMap((text) => text.match(/(?<=\bfile:)[^\s"']+/g) ?? []));
   for (const [path, file] of lab.nodes.flatMap((node) => Object.entries(node.files)))
@@ -35,7 +38,16 @@ export function collectLabSecrets(lab: Lab, redactor = new Redactor()): Redactor
     if ('command' in value) texts.push(Object.values(value).flat().join('\n'));
     else Object.values(value).forEach(visit);
   };
-  visit({ ...lab, from: undefined, ospf: [], bgp: [], vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance) });
+  // What is copied from a proxy's files is no more public than they are.
+  const copied = { proxies: undefined, proxyObservations: undefined };
+  visit({
+    ...lab,
+    ...copied,
+    from: undefined,
+    ospf: [],
+    bgp: [],
+    vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
+  });
   return redactor.addPublicNames(names).scan(texts);
 }
 

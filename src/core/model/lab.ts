@@ -1,5 +1,6 @@
 import type { ClockChoice, DriverName, KernelChoice, LintRuleId, PortBackend } from './keywords.ts';
 import type { LabNode } from './node.ts';
+import type { ProxyObservation, ProxyRejection, UserProxy } from './proxy.ts';
 import type { BgpDomain, OspfDomain, StaticDomain } from './routing-protocols.ts';
 import type { BlackBoxService, IpvsTimeouts, VirtualService } from './service.ts';
 import type { SnatRule } from './snat.ts';
@@ -49,6 +50,11 @@ export interface Lab {
   readonly scriptObservation?: ScriptObservation;
   readonly findings?: readonly FileFinding[];
   readonly doubts?: readonly Doubt[];
+  readonly proxies?: readonly UserProxy[];
+  /** Set once they have run, and the lab's services are those that they were seen to serve. */
+  readonly proxyObservations?: readonly ProxyObservation[];
+  /** Set if one of them does not start, so that the lab cannot either. */
+  readonly proxyRejection?: ProxyRejection;
   readonly proxyTimers?: ProxyTimers;
   /** Set if a warning about a statement without effect fails the test. */
   readonly isStrict?: true;

@@ -1,9 +1,9 @@
 // Reads the health check of a backend. Section numbers refer to HAProxy's configuration manual for 3.0.
 
 import type { Exchange } from '../../core/model/node.ts';
+import type { CheckResponses } from '../../core/model/proxy.ts';
 import { findMatchingText, matchWithTimeout } from '../../core/text/patterns.ts';
 import { GREETING_DELAY_MS, SMTP_GREETING, toBytes } from '../../nodes/apps/responder.ts';
-import type { CheckResponses } from '../common/health-check.ts';
 import type { ConfigLocation } from '../common/notes.ts';
 import { parseProxyDurationMs } from '../common/proxy-config.ts';
 import { type Block, type ConfigStatement, findStatements, readOption } from '../common/statements.ts';
@@ -37,7 +37,7 @@ export function readHealthCheck(
   if (!servers.some((words) => words.includes('check'))) return { pages: [] };
   // Rules without any option are a TCP check.
   const kind = option?.tokens[1] ?? 'tcp-check';
-  if (kind === 'external-check') return { pages: [], obstacle: 'its health check runs an external command' };
+  if (kind === 'external-check') return { pages: [] };
   const greetingDelayMs = Math.min(GREETING_DELAY_MS, Math.floor(readTimeoutMs(all, servers) / 2));
   if (GREETINGS[kind]) return { pages: [], checkPorts: [{ greeting: GREETINGS[kind], greetingDelayMs }] };
   if (kind !== 'httpchk' && kind !== 'tcp-check') return { pages: [] };
@@ -59,10 +59,7 @@ export function readHealthCheck(
   const dropped = hasOwnList && findDroppedRule(own, defaults, listRules);
   const text = `"${dropped?.tokens.join(' ')}" of defaults does not apply to a section that has its own "${hasOwnList?.tokens.slice(0, 2).join(' ')}"; repeat it there`;
   return {
-    ...(responses ?? { pages: [], obstacle: 'the lab cannot tell which response its health check expects' }),
-    ...(connections.some(({ connect }) => connect.includes('addr')) && {
-      obstacle: "its health check connects to an address other than the servers'",
-    }),
+    ...(responses ?? { pages: [] }),
     ...(dropped && { remark: { location: dropped.location, text } }),
   };
 }

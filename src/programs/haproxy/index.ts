@@ -1,12 +1,31 @@
 import type { ProxyProgram } from '../program.ts';
 import { HAPROXY_BUILDS } from './builds.ts';
-import { isHaproxyConfig } from './read.ts';
+import { LAB_SETTINGS, readHaproxyConfig, STATS_SOCKET } from './read.ts';
+import { parseHaproxyState } from './state.ts';
+
+/** Sends a command to the Runtime API (management guide, §9.3). */
+function formatQuery(command: string): string {
+  return `echo '${command}' | nc -U -w 2 ${STATS_SOCKET}`;
+}
 
 export const haproxy: ProxyProgram = {
   name: 'haproxy',
   title: 'HAProxy',
   role: 'proxy',
   fileName: 'haproxy.cfg',
-  recognizes: isHaproxyConfig,
+  recognizes: (text) =>
+    /^[ \t]*((frontend|backend|listen)[ \t]+[^\s{;][^{;\n]*|global[ \t\r]*)$/m.test(text) &&
+    !/^[ \t]*(http|events|stream|server)\s*\{/m.test(text),
   builds: HAPROXY_BUILDS,
+  isMainFile: (text) => /^\s*global\s*(#.*)?$/m.test(text),
+  read: readHaproxyConfig,
+  errorPattern: /^\[ALERT\](?!.*(Fatal errors found|Error\(s\) found|Failed to load worker|Exiting))/,
+  obsoletePattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,
+  readyCommand: `${formatQuery('show version')} | grep -q .`,
+  state: {
+    command: formatQuery('show stat -1 4 -1'),
+    parse: parseHaproxyState,
+    countCommand: `${formatQuery('show stat -1 2 -1')} | cut -d , -f 1,8`,
+    quickStartFiles: { [LAB_SETTINGS.path]: `${LAB_SETTINGS.text}    max-spread-checks 50ms\n` },
+  },
 };

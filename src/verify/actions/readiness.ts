@@ -20,6 +20,7 @@ import { listProbeSeries } from '../prediction/probe-series.ts';
 import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import { waitForBonds } from './node-state.ts';
+import { waitForProxyServers } from './proxies.ts';
 import { waitForRoutingSessions } from './routing.ts';
 
 /** The state of keepalived's checker process on a director. */
@@ -195,6 +196,7 @@ export async function waitForLab(testbed: Testbed): Promise<void> {
   const { lab } = testbed;
   const waits = [
     waitForServersListening(testbed, lab.services),
+    waitForProxyServers(testbed),
     ...lab.nodes.map((node) => waitForBonds(testbed, node, LACP_STARTUP_MS)),
     ...lab.vrrp.map((vrrp) => waitForSoleMaster(testbed, vrrp)),
     ...getRoutingDomains(lab).map((domain) => waitForRoutes(testbed, domain)),

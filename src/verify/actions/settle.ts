@@ -38,6 +38,7 @@ import type { ActionResult, Recording, TimeRange } from '../recording/recording.
 import type { Action } from './action.ts';
 import { createChangeAction, createInjectAction, findVrrpSettleTimeUs } from './faults.ts';
 import { waitForBonds } from './node-state.ts';
+import { waitForServerState } from './proxies.ts';
 import { maxFirstResultMs, readServiceCheckers, waitForRoutes } from './readiness.ts';
 
 /** Ends the current window of the probes, and begins the next. */
@@ -151,6 +152,7 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     ];
     const timeoutMs = Math.max(...timeoutsMs) + 2 * SCHEDULING_MARGIN_MS;
     await testbed.waitUntil(isSettled, timeoutMs);
+    await waitForServerState(testbed, phase);
     // The first health checks of a new master, or the last ones of an isolated one, can still change where traffic goes.
     const checked = lab.services.filter((s) => reconnectsDirector(phase) || (s.suspends && phase.failovers[0]));
     if (checked[0]) {

@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import type { Lab } from '../../core/model/lab.ts';
 import { getAnyService } from '../../core/model/lookup.ts';
-import { getRealServers, type Service } from '../../core/model/service.ts';
+import { getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import type { TimeRange } from '../recording/recording.ts';
@@ -69,6 +69,8 @@ type RequestLine = Readonly<z.infer<typeof REQUEST_SCHEMA>>;
 
 /** One request, as reported by the client and the real server. */
 export interface RequestResult extends Omit<RequestLine, 'digest' | 'hasText' | 'answer'> {
+  /** The text of a one-way datagram to a proxy. */
+  readonly message?: string;
   /** Whether a complete response arrived, with an acceptable status and any text that the lab file expects. */
   readonly ok: boolean;
   /** See `ResponseSummary`. */
@@ -128,6 +130,7 @@ export function toRequestResult(
     ...request,
     ok: hasStatus && (hasText || !service?.response?.contains),
     ...(service?.hasCustomServers && { digest }),
+    ...(service && !isVirtualService(service) && getServiceApp(service).oneWay && { message: answer }),
     server: service ? getServerNameByPort(service, server, Number(asked.split(':').at(-1))) : server,
     peerEndpoint: client,
     serverEndpoint: asked,

@@ -2,6 +2,7 @@ import { ObservationError } from '../../core/errors/observation-error.ts';
 import type { FrameRef } from '../../core/events.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
+  findNodeByAddress,
   getAddressFamily,
   getDirectors,
   getForwardingMode,
@@ -13,6 +14,7 @@ import {
   isDirector,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import type { BlackBoxService } from '../../core/model/service.ts';
 import {
   getRealServers,
   isVirtualService,
@@ -324,6 +326,22 @@ export function describeServiceEndpoints(service: Service): string {
     .join(' and ');
 }
 
+/** A proxy sends a datagram on from a port of its own, so only its text, which is unique, shows where it has arrived. */
+function findRelayedDatagrams(
+  recording: Recording,
+  { servers = [] }: BlackBoxService,
+  batch: Pick<RequestBatch, 'startUs' | 'requests'>,
+): readonly RequestResult[] {
+  const arrivals = recording.packets(batch).flatMap((packet) => {
+    const server = packet.kind === 'udp' && findNodeByAddress(recording.lab, packet.dst)?.name;
+    return server && servers.includes(server) ? { server, text: packet.payload.toString() } : [];
+  });
+  return batch.requests.map((request) => {
+    const arrival = arrivals.find(({ text }) => request.message && text.startsWith(request.message));
+    return arrival ? { ...request, server: arrival.server } : { ...request, ok: false, status: 0 };
+  });
+}
+
 /**
  * Completes the client's results from the capture: the source address of a failed connection, and the real server if
  * responses do not name it. A one-way datagram succeeds only if a real server received it.
@@ -333,8 +351,8 @@ export function readRequests(
   service: Service,
   batch: Pick<RequestBatch, 'client' | 'startUs' | 'requests'>,
 ): readonly RequestResult[] {
-  if (!isVirtualService(service)) return batch.requests;
   const { oneWay, identifiesServer } = getServiceApp(service);
+  if (!isVirtualService(service)) return oneWay ? findRelayedDatagrams(recording, service, batch) : batch.requests;
   if (!oneWay && identifiesServer && batch.requests.every(({ source }) => source)) return batch.requests;
   const packets = recording.packets(batch);
   const { hops, arrivals } = traceService(recording, service, packets);

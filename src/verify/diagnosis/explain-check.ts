@@ -48,7 +48,7 @@ const explainUnnoticedProgram: Explainer = (incident) =>
 
 /** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
-  [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend],
+  [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend, explainExhaustedNginx],
   [/^script\./, explainScript],
   [/^(service\.idle|run)$/, explainIdleTimeout],
   [/^cluster\./, explainTables, explainTableChange, explainElection],
@@ -132,6 +132,13 @@ function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
     const failures = log.match(/Server \S+ is DOWN.*?(?=, check duration)/g);
     const evidence = failures?.findLast((line) => line.startsWith(`Server ${backend}/`));
     return [{ cause: 'backend', node, text: `HAProxy's backend ${backend} has no available server`, evidence }];
+  });
+}
+
+function explainExhaustedNginx(incident: Incident): readonly Suspect[] {
+  return (incident.lab.proxies ?? []).flatMap(({ node }): Suspect | [] => {
+    const [evidence] = /\d+ worker_connections are not enough/.exec(incident.readLog(node)) ?? [];
+    return evidence ? { cause: 'proxy-connections', node, text: 'nginx has run out of connections', evidence } : [];
   });
 }
 

@@ -146,7 +146,7 @@ export function redactLab(lab: Lab): Lab {
   const withoutContent = ({ path, mode }: UserFile): UserFile => ({ path, base64: '', mode });
   const redactFault = (fault: Fault): Fault =>
     fault.configFile ? { ...fault, configFile: withoutContent(fault.configFile) } : fault;
-  const { builds: _, from: __, origin: ___, ...rest } = lab;
+  const { builds: _, from: __, origin: ___, proxyObservations: ____, ...rest } = lab;
   const stripped: Lab = {
     ...rest,
     nodes: lab.nodes.map(({ setup, keepalived, builds: _, ...node }) => ({
@@ -155,6 +155,7 @@ export function redactLab(lab: Lab): Lab {
       ...(keepalived ? { keepalived: withoutContent(keepalived) } : {}),
       files: Object.fromEntries(Object.entries(node.files).map(([path, file]) => [path, withoutContent(file)])),
     })),
+    ...(lab.proxies && { proxies: lab.proxies.map(({ node, program }) => ({ node, program })) }),
     vrrp: lab.vrrp.map(({ password: _, ...instance }) => instance),
     scenario: lab.scenario.map((step) => {
       if (step.kind !== 'fault') return step;

@@ -20,7 +20,7 @@ import type { RunningLab } from '../../deploy/lab-state.ts';
 import { bringUp, createTakenDownFailure, takeDown } from '../../deploy/lifecycle.ts';
 import { inspectDeployment, requireRunningLab } from '../../deploy/observe.ts';
 import { getRunningKernels } from '../../deploy/reconcile.ts';
-import { isStartFailure } from '../../deploy/start-failure.ts';
+import { isStartFailure, requireProxiesStart } from '../../deploy/start-failure.ts';
 import { MissingFeatureFailure, startLabGuest, withSharedKernel } from '../../deploy/virtual-lab.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { EngineError, retryWhileEngineDown } from '../../runtime/engine/engine-error.ts';
@@ -45,14 +45,13 @@ import {
 import { buildRunHistory, getRunVerdict, type Report } from '../results/history.ts';
 import { redactDiagnosis, redactEvent, redactResult } from '../results/redact.ts';
 import { formatJunit } from '../results/report.ts';
-import { observeScripts } from '../scripts/observe.ts';
 import { type ClockOptions, chooseClock, createSeed } from './choose-clock.ts';
 import { describeEnvironment } from './environment.ts';
 import { runScenario, skipScenario } from './run-scenario.ts';
 
 /** A lab to be tested. */
 export interface TestRun extends ClockOptions {
-  /** The lab with the scenario to run. */
+  /** The lab with the scenario to run, as `observeLab` returns it. */
   readonly lab: Lab;
   /** The lab as given on the command line. */
   readonly argument: string;
@@ -101,12 +100,10 @@ export async function testLab(
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
-  const { alreadyRunning, skipReason, cellFailure, bootTimeoutMs } = requested;
-  const isStarted = !alreadyRunning && skipReason === undefined && !cellFailure;
-  const lab = isStarted ? await observeScripts(host, requested.lab, { emit, signal, bootTimeoutMs }) : requested.lab;
+  const { lab, alreadyRunning } = requested;
   const clock = await chooseClock(host, lab, requested, alreadyRunning || requested.keep);
   const report = requested.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
-  const run = { ...requested, lab, clock, report, earlierAttempts };
+  const run = { ...requested, clock, report, earlierAttempts };
   return testOnClock(host, run, emit, signal);
 }
 
@@ -162,6 +159,7 @@ async function testOnClock(host: Engine, run: PlannedRun, emit: EventSink, signa
   await attempt(async () => {
     if (cellFailure) throw cellFailure;
     if (skipReason !== undefined) return;
+    requireProxiesStart(lab);
     if (isVirtual) engine = virtual = await startLabGuest(host, run.lab, record, { seed, timeoutMs: bootTimeoutMs });
     while (!releaseLock || !running) {
       if (alreadyRunning && !running) running = await requireRunningLab(engine, lab.name);

@@ -409,11 +409,12 @@ function describeFaultStep(lab: Lab, step: FaultStep): string {
     : (first ?? 'the cluster');
   const suffix = repeat > 1 ? ` (${repeat} runs)` : '';
   const isPlural = second && step.services;
+  const takeover = deepest.failovers[0] ? `: ${describeSuccessors(deepest.failovers)} takes over` : '';
+  if (!damages[0] && lab.proxies) return `${description}, without any request${takeover}${suffix}`;
   if (damages[0] && damages.every(({ lasting }) => lasting === 'down'))
     return `${subject} ${isPlural ? 'go' : 'goes'} down when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
   if (damages.some(({ lasting }) => lasting && ['down', 'some', 'pinned'].includes(lasting)))
     return `${subject} ${isPlural ? 'are' : 'is'} degraded when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
-  const takeover = deepest.failovers[0] ? `: ${describeSuccessors(deepest.failovers)} takes over` : '';
   return `${subject} ${isPlural ? 'stay' : 'stays'} available when ${description}${takeover}${suffix}`;
 }
 

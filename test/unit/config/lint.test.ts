@@ -375,6 +375,10 @@ server {
 }
 `,
   });
+const lintUdpServer = (lines: string) =>
+  lintYaml(derivedLab('nginx: ./n.conf'), {
+    'n.conf': `server {\n  listen 53 udp;\n  proxy_pass 10.0.0.3:53;\n  ${lines}\n}\n`,
+  });
 /** A pair whose directors serve the VIP themselves. */
 const proxyPairLab = (expected: string) =>
   failoverLab(`vip: 10.0.0.100, ${expected}`)
@@ -1226,6 +1230,10 @@ const CASES: Readonly<
       () => lintUpstream('random two', 3, 1, 1),
       () => lintUpstream('random', 3, 1),
     ],
+  },
+  'nginx-udp-sessions': {
+    invalid: [[() => lintUdpServer(''), 'n.conf:2 listen 53 udp;']],
+    valid: [() => lintUdpServer('proxy_responses 1;'), () => lintUdpServer('proxy_timeout 5s;')],
   },
   'proxy-flow-survives': {
     invalid: [[() => lintYaml(proxyPairLab('flow: survives')), 'lab.yaml:11 flow']],

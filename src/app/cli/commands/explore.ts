@@ -15,8 +15,8 @@ import type { Report } from '../../../verify/results/history.ts';
 import { describeImpact, type Trial } from '../../../verify/results/statistics.ts';
 import { createSeed } from '../../../verify/scenario/choose-clock.ts';
 import { type Exploration, explore } from '../../../verify/scenario/explore.ts';
+import { observeLab } from '../../../verify/scenario/observe-lab.ts';
 import { testLab } from '../../../verify/scenario/test-lab.ts';
-import { observeScripts } from '../../../verify/scripts/observe.ts';
 import { loadLab } from '../../library/load-lab.ts';
 import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
@@ -49,7 +49,7 @@ export const exploreCommand = defineCommand({
     const loaded = loadLab(argument, options);
     const seed = options.seed ?? createSeed();
     return withSession({ quiet: options.json }, async ({ engine, emit, note, signal }) => {
-      const observed = await observeScripts(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout });
+      const observed = await observeLab(engine, loaded, { emit, signal, bootTimeoutMs: options.timeout });
       const lab = { ...observed, scenario: [] };
       await ensureLabImages(engine, lab, emit);
       const capacity = await measureCapacity(engine, options.jobs);

@@ -9,8 +9,8 @@ import { isLabRunning } from '../../../deploy/lab-state.ts';
 import { formatUpCommand } from '../../../deploy/observe.ts';
 import { DEFAULT_DRIVER } from '../../../programs/drivers/index.ts';
 import { parseShard, type Shard } from '../../../report/shards.ts';
+import { observeLab } from '../../../verify/scenario/observe-lab.ts';
 import { grepLab } from '../../../verify/scenario/select-steps.ts';
-import { observeScripts } from '../../../verify/scripts/observe.ts';
 import { BUILD_OPTIONS, type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { reloadRunningLab } from '../../library/update-lab.ts';
 import { commonFlags, flag, groupFlags, type ParsedValues } from '../define-command.ts';
@@ -154,7 +154,7 @@ export async function findLab(
   lock?.release();
   if (!isLabRunning(running) || unfinished === 'all') {
     const loaded = loadLab(argument, options, options);
-    const lab = await observeScripts(engine, loaded, { emit, signal, bootTimeoutMs: timeoutMs });
+    const lab = await observeLab(engine, loaded, { emit, signal, bootTimeoutMs: timeoutMs });
     return { lab, alreadyRunning: false };
   }
   const stoppedNodes = running.lab.nodes

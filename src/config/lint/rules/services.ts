@@ -23,13 +23,13 @@ import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { findDoubleBalancedInstances } from '../../../nodes/base/realserver.ts';
-import { findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
+import { findLastStatement, findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
 import { maxConnectionLingerMs } from '../../../programs/drivers/index.ts';
 import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
-import { listHaproxyServers } from '../../../programs/haproxy/read.ts';
+import { getValue, listServers, parseSections } from '../../../programs/haproxy/sections.ts';
 import type { DirectorConfig } from '../../../programs/keepalived/config-model.ts';
 import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
-import { parseDirectives } from '../../../programs/nginx/read.ts';
+import { parseDirectives } from '../../../programs/nginx/directives.ts';
 import {
   findSysctls,
   getUpstreamDirectors,
@@ -234,9 +234,12 @@ export const serviceRules = {
       "An agent's percentage scales the configured weight, which defaults to 1, and HAProxy 3.0.11 rounds the result down. Any answer below 100% therefore gives weight 0.",
     fix: 'Set `weight 100` on the servers. If the agent never answers with a percentage, suppress this warning.',
     *checkNode(node) {
-      for (const { name, options, weight, location } of listHaproxyServers(listDirectorFiles(node, '/etc/haproxy/'))) {
+      for (const { name, options, location } of parseSections(listDirectorFiles(node, '/etc/haproxy/')).flatMap(
+        listServers,
+      )) {
         const message = `${name} has weight 1, so it gets no new clients once its agent answers less than 100%`;
-        if (options.includes('agent-check') && weight === 1) yield { at: location, message };
+        if (options.includes('agent-check') && (getValue(options, 'weight') ?? '1') === '1')
+          yield { at: location, message };
       }
     },
   },
@@ -254,6 +257,22 @@ export const serviceRules = {
         const message = `while its two servers are idle, ${tokens[1]} gives each the share of the other's weight`;
         if (readStringArg(block, 'random') === 'two' && weights.length === 2 && weights[0] !== weights[1])
           yield { at, message };
+      }
+    },
+  },
+  'nginx-udp-sessions': {
+    title: 'UDP sessions of nginx that stay open for ten minutes',
+    reason:
+      'Without `proxy_responses`, nginx 1.26.3 keeps the session of each client port until `proxy_timeout`, by default for ten minutes. Each takes two of its `worker_connections`, and a server whose port is closed is not marked as failed until its session ends.',
+    fix: 'Set `proxy_responses 1` for a protocol with one reply, such as DNS, or a short `proxy_timeout`.',
+    *checkNode(node) {
+      const directives = listDirectorFiles(node, '/etc/nginx/').flatMap((file) => parseDirectives(file, () => []));
+      const shared = findStatements(directives, 'stream').flatMap(({ block = [] }) => block);
+      for (const { block = [] } of findStatements(flattenTree(directives), 'server')) {
+        const listen = findStatements(block, 'listen').find(({ tokens }) => tokens.includes('udp'));
+        const message = `every client port holds a session on port ${listen?.tokens[1]} for ten minutes`;
+        if (listen && !findLastStatement([...shared, ...block], 'proxy_responses', 'proxy_timeout'))
+          yield { at: listen.location, message };
       }
     },
   },

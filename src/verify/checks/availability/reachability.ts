@@ -13,8 +13,7 @@ import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { findCertificateProblems } from '../../actions/baseline.ts';
-import { sendFromNewClients } from '../../actions/reach-servers.ts';
-import { createBatchAction, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
+import { createBatchAction, holdConnections, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
 import { countAvailableClients } from '../../analysis/client-addresses.ts';
 import {
   describeResponses,
@@ -202,7 +201,15 @@ export function planProxiedServersCheck(
       const responders = getRespondingServers(first?.requests ?? []);
       const isEnough = new Set(responders).size > 1 && !listMissed(recording, responders)[0];
       if (first && isEnough && sampledServices.includes(service.name)) return first;
-      return service.servers ? sendFromNewClients(testbed, service, SOURCE_ADDRESS_COUNT) : sendBatch(testbed, service);
+      // A proxy may also prefer the servers with the fewest connections, and the probe holds some.
+      const isRepeated = recording.results(send).some(({ startUs }) => startUs >= recording.stageStartUs);
+      const sendAll = isRepeated && speaksHttp(service) ? holdConnections : sendBatch;
+      if (!service.servers) return sendAll(testbed, service, {});
+      const count = countAvailableClients(lab, service, SOURCE_ADDRESS_COUNT);
+      const description = `from ${count} extra client addresses`;
+      return withExtraClientAddresses(testbed, service, count, (sources) =>
+        sendAll(testbed, service, { sources, count, description }),
+      );
     },
   };
   const evaluate = (recording: Recording): Evaluation => {

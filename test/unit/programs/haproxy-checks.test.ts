@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { readHealthCheck } from '../../../../src/programs/haproxy/checks.ts';
+import { readHealthCheck } from '../../../src/programs/haproxy/checks.ts';
 
 /** Statements are separated by semicolons, and `_` is a space within a word. */
 const parse = (text: string) =>
@@ -54,12 +54,6 @@ it("gives MySQL's greeting its own length", () => {
   const greeting = read('option mysql-check').checkPorts?.[0]?.greeting ?? '';
   expect(greeting.charCodeAt(0)).toBe(greeting.length - 4);
 });
-
-it.each([
-  'option external-check',
-  'option httpchk; http-check expect string-lf %[date]',
-  'option tcp-check; tcp-check connect addr 10.0.0.9 port 1',
-])('names an obstacle for %s', (lines) => expect(read(lines).obstacle).toBeDefined());
 
 it.each([
   ['balance roundrobin', [{ path: '/d', status: 401 }], undefined],

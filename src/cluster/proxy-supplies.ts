@@ -1,0 +1,49 @@
+// Stand-ins for the files and names that a proxy needs in order to start.
+
+import { posix } from 'node:path';
+import type { MissingFileKind, ProxyHints } from '../core/model/proxy.ts';
+import { AUTHORITY } from './stand-ins.ts';
+
+/** Has a certificate for every host name of a proxy, its issuer, its key, a CRL and DH parameters. A reader of PEM skips the rest. */
+const PEM_FILE = '/lab/tls/proxy.pem';
+
+/** The shell commands that put each kind of stand-in at a path. */
+const FILE_COMMANDS: Readonly<Record<MissingFileKind, (path: string) => string>> = {
+  folder: (path) => `mkdir -p ${path}`,
+  empty: (path) => `: > ${path}`,
+  pem: (path) => `cp ${PEM_FILE} ${path}`,
+  'pem-list': (path) => `echo ${PEM_FILE} > ${path}`,
+  module: (path) => `ln -s "$(find /usr/lib -name ${posix.basename(path)} ! -type l | head -n 1)" ${path}`,
+};
+
+function formatPemCommand({ listeners, requests }: ProxyHints): string {
+  const all = [...listeners.flatMap(({ rules }) => rules.flatMap((rule) => rule.requests)), ...requests];
+  const names = [...new Set(['lvslab', ...all.flatMap(({ host }) => host ?? [])])].map((name) => `DNS:${name}`);
+  const { certificate, key } = AUTHORITY;
+  const commands = [
+    `openssl req -x509 -key ${key} -CA ${certificate} -CAkey ${key} -days 36500 -not_before 20000101000000Z -subj /CN=lvslab-proxy -addext subjectAltName=${names.join(',')}`,
+    `cat ${certificate} ${key}`,
+    'openssl genpkey -genparam -algorithm DH -pkeyopt group:ffdhe2048',
+    `printf 'database=/dev/null\\ndefault_md=sha256\\n' | openssl ca -gencrl -config /dev/stdin -name default -cert ${certificate} -keyfile ${key} -crldays 36500 2> /dev/null`,
+  ];
+  return `[ -s ${PEM_FILE} ] || { ${commands.join(' && ')}; } > ${PEM_FILE}`;
+}
+
+/** Returns the shell commands that create these stand-ins. Their paths must match `SAFE_PATH`. */
+export function listFileCommands(
+  files: Readonly<Record<string, MissingFileKind>>,
+  hints: ProxyHints,
+): readonly string[] {
+  const entries = Object.entries(files);
+  return [
+    ...(entries.some(([, kind]) => kind.startsWith('pem')) ? [formatPemCommand(hints)] : []),
+    ...entries.map(
+      ([path, kind]) => `[ -e ${path} ] || { mkdir -p ${posix.dirname(path)} && ${FILE_COMMANDS[kind](path)}; }`,
+    ),
+  ];
+}
+
+/** Returns the shell command with which a name resolves, unless it does already. It must match `SAFE_NAME`. */
+export function formatHostCommand(name: string, address = '127.0.0.1'): string {
+  return `grep -qE ' ${name}( |$)' /etc/hosts || echo '${address} ${name}' >> /etc/hosts`;
+}

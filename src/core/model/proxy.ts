@@ -1,0 +1,188 @@
+// What a lab knows about the user's proxies. Hints come from reading their files, and may be wrong. An observation comes
+// from running them, and the services follow from it.
+
+import { parseAddress } from '../net/cidr.ts';
+import type { Page, Speech } from './node.ts';
+import type { Service } from './service.ts';
+
+/** What a client sends to select a route. */
+export type RouteRequest = Pick<NonNullable<Service['request']>, 'host' | 'path' | 'method' | 'headers'>;
+
+/** A socket on which a proxy accepts clients. */
+export interface Listener {
+  readonly protocol: 'tcp' | 'udp';
+  /** As ss(8) shows it: `0.0.0.0` and `::` are every address of that family, and `*` is every address of both. */
+  readonly address: string;
+  readonly port: number;
+}
+
+/** A rule that sends some requests to a backend. */
+export interface RouteHint {
+  /** Undefined if the proxy may respond itself. */
+  readonly backend: string | undefined;
+  /** Requests that may match the rule, the likeliest first. */
+  readonly requests: readonly RouteRequest[];
+}
+
+export interface ListenerHint extends Listener {
+  readonly location: { readonly file: string; readonly line: number };
+  /** The end of a range of ports. */
+  readonly lastPort?: number | undefined;
+  readonly usesTls: boolean;
+  readonly expectsProxyHeader: boolean;
+  /** Set if it forwards bytes without reading them as HTTP. */
+  readonly isTransparent: boolean;
+  /** Set if it reports on the proxy itself, so that its responses change with the state of the servers. */
+  readonly isStatusPage: boolean;
+  /** Set if it passes no reply on to the client. */
+  readonly isOneWay?: boolean;
+  readonly rules: readonly RouteHint[];
+}
+
+export interface BackendServer {
+  /** Its name in the proxy's statistics. */
+  readonly name?: string;
+  /** An address, a host name or the path of a Unix socket. */
+  readonly host: string;
+  /** 0 for a Unix socket. */
+  readonly port: number;
+  readonly protocol: 'tcp' | 'udp';
+  /** The port of its health check, if that is another one. */
+  readonly checkPort?: number | undefined;
+}
+
+/** What a stand-in must do to pass a proxy's health check. Without a `port`, an item applies to the server's check port. */
+export interface CheckResponses {
+  /** The pages that differ from the default one. */
+  readonly pages: readonly (Pick<Page, 'path' | 'status' | 'port' | 'host' | 'headers'> & { readonly text: string })[];
+  /** The ports to which the check connects, and what it expects there besides pages. */
+  readonly checkPorts?: readonly (Speech & { readonly port?: number | undefined })[];
+}
+
+export interface Backend {
+  readonly name: string;
+  readonly servers: readonly BackendServer[];
+  readonly responses?: CheckResponses;
+  /** Set if clients stay with the server that took over, after their own is back. */
+  readonly isSticky?: boolean;
+}
+
+export interface ProxyHints {
+  readonly listeners: readonly ListenerHint[];
+  /** The ports on which it listens for its peers. */
+  readonly internalPorts: readonly number[];
+  readonly backends: readonly Backend[];
+  /** Requests for each host name and path that the files mention, for the backends to which no rule seems to lead. */
+  readonly requests: readonly RouteRequest[];
+}
+
+/** A proxy of the lab that has not been observed yet. */
+export interface UnobservedProxy extends ProxyHints {
+  /** The addresses at which clients reach it. */
+  readonly vips: readonly string[];
+  /** The path of each of the user's files on this machine, by its path in the node. */
+  readonly sources: Readonly<Record<string, string>>;
+}
+
+/** A proxy that runs the user's files on a node. */
+export interface UserProxy {
+  readonly node: string;
+  readonly program: string;
+  readonly hints?: UnobservedProxy;
+}
+
+/** A server as its proxy reports it. */
+export interface ServerState {
+  readonly backend: string;
+  readonly name: string;
+  /** Undefined for a Unix socket, or while its name is unresolved. */
+  readonly address: string | undefined;
+  readonly port: number | undefined;
+  /** `pending` until its first health check has a result, and `unchecked` without one. */
+  readonly health: 'up' | 'down' | 'pending' | 'unchecked' | 'disabled';
+  /** The result of its last health check. */
+  readonly detail: string;
+}
+
+/** A request, and what a proxy did with it. */
+export interface Route {
+  readonly vip: string;
+  readonly request: RouteRequest;
+  readonly usesTls: boolean;
+  readonly sendsProxyHeader: boolean;
+  /** The backends through which it passed. Empty if the proxy responded itself. */
+  readonly backends: readonly string[];
+  /** The stand-ins that responded to it for a number of clients, each as `ADDRESS:PORT` or the path of a socket. */
+  readonly servers: readonly string[];
+}
+
+/** What the lab puts at a path at which a proxy has found nothing. `pem` has certificates, a key, a CRL and DH parameters. */
+export type MissingFileKind = 'folder' | 'empty' | 'pem' | 'pem-list' | 'module';
+
+/** What running a proxy has shown. */
+export interface ProxyObservation {
+  readonly node: string;
+  /** What it needs and the user has not supplied. */
+  readonly files: Readonly<Record<string, MissingFileKind>>;
+  /** The names that it looks up, other than those of the lab's nodes. */
+  readonly names: readonly string[];
+  readonly listeners: readonly (Listener & { readonly routes: readonly Route[] })[];
+  readonly backends: readonly ObservedBackend[];
+}
+
+/** Why a proxy does not start. `environment` if a stand-in or the lab's choice of version may be the cause. */
+export interface ProxyRejection {
+  readonly kind: 'failed' | 'environment';
+  readonly message: string;
+  readonly hint: string;
+}
+
+export interface ObservedServer extends BackendServer {
+  /** Set if the proxy never stops using it, however it fails. */
+  readonly isUnchecked?: boolean;
+  /** Set if it is a listener of the proxy itself, which needs no stand-in. */
+  readonly isInner?: boolean;
+}
+
+export interface ObservedBackend extends Omit<Backend, 'servers'> {
+  readonly servers: readonly ObservedServer[];
+  /** Why the lab's stand-ins cannot serve it. */
+  readonly obstacle?: string | undefined;
+}
+
+/** More servers than this are not all required to respond: 32 clients may miss one. */
+export const MAX_REQUIRED_SERVERS = 4;
+
+/** Returns whether a listener accepts the connections to an address. A hint with a host name may mean any address. */
+export function listensOn(listener: Pick<Listener, 'address'>, address: string): boolean {
+  return (
+    !parseAddress(listener.address) || [address.includes(':') ? '::' : '0.0.0.0', address].includes(listener.address)
+  );
+}
+
+export function isWildcard({ address }: Pick<Listener, 'address'>): boolean {
+  return ['*', '::', '0.0.0.0'].includes(address);
+}
+
+/** Lists the hints for the connections to a port of an address. A listener on that address takes them from a wildcard. */
+export function findListenerHints(
+  { listeners }: ProxyHints,
+  { protocol, address, port }: Listener,
+): readonly ListenerHint[] {
+  const samePort = listeners.filter((hint) => hint.protocol === protocol && hint.port === port);
+  const lists = [
+    samePort.filter((hint) => hint.address === address),
+    samePort.filter((hint) => listensOn(hint, address)),
+  ];
+  return lists.find((list) => list[0]) ?? samePort;
+}
+
+export function isSocket({ host }: Pick<BackendServer, 'host'>): boolean {
+  return host.startsWith('/');
+}
+
+/** Lists the backends through which no route passes. */
+export function listUnreachedBackends({ listeners, backends }: ProxyObservation): readonly ObservedBackend[] {
+  const reached = listeners.flatMap(({ routes }) => routes.flatMap((route) => route.backends));
+  return backends.filter(({ name }) => !reached.includes(name));
+}

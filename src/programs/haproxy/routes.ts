@@ -1,0 +1,90 @@
+// Guesses the requests that match HAProxy's ACLs (configuration manual for 3.0, §7). The running proxy shows which do.
+
+import type { RouteHint, RouteRequest } from '../../core/model/proxy.ts';
+import { findMatchingText } from '../../core/text/patterns.ts';
+import { combineRequests, guessHostRequests, guessPathRequests } from '../common/proxy-config.ts';
+import { findLines, getValue, type Section, tokenizeLine } from './sections.ts';
+
+/** Returns the words of each line of a map or a list of patterns. */
+export type ListReader = (path: string) => readonly (readonly string[])[];
+
+/** Returns the requests in which a sample, such as `req.hdr(host),lower`, may match a pattern by a method, such as `beg`. */
+function guessRequests(sample: string, method: string, pattern: string): readonly RouteRequest[] {
+  const text = method === 'reg' ? findMatchingText(pattern) : pattern;
+  if (text === undefined) return [];
+  const [, fetch = '', name = ''] = /^([\w.]+)(?:\(([^,)]*))?/.exec(sample) ?? [];
+  const [, host, path] = /^([^/]*)(.*)$/.exec(text) ?? [];
+  if (/sni/.test(fetch) || name.toLowerCase() === 'host') return guessHostRequests(text);
+  if (/^base/.test(fetch)) return combineRequests(guessHostRequests(host), guessPathRequests(path));
+  if (/^(url_param|urlp)/.test(fetch)) return guessPathRequests(`?${name}=${text}`);
+  if (/hdr/.test(fetch)) return [{ headers: { [name]: text } }];
+  if (/cook/.test(fetch)) return [{ headers: { Cookie: `${name}=${text}` } }];
+  if (fetch === 'method') return text === 'HEAD' ? [] : [{ method: text }];
+  if (/^(path|url)|uri/.test(fetch) || text.startsWith('/')) return guessPathRequests(text);
+  return fetch === 'var' ? guessHostRequests(text) : [];
+}
+
+/** @param acl A criterion, its flags and its patterns. */
+function guessAclRequests([sample = '', ...words]: readonly string[], readList: ListReader): readonly RouteRequest[] {
+  const method = getValue(words, '-m') ?? /^[\w.]+_(reg)\b/.exec(sample)?.[1] ?? '';
+  const patterns = words.flatMap((word, i) => {
+    if (words[i - 1] === '-f') return readList(word).flatMap((line) => line.slice(0, 1));
+    return /^-[a-zM-]$/.test(word) || words[i - 1] === '-m' ? [] : word;
+  });
+  return (method === 'found' ? ['1'] : patterns.slice(0, 3)).flatMap((text) => guessRequests(sample, method, text));
+}
+
+/** Guesses for each alternative of a condition. A negated term, like one about the connection, probably holds already. */
+function guessConditionRequests(section: Section, words: readonly string[], readList: ListReader) {
+  const alternatives: (readonly RouteRequest[])[][] = [[]];
+  for (let i = 0; i < words.length; i++) {
+    const word = words[i] ?? '';
+    const isNegated = word.startsWith('!') || words[i - 1] === '!';
+    const end = word.endsWith('{') ? Math.max(i, words.indexOf('}', i)) : i;
+    const named = findLines(section, /^acl /).flatMap(([, name, ...acl]) => (name === word ? [acl] : []));
+    const predefined = word.startsWith('METH_') ? [['method', word.slice('METH_'.length)]] : [];
+    const acls = end > i ? [words.slice(i + 1, end)] : [...named, ...predefined];
+    if (word === '||' || word.toLowerCase() === 'or') alternatives.push([]);
+    else if (!isNegated) alternatives.at(-1)?.push(acls.flatMap((acl) => guessAclRequests(acl, readList)));
+    i = end;
+  }
+  return alternatives.flatMap((terms) => combineRequests(...terms));
+}
+
+/** Returns the rules of a backend name with an expression: one for each line of its map, or each backend that it can spell. */
+function readDynamicRules(expression: string, backends: readonly string[], readList: ListReader): readonly RouteHint[] {
+  const [, prefix = '', sample = '', suffix = ''] = /^(.*?)%\[(.*)\](.*)$/.exec(expression) ?? [];
+  const [, method = '', map] = /,map(?:_([a-z]+))?\w*\(([^,)]+)/.exec(sample) ?? [];
+  const spelled = backends
+    .filter((name) => name.startsWith(prefix) && name.endsWith(suffix))
+    .map((name) => name.slice(prefix.length, name.length - suffix.length))
+    .map((value) => [value, value]);
+  return (map === undefined ? spelled : readList(map)).map(([pattern = '', value = '']) => ({
+    backend: prefix + value + suffix,
+    requests: guessRequests(sample, method, pattern),
+  }));
+}
+
+/** Reads the rules of a frontend. The last is for a request that meets no condition. */
+export function readRules(section: Section, backends: readonly string[], readList: ListReader): readonly RouteHint[] {
+  const rules = findLines(section, /^use_backend /).flatMap(([, backend = '', keyword, ...condition]) => {
+    const requests = keyword === 'if' ? guessConditionRequests(section, condition, readList) : [{}];
+    if (!backend.includes('%[')) return { backend, requests };
+    return readDynamicRules(backend, backends, readList).map((rule) => ({
+      ...rule,
+      requests: combineRequests(requests, rule.requests),
+    }));
+  });
+  const own = findLines(section, /^server/)[0] && section.name;
+  return [...rules, { backend: findLines(section, /^default_backend /).at(-1)?.[1] ?? own, requests: [{}] }];
+}
+
+/** Guesses requests for every condition of a section, and for the maps that its variables come from. */
+export function listMentionedRequests(section: Section, readList: ListReader): readonly RouteRequest[] {
+  return findLines(section, / (if|unless) |,map/).flatMap((words) => {
+    const condition = words.slice(words.findIndex((word) => word === 'if' || word === 'unless') + 1 || words.length);
+    const maps = words.flatMap((word) => (word.includes(',map') ? readDynamicRules(`%[${word}]`, [], readList) : []));
+    const affirmed = condition.flatMap((word) => tokenizeLine(word.replace(/^!/, '')));
+    return [...maps.flatMap(({ requests }) => requests), ...guessConditionRequests(section, affirmed, readList)];
+  });
+}

@@ -1,0 +1,82 @@
+// Section numbers refer to HAProxy's configuration manual for 3.0.
+
+import type { LocalFile } from '../common/config-folder.ts';
+import type { Block, ConfigStatement } from '../common/statements.ts';
+
+const SECTION =
+  /^(global|defaults|frontend|backend|listen|resolvers|userlist|peers|mailers|cache|program|ring|http-errors|fcgi-app|log-forward|crt-store)$/;
+
+export interface Section {
+  readonly kind: string;
+  readonly name: string;
+  /** The statements of its `defaults`. */
+  readonly inherited: Block;
+  readonly own: ConfigStatement[];
+}
+
+/** Splits a line into words, without quotes, escapes and its comment (§2.2). */
+export function tokenizeLine(text: string): readonly string[] {
+  const tokens = text.match(/#.*|(?:\\.|"(?:\\.|[^"\\])*"|'[^']*'|[^\s\\#])+/g) ?? [];
+  const unquote = (token: string) =>
+    token.replace(/\\([ #\\"'])|"((?:\\.|[^"\\])*)"|'([^']*)'/g, (_, escaped, weak, strong) =>
+      weak === undefined ? (escaped ?? strong) : weak.replace(/\\([ #\\"'])/g, '$1'),
+    );
+  return tokens.flatMap((token) => (token.startsWith('#') ? [] : unquote(token)));
+}
+
+/** Expands `$NAME`, `${NAME}` and `${NAME-DEFAULT}` between double quotes (§2.3). An unknown variable stays. */
+function expandVariables(text: string, environment: readonly string[]): string {
+  const lookUp = (name: string) => environment.findLast((pair) => pair.startsWith(`${name}=`))?.slice(name.length + 1);
+  return text.replace(/"[^"]*"/g, (quoted) =>
+    quoted.replace(
+      /\$(?:\{(\w+)(?:-([^}]*))?\}|(\w+))/g,
+      (variable, braced, fallback, bare) => lookUp(braced ?? bare) ?? fallback ?? variable,
+    ),
+  );
+}
+
+/** @param given `NAME=VALUE` pairs. */
+export function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[], given: readonly string[] = []) {
+  const sections: Section[] = [];
+  const environment = [...given];
+  for (const { path, bytes } of files)
+    for (const [i, text] of bytes.toString().split('\n').entries()) {
+      const words = tokenizeLine(expandVariables(text, environment));
+      const [kind = '', name = ''] = words;
+      if (kind === 'setenv') environment.push(`${name}=${words[2]}`);
+      if (kind === 'presetenv') environment.unshift(`${name}=${words[2]}`);
+      const parent = getValue(words, 'from');
+      const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
+      const inherited = defaults && (/end$|listen/.test(kind) || parent !== undefined) ? listStatements(defaults) : [];
+      if (SECTION.test(kind)) sections.push({ kind, name, inherited, own: [] });
+      else if (kind !== '') sections.at(-1)?.own.push({ tokens: words, location: { file: path, line: i + 1 } });
+    }
+  return sections;
+}
+
+export function listStatements({ inherited, own }: Section): Block {
+  return [...inherited, ...own];
+}
+
+/** Returns the word after the last occurrence of a keyword. */
+export function getValue(words: readonly string[], keyword: string): string | undefined {
+  return words.includes(keyword) ? words[words.lastIndexOf(keyword) + 1] : undefined;
+}
+
+/** Returns the words of the lines that match a pattern. */
+export function findLines(sections: Section | readonly Section[], pattern: RegExp): readonly (readonly string[])[] {
+  const statements = [sections].flat().flatMap(listStatements);
+  return statements.map(({ tokens }) => tokens).filter((words) => pattern.test(words.join(' ')));
+}
+
+/** Lists the servers of a section. Their options follow those of the `default-server` lines above them, unless `no-` cancels one. */
+export function listServers(section: Section) {
+  const defaults: string[] = [];
+  return listStatements(section).flatMap(({ tokens: [keyword, ...words], location }) => {
+    if (keyword === 'default-server') defaults.push(...words);
+    if (keyword !== 'server' && keyword !== 'server-template') return [];
+    const [name = '', endpoint = '', ...own] = keyword === 'server' ? words : words.toSpliced(1, 1);
+    const options = [...defaults, ...own].filter((option, _, all) => !all.includes(`no-${option}`));
+    return { name: keyword === 'server' ? name : `${name}1`, endpoint, location, options };
+  });
+}

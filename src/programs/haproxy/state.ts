@@ -1,0 +1,33 @@
+import type { ServerState } from '../../core/model/proxy.ts';
+import { splitEndpoint } from '../common/proxy-config.ts';
+
+function splitCsvLine(line: string): readonly string[] {
+  return [...line.matchAll(/("(?:[^"]|"")*"|[^,]*),/g)].map(([, field = '']) => field.replace(/^"(.*)"$/, '$1'));
+}
+
+/** A status such as `UP 1/3` is still up. One that is `DOWN` after a successful check is rising. */
+function parseHealth(status: string, checkStatus: string): ServerState['health'] {
+  if (status === 'no check') return 'unchecked';
+  if (status === 'MAINT (resolution)') return 'pending';
+  if (/^(MAINT|DRAIN|NOLB)/.test(status)) return 'disabled';
+  if (checkStatus.endsWith('INI')) return 'pending';
+  if (status.startsWith('DOWN')) return checkStatus.includes('OK') ? 'pending' : 'down';
+  return 'up';
+}
+
+/** Parses the servers in the output of `show stat` (management guide, §9.1). */
+export function parseHaproxyState(output: string): readonly ServerState[] {
+  const [header = [], ...rows] = output.replace(/^# /, '').split('\n').filter(Boolean).map(splitCsvLine);
+  return rows.map((row) => {
+    const get = (column: string) => row[header.indexOf(column)] ?? '';
+    const { host, port } = splitEndpoint(get('addr'));
+    return {
+      backend: get('pxname'),
+      name: get('svname'),
+      address: port === undefined ? undefined : host,
+      port: port || undefined,
+      health: parseHealth(get('status'), get('check_status')),
+      detail: [get('check_desc'), get('last_chk')].filter(Boolean).join(': '),
+    };
+  });
+}

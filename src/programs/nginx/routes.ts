@@ -1,0 +1,126 @@
+// Finds nginx's backends, and guesses the requests that lead to them. The running proxy shows which do.
+
+import type { Backend, BackendServer, RouteHint, RouteRequest } from '../../core/model/proxy.ts';
+import { findMatchingText } from '../../core/text/patterns.ts';
+import { combineRequests, guessHostRequests, guessPathRequests, splitEndpoint } from '../common/proxy-config.ts';
+import { type Block, findStatements, flattenTree } from '../common/statements.ts';
+
+const PASS_DIRECTIVES = ['proxy_pass', 'fastcgi_pass', 'grpc_pass', 'uwsgi_pass', 'scgi_pass'];
+
+/** A rule, with the backend that it names. */
+export interface NginxRule extends RouteHint {
+  readonly target?: Backend;
+}
+
+function readServer(endpoint: string, defaultPort: number, protocol: BackendServer['protocol']): BackendServer | [] {
+  const [, socket] = /^unix:([^:]+)/.exec(endpoint) ?? [];
+  const { host, port = defaultPort } = splitEndpoint(endpoint);
+  if (endpoint.includes('$')) return [];
+  return socket ? { host: socket, port: 0, protocol } : { host, port, protocol };
+}
+
+/** Returns the backend of a `proxy_pass` or the like: an upstream of the `http` or `stream` block, or a single server. */
+export function readBackend(target: string, context: Block, protocol: BackendServer['protocol']): Backend {
+  const [, scheme = '', name = ''] =
+    /^(?:(\w+):\/\/)?(unix:[^:]*|[^/$]*(?:\$(?!(?:request_)?uri|is_args|\d)[^/]*)?)/.exec(target) ?? [];
+  const { block: upstream } = findStatements(context, 'upstream').find(({ tokens }) => tokens[1] === name) ?? {};
+  const endpoints = upstream ? findStatements(upstream, 'server').map(({ tokens }) => tokens[1] ?? '') : [name];
+  const defaultPort = scheme.endsWith('s') && !upstream ? 443 : 80;
+  return { name, servers: endpoints.flatMap((endpoint) => readServer(endpoint, defaultPort, protocol)) };
+}
+
+/** Returns a text that a `server_name` or the key of a `map` matches. */
+function findSample(pattern: string): string | undefined {
+  return pattern.startsWith('~')
+    ? findMatchingText(pattern.replace(/^~\*?/, '').replaceAll(/\?P?<\w+>/g, ''))
+    : pattern;
+}
+
+/** Returns the requests that may give a variable, such as `$http_upgrade`, a value. */
+function guessVariableRequests(variable: string, value: string | undefined): readonly RouteRequest[] {
+  if (value === undefined || value === 'default') return [];
+  if (/host$|server_name$/.test(variable)) return guessHostRequests(value);
+  if (/uri$/.test(variable)) return guessPathRequests(value);
+  if (variable === '$request_method') return [{ method: value }];
+  const [, kind, name = ''] = /^\$(http|cookie|arg)_(\w+)$/.exec(variable) ?? [];
+  if (kind === 'arg') return guessPathRequests(`?${name}=${value}`);
+  if (kind === 'cookie') return [{ headers: { Cookie: `${name}=${value}` } }];
+  return kind ? [{ headers: { [name.replaceAll('_', '-')]: value } }] : [];
+}
+
+/** Replaces the first variable of a target by each value that a `set` in `scopes`, the innermost first, or a `map` gives it. */
+function expandTarget(
+  target: string,
+  scopes: readonly Block[],
+  depth = 0,
+): readonly { target: string; requests: readonly RouteRequest[] }[] {
+  const [reference = '', name] = /\$\{?(\w+)\}?/.exec(target) ?? [];
+  const findSets = (scope: Block) => findStatements(scope, 'set').filter(({ tokens }) => tokens[1] === `$${name}`);
+  const sets = scopes.map(findSets).find((found) => found[0]) ?? [];
+  const map = findStatements(scopes.at(-1) ?? [], 'map', 'split_clients', 'geo').find(
+    ({ tokens }) => tokens.at(-1) === `$${name}`,
+  );
+  const values = [
+    ...sets.map(({ tokens }) => ({ value: tokens[2], requests: [] })),
+    ...(map?.block ?? []).map(({ tokens: [key = '', value] }) => ({
+      value,
+      requests: guessVariableRequests(map?.tokens[1] ?? '', findSample(key)),
+    })),
+  ].filter(({ value }) => value);
+  if (!values[0] || depth > 3) return [{ target, requests: [] }];
+  return values.flatMap(({ value = '', requests }) =>
+    expandTarget(
+      target.replace(reference, () => value),
+      scopes,
+      depth + 1,
+    ).map((inner) => ({
+      ...inner,
+      requests: combineRequests(requests, inner.requests),
+    })),
+  );
+}
+
+/** Guesses the requests that enter a `location` or `if` block. */
+function guessBlockRequests([keyword, ...words]: readonly string[]): readonly RouteRequest[] {
+  const [first = '', ...rest] = words.map((word) => word.replace(/^\((?=\$)|^["']|["']?\)$/g, '')).filter(Boolean);
+  if (keyword === 'if')
+    return guessVariableRequests(first, rest[0]?.startsWith('~') ? findSample(`~${rest[1]}`) : rest[1]);
+  const pattern = words.join('');
+  // A named location is usually the fallback for a file that does not exist.
+  if (pattern.startsWith('@')) return [{}, { path: '/lvslab' }];
+  const paths = guessPathRequests(findSample(pattern.replace(/^(=|\^~)/, '')));
+  // A longer path gets past `try_files $uri/`, and an exact location for the prefix.
+  return [...paths, ...paths.flatMap(({ path = '' }) => (path.endsWith('/') ? { path: `${path}lvslab` } : []))];
+}
+
+/** @param scopes A block and those around it, up to `http` or `stream`. */
+function readBlockRules(
+  scopes: readonly Block[],
+  requests: readonly RouteRequest[],
+  protocol: BackendServer['protocol'],
+): readonly NginxRule[] {
+  const [block = []] = scopes;
+  const own = findStatements(block, ...PASS_DIRECTIVES)
+    .flatMap(({ tokens: [, target = ''] }) => expandTarget(target, scopes))
+    .map((pass) => {
+      const target = readBackend(pass.target, scopes.at(-1) ?? [], protocol);
+      return { target, backend: target.name, requests: combineRequests(requests, pass.requests) };
+    });
+  const nested = findStatements(block, 'location', 'if').flatMap(({ tokens, block: inner = [] }) =>
+    readBlockRules([inner, ...scopes], combineRequests(requests, guessBlockRequests(tokens)), protocol),
+  );
+  return [...own, ...nested];
+}
+
+/** Reads the rules of a `server` block. Without any, it responds itself. */
+export function readRules(server: Block, context: Block, protocol: BackendServer['protocol']): readonly NginxRule[] {
+  const names = findStatements(server, 'server_name').flatMap(({ tokens }) => tokens.slice(1));
+  const hosts = combineRequests(names.flatMap((name) => guessHostRequests(findSample(name))).slice(0, 2));
+  const rules = readBlockRules([server, context], hosts, protocol);
+  return rules[0] ? rules : [{ backend: undefined, requests: hosts }];
+}
+
+/** Guesses a request for every `location` and `if`. One may be rewritten to another, or send a subrequest. */
+export function listMentionedRequests(root: Block): readonly RouteRequest[] {
+  return findStatements(flattenTree(root), 'location', 'if').flatMap(({ tokens }) => guessBlockRequests(tokens));
+}

@@ -1,0 +1,58 @@
+// Waits for what the user's proxies report about their servers. A timeout is silent, because the checks show its effect.
+
+import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
+import { ignoreObservationError } from '../../core/errors/observation-error.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import type { ServerState, UserProxy } from '../../core/model/proxy.ts';
+import { findServerNode } from '../../core/model/proxy-servers.ts';
+import { userShellCommand } from '../../core/util/shell.ts';
+import { getProxyProgram } from '../../programs/index.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
+import type { Phase } from '../prediction/phases.ts';
+
+const POLL_INTERVAL_MS = 500;
+
+async function waitForStates(
+  testbed: Testbed,
+  proxies: readonly UserProxy[],
+  isPending: (server: ServerState, proxy: UserProxy) => boolean,
+  timeoutMs: number,
+): Promise<void> {
+  const isSettled = async (proxy: UserProxy) => {
+    const { state } = getProxyProgram(proxy.program);
+    const output =
+      state && (await testbed.tryRun(proxy.node, userShellCommand(state.command)).catch(ignoreObservationError));
+    return !state?.parse(output?.stdout ?? '').some((server) => server.address && isPending(server, proxy));
+  };
+  const areSettled = async () => (await Promise.all(proxies.map(isSettled))).every(Boolean);
+  await testbed.poll(areSettled, timeoutMs + SCHEDULING_MARGIN_MS, POLL_INTERVAL_MS);
+}
+
+/** A proxy that has started before its servers uses them only after they have passed their health checks. */
+export function waitForProxyServers(testbed: Testbed): Promise<void> {
+  const { proxies = [], proxyTimers: { removalMs = 0, recoveryMs = 0 } = {} } = testbed.lab;
+  return waitForStates(
+    testbed,
+    proxies,
+    ({ health }) => health === 'down' || health === 'pending',
+    removalMs + recoveryMs,
+  );
+}
+
+/** Waits until the proxies have noticed that a server was stopped or killed, or that it is back. */
+export function waitForServerState(testbed: Testbed, { lab, fault, heals, active }: Phase): Promise<void> {
+  const { proxies = [], proxyTimers: { removalMs = 0, recoveryMs = 0, timeoutMs = 0 } = {} } = lab;
+  const node = getNode(lab, fault.node);
+  const stopsStandIn = node.standIns?.some(({ program = node.responder }) => program === fault.program);
+  const isNoticed = fault.kind === 'kill' || (fault.kind === 'stop' && stopsStandIn);
+  const isDisturbed = (proxy: UserProxy) =>
+    active.some(
+      ({ fault: other }) => other.node === proxy.node && (!isNodeResponsive(other) || other.program === proxy.program),
+    );
+  const isPending = ({ address = '', health }: ServerState, proxy: UserProxy) =>
+    findServerNode(lab, { host: address }, proxy.node) === node &&
+    (heals ? health === 'down' || health === 'pending' : health === 'up');
+  const reporting = isNoticed ? proxies.filter((proxy) => !isDisturbed(proxy)) : [];
+  return waitForStates(testbed, reporting, isPending, heals ? removalMs + recoveryMs : timeoutMs);
+}

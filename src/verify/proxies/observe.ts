@@ -1,0 +1,411 @@
+// Finds what the user's proxies serve. Each runs in a copy of its node, next to one host that stands for all of its servers.
+
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { isDeepStrictEqual } from 'node:util';
+import { buildBackendStandIns, listServerUses } from '../../cluster/backend-stand-ins.ts';
+import { formatHostCommand } from '../../cluster/proxy-supplies.ts';
+import { createHost, extendNode } from '../../cluster/stand-ins.ts';
+import { withProxyObservations } from '../../config/read.ts';
+import { Failure } from '../../core/errors/failure.ts';
+import { ObservationError } from '../../core/errors/observation-error.ts';
+import type { Result } from '../../core/errors/result.ts';
+import { fail, ok } from '../../core/errors/result.ts';
+import type { EventSink } from '../../core/events.ts';
+import { findClientAddress, findFreeAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
+import { getAddressFamily, getNode, getNodeAddresses } from '../../core/model/lookup.ts';
+import type { Interface, LabNode } from '../../core/model/node.ts';
+import type {
+  Listener,
+  ObservedBackend,
+  ObservedServer,
+  ProxyObservation,
+  ProxyRejection,
+  ServerState,
+  UserProxy,
+} from '../../core/model/proxy.ts';
+import { findListenerHints, isSocket, listensOn, listUnreachedBackends } from '../../core/model/proxy.ts';
+import {
+  findServerNode,
+  formatServerEndpoint,
+  getServerAddress,
+  isInnerServer,
+} from '../../core/model/proxy-servers.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { DiskCache } from '../../core/util/disk-cache.ts';
+import { compareStrings, groupBy, uniqueBy } from '../../core/util/lists.ts';
+import { shellCommand, userShellCommand } from '../../core/util/shell.ts';
+import { LabExecutor } from '../../deploy/executor.ts';
+import { getLabImages } from '../../deploy/kernels/choose-kernels.ts';
+import type { DeployOptions } from '../../deploy/lifecycle.ts';
+import { bringUp, takeDown } from '../../deploy/lifecycle.ts';
+import { buildSeparateResponders } from '../../nodes/apps/responder.ts';
+import { createFile, readFileText, renderLines } from '../../nodes/base/node-config.ts';
+import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
+import { getImageTag } from '../../nodes/images/images.ts';
+import { getNodeVersion } from '../../programs/builds.ts';
+import { DEFAULT_DRIVER } from '../../programs/drivers/index.ts';
+import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
+import type { Engine } from '../../runtime/engine/engine.ts';
+import { parseListeners } from '../actions/discover-services.ts';
+import { findRoutes } from './routes.ts';
+import { type Rehearsal, restartProxy, startProxy, traceCommand } from './start.ts';
+
+const OBSERVATIONS = new DiskCache<ProxyObservation>('proxies');
+
+export type ObserveOptions = Pick<DeployOptions, 'emit' | 'signal' | 'bootTimeoutMs'>;
+
+/** A proxy that has its hints. */
+type Subject = Required<UserProxy>;
+
+/** The name of the host that has every server, and of the segment that leads to it. */
+const SERVERS = 'lab-servers';
+
+/** Addresses for that segment that no configuration should use (RFC 2544, RFC 5180). */
+const LINK = {
+  4: { subnet: '198.19.255.252/30', prefix: 30, proxy: '198.19.255.253', servers: '198.19.255.254' },
+  6: { subnet: '2001:2:0:ffff::/64', prefix: 64, proxy: '2001:2:0:ffff::1', servers: '2001:2:0:ffff::2' },
+} as const;
+
+/**
+ * Returns a lab whose services are those that its proxies were seen to serve, and that has what they need. If one does
+ * not start, the lab has a `proxyRejection` instead. Does nothing if the lab has been through this before.
+ */
+export async function observeProxies(engine: Engine, lab: Lab, options: ObserveOptions): Promise<Lab> {
+  const subjects = (lab.proxies ?? []).flatMap(({ hints, ...proxy }) => (hints ? { ...proxy, hints } : []));
+  if (!subjects[0] || lab.proxyRejection) return lab;
+  const observations: ProxyObservation[] = [];
+  for (const [i, subject] of subjects.entries()) {
+    const twin = observations[subjects.slice(0, i).findIndex((other) => areAlike(lab, subject, other))];
+    const result = twin ? ok(twin) : await observeProxy(engine, lab, subject, options);
+    if (!result.ok) return { ...lab, proxyRejection: result.error };
+    observations.push({ ...result.value, node: subject.node });
+  }
+  return withProxyObservations(lab, observations);
+}
+
+function areAlike(lab: Lab, ...subjects: [Subject, Subject]): boolean {
+  const [a, b] = subjects.map(({ node: name, program, hints }) => {
+    const { files, environment, builds } = getNode(lab, name);
+    return [
+      program,
+      hints.vips,
+      Object.keys(hints.sources).map((path) => [path, files[path]?.base64]),
+      environment,
+      builds,
+    ];
+  });
+  return isDeepStrictEqual(a, b);
+}
+
+async function observeProxy(
+  engine: Engine,
+  lab: Lab,
+  subject: Subject,
+  options: ObserveOptions,
+): Promise<Result<ProxyObservation, ProxyRejection>> {
+  const { name: _, ...copy } = toRehearsalLab(lab, subject);
+  const images = getLabImages({ ...copy, name: '' }).map(getImageTag);
+  const code = readFileSync(fileURLToPath(import.meta.url), 'utf8');
+  const key = [copy, subject, lab.nodes.map(getNodeAddresses), images, code];
+  const cached = OBSERVATIONS.read(key);
+  if (cached) return ok(cached);
+  const title = getProgramTitle(subject.program);
+  options.emit({ type: 'wait', lab: lab.name, text: `${title} on ${subject.node} to show what it serves` });
+  const result = await rehearse(engine, lab, subject, options, async (rehearsal) => {
+    const before = await listSockets(rehearsal);
+    const errors = await startProxy(rehearsal);
+    return errors ? fail({ errors, files: rehearsal.files }) : ok(await inspect(rehearsal, before));
+  });
+  if (!result.ok) return fail(await explainRejection(engine, lab, subject, options, result.error));
+  // Any other result may be due to the machine.
+  if (listUnreachedBackends(result.value).length === 0) OBSERVATIONS.write(key, result.value);
+  return result;
+}
+
+/** Returns a lab with only a proxy's node, which runs nothing else of lvslab's, and the host for its servers. */
+function toRehearsalLab(lab: Lab, { node: name, program }: Subject): Lab {
+  const { keepalived: _, routing: __, ...node } = getNode(lab, name);
+  const createInterface = (side: 'proxy' | 'servers'): Interface => ({
+    name: 'servers',
+    segment: SERVERS,
+    addresses: Object.values(LINK).map((link) => ({ address: link[side], prefix: link.prefix })),
+    mac: `02:ff:ff:00:00:0${side === 'proxy' ? 1 : 2}`,
+  });
+  const quickStartFiles = Object.entries(getProxyProgram(program).state?.quickStartFiles ?? {});
+  const proxy: LabNode = {
+    ...node,
+    kind: 'director',
+    driver: DEFAULT_DRIVER,
+    manual: true,
+    serve: [],
+    standIns: [],
+    interfaces: [...node.interfaces, createInterface('proxy')],
+    routes: node.routes.filter(({ bfd }) => !bfd),
+    sysctls: { ...node.sysctls, 'net.ipv4.ip_nonlocal_bind': '1', 'net.ipv6.ip_nonlocal_bind': '1' },
+    files: { ...node.files, ...Object.fromEntries(quickStartFiles.map(([path, text]) => [path, createFile(text)])) },
+    preparation: [
+      ...lab.nodes.flatMap((one) =>
+        (one.hostnames ?? []).map((host) => formatHostCommand(host, getNodeAddresses(one)[0])),
+      ),
+      // A query must be sent for the trace to show it.
+      'echo nameserver 127.0.0.1 > /etc/resolv.conf',
+      ...(node.preparation ?? []),
+    ],
+    programs: (node.programs ?? []).map((own) => {
+      if (own.name === program) return { name: program, command: traceCommand(own.command), ready: [] };
+      return own;
+    }),
+  };
+  const routes = [
+    { to: 'default', via: LINK[4].proxy },
+    { to: '::/0', via: LINK[6].proxy },
+  ];
+  const servers = { ...createHost(SERVERS, createInterface('servers')), routes, preparation: [':'] };
+  const segments = lab.segments.filter((segment) => node.interfaces.some((i) => i.segment === segment.name));
+  return {
+    name: `${lab.name.slice(0, 35)}-proxy`,
+    lab: 'proxy',
+    source: '',
+    segments: [...segments, { name: SERVERS, subnets: Object.values(LINK).map(({ subnet }) => subnet) }],
+    nodes: [proxy, servers],
+    ...{ services: [], snat: [], vrrp: [], ospf: [], scenario: [] },
+    ...(lab.builds && { builds: lab.builds }),
+    ...(lab.labels && { labels: lab.labels }),
+  };
+}
+
+async function rehearse<T>(
+  engine: Engine,
+  lab: Lab,
+  subject: Subject,
+  options: ObserveOptions,
+  work: (rehearsal: Rehearsal) => Promise<T>,
+): Promise<T> {
+  const { signal = new AbortController().signal } = options;
+  const emit: EventSink = (event) => event.type === 'note' && options.emit(event);
+  const copy = toRehearsalLab(lab, subject);
+  try {
+    const { running } = await bringUp(engine, copy, { ...options, emit, recreate: true });
+    const executor = new LabExecutor(engine, running, signal);
+    return await work({ ...subject, executor, lab, program: getProxyProgram(subject.program), files: {}, names: [] });
+  } finally {
+    await takeDown(engine, copy.name, emit);
+  }
+}
+
+async function listSockets({ executor, node }: Rehearsal): Promise<readonly Listener[]> {
+  const sockets = parseListeners(await executor.run(node, ['ss', '-Hlntup']), '');
+  return uniqueBy(sockets, (socket) => JSON.stringify(socket)).map(({ protocol, address, port }) => ({
+    protocol: protocol === 'udp' ? 'udp' : 'tcp',
+    address,
+    port,
+  }));
+}
+
+async function readServerStates({
+  executor,
+  node,
+  program: { state },
+}: Rehearsal): Promise<readonly ServerState[] | undefined> {
+  return state?.parse(await executor.run(node, userShellCommand(state.command)));
+}
+
+/** Asks a proxy that has started for its listeners and servers, gives it those servers, and finds its routes. */
+async function inspect(rehearsal: Rehearsal, otherSockets: readonly Listener[]): Promise<ProxyObservation> {
+  const { lab, node, hints, files, names } = rehearsal;
+  const sockets = (await listSockets(rehearsal)).filter(
+    (socket) => !otherSockets.some((other) => isDeepStrictEqual(socket, other)),
+  );
+  // The first port of a range stands for the others.
+  const isService = (socket: Listener) =>
+    findListenerHints(hints, socket)[0] ??
+    (socket.protocol === 'tcp' &&
+      !hints.internalPorts.includes(socket.port) &&
+      !hints.listeners.some(({ port, lastPort = 0 }) => socket.port > port && socket.port <= lastPort));
+  const listeners = sockets.filter(isService).sort((a, b) => a.port - b.port || compareStrings(a.address, b.address));
+  const declared = await listBackends(rehearsal, sockets);
+  const sources = new Map(hints.vips.map((vip) => [vip, listClientAddresses(lab, vip)]));
+  await startServers(rehearsal, declared, sockets, [...sources].flat(2));
+  const backends = await verifyServers(rehearsal, declared);
+  return {
+    node,
+    listeners: await findRoutes(rehearsal, listeners, backends, (vip) => sources.get(vip) ?? []),
+    backends,
+    files,
+    names,
+  };
+}
+
+/** Lists the address of the lab's client, and those that it takes in order to act as many. */
+function listClientAddresses(lab: Lab, vip: string): readonly string[] {
+  const service = { name: '', vip, port: 0, protocol: 'tcp', app: 'http' } as const;
+  const own = findClientAddress(lab, service);
+  return own ? [own.address, ...findFreeAddresses(lab, own, SOURCE_ADDRESS_COUNT)] : [];
+}
+
+/** Lists the servers that the proxy reports, with the hints for each. If it reports nothing, the hints remain. */
+async function listBackends(rehearsal: Rehearsal, sockets: readonly Listener[]): Promise<readonly ObservedBackend[]> {
+  const { executor, lab, node, hints } = rehearsal;
+  const states = await readServerStates(rehearsal);
+  const reported = [...groupBy(states ?? [], ({ backend }) => backend)].map(([name, own]) => {
+    const hint = hints.backends.find((backend) => backend.name === name);
+    const servers = own.flatMap(({ name: server, address, port, health }): readonly ObservedServer[] => {
+      const hinted = hint?.servers.filter((s) => s.name === server) ?? [];
+      const others =
+        address && port && parseAddress(address)?.value ? [{ host: address, port, protocol: 'tcp' } as const] : [];
+      return (hinted[0] ? hinted : others).map((s) => ({ ...s, name: server, isUnchecked: health === 'unchecked' }));
+    });
+    return { ...hint, name, servers: uniqueBy(servers, (server) => formatServerEndpoint(lab, server)) };
+  });
+  const backends = states ? reported : hints.backends;
+  const paths = backends.flatMap(({ servers }) => servers.filter(isSocket).map(({ host }) => host));
+  const bound = paths[0] ? (await executor.tryRun(node, ['find', ...paths, '-type', 's'])).stdout.split('\n') : [];
+  return backends.map((backend) => ({
+    ...backend,
+    servers: backend.servers.map((server) => ({
+      ...server,
+      isInner: bound.includes(server.host) || isInnerServer(lab, server, sockets, hints.vips),
+    })),
+  }));
+}
+
+/** Starts the stand-ins, which can now take no port of the proxy, and then the proxy again, so that it has never missed them. */
+async function startServers(
+  rehearsal: Rehearsal,
+  backends: readonly ObservedBackend[],
+  sockets: readonly Listener[],
+  ownAddresses: readonly string[],
+): Promise<void> {
+  const { executor, lab, node } = rehearsal;
+  const uses = listServerUses(backends).map((use) => ({ ...use, address: getServerAddress(lab, use.server) }));
+  const isLocal = ({ server, address }: (typeof uses)[number]) =>
+    findServerNode(lab, server, node)?.name === node || ownAddresses.includes(address);
+  const remote = [...new Set(uses.filter((use) => !isLocal(use)).map(({ address }) => address))];
+  const formatAddition = (address: string) =>
+    `address replace ${address} dev lo${getAddressFamily(address) === 6 ? ' nodad' : ''}`;
+  const start = async (name: string, ip: readonly string[], own: typeof uses) => {
+    await executor.run(name, ['ip', '-batch', '-'], Buffer.from(renderLines(ip)));
+    const isTaken = (port: number, address = '') =>
+      name === node && sockets.some((s) => s.protocol === 'tcp' && s.port === port && listensOn(s, address));
+    await runResponder(
+      executor,
+      extendNode({ ...getNode(executor.lab, name), pages: [] }, buildBackendStandIns(own, isTaken)),
+    );
+  };
+  const own = ownAddresses.filter((address) => !remote.includes(address));
+  const routes = remote.map((address) => `route replace ${address} via ${LINK[getAddressFamily(address)].servers}`);
+  await Promise.all([
+    start(node, [...own.map(formatAddition), ...routes], uses.filter(isLocal)),
+    start(
+      SERVERS,
+      remote.map(formatAddition),
+      uses.filter((use) => !isLocal(use)),
+    ),
+  ]);
+  const output = await restartProxy(rehearsal);
+  if (output !== undefined)
+    throw new ObservationError(`${rehearsal.program.name} on ${node} did not start again: ${output}`);
+}
+
+/** Starts a node's stand-ins that have a program of their own, in a node that is running without them. */
+async function runResponder(executor: LabExecutor, node: LabNode): Promise<void> {
+  const { files, programs } = buildSeparateResponders(node, []);
+  for (const [path, file] of Object.entries(files))
+    await executor.run(node.name, ['install', '-D', '/dev/stdin', path], Buffer.from(readFileText(file)));
+  for (const { command, ready } of Object.values(programs)) {
+    await executor.run(node.name, shellCommand('setsid -f "$@" < /dev/null > /dev/null 2>&1', ...command));
+    await executor.run(node.name, ['timeout', '10', 'nodectl', 'await', ...ready]);
+  }
+}
+
+/** How long the first health checks may take, apart from the time that a server needs to rise. */
+const FIRST_CHECK_TIMEOUT_MS = 10_000;
+
+/** Waits for the proxy's first health checks. A backend whose stand-ins fail them gets an obstacle. */
+async function verifyServers(
+  rehearsal: Rehearsal,
+  backends: readonly ObservedBackend[],
+): Promise<readonly ObservedBackend[]> {
+  const { executor, lab } = rehearsal;
+  const listOwn = (states: readonly ServerState[], { name, servers }: ObservedBackend) =>
+    states.filter((state) => state.backend === name && servers.some((server) => server.name === state.name));
+  let states: readonly ServerState[] = [];
+  const isSettled = async () => {
+    states = (await readServerStates(rehearsal)) ?? [];
+    return (
+      backends.every((backend) => listOwn(states, backend).every(({ health }) => health !== 'pending')) || undefined
+    );
+  };
+  const timeoutMs = FIRST_CHECK_TIMEOUT_MS + (lab.proxyTimers?.recoveryMs ?? 0);
+  await executor.clock.pollUntil(isSettled, { timeoutMs, intervalMs: 50, signal: executor.signal });
+  return backends.map((backend) => {
+    const failing = listOwn(states, backend).find(({ health }) => health === 'down' || health === 'pending');
+    const obstacle =
+      failing &&
+      `the lab's stand-in for ${failing.name} does not pass its health check (${failing.detail || 'no result'})`;
+    return { ...backend, ...(obstacle && { obstacle }) };
+  });
+}
+
+/** More would bury the first, which usually causes the others. */
+const MAX_ERRORS = 5;
+
+/** Describes why a proxy does not start. The user's files are to blame only if no other version and no stand-in is. */
+async function explainRejection(
+  engine: Engine,
+  lab: Lab,
+  subject: Subject,
+  options: ObserveOptions,
+  { errors, files }: Pick<ProxyObservation, 'files'> & { readonly errors: readonly string[] },
+): Promise<ProxyRejection> {
+  const { node: name, hints } = subject;
+  const { builds, obsoletePattern, name: program } = getProxyProgram(subject.program);
+  const node = getNode(lab, name);
+  const version = getNodeVersion(builds, lab, node);
+  const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
+  const lines = errors.slice(0, MAX_ERRORS).map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
+  const message = [`${builds.title} ${version} on ${name} rejects its configuration:`, ...lines].join('\n');
+  const accepts = (other: string) => {
+    const nodes = lab.nodes.map((n) => (n === node ? { ...n, builds: { ...n.builds, [program]: other } } : n));
+    options.emit({ type: 'wait', lab: lab.name, text: `${builds.title} ${other} to read the same files` });
+    return rehearse(engine, { ...lab, nodes }, subject, options, startProxy).then(
+      (otherErrors) => !otherErrors,
+      // The mirror may not have that version.
+      (error: unknown) =>
+        error instanceof Failure && error.reason === 'image-not-built' ? false : Promise.reject(error),
+    );
+  };
+  const others = Object.keys(builds.versions).filter((other) => other !== version);
+  const distance = (other: string) =>
+    Math.abs(Object.keys(builds.versions).indexOf(other) - Object.keys(builds.versions).indexOf(version));
+  for (const other of others.toSorted((a, b) => distance(a) - distance(b))) {
+    if (!(await accepts(other))) continue;
+    const isChosen = resolveProgramOverride(builds.name, lab.builds) ?? node.builds?.[builds.name];
+    const hint = `${builds.title} ${other} accepts it; if your machines run that version, add --${program} ${other}`;
+    return { kind: isChosen ? 'failed' : 'environment', message, hint };
+  }
+  const rejected = `no other version (${others.join(', ')}) accepts it`;
+  if (errors.some((error) => obsoletePattern.test(error)))
+    return { kind: 'environment', message, hint: `it is for an older ${builds.title} than a lab can run: ${rejected}` };
+  // An empty error page is as good as any.
+  const standIns = Object.keys(files).filter(
+    (path) =>
+      (files[path] === 'empty' && !/\.(http|html)$/.test(path)) ||
+      (files[path] !== 'folder' && errors.some((error) => error.includes(path))),
+  );
+  if (standIns[0])
+    return {
+      kind: 'environment',
+      message,
+      hint: `the lab's stand-in for ${formatList(standIns)} may be the cause; put your own next to the configuration`,
+    };
+  return {
+    kind: 'failed',
+    message,
+    hint: `${rejected} either; correct the configuration, or add the --env values and \`packages\` that it needs`,
+  };
+}

@@ -1,0 +1,292 @@
+// Sends requests to a running proxy until each of its backends has received one.
+
+import { isDeepStrictEqual } from 'node:util';
+import { AUTHORITY } from '../../cluster/stand-ins.ts';
+import { requireDefined } from '../../core/model/lookup.ts';
+import type {
+  Listener,
+  ListenerHint,
+  ObservedBackend,
+  ProxyObservation,
+  Route,
+  RouteHint,
+  RouteRequest,
+} from '../../core/model/proxy.ts';
+import { findListenerHints, listensOn, MAX_REQUIRED_SERVERS } from '../../core/model/proxy.ts';
+import { formatServerEndpoint, guessRoutes } from '../../core/model/proxy-servers.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import { renderLines } from '../../nodes/base/node-config.ts';
+import { type Rehearsal, readLookups, supplyFiles } from './start.ts';
+
+/** A port of a VIP. */
+interface Target {
+  readonly listener: Listener;
+  readonly vip: string;
+  readonly hints: readonly ListenerHint[];
+  /** The addresses from which to send. */
+  readonly sources: readonly string[];
+  readonly routes: Route[];
+}
+
+interface Attempt extends Omit<Route, 'backends' | 'servers'> {
+  readonly target: Target;
+  /** How many clients send it. */
+  readonly count: number;
+}
+
+interface Outcome extends Route {
+  /** 0 without a response. */
+  readonly status: number;
+}
+
+const TIMEOUT_SECONDS = 3;
+
+/** The first client is the lab's own. The others keep a burst of guesses below any rate limit. */
+function listCurlArguments({ target, vip, request, usesTls, sendsProxyHeader, count }: Attempt, firstClient: number) {
+  const { listener, sources } = target;
+  const endpoint = formatEndpoint(vip, listener.port);
+  const { host, path = '/', method, headers = {} } = request;
+  const transfer = [
+    ...['-sgk', '--path-as-is', '--http1.1', '-A', 'lvslab', '-m', String(TIMEOUT_SECONDS), '-o', '/dev/null'],
+    ...['-H', 'Connection: close', '-w', '> %{http_code} %header{x-server-address}\\n'],
+    ...(usesTls ? ['--cert', AUTHORITY.certificate, '--key', AUTHORITY.key] : []),
+    ...(sendsProxyHeader ? ['--haproxy-protocol'] : []),
+    ...(method ? ['-X', method] : []),
+    ...Object.entries(headers).flatMap(([name, value]) => ['-H', `${name}: ${value}`]),
+    ...[
+      '--connect-to',
+      `::${endpoint}`,
+      `${usesTls ? 'https' : 'http'}://${host ? `${host}:${listener.port}` : endpoint}${path}`,
+    ],
+  ];
+  return Array.from({ length: count }, (_, i) => [
+    ...(i > 0 ? ['--next'] : []),
+    ...['--interface', sources[(firstClient + i) % sources.length] ?? vip, ...transfer],
+  ]).flat();
+}
+
+function parseCounts(text: string): ReadonlyMap<string, string> {
+  return new Map([...text.matchAll(/^([^\s,#>]+),(\d+)$/gm)].map(([, name = '', count = '']) => [name, count]));
+}
+
+/** Sends requests one after the other. The proxy's counters, or else the stand-ins that respond, show their backends. */
+async function send(
+  rehearsal: Rehearsal,
+  backends: readonly ObservedBackend[],
+  attempts: readonly Attempt[],
+): Promise<readonly Outcome[]> {
+  const { executor, lab, node, program } = rehearsal;
+  if (!attempts[0]) return [];
+  const command = shellCommand(
+    `set +e -f; IFS=$(printf '\\t'); eval "$1"
+while read -r arguments; do echo =; curl $arguments < /dev/null; eval "$1"; done; true`,
+    program.state?.countCommand ?? ':',
+  );
+  const lines = attempts.map((attempt, i) => listCurlArguments(attempt, attempt.count > 1 ? 0 : i).join('\t'));
+  const parts = (await executor.run(node, command, Buffer.from(renderLines(lines)))).split(/^=$/m);
+  return attempts.map(({ target: _, count: __, ...route }, i) => {
+    const [before = '', output = ''] = parts.slice(i);
+    const responses = [...output.matchAll(/^> (\d+) (.*)$/gm)];
+    const servers = [...new Set(responses.flatMap(([, , server]) => server || []))].sort();
+    const [earlier, later] = [parseCounts(before), parseCounts(output)];
+    const isReached = ({ name, servers: own }: ObservedBackend) =>
+      program.state
+        ? later.get(name) !== earlier.get(name)
+        : own.some((server) => servers.includes(formatServerEndpoint(lab, server)));
+    // The user may have servers for a backend that no stand-in can serve.
+    const reached = backends.filter((backend) => isReached(backend) && (servers[0] ?? backend.obstacle));
+    return { ...route, status: Number(responses[0]?.[1] ?? 0), servers, backends: reached.map(({ name }) => name) };
+  });
+}
+
+/** Lists the ways to send a request to a port: as its hints say, and with every other choice if there are none. */
+function listAttempts(target: Target, request: RouteRequest): readonly Attempt[] {
+  const { vip, hints } = target;
+  const choose = (key: 'usesTls' | 'expectsProxyHeader') =>
+    hints[0] ? [hints.some((hint) => hint[key])] : [false, true];
+  const schemes = hints.some(({ isTransparent }) => isTransparent)
+    ? choose('usesTls').flatMap((tls) => [tls, !tls])
+    : choose('usesTls');
+  return schemes.flatMap((usesTls) =>
+    choose('expectsProxyHeader').map((sendsProxyHeader) => ({
+      target,
+      vip,
+      request,
+      usesTls,
+      sendsProxyHeader,
+      count: 1,
+    })),
+  );
+}
+
+/** Bounds the search for the backends that no rule has led to. */
+const MAX_GUESSES = 400;
+const CLIENTS_PER_SERVER = 8;
+
+function isAnswered({ status }: Outcome): boolean {
+  return status > 0 && status < 500;
+}
+
+class RouteSearch {
+  readonly #rehearsal: Rehearsal;
+  readonly #backends: readonly ObservedBackend[];
+  readonly #targets: readonly Target[];
+  /** The first response of each port that came from the proxy itself, or from a backend that no rule was aimed at. */
+  readonly #fallbacks = new Map<Target, Outcome>();
+
+  constructor(rehearsal: Rehearsal, backends: readonly ObservedBackend[], targets: readonly Target[]) {
+    this.#rehearsal = rehearsal;
+    this.#backends = backends;
+    this.#targets = targets;
+  }
+
+  async run(): Promise<void> {
+    const rules = this.#targets.flatMap((target) => {
+      const own = target.hints[0]
+        ? target.hints.flatMap((hint) => hint.rules)
+        : [{ backend: undefined, requests: [{}] }];
+      return own.map((rule) => ({ target, ...rule }));
+    });
+    const missed = await this.#followRules(rules);
+    if (await this.#supplyRequestedFiles(missed)) await this.#followRules(missed);
+    await this.#guess();
+    for (const [target, outcome] of this.#fallbacks)
+      if (
+        !target.routes[0] ||
+        (outcome.backends.length === 0 &&
+          !target.routes.some((r) => r.backends.length === 0) &&
+          Object.keys(outcome.request).length === 0)
+      )
+        this.#add(target, outcome);
+    await this.#findAllServers();
+  }
+
+  #add({ routes }: Target, { status: _, ...route }: Outcome): void {
+    if (!routes.some(({ request }) => isDeepStrictEqual(request, route.request))) routes.push(route);
+  }
+
+  #listUnreached(): readonly string[] {
+    const reached = this.#targets.flatMap(({ routes }) => routes.flatMap(({ backends }) => backends));
+    return this.#backends.map(({ name }) => name).filter((name) => !reached.includes(name));
+  }
+
+  /** Tries the requests of each rule until one does what the rule says. Returns the rules that none did. */
+  async #followRules<R extends RouteHint & { readonly target: Target }>(rules: readonly R[]): Promise<readonly R[]> {
+    const isKnown = ({ backend }: R) => this.#backends.some(({ name }) => name === backend);
+    const open = new Map(
+      rules.map((rule) => [rule, rule.requests.flatMap((request) => listAttempts(rule.target, request))]),
+    );
+    for (let round = 0; ; round++) {
+      const tried = [...open].flatMap(([rule, attempts]) =>
+        attempts[round] ? { rule, attempt: attempts[round] as Attempt } : [],
+      );
+      if (!tried[0]) return [...open.keys()];
+      const outcomes = await send(
+        this.#rehearsal,
+        this.#backends,
+        tried.map(({ attempt }) => attempt),
+      );
+      for (const [i, outcome] of outcomes.entries()) {
+        const { rule } = requireDefined(tried[i], 'attempt');
+        if (isKnown(rule) ? outcome.backends.includes(rule.backend ?? '') : isAnswered(outcome)) {
+          this.#add(rule.target, outcome);
+          open.delete(rule);
+        } else if (isAnswered(outcome) && !this.#fallbacks.has(rule.target)) this.#fallbacks.set(rule.target, outcome);
+      }
+    }
+  }
+
+  /** A proxy may pass a request on only if it has that file itself, as for a PHP script. Returns whether there was one. */
+  async #supplyRequestedFiles(missed: readonly RouteHint[]): Promise<boolean> {
+    const paths = missed.flatMap(({ requests }) =>
+      requests.flatMap(({ path = '' }) => (/\.\w+$/.test(path) ? path : [])),
+    );
+    const lookups = paths[0] ? (await readLookups(this.#rehearsal)).files : [];
+    const files = lookups.filter((file) => paths.some((path) => file.endsWith(path)));
+    if (files[0]) await supplyFiles(this.#rehearsal, Object.fromEntries(files.map((file) => [file, 'empty'])));
+    return files.length > 0;
+  }
+
+  /** Tries the rules of every listener, and then whatever the files mention, on every port. This also gets through two stages. */
+  async #guess(): Promise<void> {
+    const { hints } = this.#rehearsal;
+    const unreached = this.#listUnreached();
+    const rules = hints.listeners
+      .flatMap((listener) => listener.rules)
+      .filter(({ backend = '' }) => unreached.includes(backend));
+    const aimed = rules.flatMap(({ requests }) => requests);
+    const combined = aimed.flatMap((request) => hints.requests.map((other) => ({ ...other, ...request })));
+    const requests = uniqueBy([...aimed, ...hints.requests, ...combined], (request) => JSON.stringify(request));
+    const attempts = requests.slice(0, MAX_GUESSES).flatMap((request) =>
+      this.#targets.flatMap((target) =>
+        // A port that reads no host name or path treats every request alike.
+        target.hints.every((hint) => hint.isTransparent && !hint.usesTls && !hint.rules[1] && target.routes[0])
+          ? []
+          : listAttempts(target, request).slice(0, 1),
+      ),
+    );
+    const BATCH = 25;
+    for (let i = 0; i < Math.min(attempts.length, MAX_GUESSES) && this.#listUnreached()[0]; i += BATCH) {
+      const batch = attempts.slice(i, i + BATCH);
+      for (const [n, outcome] of (await send(this.#rehearsal, this.#backends, batch)).entries())
+        if (this.#listUnreached().some((name) => outcome.backends.includes(name)))
+          this.#add(requireDefined(batch[n], 'attempt').target, outcome);
+    }
+  }
+
+  /** Sends each route's request from several clients, to see which of its servers are in use. */
+  async #findAllServers(): Promise<void> {
+    const attempts = this.#targets.flatMap((target) =>
+      target.routes.flatMap((route, index) => {
+        const servers = this.#backends.flatMap(({ name, servers }) => (route.backends.includes(name) ? servers : []));
+        const count = CLIENTS_PER_SERVER * Math.min(servers.length, MAX_REQUIRED_SERVERS);
+        return servers[1] && route.servers[0] ? { ...route, target, count, index } : [];
+      }),
+    );
+    for (const [i, { servers, backends }] of (await send(this.#rehearsal, this.#backends, attempts)).entries()) {
+      const { target, index } = requireDefined(attempts[i], 'attempt');
+      const route = requireDefined(target.routes[index], 'route');
+      target.routes[index] = {
+        ...route,
+        servers: [...new Set([...route.servers, ...servers])].sort(),
+        backends: [...new Set([...route.backends, ...backends])],
+      };
+    }
+  }
+}
+
+/**
+ * Finds the routes of each listener on each VIP. A UDP listener has no choice of backends, so its hint is trusted.
+ * @param getSources Returns the addresses from which clients reach a VIP, which the proxy's node must have.
+ */
+export async function findRoutes(
+  rehearsal: Rehearsal,
+  listeners: readonly Listener[],
+  backends: readonly ObservedBackend[],
+  getSources: (vip: string) => readonly string[],
+): Promise<ProxyObservation['listeners']> {
+  const { lab, hints } = rehearsal;
+  const targets = listeners.flatMap((listener) =>
+    hints.vips
+      .filter((vip) => listener.protocol === 'tcp' && listensOn(listener, vip))
+      .map(
+        (vip): Target => ({
+          listener,
+          vip,
+          hints: findListenerHints(hints, { ...listener, address: vip }),
+          sources: getSources(vip),
+          routes: [],
+        }),
+      ),
+  );
+  await new RouteSearch(rehearsal, backends, targets).run();
+  return listeners.map((listener) => ({
+    ...listener,
+    routes:
+      listener.protocol === 'udp'
+        ? guessRoutes(lab, hints, listener)
+        : targets.flatMap((target) => (target.listener === listener ? target.routes : [])),
+  }));
+}

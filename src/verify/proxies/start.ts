@@ -1,0 +1,184 @@
+// Starts a proxy under strace(1), and supplies what it fails to find until it runs.
+
+import { posix } from 'node:path';
+import { formatHostCommand, listFileCommands } from '../../cluster/proxy-supplies.ts';
+import { SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getNode } from '../../core/model/lookup.ts';
+import type { MissingFileKind, ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+import type { LabExecutor } from '../../deploy/executor.ts';
+import { readFileText, renderLines } from '../../nodes/base/node-config.ts';
+import type { ProxyProgram } from '../../programs/program.ts';
+
+/** A proxy in the copy of a lab in which it is observed. */
+export interface Rehearsal {
+  readonly executor: LabExecutor;
+  /** The lab itself. */
+  readonly lab: Lab;
+  readonly node: string;
+  readonly program: ProxyProgram;
+  readonly hints: UnobservedProxy;
+  /** What has been supplied so far. */
+  readonly files: Record<string, MissingFileKind>;
+  readonly names: string[];
+}
+
+const TRACE = '/run/proxy-trace';
+const OUTPUT = '/run/proxy-output';
+
+/** Returns a command that stays idle when the node boots, and runs the proxy when it is started again. */
+export function traceCommand(command: string): string {
+  const options = `-D -f --seccomp-bpf -qq -s 300 -o ${TRACE} -e status=successful,failed -e trace=%file,bind,sendmmsg,sendto`;
+  return `[ -e ${OUTPUT} ] || exec sleep infinity\nexec strace ${options} ${command} > ${OUTPUT} 2>&1`;
+}
+
+const START_TIMEOUT_SECONDS = 30;
+
+/** Starts the proxy afresh. Returns undefined once it serves, or else its output. */
+export async function restartProxy({ executor, node, program }: Rehearsal): Promise<string | undefined> {
+  const command = shellCommand(
+    `svc stop "$1" || true; : > "$2"; svc start "$1" || true; end=$(($(date +%s) + $4))
+until sh -c "$3" 2> /dev/null; do
+  svc status "$1" && [ "$(date +%s)" -lt $end ] || { head -c 200000 "$2" >&2; exit 1; }
+  sleep 0.02
+done`,
+    program.name,
+    OUTPUT,
+    program.readyCommand,
+    String(START_TIMEOUT_SECONDS),
+  );
+  const { code, stderr } = await executor.tryRun(node, command);
+  return code === 0 ? undefined : stderr;
+}
+
+/** What a proxy has looked for in vain. */
+export interface Lookups {
+  readonly files: readonly string[];
+  /** The folders that it tried to enter, or to create something in. */
+  readonly folders: readonly string[];
+  readonly names: readonly string[];
+}
+
+/** The header of a DNS query after its ID, as strace prints it: recursion desired, and one question (RFC 1035, 4.1.1). */
+const QUERY_HEADER = String.raw`\1\0\0\1\0\0\0\0\0`;
+
+function decodeString(text: string): string {
+  const escapes: Readonly<Record<string, string>> = { t: '\t', n: '\n', v: '\v', f: '\f', r: '\r' };
+  return text.replaceAll(/\\([0-7]{1,3}|.)/g, (_, code: string) =>
+    /^[0-7]/.test(code) ? String.fromCharCode(Number.parseInt(code, 8)) : (escapes[code] ?? code),
+  );
+}
+
+function readQuestion(message: string): string {
+  const labels: string[] = [];
+  for (let i = 12; message.charCodeAt(i) > 0; i += 1 + message.charCodeAt(i))
+    labels.push(message.slice(i + 1, i + 1 + message.charCodeAt(i)));
+  return labels.join('.');
+}
+
+/** Parses the lines of `strace -f` that have ENOENT or a DNS query. */
+export function parseLookups(trace: string): Lookups {
+  const [files, folders, names] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  for (const line of trace.split('\n')) {
+    const [, call = '', text = ''] = /^\d+ +(\w+)\(.*?"((?:\\.|[^"\\])*)"/.exec(line) ?? [];
+    const path = posix.resolve('/', decodeString(text));
+    if (call.startsWith('send')) names.add(readQuestion(decodeString(text)));
+    else if (/^(chdir|chroot)$/.test(call)) folders.add(path);
+    else if (/^(bind|mkdir)/.test(call) || line.includes('O_CREAT')) folders.add(posix.dirname(path));
+    else files.add(text.endsWith('/') ? `${path}/` : path);
+  }
+  const selectSafe = (paths: Set<string>) => [...paths].filter((path) => SAFE_PATH.test(path.replace(/\/$/, '')));
+  return {
+    files: selectSafe(files),
+    folders: selectSafe(folders),
+    names: [...names].filter((name) => SAFE_NAME.test(name)),
+  };
+}
+
+/** Returns what the proxy has looked for in vain since it was started. */
+export async function readLookups({ executor, node }: Rehearsal): Promise<Lookups> {
+  const command = shellCommand('grep -F -e ENOENT -e "$2" "$1" | tail -n 20000', TRACE, QUERY_HEADER);
+  return parseLookups(await executor.run(node, command));
+}
+
+/** Puts stand-ins in the node, in place of any earlier ones at these paths. */
+export async function supplyFiles(rehearsal: Rehearsal, files: ProxyObservation['files']): Promise<void> {
+  const replaced = Object.keys(files).filter((path) => rehearsal.files[path]);
+  Object.assign(rehearsal.files, files);
+  const commands = [...replaced.map((path) => `rm -f ${path}`), ...listFileCommands(files, rehearsal.hints)];
+  await rehearsal.executor.run(rehearsal.node, ['sh', '-e'], Buffer.from(renderLines(commands)));
+}
+
+/** Lists the stand-ins to try for a file, the likeliest first. Only the proxy knows what it should contain. */
+function listKinds(path: string): readonly MissingFileKind[] {
+  if (path.endsWith('.so')) return ['module'];
+  return /\.(pem|crt|cer|key|crl)$/.test(path) ? ['pem', 'pem-list'] : ['empty', 'pem', 'pem-list'];
+}
+
+/** Adds the text of each line of the user's files to which an error refers. */
+function quoteLines(error: string, { lab, node }: Rehearsal): string {
+  const { files } = getNode(lab, node);
+  const quotes = [...error.matchAll(/(\/[\w./@+-]+):(\d+)/g)].map(
+    ([, path = '', line]) => readFileText(files[path]).split('\n')[Number(line) - 1],
+  );
+  return [error, ...quotes].join('\n');
+}
+
+/** Chooses stand-ins for what the errors name: the first for a missing file, and the next for one that the proxy rejects. */
+export function chooseFiles(
+  errors: readonly string[],
+  quoted: readonly string[],
+  lookups: Lookups,
+  supplied: ProxyObservation['files'],
+) {
+  const isNamed = (path: string, text: string) =>
+    text
+      .split(/[^\w./@+-]+/)
+      .some((word) => word.includes(path) || (word !== '' && path.endsWith(`/${word}`) && /[./]/.test(word)));
+  const isMissed = (path: string) => !supplied[path] && quoted.some((text) => isNamed(path, text));
+  // A folder of certificates needs one in it.
+  const missing = lookups.files
+    .filter(isMissed)
+    .map((path) => path.replace(/\/$/, '/lab.pem'))
+    .filter((path) => !supplied[path]);
+  // A program may probe for a file with several extensions.
+  const exact = missing.filter((path) => errors.some((text) => isNamed(path, text)));
+  const added: [string, MissingFileKind | undefined][] = [
+    ...lookups.folders.filter(isMissed).map((path): [string, MissingFileKind] => [path, 'folder']),
+    ...(exact[0] ? exact : missing).map((path): [string, MissingFileKind | undefined] => [path, listKinds(path)[0]]),
+  ];
+  const listRejected = (texts: readonly string[]) =>
+    Object.entries(supplied).flatMap(([path, kind]): typeof added => {
+      const next = kind !== 'folder' && listKinds(path)[listKinds(path).indexOf(kind) + 1];
+      return next && texts.some((text) => isNamed(path, text)) ? [[path, next]] : [];
+    });
+  const chosen = [added, listRejected(errors), listRejected(quoted)].find((list) => list[0]) ?? [];
+  return Object.fromEntries(chosen) as ProxyObservation['files'];
+}
+
+/** nginx reports only its first error, so each attempt supplies one file. */
+const MAX_ATTEMPTS = 500;
+
+/**
+ * Starts the proxy, and supplies what it needs for that.
+ * @returns Its errors, if nothing that the lab can supply helps.
+ */
+export async function startProxy(rehearsal: Rehearsal): Promise<readonly string[] | undefined> {
+  const { executor, node, program, names } = rehearsal;
+  for (let attempt = 1; ; attempt++) {
+    const output = await restartProxy(rehearsal);
+    if (output === undefined) return undefined;
+    const lines = output.trim().split('\n');
+    const alerts = lines.filter((line) => program.errorPattern.test(line));
+    const errors = alerts[0] ? alerts : lines.slice(-5);
+    const lookups = await readLookups(rehearsal);
+    const newNames = lookups.names.filter((name) => !names.includes(name));
+    const quoted = errors.map((error) => quoteLines(error, rehearsal));
+    const files = newNames[0] ? {} : chooseFiles(errors, quoted, lookups, rehearsal.files);
+    if (attempt === MAX_ATTEMPTS || !(newNames[0] ?? Object.keys(files)[0])) return errors;
+    names.push(...newNames);
+    await executor.run(node, ['sh', '-e'], Buffer.from(renderLines(newNames.map((name) => formatHostCommand(name)))));
+    await supplyFiles(rehearsal, files);
+  }
+}
