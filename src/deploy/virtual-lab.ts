@@ -5,6 +5,7 @@ import type { OptionalKernelFeature } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode } from '../core/model/node.ts';
 import { KERNEL_PROGRAM, listStepFaults, type Step } from '../core/model/step.ts';
+import { readFileText } from '../nodes/base/node-config.ts';
 import { getImageTag, NODE_IMAGE } from '../nodes/images/images.ts';
 import { CUSTOMIZABLE_KERNEL, HOST_KERNEL } from '../nodes/kernels/index.ts';
 import { getDriver, requiredHugePagesMb } from '../programs/drivers/index.ts';
@@ -22,6 +23,8 @@ const NEEDS_BY_FEATURE: Readonly<Record<string, OptionalKernelFeature>> = {
   netfilter: 'netfilter',
   'process events': 'processes',
 };
+/** IPPROTO_MPTCP for IPv4 or IPv6. HAProxy 3.1 and newer try it at every start, and need it only for an `mptcp@` address. */
+const MPTCP_FEATURE = /^the module net-pf-(2|10)-proto-262$/;
 /** The guest's memory is allocated on demand. */
 const GUEST_MEMORY_MB = { base: 512, perNode: 128 };
 
@@ -98,6 +101,7 @@ export async function startLabGuest(
     const node = lab.nodes.find(({ name }) => name === labels?.[LABEL.node]);
     // The fabric filters only bridges.
     if (labels && !node) return;
+    if (isOptionalFeature(lab, feature)) return;
     // keepalived moves IGMP reports off a virtual MAC with netfilter, and works without. Its keywords show other needs.
     const mayFilterIgmp = node && program === KEEPALIVED && hasVirtualMac(lab, node);
     if (mayFilterIgmp && keepsGeneratedConf(lab, node)) return;
@@ -105,6 +109,15 @@ export async function startLabGuest(
     virtual.guest.end(new MissingFeatureFailure(message, mayFilterIgmp ? lab : withFeature(lab, node, feature)));
   };
   return virtual;
+}
+
+/** Returns whether the programs of a lab only probe for a feature that the guest lacks, and work without it. */
+export function isOptionalFeature({ nodes }: Lab, feature: string): boolean {
+  const mentionsMptcp = ({ setup, files, programs = [] }: LabNode) =>
+    [...[setup, ...Object.values(files)].map(readFileText), ...programs.map(({ command }) => command)].some((text) =>
+      /mptcp|multipath/i.test(text),
+    );
+  return MPTCP_FEATURE.test(feature) && !nodes.some(mentionsMptcp);
 }
 
 function hasVirtualMac(lab: Lab, node: LabNode): boolean {

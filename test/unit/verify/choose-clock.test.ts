@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { readLab } from '../../../src/config/read.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
-import { explainRealTimeNeed, withFeature } from '../../../src/deploy/virtual-lab.ts';
+import { explainRealTimeNeed, isOptionalFeature, withFeature } from '../../../src/deploy/virtual-lab.ts';
+import { createFile } from '../../../src/nodes/base/node-config.ts';
 import type { Engine } from '../../../src/runtime/engine/engine.ts';
 import { chooseClock } from '../../../src/verify/scenario/choose-clock.ts';
 
@@ -54,4 +55,13 @@ it.each([
   const node = lab.nodes.find((n) => n.name === name);
   const changed = withFeature(lab, node, feature).nodes.filter((n) => !lab.nodes.includes(n));
   expect(changed.map((n) => [n.name, n.kernel, ...n.needs].join(' '))).toEqual(expected);
+});
+
+it('stays in virtual time if a program only probes for Multipath TCP', () => {
+  const lab = load('dr-one-arm');
+  const feature = 'the module net-pf-2-proto-262';
+  const files = { '/etc/haproxy/haproxy.cfg': createFile('listen web\n  bind mptcp@:80\n') };
+  expect(isOptionalFeature(lab, feature)).toBe(true);
+  expect(isOptionalFeature(lab, 'the module net-pf-2-proto-132')).toBe(false);
+  expect(isOptionalFeature({ ...lab, nodes: lab.nodes.map((node) => ({ ...node, files })) }, feature)).toBe(false);
 });
