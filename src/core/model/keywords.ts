@@ -207,6 +207,7 @@ export const LINT_RULE_IDS = [
   'conhash-weights',
   'nat64-path-mtu',
   'real-server-port',
+  'dpvs-low-limit',
 ] as const;
 export type LintRuleId = (typeof LINT_RULE_IDS)[number];
 

@@ -75,3 +75,11 @@ export function getMaglevWeights(weights: readonly number[]): readonly number[] 
   const shift = Math.max(0, (Math.max(...weights) / divisor).toString(2).length - MAGLEV_WEIGHT_BITS);
   return weights.map((weight) => Math.max(1, (weight / divisor) >> shift));
 }
+
+/**
+ * Returns how many connections a real server with a limit can get. Each worker of DPVS has an equal share, rounded down
+ * (__dp_vs_dest_update in ip_vs_dest.c). Undefined if that share is 0, which means no limit.
+ */
+export function getEffectiveLimit(limit: number, workers: number): number | undefined {
+  return limit - (limit % workers) || undefined;
+}

@@ -324,6 +324,16 @@ const lintTwoArmDpvsConf = (devices: string) =>
 const DRAIN = 'scenario:\n  - fault: drain:rs1\n';
 const conhashLab = (weights: string) =>
   fallbackLab('conhash', weights).replace(', fallback: true', '').replace('10.0.0.1 }', '10.0.0.1, driver: dpvs }');
+const limitLab = (limit: number) => `lab: x
+driver: dpvs
+segments: { lan: 10.0.0.0/24 }
+nodes:
+  c: { kind: client, lan: 10.0.0.9 }
+  lb: { kind: director, lan: 10.0.0.1, lips: [10.0.0.200], workers: 2 }
+  rs: { kind: realserver, lan: 10.0.0.3 }
+services:
+  web: { vip: 10.0.0.100, port: 80, mode: fnat, reals: { rs: { weight: 1, limit: ${limit} } } }
+`;
 /** A Full-NAT service with an IPv6 VIP, whose client is behind a link with this MTU. */
 const nat64Lab = (mtu: number, lan = '10.0.0.0/24') => `lab: x
 driver: dpvs
@@ -1181,8 +1191,13 @@ const CASES: Readonly<
       () => lintYaml(nat64Lab(1400, '"fd04::/64"').replace(/10\.0\.0\.(\d+)/g, '"fd04::$1"')),
     ],
   },
+  'dpvs-low-limit': {
+    invalid: [[() => lintYaml(limitLab(1)), 'lab.yaml:9 rs']],
+    valid: [() => lintYaml(limitLab(2)), () => lintYaml(limitLab(1).replace('workers: 2', 'workers: 1'))],
+  },
   'real-server-port': {
     invalid: [
+      [() => lintDpvsCommands('10.0.0.3 -m'), 's.sh:4 ipvsadm -a -t 10.0.0.100:80 -r 10.0.0.3 -m'],
       [() => lintDpvsCommands('10.0.0.3 -b'), 's.sh:4 ipvsadm -a -t 10.0.0.100:80 -r 10.0.0.3 -b'],
       [() => lintDpvsCommands('10.0.0.3 -b', '$ '), 's.sh:4 ipvsadm -a -t 10.0.0.100:80 -r 10.0.0.3 -b'],
     ],

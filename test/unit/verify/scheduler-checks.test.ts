@@ -139,3 +139,19 @@ it.each([
   const { lab, service } = buildPool(`scheduler: ${scheduler}`, 'a: { weight: 2, limit: 2 }, b: 1');
   expect(planSchedulerChecks(lab, service).at(-1)?.checks?.[0]?.expected).toContain(`of ${count} concurrent`);
 });
+
+it.each([
+  ['is rounded down to equal shares', 5, 4, 'passed'],
+  ['is not reached', 5, 3, 'failed'],
+  ['is exceeded', 5, 5, 'failed'],
+  ['is too low to share, and so has no effect', 1, 9, 'failed'],
+])('judges a limit with two workers that %s', (_, limit, served, verdict) => {
+  const pool = buildPool('scheduler: rr', `a: { weight: 1, limit: ${limit} }, b: 1`);
+  const lab = { ...pool.lab, nodes: pool.lab.nodes.map((node) => ({ ...node, workers: 2 })) };
+  const stages = planSchedulerChecks(lab, pool.service);
+  const count = Number(/^of (\d+)/.exec(stages.at(-1)?.checks?.[0]?.expected ?? '')?.[1]);
+  // Either worker must get enough connections, however the hash divides them.
+  expect(count).toBeGreaterThan(50);
+  const batches = [buildServedBatch('a'.repeat(served).padEnd(count, 'b'))];
+  expect(describeStageResult(lab, stages, 'scheduler.limit', [{ batches }])).toMatch(verdict);
+});

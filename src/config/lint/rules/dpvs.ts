@@ -10,13 +10,13 @@ import {
   getRealServerName,
 } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
-import { gcd, getSchedulableServers } from '../../../core/model/scheduling.ts';
+import { gcd, getEffectiveLimit, getSchedulableServers } from '../../../core/model/scheduling.ts';
 import type { RealServer, VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { stripShellComments } from '../../../core/util/shell.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { IPV4_FORWARDING_SYSCTLS, readFileText } from '../../../nodes/base/node-config.ts';
-import { countDevices, DPVS_CONF, findSetting } from '../../../programs/dpvs/conf.ts';
+import { countDevices, DPVS_CONF, findSetting, getWorkerCount } from '../../../programs/dpvs/conf.ts';
 import { isVirtio } from '../../../programs/dpvs/scope.ts';
 import { getDriver } from '../../../programs/drivers/index.ts';
 import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
@@ -148,18 +148,33 @@ export const dpvsRules = {
     },
   },
   'real-server-port': {
-    title: 'a Full-NAT real server without a port',
+    title: 'a NAT or Full-NAT real server without a port',
     reason:
-      "In Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c). Older versions used the service's port, which is why some guides omit it.",
+      "In NAT and Full-NAT, the ipvsadm of DPVS 1.10.2 gives a real server without a port the port 0, so every connection is refused (option -r in ipvsadm.c). Older versions used the service's port, which is why some guides omit it.",
     fix: 'Write `-r ADDRESS:PORT`.',
     *checkNode(node) {
       if (!runsDpvs(node) || !node.setup) return;
       for (const [i, command] of readFileText(node.setup).split('\n').map(stripShellComments).entries()) {
         const [, address] = SERVER_WITHOUT_PORT.exec(command) ?? [];
-        if (!address || !/ipvsadm\s+(-a|--add-server)\s.*(?<=\s)(-b|--fullnat)\b/.test(command)) continue;
+        if (!address || !/ipvsadm\s+(-a|--add-server)\s.*(?<=\s)(-[bm]|--fullnat|--masquerading)\b/.test(command))
+          continue;
         const [, port = 'PORT'] = /\s(?:-[tu]|--\w+-service)[\s=]+\S+:(\d+)/.exec(command) ?? [];
-        const message = `in Full-NAT, ipvsadm gives ${address} port 0, which refuses every connection; write -r ${address}:${port}`;
+        const message = `DPVS's ipvsadm gives ${address} port 0, which refuses every connection; write -r ${address}:${port}`;
         yield { at: { file: node.setup.path, line: i + 1 }, message };
+      }
+    },
+  },
+  'dpvs-low-limit': {
+    title: 'a connection limit below the number of workers',
+    reason:
+      "DPVS 1.10.2 divides a real server's limit among its workers and rounds down (__dp_vs_dest_update in ip_vs_dest.c). A share of 0 means no limit. *Evidence:* of 40 connections through four workers, a limit of 8 admitted 8, a limit of 7 admitted 4, and a limit of 3 admitted all.",
+    fix: 'Use a multiple of the number of workers.',
+    *checkService({ realServers }, { lab }) {
+      const workers = Math.max(...getDirectors(lab).map(getWorkerCount));
+      for (const server of realServers) {
+        if (!server.limit || getEffectiveLimit(server.limit.upper, workers)) continue;
+        const message = `DPVS divides the limit of ${server.limit.upper} among ${workers} workers, so ${getRealServerName(server)} has no limit`;
+        yield { at: ['reals', getRealServerName(server)], message };
       }
     },
   },

@@ -1,9 +1,10 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Scheduler } from '../../../core/model/keywords.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { findRoutingDomain, getRealServerName } from '../../../core/model/lookup.ts';
+import { findRoutingDomain, getDirectors, getRealServerName } from '../../../core/model/lookup.ts';
 import {
   getConnectionsPerRound,
+  getEffectiveLimit,
   getRoundLength,
   getSchedulableServers,
   MAX_HELD_CONNECTIONS,
@@ -24,7 +25,7 @@ import {
 } from '../../analysis/requests.ts';
 import { getRequestEndpoint, getSourceEndpoint, REQUESTS_PER_BATCH, type Traffic } from '../../analysis/traffic.ts';
 import { type Check, defineTrafficCheck, type GetTraffic, passIf, planCheck, type Stage } from '../check.ts';
-import { binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './probability.ts';
+import { binomialTail, binomialUpperBound, FALSE_FAILURE_PROBABILITY, minSamplesToReachAll } from './probability.ts';
 
 /** Number of connections allowed out of order, since another client's connection can advance the scheduler. */
 const TOLERANCE = 1;
@@ -382,22 +383,34 @@ const DISTRIBUTIONS: Partial<Record<Scheduler, 'equally' | 'by weight'>> = {
 
 /**
  * Tests that connection limits are reached but not exceeded. Not possible if that needs too many connections, if closed
- * connections linger too long, or if several directors count independently.
+ * connections linger too long, or if several directors count independently. Workers count independently too, so each must
+ * get enough connections, and the surplus needs a server without a limit.
  */
 function defineLimitTest(service: VirtualService, lab: Lab): SchedulerTest | undefined {
   const candidates = getSchedulableServers(service);
-  const limits = candidates.flatMap((r) => (r.limit ? [{ name: getRealServerName(r), max: r.limit.upper }] : []));
+  const [workers = 1, otherWorkers] = new Set(getDirectors(lab).map((node) => node.workers ?? 1));
+  const limits = candidates.flatMap((r) =>
+    r.limit ? { name: getRealServerName(r), max: getEffectiveLimit(r.limit.upper, workers) ?? r.limit.upper } : [],
+  );
   const unlimited = candidates.filter((r) => !r.limit).map(getRealServerName);
   const distribution = DISTRIBUTIONS[service.scheduler];
   if (limits.length === 0 || !distribution || findRoutingDomain(lab, service.name)) return undefined;
+  if (otherWorkers || (workers > 1 && unlimited.length === 0)) return undefined;
   const capacity = unlimited.length > 0 ? undefined : limits.reduce((sum, { max }) => sum + max, 0);
   const shares = distribution === 'by weight' ? getConnectionsPerRound(service) : undefined;
-  const rounds = Math.min(...limits.map(({ name, max }) => (max + EXTRA_CONNECTIONS) / (shares?.get(name) ?? 1)));
+  const rounds = Math.min(
+    ...limits.map(({ name, max }) => (max / workers + EXTRA_CONNECTIONS) / (shares?.get(name) ?? 1)),
+  );
   const roundLength = shares ? getRoundLength(service) : candidates.length;
-  const count = capacity ? capacity + EXTRA_CONNECTIONS : Math.ceil(rounds) * roundLength;
+  const perWorker = capacity ? capacity + EXTRA_CONNECTIONS : Math.ceil(rounds) * roundLength;
+  const mayStarveWorker = (total: number) =>
+    workers > 1 && workers * (1 - binomialTail(total, 1 / workers, perWorker - 1)) > FALSE_FAILURE_PROBABILITY;
+  let count = perWorker * workers;
+  while (count <= MAX_HELD_CONNECTIONS && mayStarveWorker(count)) count++;
+  const rounding = workers > 1 ? `; each of ${workers} workers has an equal share of a limit, rounded down` : '';
   if (count > MAX_HELD_CONNECTIONS || maxConnectionLingerMs(lab, service) > MAX_LINGER_MS) return undefined;
   return {
-    expected: `of ${count} concurrent connections, ${limits.map(({ name, max }) => `${name} gets at most ${max}`).join(', ')}; the rest ${capacity ? 'get no response' : `go to ${unlimited.join(', ')}`}`,
+    expected: `of ${count} concurrent connections, ${limits.map(({ name, max }) => `${name} gets at most ${max}`).join(', ')}; the rest ${capacity ? 'get no response' : `go to ${unlimited.join(', ')}`}${rounding}`,
     count,
     hold: true,
     needsIdleServers: true,
