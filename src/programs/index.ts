@@ -1,4 +1,5 @@
 import { getByName } from '../core/model/lookup.ts';
+import { dpvs } from './dpvs/index.ts';
 import { frr } from './frr/index.ts';
 import { haproxy } from './haproxy/index.ts';
 import { ipvs } from './ipvs/index.ts';
@@ -8,7 +9,7 @@ import { nginx } from './nginx/index.ts';
 import type { BuildName, Program, ProgramBuilds, ProxyProgram, RoutingProgram } from './program.ts';
 
 /** Every program whose files lvslab reads. */
-const PROGRAMS: readonly Program[] = [keepalived, haproxy, nginx, ipvs, netfilter, frr];
+const PROGRAMS: readonly Program[] = [dpvs, keepalived, haproxy, nginx, ipvs, netfilter, frr];
 
 /** Returns the program that a configuration is for, or undefined if none recognizes it. */
 export function detectProgram(text: string): Program | undefined {

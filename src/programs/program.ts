@@ -61,6 +61,11 @@ export interface DirectorProgram extends ProgramBase {
   readonly role: 'director';
 }
 
+/** A program that forwards a director's packets in place of the kernel. Its file has settings, and no services. */
+export interface DataPlaneProgram extends ProgramBase {
+  readonly role: 'data plane';
+}
+
 /** A program that accepts connections and opens its own to the backends. */
 export interface ProxyProgram extends ProgramBase {
   readonly role: 'proxy';
@@ -108,4 +113,4 @@ export interface FirewallProgram extends ProgramBase {
   readonly role: 'firewall';
 }
 
-export type Program = DirectorProgram | ProxyProgram | RoutingProgram | FirewallProgram;
+export type Program = DirectorProgram | DataPlaneProgram | ProxyProgram | RoutingProgram | FirewallProgram;

@@ -182,7 +182,9 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
     const [routing] = listRoutingKeys(raw.nodes[name]).flatMap(({ program }) =>
       locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),
     );
-    return { conf, config: { ...config, host: name }, proxy, routing, configId, environment };
+    const [dpvsConf] = locate('dpvs_conf');
+    const driver = dpvsConf ? CUSTOM_BUILD_DRIVER : config.driver;
+    return { conf, config: { ...config, host: name, driver }, proxy, routing, dpvsConf, configId, environment };
   };
   const directors = getDirectors({ nodes });
   const own = new Map(
@@ -340,8 +342,12 @@ export function deriveLab(
   const probes = servesTraffic ? [] : [...deriveProbeServices(context), ...deriveAnycastProbes(context)];
   const entries = [...balanced, ...deriveProxyServices(context), ...probes, ...deriveInstances(context)];
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
-  // The lab file's own reader would refuse a keepalived.conf outside its folder.
+  // The lab file's own reader would refuse a keepalived.conf or dpvs.conf outside its folder.
   const readAny: ReferencedFileReader = (name, mayBeExternal) => {
+    const { dpvsConf } =
+      cluster.directors.find((d) => !d.derived && declared.raw.nodes[d.name]?.dpvs_conf === name) ?? {};
+    const text = dpvsConf && tryReadConfigText(dpvsConf, { allowOutside: true });
+    if (text !== undefined) return ok({ bytes: Buffer.from(text), mode: 0o644 });
     const conf = cluster.directors.find((d) => !d.derived && declared.raw.nodes[d.name]?.keepalived === name);
     const bytes = conf?.conf?.files[0]?.bytes;
     const routing = cluster.directors.find(
@@ -380,7 +386,9 @@ export function deriveLab(
     ...(proxies[0] && { proxies }),
     ...(proxyObservations && { proxyObservations }),
   };
-  const remarks = notes.getWarnings().filter(({ kind }) => kind === 'remark');
+  // Lint rules report the rejected keywords, and those warnings can be suppressed.
+  const rejections = new Set(notes.rejectedKeywords.map(({ message }) => message));
+  const remarks = notes.getWarnings().filter(({ kind, text }) => kind === 'remark' && !rejections.has(text));
   if (lab.scenario[0] || file['scenario'] || (proxies[0] && !proxyObservations))
     return ok({ lab, remarks: remarks.map(formatImportWarning) });
   const origin = toDisplayPath(cluster.directors[0]?.config.file || source.file);
@@ -454,7 +462,9 @@ function buildLabFile(file: Entry, entries: readonly DerivedEntry[], context: De
   const { directors } = context.cluster;
   const services = listTestedServices(entries, context);
   const ownDriver = directors.find(({ config }) => config.driver)?.config.driver;
-  const timeouts = services[0] && directors[0]?.config.timeouts;
+  // DPVS takes its timeouts from dpvs.conf.
+  const timeouts =
+    services[0] && !directors.some(({ dpvsConf }) => dpvsConf) ? directors[0]?.config.timeouts : undefined;
   const loadsOwnTable = directors.some(({ conf, config }) => conf ?? config.script);
   const untested = new Set([
     ...context.accepted,

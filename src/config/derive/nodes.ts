@@ -1,7 +1,7 @@
 // A director runs its files unchanged, so the lab supplies what they refer to: users, devices, ports, pages and peers.
 
 import { posix, resolve } from 'node:path';
-import { extendNode, extendNodes, SAFE_NAME, withSupplies } from '../../cluster/stand-ins.ts';
+import { extendNode, extendNodes, SAFE_NAME, SAFE_PATH, withSupplies } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
 import { parseKniName } from '../../core/model/dpvs.ts';
 import type { Protocol } from '../../core/model/keywords.ts';
@@ -20,7 +20,7 @@ import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../p
 import type { LoadedConfigFile } from '../../programs/keepalived/preprocessor.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
-import type { DeriveContext, Entry } from './context.ts';
+import { type DeriveContext, type Entry, toEntries } from './context.ts';
 import { formatAccountCommand } from './proxies.ts';
 import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips } from './services.ts';
 
@@ -73,8 +73,16 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
 export function withBalancerFiles(node: LabNode, director: ImportedDirector, context: DeriveContext): LabNode {
   const { conf, config } = director;
   const [main, ...included] = conf?.files ?? [];
-  if (config.script)
-    return { ...node, manual: true, setup: { ...createFile(config.script), path: toDisplayPath(config.file) } };
+  if (config.script) {
+    const preparation = (config.toolPaths ?? [])
+      .filter((path) => SAFE_PATH.test(path))
+      .map((path) => {
+        const link = `ln -sf /usr/local/sbin/${posix.basename(path)} ${path}`;
+        return `[ -e ${path} ] || { mkdir -p ${posix.dirname(path)} && ${link}; }`;
+      });
+    const setup = { ...createFile(config.script), path: toDisplayPath(config.file) };
+    return { ...extendNode(node, { preparation }), manual: true, setup };
+  }
   if (!main) return node;
   // keepalived rejects a configuration file that is executable.
   const toFile = ({ localPath, bytes }: LoadedConfigFile) => ({
@@ -86,7 +94,15 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
     files: Object.fromEntries(included.map((file) => [posix.normalize(file.originalPath), toFile(file)])),
     preparation: listPreparation(config, context.notes),
   };
-  return { ...extendNode(node, extension), keepalived: node.keepalived ?? toFile(main), allowsConfigErrors: true };
+  // keepalived watches the interface of every instance, where the director can notice a cut link at all.
+  const { carrier = config.instances.length > 0 && node.ports !== 'virtio' } =
+    new Map(toEntries((context.source.value as Entry)['nodes'])).get(node.name) ?? {};
+  return {
+    ...extendNode(node, extension),
+    carrier: carrier === true,
+    keepalived: node.keepalived ?? toFile(main),
+    allowsConfigErrors: true,
+  };
 }
 
 function listPreparation({ users, tree, programs, instances }: DirectorConfig, notes: ImportNotes): readonly string[] {
@@ -195,7 +211,6 @@ export function deriveDirectorKeys(
     // With packet sockets, the kernel would have the fixed address too, and reset the translated connections.
     ports: config.instances[0] && config.snat.some(({ to }) => hasAddress(node, to.text)) ? 'virtio' : undefined,
     uoa: addsUoa ? 'opp' : undefined,
-    carrier: config.instances.length > 0 || undefined,
     ...declared,
     lips: lips[0] && lips,
   };

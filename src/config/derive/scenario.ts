@@ -382,11 +382,8 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
   const backendNodes = [...backends.values()].flat();
   const servers = [...lab.services.flatMap((s) => s.realServers.map((r) => r.node)), ...backendNodes];
   if (!groups[0] && lab.vrrp[0]) notes.warn(undefined, `failover: no other director has instance ${lab.vrrp[0].name}`);
-  if (groups[0] && !listServices(lab)[0] && !requests[0])
-    notes.warn(
-      undefined,
-      `traffic during a failover: ${lab.snat[0] ? 'SNAT is only tested before and after it' : 'the lab has no address to send requests to'}`,
-    );
+  if (groups[0] && !listServices(lab)[0] && !requests[0] && !lab.snat[0])
+    notes.warn(undefined, 'traffic during a failover: the lab has no address to send requests to');
   return [
     ...(listServices(lab)[0] ? createFaultStep(lab, `reload:${reloaded}/${KEEPALIVED}`) : []),
     ...groups.flatMap(([master, instances]) => {

@@ -88,7 +88,7 @@ export function readProxy(
 
 /** Returns a peer of a director, given the text that `derivePeerConfigs` made for it. */
 export function readPeer(
-  { config, proxy, routing }: DirectorSource,
+  { config, proxy, routing, dpvsConf }: DirectorSource,
   text: string,
   context: HostContext,
 ): DirectorSource {
@@ -96,7 +96,14 @@ export function readPeer(
   const notes = new ImportNotes();
   const files = createNodeFileSource({ keepalived: createFile(text), files: {} }, '');
   const conf = preprocessConfigFrom(files, config.file, context, notes);
-  return { conf, config: readDirectorConfig(conf, context, notes), proxy, routing, derived: true };
+  return {
+    conf,
+    config: { ...readDirectorConfig(conf, context, notes), driver: config.driver },
+    proxy,
+    routing,
+    dpvsConf,
+    derived: true,
+  };
 }
 
 /** Describes a service for messages, such as `service tcp 10.0.0.100:80`. */
@@ -263,6 +270,8 @@ export interface DirectorSource {
         readonly hints: RoutingHints;
       }
     | undefined;
+  /** The path of its dpvs.conf. */
+  readonly dpvsConf?: string | undefined;
   /** The name in `@` conditionals, if it cannot be the node's name. */
   readonly configId?: string | undefined;
   /** The `NAME=VALUE` pairs that its configuration uses. */

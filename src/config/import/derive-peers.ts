@@ -1,6 +1,7 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import type { ConfigStatement } from '../../programs/common/statements.ts';
+import { flattenTree } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
   includesAddress,
@@ -8,6 +9,7 @@ import {
   listVips,
   type VrrpInstanceConfig,
 } from '../../programs/keepalived/config-model.ts';
+import { renderDerivedConfig } from '../../programs/keepalived/line-markers.ts';
 import { readGroupEntry } from '../../programs/keepalived/read-dpvs.ts';
 import { getTrackedWeight } from '../../programs/keepalived/read-vrrp.ts';
 import { findLocalServers } from './cluster.ts';
@@ -35,7 +37,10 @@ export function derivePeerConfigs(
     for (const [own, peer] of pairs) addresses.assign(own, index, peer);
   const length = counterparts.length || unicastCount || Number(instances.length > 0 && !isRouted);
   return Array.from({ length }, (_, index) =>
-    renderStatements(tree.flatMap((s) => adapt(s, { config, index, addresses }))),
+    renderDerivedConfig(
+      tree.flatMap((s) => adapt(s, { config, index, addresses })),
+      config.file,
+    ),
   );
 }
 
@@ -61,7 +66,8 @@ function adapt(original: ConfigStatement, peer: Peer): ConfigStatement | [] {
   const block = (statement.block ?? [])
     .filter(({ tokens: [first = ''] }) => !omitted.includes(first))
     .map((line) => swapAddresses(line, instance, peer));
-  return { ...statement, block: [...block, { tokens: ['priority', `${priority}`], location: statement.location }] };
+  const location = instance.keywordLocations.get('priority') ?? statement.location;
+  return { ...statement, block: [...block, { tokens: ['priority', `${priority}`], location }] };
 }
 
 /** Each DPVS director needs LIPs of its own, because a backup answers ARP requests for them too. */
@@ -151,7 +157,7 @@ class AddressPlan {
   constructor({ tree, lips }: DirectorConfig, machines: readonly MachineFacts[]) {
     this.#machines = machines;
     const known = machines.flatMap((m) => [...m.addresses.map((a) => a.address), ...m.routes.map((r) => r.via)]);
-    const words = renderStatements(tree).split(/[\s/]+/);
+    const words = flattenTree(tree).flatMap(({ tokens }) => tokens.join(' ').split(/[\s/]+/));
     const mentioned = words.flatMap((word) => parseAddress(word) ?? []);
     this.#used = new Set([...known, ...lips, ...mentioned].map(({ text }) => text));
   }
@@ -180,14 +186,4 @@ class AddressPlan {
       .find(({ address, dev }) => dev === device && address.family === peer.family && !isOther(address));
     return known?.address.text ?? this.findNeighbour(peers[0]?.address ?? peer, 0);
   }
-}
-
-function renderStatements(statements: readonly ConfigStatement[], indent = ''): string {
-  const quote = (token: string) => (/^[^\s"'{}#!]+$/.test(token) ? token : JSON.stringify(token));
-  return statements
-    .map(({ tokens, block }) => {
-      const body = block ? ` {\n${renderStatements(block, `${indent}    `)}${indent}}` : '';
-      return `${indent}${tokens.map(quote).join(' ')}${body}\n`;
-    })
-    .join('');
 }

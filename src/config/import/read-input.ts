@@ -12,6 +12,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
 import { readReferencedFile, resolveConfigFolder, tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
+import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram } from '../../programs/index.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
 import {
@@ -171,7 +172,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const routing = readMainRoutingFiles(selectFiles('router'), notes);
   const directors = addProxies(
     listDirectors(
-      sources,
+      addDpvsConfs(sources, selectFiles('data plane').files),
       proxies.files.map((path) => describeProxyFile(path, request)),
       routing,
     ),
@@ -225,6 +226,24 @@ function describeProxyFile(path: string, access: InputAccess) {
   return { path, program: program?.name, isMain: program?.isMainFile(text) === true };
 }
 
+/** Returns the files that are no closer to another director's configuration than to this one's. */
+function selectNearFiles(paths: readonly string[], own: DirectorSource, directors: readonly DirectorSource[]) {
+  const getDistance = (path: string, { config }: DirectorSource) =>
+    relative(dirname(config.file), dirname(path))
+      .split(sep)
+      .filter((part) => part === '..').length;
+  return paths.filter((path) => directors.every((other) => getDistance(path, own) <= getDistance(path, other)));
+}
+
+/** Gives each director the closest dpvs.conf, which also shows that it runs DPVS. One for each director is assigned in order. */
+function addDpvsConfs(sources: readonly DirectorSource[], paths: readonly string[]): readonly DirectorSource[] {
+  return sources.map((source, i) => {
+    const near = selectNearFiles(paths, source, sources);
+    const dpvsConf = near[near.length === sources.length ? i : 0] ?? (paths.length === 1 ? paths[0] : undefined);
+    return dpvsConf ? { ...source, dpvsConf, config: { ...source.config, driver: CUSTOM_BUILD_DRIVER } } : source;
+  });
+}
+
 /**
  * Gives each director the proxy files that are closest to its keepalived.conf. If each director would get one main file
  * for every director, they are assigned in order. Without a keepalived.conf, a director has the listeners' addresses.
@@ -234,12 +253,8 @@ function addProxies(directors: readonly DirectorSource[], request: ProgramReques
   const paths = request.files.filter((path) => detectProxyProgram(getText(path)));
   const [first] = paths;
   if (first === undefined) return directors;
-  const getCloseness = (path: string, { config }: DirectorSource) =>
-    -relative(dirname(config.file), dirname(path))
-      .split(sep)
-      .filter((part) => part === '..').length;
   return directors.map((source, i): DirectorSource => {
-    const near = paths.filter((path) => directors.every((d) => getCloseness(path, source) >= getCloseness(path, d)));
+    const near = selectNearFiles(paths, source, directors);
     const mains = near.filter((path) => describeProxyFile(path, request).isMain);
     const main = mains[mains.length === directors.length ? i : 0] ?? near[0] ?? '';
     const text =

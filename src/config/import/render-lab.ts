@@ -230,6 +230,7 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
       'firewall',
       referToAll([...(director.firewall ?? []), ...(director.machine?.firewall ?? [])], context),
     ),
+    ...renderEntry('dpvs_conf', director.dpvsConf && refer(director.dpvsConf)),
     ...renderEntry('config_id', director.configId),
     ...renderEntry('environment', toMapping(variables)),
     ...links,

@@ -105,8 +105,8 @@ export function resolveNode(resolver: Resolver, name: string): LabNode {
     ...(dpvsConf && { dpvsConf }),
     interfaces,
     devices,
-    // DPVS owns a virtio NIC, and its KNI device stays up.
-    carrier: ports !== 'virtio' && (raw.carrier ?? needsCarrier(lab, name)),
+    // DPVS owns a virtio NIC, and its KNI device stays up. Its driver rejects `carrier: true`.
+    carrier: raw.carrier ?? (ports !== 'virtio' && needsCarrier(lab, name)),
     lips: [],
     routes: [],
     sysctls: resolveSysctls(scope.at('sysctls'), name, raw, [...interfaces, ...devices]),

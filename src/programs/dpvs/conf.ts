@@ -1,3 +1,4 @@
+import { isAbsolute } from 'node:path';
 import { UOA_MODES, type UoaMode } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { type Bond, splitServiceByMode } from '../../core/model/lookup.ts';
@@ -5,6 +6,7 @@ import type { Interface, LabNode, UserFile } from '../../core/model/node.ts';
 import { findReturnPathDirectors } from '../../core/model/routing.ts';
 import { modes } from '../../core/modes/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
+import { toDisplayPath } from '../common/notes.ts';
 import type { ConfigWarnings } from '../drivers/driver.ts';
 import { toTableTimeouts } from '../drivers/table-entry.ts';
 import { type ConfigBlock, renderConfigBlocks } from '../keepalived/conf.ts';
@@ -97,6 +99,7 @@ export function applyHardwareSettings(conf: UserFile, generated: readonly Config
 /** Describes each override as `FILE:LINE SETTING, by REPLACEMENT`. One last entry names those of DPVS's defaults. */
 export function describeOverrides(conf: UserFile): readonly string[] {
   const lines = parseConf(conf);
+  const file = isAbsolute(conf.path) ? toDisplayPath(conf.path) : conf.path;
   const settings = Object.entries(HARDWARE_SETTINGS).map(([path, replacement]) => ({
     path,
     replacement,
@@ -106,10 +109,8 @@ export function describeOverrides(conf: UserFile): readonly string[] {
   const defaults = settings.filter(({ line, path }) => line === 0 && !HARMLESS_DEFAULTS.test(path));
   const keywords = defaults.map(({ keyword }) => keyword).join(', ');
   const present = settings.filter(({ line }) => line > 0).sort((a, b) => a.line - b.line);
-  const overrides = present.map(
-    ({ line, keyword, replacement }) => `${conf.path}:${line} ${keyword}, by ${replacement}`,
-  );
-  return keywords ? [...overrides, `${conf.path}: the defaults of ${keywords}, by the lab's values`] : overrides;
+  const overrides = present.map(({ line, keyword, replacement }) => `${file}:${line} ${keyword}, by ${replacement}`);
+  return keywords ? [...overrides, `${file}: the defaults of ${keywords}, by the lab's values`] : overrides;
 }
 
 /** DPVS skips an unknown keyword and replaces an invalid value with its default. It only logs that, as a warning. */

@@ -90,6 +90,7 @@ const NO_LINK_DETECTION =
 function validateVirtio({ lab, node, reject, rejectOwn }: Validation): void {
   const noPassthrough = `kernel ${node.kernel} cannot pass NICs to DPVS; remove this key, because ports: virtio uses ${PASSTHROUGH_KERNEL}`;
   if (node.kernel !== 'auto' && !kernels[node.kernel].supportsPassthrough) rejectOwn(['kernel'], noPassthrough);
+  if (node.carrier) rejectOwn(['carrier'], NO_LINK_DETECTION);
   for (const { name, sync, track } of getNodeVrrpInstances(lab, node)) {
     if (sync) reject(['vrrp', name, 'sync'], NO_LINK_DETECTION);
     if (track.some((t) => 'segment' in t)) reject(['vrrp', name, 'track'], NO_LINK_DETECTION);

@@ -9,6 +9,7 @@ import { stripShellComments } from '../../core/util/shell.ts';
 import { IMPORT_LIMITS } from '../common/files.ts';
 import type { ConfigLocation, ImportNotes } from '../common/notes.ts';
 import { type ConfiguredAddress, readOption } from '../common/statements.ts';
+import { listToolPaths, skipMachineSetup } from '../dpvs/script.ts';
 import { CUSTOM_BUILD_DRIVER } from '../drivers/index.ts';
 import { findModeByMethodName, getForwardingMethod } from '../drivers/methods.ts';
 import type { DirectorConfig, RealServerConfig, VirtualServerConfig } from '../keepalived/config-model.ts';
@@ -432,7 +433,8 @@ export function readIpvsadmRules(
     lips: uniqueBy(lips, ({ address }) => address.text).map(({ address }) => address),
     portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
     snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
-    script: script || undefined,
+    script: script ? skipMachineSetup(script, file, notes) : undefined,
+    toolPaths: listToolPaths((isShellScript(text) ? rules : commands).map((rule) => rule.text)),
     driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };
 }

@@ -7,6 +7,7 @@ import { ImportNotes } from '../common/notes.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 import type { DirectorConfig, VirtualServerConfig } from './config-model.ts';
 import { createNodeFileSource } from './file-source.ts';
+import { isDerivedConfig } from './line-markers.ts';
 import { type LoadedConfigFile, preprocessConfigFrom } from './preprocessor.ts';
 import { readDirectorConfig } from './read-director.ts';
 import type { FirewallMark } from './read-endpoints.ts';
@@ -35,7 +36,8 @@ export function readCustomConfigs(lab: Pick<Lab, 'nodes' | 'scenario'>, folder: 
   const notes = new ImportNotes();
   const read = (node: LabNode, keepalived: UserFile) => {
     const { conf, config } = readNodeConfig({ ...node, keepalived }, folder, [], notes);
-    files.push(...conf.files);
+    // The locations in a derived file refer to its original.
+    files.push(...conf.files.filter(({ bytes }) => !isDerivedConfig(bytes.toString())));
     return config;
   };
   const directors = new Map<string, DirectorConfig>();

@@ -1,9 +1,11 @@
 import { dirname, isAbsolute, join } from 'node:path';
+import { requireDefined } from '../../core/model/lookup.ts';
 import type { InputAccess } from '../common/files.ts';
 import { describeImportLimit, IMPORT_LIMITS } from '../common/files.ts';
 import { type ConfigLocation, type ImportNotes, toDisplayPath } from '../common/notes.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 import { type ConfigFilePath, type ConfigFileSource, createDiskFileSource } from './file-source.ts';
+import { listLineOrigins } from './line-markers.ts';
 import { type ConfigLine, stripConfigComment, trimAsciiWhitespace } from './parser.ts';
 
 /** A line `$NAME=VALUE`. */
@@ -176,8 +178,9 @@ class Preprocessor {
     const parentDir = this.#variables.get('_PWD');
     this.#variables.set('_PWD', dirname(originalPath));
     const raw = result.value.toString().split(/\r?\n/);
+    const origins = listLineOrigins(raw, localPath);
     for (let n = 0; n < raw.length && !this.#aborted; n++) {
-      const location = { file: localPath, line: n + 1 };
+      const location = requireDefined(origins[n], 'origin of a line');
       let line = trimAsciiWhitespace(stripConfigComment(raw[n] ?? ''));
       // A trailing backslash continues a definition on the next line.
       while (line.endsWith('\\') && n + 1 < raw.length && line.length <= IMPORT_LIMITS.line)

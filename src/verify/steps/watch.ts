@@ -8,13 +8,14 @@ import {
   getAddressFamily,
   getDirectors,
   getNodeAddresses,
+  getNodeVrrpInstances,
   getServiceClients,
   listServices,
 } from '../../core/model/lookup.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
 import type { Step } from '../../core/model/step.ts';
-import { getExpectations } from '../../core/model/step.ts';
+import { getExpectations, listStepFaults } from '../../core/model/step.ts';
 import type { Action } from '../actions/action.ts';
 import { HELD_SILENCE_MS } from '../actions/outage.ts';
 import { createHandOverAction, mayNeedHandOver } from '../actions/prepare-fault.ts';
@@ -155,15 +156,34 @@ function findIntendedOutage(lab: Lab, index: number, service: Service): number |
   return isBack || (last < 0 && !lab.startsUnconfigured) ? undefined : last + 1;
 }
 
+/**
+ * Lists what the scenario's cut links leave untested on a director that would notice them on a real machine. It stays master, so
+ * no announcement is required of it afterwards (`maySkipGarpOnRecovery`).
+ */
+function listUnnoticedCuts(lab: Lab): readonly string[] {
+  const cuts = lab.scenario.flatMap(listStepFaults).filter(({ kind }) => kind === 'cut');
+  return getDirectors(lab)
+    .filter((node) => !node.carrier && (node.ports === 'virtio' || node.keepalived))
+    .filter((node) => getNodeVrrpInstances(lab, node)[0] && cuts.some((fault) => fault.node === node.name))
+    .map(({ name, ports }) => {
+      const reason =
+        ports === 'virtio' ? 'a virtio port never loses its carrier' : 'it needs `carrier: true` to notice';
+      return `how ${name} reacts to a cut link, and its gratuitous ARP when the link returns: ${reason}`;
+    });
+}
+
 /** Lists what the scenario leaves untested, once it has reached its last step. */
 export function listUntested(lab: Lab, step: Step): readonly string[] {
   if (step !== lab.scenario.at(-1)) return [];
   const services = listServices(lab);
   const hasRedundancy = getDirectors(lab).length > 1 || lab.services.some((s) => s.health);
+  const hasFaults = lab.scenario.some(({ kind }) => kind === 'fault');
   const leftOut = services.filter((s) => findIntendedOutage(lab, lab.scenario.length - 1, s) !== undefined);
   return [
-    ...(hasRedundancy && !lab.scenario.some(({ kind }) => kind === 'fault')
-      ? ['failovers: the scenario injects no fault']
+    ...(hasRedundancy && !hasFaults ? ['failovers: the scenario injects no fault'] : []),
+    ...listUnnoticedCuts(lab),
+    ...(lab.snat[0] && hasFaults
+      ? ['SNAT traffic during a fault: no probe measures its outage or holds its connections']
       : []),
     ...(lab.untestedServices ?? []).map((entry) => `${entry}: the lab has no service for it`),
     ...services.flatMap((s) =>

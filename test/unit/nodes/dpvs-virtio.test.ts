@@ -24,17 +24,15 @@ function loadVirtioLab(name: string): Lab {
 
 const generateFiles = (lab: Lab, node: string) => buildNodeFiles(lab, getNode(lab, node), kernels.qemu);
 
-it.each([
-  ['af_packet', true],
-  ['virtio', false],
-])('a director with %s ports and `carrier` notices a cut link: %s', (ports, expected) => {
-  const lab = labFromYaml(`lab: x
+it('rejects `carrier` on virtio ports, which never lose it', () => {
+  const renderLab = (ports: PortBackend) => `lab: x
 driver: dpvs
 segments: { lan: 10.0.0.0/24 }
 nodes:
   lb: { kind: director, lan: 10.0.0.1, ports: ${ports}, carrier: true }
-`);
-  expect(getNode(lab, 'lb').carrier).toBe(expected);
+`;
+  expect(getNode(labFromYaml(renderLab('af_packet')), 'lb').carrier).toBe(true);
+  expect(collectLabErrors(renderLab('virtio'))).toEqual([expect.stringContaining('cannot detect a link failure')]);
 });
 
 describe('a DPVS director with virtio ports', () => {

@@ -1,8 +1,19 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { addsAddressWithDpip } from '../../../../src/core/model/dpvs.ts';
-import { getDirectors, getForwardingMode, getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
+import type { Lab } from '../../../../src/core/model/lab.ts';
+import {
+  getDirectors,
+  getForwardingMode,
+  getNode,
+  getNodeAddresses,
+  requireDefined,
+} from '../../../../src/core/model/lookup.ts';
+import { readFileText } from '../../../../src/nodes/base/node-config.ts';
+import { getUoaMode } from '../../../../src/programs/dpvs/conf.ts';
 import { planDpvsNetwork } from '../../../../src/programs/dpvs/network.ts';
+import { detectProgram } from '../../../../src/programs/index.ts';
+import { listUntested } from '../../../../src/verify/steps/watch.ts';
 import { importFixture, listImportedSteps, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 
 const readFixture = (name: string) => readFileSync(`test/fixtures/dpvs/${name}`, 'utf8');
@@ -151,10 +162,9 @@ describe('SNAT in a keepalived.conf', () => {
     ['203.0.113.8', []],
     ['203.0.131.8', [expect.stringContaining("203.0.131.8 is not on the subnet of lb1's 203.0.113.7")]],
   ])('warns if the address %s of the backup is on another subnet', (address, expected) =>
-    expect(importFixture({ 'a.conf': fixed, 'b.conf': second.replace('203.0.113.8', address) }).warnings).toEqual([
-      ...expected,
-      expect.stringContaining('traffic during a failover'),
-    ]),
+    expect(importFixture({ 'a.conf': fixed, 'b.conf': second.replace('203.0.113.8', address) }).warnings).toEqual(
+      expected,
+    ),
   );
 
   it('gives the hooks of a derived backup its own address', () => {
@@ -242,5 +252,103 @@ describe('a keepalived.conf of DPVS', () => {
     const { lab } = importFixture({ 'keepalived.conf': text });
     const { addresses } = planDpvsNetwork(lab, getNode(lab, 'lb1'));
     expect(addresses.some(({ address }) => address === '10.7.0.80/32')).toBe(expected);
+  });
+});
+
+describe('a dpvs.conf', () => {
+  const IPO = 'global_defs {\n  log_level WARNING\n}\nipvs_defs {\n  udp {\n    uoa_mode ipo\n  }\n}\n';
+  const RULES = 'ipvsadm -A -t 10.7.0.80:80 -s rr\nipvsadm -a -t 10.7.0.80:80 -r 10.7.0.21:80 -g\n';
+  const keepalived = readFixture('keepalived.conf');
+
+  it.each([
+    [IPO, 'dpvs.conf'],
+    ['global_defs {\n  <init> kni on\n}\n', 'dpvs.conf'],
+    ['global_defs {\n  router_id a\n}\n', 'keepalived.conf'],
+    [`global_defs {\n  log_level INFO\n}\n${keepalived}`, 'keepalived.conf'],
+  ])('is told from a keepalived.conf: %#', (text, name) => expect(detectProgram(text)?.fileName).toBe(name));
+
+  it('belongs to the director and its derived backup', () => {
+    const { lab, roles } = importFixture({ 'dpvs.conf': IPO, 'keepalived.conf': keepalived });
+    expect(roles[0]).toBe('dpvs.conf: DPVS on lb1 and lb2');
+    expect(getDirectors(lab).map(getUoaMode)).toEqual(['ipo', 'ipo']);
+  });
+
+  it('belongs to the closest director', () => {
+    const backup = keepalived
+      .replace('200-203', '210-213')
+      .replace('120', '100')
+      .replaceAll('10.7.0.1\n', '10.7.0.2\n');
+    const { roles } = importFixture({
+      'a/keepalived.conf': keepalived,
+      'b/keepalived.conf': backup,
+      'b/dpvs.conf': IPO,
+      'a/dpvs.conf': IPO.replace('ipo', 'opp'),
+    });
+    expect(roles.slice(2)).toEqual(['b/dpvs.conf: DPVS on lb2', 'a/dpvs.conf: DPVS on lb1']);
+  });
+
+  it('shows that plain rules are for DPVS', () => {
+    const { lab } = importFixture({ rules: RULES, 'dpvs.conf': IPO });
+    expect(getDirectors(lab)).toMatchObject([{ driver: 'dpvs', dpvsConf: { path: './dpvs.conf' } }]);
+  });
+
+  it('has no role alone', () => expect(tryImportFixture({ 'dpvs.conf': IPO })).toContain('it is for DPVS'));
+});
+
+describe('a script for a real DPVS machine', () => {
+  const importScript = (start: string, folder: string) =>
+    importFixture({
+      'start.sh': `#!/bin/bash
+${start}
+${folder}/dpip addr add 10.7.0.80/24 dev dpdk0
+${folder}/ipvsadm -A -t 10.7.0.80:80 -s rr
+${folder}/ipvsadm -a -t 10.7.0.80:80 -r 10.7.0.21:80 -g
+`,
+    });
+
+  it.each([
+    ['', './bin', '/bin'],
+    ['BIN=/srv/lb', '$BIN', '/srv/lb'],
+    ['cd /srv/lb || exit', '.', '/srv/lb'],
+    ['cd "$(dirname "$0")"', './bin', '/usr/local/lib/lab/bin'],
+  ])('finds its tools after `%s` in %s', (start, folder, expected) =>
+    expect(getNode(importScript(start, folder).lab, 'lb1').preparation).toEqual(
+      ['dpip', 'ipvsadm'].map((name) => expect.stringContaining(`ln -sf /usr/local/sbin/${name} ${expected}/${name};`)),
+    ),
+  );
+
+  it('skips and lists only what prepares the machine and starts DPVS', () => {
+    const skipped = [
+      'echo 512 > /proc/sys/vm/nr_hugepages',
+      'modprobe vfio-pci',
+      'ip link set eth0 down',
+      'dpdk-devbind.py -b vfio-pci 0000:03:00.0',
+      'nohup ./dpvs -- -l 0-2 &',
+      'sleep 90',
+    ];
+    const kept = ['sleep 1', 'modprobe ipip', './dpvs --version && echo found'];
+    const { lab, warnings } = importScript([...skipped, ...kept].join('\n'), '.');
+    const lines = readFileText(getNode(lab, 'lb1').setup).split('\n');
+    expect(lines.slice(1, 10)).toEqual([...skipped.map(() => ':'), ...kept]);
+    expect(warnings.filter((text) => text.endsWith("the lab's own start of DPVS"))).toHaveLength(skipped.length);
+  });
+});
+
+describe('what a failover of DPVS leaves untested', () => {
+  const list = (lab: Lab) => listUntested(lab, requireDefined(lab.scenario.at(-1), 'step'));
+  const importPair = (ports: string) =>
+    importFixture(
+      { 'keepalived.conf': readFixture('keepalived.conf') },
+      { edit: (yaml) => yaml.replaceAll('    kind: director', `    kind: director\n    ports: ${ports}`) },
+    ).lab;
+
+  it('is the reaction to a cut link, only on virtio', () => {
+    expect(list(importPair('af_packet'))).toEqual([]);
+    expect(list(importPair('virtio'))).toEqual([expect.stringMatching(/^how lb1 reacts to a cut link, and its grat/)]);
+  });
+
+  it('is the SNAT traffic', () => {
+    const { snat } = importDpvsFixture('snat.conf').lab;
+    expect(list({ ...importPair('af_packet'), snat })).toEqual([expect.stringMatching(/^SNAT traffic during a fault/)]);
   });
 });

@@ -1,0 +1,56 @@
+// A script of DPVS commands is written for its own machine. The lab has started DPVS already, and has its tools elsewhere.
+
+import { posix } from 'node:path';
+import { NODE_SCRIPTS_FOLDER, stripShellComments } from '../../core/util/shell.ts';
+import type { ImportNotes } from '../common/notes.ts';
+
+const STARTS_DPVS = /^(\S*\/)?dpvs(\s|&|$)/;
+const BINDS_NIC = /^(python3?\s+)?(\S*\/)?(dpdk[-_](devbind|nic_bind)(\.py)?|driverctl)\s/;
+/** The steps of DPVS's quick start that prepare huge pages and drivers. */
+const PREPARES_MACHINE =
+  /^(\S*\/)?((modprobe|insmod|rmmod)\s.*(uio|vfio|rte_kni)|(mount|echo|sysctl|dpdk-hugepages\S*)\s.*(hugetlbfs|nr_hugepages)|dpdk-hugepages)/;
+const DISABLES_LINK = /^(\S*\/)?(ifconfig|ip link set)\s.*\sdown$/;
+
+/** Returns a script without the lines that start DPVS or prepare its hardware, each of which gets a note. Line numbers stay. */
+export function skipMachineSetup(script: string, file: string, notes: ImportNotes): string {
+  const lines = script.split('\n');
+  const commands = lines.map((line) =>
+    stripShellComments(line)
+      .trim()
+      .replace(/^((sudo|nohup|setsid)\s+)+/, ''),
+  );
+  const bindsNic = commands.some((command) => BINDS_NIC.test(command));
+  const isSetup = (command: string, i: number) =>
+    [STARTS_DPVS, BINDS_NIC, PREPARES_MACHINE].some((pattern) => pattern.test(command)) ||
+    (bindsNic && DISABLES_LINK.test(command)) ||
+    (/^sleep\s/.test(command) && STARTS_DPVS.test(commands.slice(0, i).findLast(Boolean) ?? ''));
+  const skip = (line: string, i: number) => {
+    const command = commands[i] ?? '';
+    // Other commands on the same line must run.
+    if (!isSetup(command, i) || /;|&&|\|\||\\$/.test(command) || commands[i - 1]?.endsWith('\\')) return line;
+    notes.replace({ file, line: i + 1 }, `\`${command}\`, by the lab's own start of DPVS`);
+    return ':';
+  };
+  return lines.map(skip).join('\n');
+}
+
+/** A folder that only a shell can compute. It is presumably that of `$0`. */
+const COMPUTED_FOLDER = /^(\$\(.*\)|`.*`|\$\{?\w+\}?)/;
+
+/**
+ * Lists the absolute paths at which a script, started in `/`, expects dpip and ipvsadm.
+ * @param commands Its commands, with literal variables expanded.
+ */
+export function listToolPaths(commands: readonly string[]): readonly string[] {
+  let folder = '/';
+  const locate = (path: string) =>
+    posix.resolve(folder, path.replace(COMPUTED_FOLDER, NODE_SCRIPTS_FOLDER).replace(/^~(?=\/|$)/, '/root'));
+  const paths = commands.flatMap((command) => {
+    const [, target] = /^(?:cd|pushd)\s+(\S.*)/.exec(command.replaceAll(/["']/g, '')) ?? [];
+    if (target) folder = locate(target.replace(/\s*\|\|.*/, ''));
+    const [, tool] = /^(\S*\/(?:dpip|ipvsadm))\s/.exec(command.replaceAll(/["']/g, '')) ?? [];
+    return tool ? locate(tool) : [];
+  });
+  // images/dpvs-runtime has links in `/`.
+  return [...new Set(paths)].filter((path) => posix.dirname(path) !== '/');
+}
