@@ -24,7 +24,7 @@ const SUBFOLDER_ORDER = {
   core: ['net', 'model', 'modes'],
   nodes: ['images', 'base', 'apps', 'kernels'],
   cluster: ['provision', 'faults', 'paths'],
-  config: ['schema', 'resolve', 'lint'],
+  config: ['schema', 'resolve', 'import', 'derive', 'lint'],
   runtime: ['engine|images', 'fabric'],
   verify: ['recording|results', 'analysis', 'prediction', 'collect', 'actions', 'checks', 'diagnosis', 'steps', 'proxies|scripts', 'scenario'],
   report: ['graph', 'terminal', 'page'],

@@ -83,6 +83,17 @@ const SCRIPT_CASES: readonly Case[] = [
     stdout: "due to lvslab's stand-in for /opt/gone.sh",
   },
   {
+    title: 'a VIP on lo follows the VRRP address to which it is routed',
+    live: true,
+    files: {
+      'a.conf':
+        renderInstance(100, '', 'FRONT', '10.40.0.1/24\n    198.18.5.1/32 dev lo') +
+        renderVirtualServer().replace('10.40.0.100', '198.18.5.1'),
+    },
+    steps: 'lb1 is killed',
+    code: 0,
+  },
+  {
     title: 'a director loads its firewall rules',
     live: true,
     files: { 'a.conf': renderVirtualServer(), 'rules.v4': '*filter\n-A INPUT -p tcp --dport 80 -j REJECT\nCOMMIT\n' },

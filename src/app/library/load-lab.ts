@@ -5,7 +5,7 @@ import { lintLab } from '../../config/lint/lint.ts';
 import { findLabFile, readLabFile } from '../../config/read.ts';
 import type { LabSource } from '../../config/source.ts';
 import { type Diagnostic, formatDiagnostic } from '../../core/errors/diagnostic.ts';
-import { type Failure, usageError } from '../../core/errors/failure.ts';
+import { environmentError, type Failure, usageError } from '../../core/errors/failure.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { pluralize } from '../../core/text/format.ts';
@@ -41,6 +41,8 @@ export function validateLabName(name: string): void {
 
 /** Creates the error that lists the problems of a lab's files. */
 export function createInvalidLabFailure(errors: readonly Diagnostic[], files: string): Failure {
+  if (errors.some(({ isUnsupported }) => isUnsupported))
+    return environmentError('unsupported-files', errors.map(formatDiagnostic).join('\n'));
   const summary = `${pluralize(errors.length, 'error')} in ${files}`;
   return usageError('invalid-lab-file', errors.map(formatDiagnostic).join('\n'), summary);
 }

@@ -78,7 +78,7 @@ import { deriveAnycastProbes, reviewRouting, withAssumedMasquerading, withRoutin
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
-import { deriveInstances, findLoneInstances } from './vrrp.ts';
+import { deriveInstances, findLinkDoubts, findLoneInstances } from './vrrp.ts';
 
 /** How a lab may read the configuration files that it names. */
 export interface FileAccess {
@@ -403,8 +403,9 @@ export function deriveLab(
       file: formatConfigLocation(misread),
       message: 'keepalived ignores this line and any other that is indented with no-break spaces (U+00A0)',
     });
+  const isUnsupported = !misread && lab.findings?.some(({ verdict }) => verdict === 'inconclusive');
   const message = "nothing to test: the directors' files have no service or VRRP instance that a lab supports";
-  return fail([{ file: origin, message }, ...reasons]);
+  return fail([{ file: origin, message, ...(isUnsupported && { isUnsupported }) }, ...reasons]);
 }
 
 /** Adds what the directors' files need on a node. `services` are those that the lab tests. */
@@ -494,6 +495,14 @@ function buildLabFile(file: Entry, entries: readonly DerivedEntry[], context: De
   };
 }
 
+function findMissingIncludes({ notes, accepted }: DeriveContext): readonly FileFinding[] {
+  return notes.missingIncludes.flatMap(({ at, pattern, message }): FileFinding | [] => {
+    const subject = `include ${pattern}`;
+    const actual = `${formatConfigLocation(at)}: ${message}, or add \`untested: ["${subject}"]\` to the lab file`;
+    return accepted.includes(subject) ? [] : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+  });
+}
+
 /** Adds what no lab file can say: stand-ins, scripts, findings, timers, caveats and the default scenario. */
 function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: DeriveContext): Lab {
   const { cluster, notes, accepted, source, plans } = context;
@@ -521,6 +530,7 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findUnloadableRules(context),
+    ...findMissingIncludes(context),
     ...reviewRouting(resolved, context),
     ...untestable,
   ];
@@ -589,7 +599,11 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
   const acceptedTexts = accepted.flatMap((subject) =>
     /^firewall$|^(script|instance|snat|backend) /.test(subject) ? `${subject}: the lab file lists it as untested` : [],
   );
-  const doubts = [...findFirewallDoubts(tested, context), ...findStandInDoubts(tested, context)];
+  const doubts = [
+    ...findFirewallDoubts(tested, context),
+    ...findLinkDoubts(tested, context),
+    ...findStandInDoubts(tested, context),
+  ];
   return {
     ...tested,
     ...(doubts[0] && { doubts }),

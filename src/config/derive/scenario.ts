@@ -34,13 +34,14 @@ import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { CheckerConfig } from '../../programs/keepalived/config-model.ts';
 import { matchesLabService } from '../../programs/keepalived/custom-configs.ts';
 import { type ImportedDirector, listTakeoverPrograms } from '../import/cluster.ts';
+import { hasUnmanagedVip } from '../import/obstacles.ts';
 import { isOnSegments } from '../resolve/routing.ts';
 import { MARGIN_MS, maxMasterChangeMs } from '../resolve/step.ts';
 import { type DeriveContext, isGuessedLink } from './context.ts';
 import { findMailbox } from './mail.ts';
 import { listProxyOutages, listRedundantNextHops } from './routing.ts';
 import { getStandInPath } from './scripts.ts';
-import { checksApplication, hasUnmanagedVip } from './services.ts';
+import { checksApplication } from './services.ts';
 
 /** Stopping a server takes two cycles of its health check, so large clusters get a sample. */
 const MAX_STOPPED_SERVERS = 4;

@@ -20,22 +20,19 @@ import type { ImportNotes } from '../../programs/common/notes.ts';
 import { formatLabDuration } from '../../programs/common/statements.ts';
 import { DPVS_OPTION_KEYS } from '../../programs/drivers/driver.ts';
 import { formatTableEntryKey } from '../../programs/drivers/table-entry.ts';
-import {
-  type CheckerConfig,
-  type CheckerKind,
-  type ImportBlocker,
-  includesAddress,
-  isVipUnmanaged,
-  type RealServerConfig,
-  type VirtualServerConfig,
+import type {
+  CheckerConfig,
+  CheckerKind,
+  RealServerConfig,
+  VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
 import { getPortDevice } from '../../programs/keepalived/read-dpvs.ts';
-import { findTrafficBlocker, getCommonTunnel } from '../../programs/keepalived/read-service.ts';
-import { type Cluster, describeVirtualServer, type ImportedDirector, isLocalOnlyService } from '../import/cluster.ts';
+import { getCommonTunnel } from '../../programs/keepalived/read-service.ts';
+import { type Cluster, describeVirtualServer, type ImportedDirector } from '../import/cluster.ts';
+import { checksServicePort, findInstanceObstacle, findServiceObstacle } from '../import/obstacles.ts';
 import { getCoveringSubnet, inferSnatRules, isInRange } from '../import/snat.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment } from './context.ts';
-import { findInstanceObstacle } from './vrrp.ts';
 
 export function deriveVirtualServices(context: DeriveContext): readonly DerivedEntry[] {
   const { cluster } = context;
@@ -55,34 +52,6 @@ export function deriveVirtualServices(context: DeriveContext): readonly DerivedE
   for (const mark of new Set(cluster.directors.flatMap(({ config }) => config.marks)))
     services.push({ section: 'services', name: `mark${mark}`, subject: `fwm ${mark}`, obstacle, value: {} });
   return services;
-}
-
-/** Explains why no lab can test a virtual server, whatever its topology. */
-export function findServiceObstacle(service: VirtualServerConfig, cluster: Cluster): ImportBlocker | undefined {
-  const configs = cluster.directors.map(({ config }) => config);
-  const owner = cluster.sharedInstances.find(({ instance }) => includesAddress(instance.vips, service.vip));
-  const isCrossFamilyTunnel = service.realServers.some(
-    (r) => r.address.family !== service.vip.family && modes[r.mode].forwardingPath.outer !== 'none',
-  );
-  const reasons = [
-    service.importBlocker ?? findTrafficBlocker(service),
-    hasUnmanagedVip(service, cluster) && 'no VRRP instance manages its address',
-    isCrossFamilyTunnel && 'a lab has no tunnel between IPv4 and IPv6',
-    isLocalOnlyService(configs, service) &&
-      'each director forwards it to a different single server, probably itself, but a lab requires the same real servers on all directors',
-    findFailingHealthCheck(service),
-    owner &&
-      findInstanceObstacle(owner) &&
-      `its VIP belongs to instance "${owner.instance.name}", which cannot be tested`,
-    getCommonTunnel(service) === 'unknown' &&
-      'a lab supports one tunnel type per service: ipip, gre, or gue on port 6080',
-  ];
-  const reason = reasons.find(Boolean) || undefined;
-  return typeof reason === 'string' ? { location: service.location, text: reason } : reason;
-}
-
-export function hasUnmanagedVip(service: VirtualServerConfig, { directors }: Cluster): boolean {
-  return directors.every(({ config, derived }) => derived || isVipUnmanaged(config, service));
 }
 
 function buildService(service: VirtualServerConfig, context: DeriveContext): Entry {
@@ -203,6 +172,12 @@ interface ExpectedPage {
   readonly problem?: string;
 }
 
+/** What health pages usually say. Only these can be found from a digest. */
+const COMMON_PAGES = 'ok 1 0 200 up alive pong true yes good success healthy running online test hello'
+  .split(' ')
+  .flatMap((word) => [word, word.toUpperCase(), word.replace(/^./, (letter) => letter.toUpperCase())])
+  .flatMap((word) => [word, `${word}\n`, `${word}\r\n`]);
+
 /** Lists the pages that a service's health checks expect, and that neither the default page nor `pages` provides. */
 export function listExpectedPages(service: VirtualServerConfig, context: DeriveContext): readonly ExpectedPage[] {
   return service.realServers.flatMap(({ address, port: serverPort, checkers }) => {
@@ -220,15 +195,20 @@ export function listExpectedPages(service: VirtualServerConfig, context: DeriveC
           : undefined;
         // A match must not end with the body (findings/keepalived-regex-needs-following-byte.sh).
         const text = findMatchingText(regex ?? '')?.concat(regex ? '\n' : '');
-        const content = digest ? file && toUserFile(file) : text;
-        const isRight =
-          !digest || (file && createHash('md5').update(file.bytes).digest('hex') === digest.toLowerCase());
-        if (content !== undefined && isRight && /^\/[^\s"'\\$]*$/.test(path))
+        const hasDigest = (body: Buffer | string) =>
+          createHash('md5').update(body).digest('hex') === digest?.toLowerCase();
+        const known = file && hasDigest(file.bytes) ? toUserFile(file) : COMMON_PAGES.find(hasDigest);
+        const content = digest ? known : text;
+        if (content !== undefined && /^\/[^\s"'\\$]*$/.test(path))
           return {
             node: node?.name,
             page: { path, status: status ?? 200, content, host: host ?? defaultHost, ...(port > 0 && { port }) },
           };
-        const expectation = digest ? `the digest ${digest}` : `a match for "${regex}"`;
+        const expectation = [
+          digest && `the digest ${digest}`,
+          regex && `a match for "${regex}"`,
+          `status ${status}`,
+        ].find(Boolean);
         return {
           node: node?.name,
           problem: `its health check expects ${expectation} at ${path}; give its real servers \`pages: { ${path}: { file: FILE } }\``,
@@ -309,23 +289,6 @@ export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly
   });
 }
 
-/** Finds a health check that would take a service's real servers down in the lab, and explains why. */
-function findFailingHealthCheck(service: VirtualServerConfig): ImportBlocker | undefined {
-  const text = 'a web or mail check uses the port of a name server';
-  for (const realServer of service.realServers)
-    for (const check of realServer.checkers) {
-      if (check.importBlocker) return check.importBlocker;
-      const needsResponder = ['http', 'ssl', 'smtp'].includes(check.kind) && checksServicePort(check, realServer);
-      if (needsResponder && realServer.checkers.some((c) => c.kind === 'dns' && checksServicePort(c, realServer)))
-        return { location: check.statement.location, text };
-    }
-  return undefined;
-}
-
-function checksServicePort(check: CheckerConfig, realServer: RealServerConfig): boolean {
-  return check.port === undefined || check.port === realServer.port;
-}
-
 /** Returns whether a health check contacts the application. A TCP_CHECK of a UDP service does not, even on its port. */
 export function checksApplication(check: CheckerConfig, { protocol }: VirtualServerConfig, server: RealServerConfig) {
   if (check.kind === 'misc' || check.kind === 'ping' || !checksServicePort(check, server)) return false;
@@ -342,7 +305,9 @@ export function inferServiceApp({ protocol, port, realServers, ops, mode }: Virt
   );
   if (kinds.includes('ssl') && protocol === 'tcp') return 'https';
   if (kinds.includes('smtp') && protocol === 'tcp') return 'smtp';
-  if (kinds.includes('dns')) return 'dns';
+  // A script probably asks a name server, which then has the port for both protocols.
+  const isNameServer = realServers.every((r) => r.port === 53) && !kinds.some((kind) => ['http', 'udp'].includes(kind));
+  if (kinds.includes('dns') || (isNameServer && protocol !== 'sctp')) return 'dns';
   // One-packet scheduling keeps no entry with which the director could translate a reply.
   const losesReplies = ops && protocol === 'udp' && modes[mode].forwardingPath.replySender === 'director';
   const hasOneWayServers = realServers.length > 0 && realServers.every((r) => ONE_WAY_PORTS.includes(r.port));
@@ -376,6 +341,9 @@ function getLongest(checks: readonly CheckerConfig[], key: Extract<keyof Checker
   return Math.max(...checks.map((check) => check[key] ?? 0));
 }
 
+/** The shortest duration in a lab. keepalived also accepts 0. */
+const MIN_DURATION_MS = 10;
+
 /** Builds the fields that all kinds of health check have, without defaults. Of several checks, the slowest counts. */
 function buildCommonFields(checks: readonly CheckerConfig[], servers: readonly RealServerConfig[]): object {
   const [intervalMs, warmupMs] = [getLongest(checks, 'intervalMs'), getLongest(checks, 'warmupMs')];
@@ -383,7 +351,7 @@ function buildCommonFields(checks: readonly CheckerConfig[], servers: readonly R
   return {
     interval: formatLabDuration(intervalMs),
     retry: retry === 1 ? undefined : retry,
-    retry_delay: retryDelayMs === 1000 ? undefined : formatLabDuration(retryDelayMs),
+    retry_delay: retryDelayMs === 1000 ? undefined : formatLabDuration(Math.max(MIN_DURATION_MS, retryDelayMs)),
     warmup: warmupMs <= intervalMs ? undefined : formatLabDuration(warmupMs),
     inhibit: servers.every(({ inhibit }) => inhibit) || undefined,
   };

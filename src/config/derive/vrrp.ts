@@ -1,17 +1,16 @@
+import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
-import type { FileFinding } from '../../core/model/user-files.ts';
+import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
+import { isInNetwork } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
+import { formatConfigLocation } from '../../programs/common/notes.ts';
 import { formatLabDuration } from '../../programs/common/statements.ts';
 import type { TrackedItemConfig } from '../../programs/keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
-import {
-  findHighestPriorityMember,
-  getInstanceDevice,
-  listTakeoverPrograms,
-  type SharedVrrpInstance,
-} from '../import/cluster.ts';
-import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment } from './context.ts';
+import { findHighestPriorityMember, getInstanceDevice, type SharedVrrpInstance } from '../import/cluster.ts';
+import { findInstanceObstacle } from '../import/obstacles.ts';
+import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment, isGuessedLink } from './context.ts';
 
 /** RFC 3768 §5.2.2. */
 const DEFAULT_MULTICAST_GROUP = '224.0.0.18';
@@ -124,9 +123,24 @@ function describeDerivedBackup({ instance, members }: SharedVrrpInstance, { clus
   ];
 }
 
-/** An instance without VIPs only makes sense if a notify script moves an address, as in a cloud. */
-export function findInstanceObstacle({ instance, members }: SharedVrrpInstance): string | undefined {
-  const hasScript = members.some((member) => listTakeoverPrograms(member).length > 0);
-  if (instance.vips.length > 0 || (hasScript && members.length > 1)) return instance.importBlocker?.text;
-  return `it has no virtual addresses, and ${hasScript ? 'no other director shares its name or ID' : 'no script runs when a director becomes master'}`;
+/** Finds the VIPs that clients resolve on another link than the one on which keepalived announces them, because of a guess. */
+export function findLinkDoubts(lab: Lab, context: DeriveContext): readonly Doubt[] {
+  return context.cluster.sharedInstances.flatMap(({ instance, members: [member] }) =>
+    instance.vips.flatMap(({ address, dev = getInstanceDevice(instance), location }) => {
+      const segment = lab.segments.find(({ subnets }) => subnets.some((subnet) => isInNetwork(address.text, subnet)));
+      const own = findDeviceSegment(context, member?.director, dev);
+      const isElsewhere = dev === 'lo' || (own !== undefined && own !== segment?.name);
+      if (
+        !segment ||
+        !member ||
+        !isElsewhere ||
+        member.config.driver ||
+        !isGuessedLink(context.source, member.director, segment.name)
+      )
+        return [];
+      return {
+        text: `lvslab's guess that ${address.text} (${formatConfigLocation(location)}) is reached by another link than ${dev}`,
+      };
+    }),
+  );
 }

@@ -4,6 +4,7 @@ import type { ConfigStatement } from '../../programs/common/statements.ts';
 import { flattenTree } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
+  findFloatingGateway,
   includesAddress,
   isVipUnmanaged,
   listVips,
@@ -30,7 +31,9 @@ export function derivePeerConfigs(
 ): readonly string[] {
   const { tree, instances, services } = config;
   // A lab cannot fail over a VIP that is routed to the director by other means.
-  const isRouted = services.some((s) => !includesAddress(listVips(config), s.vip) && !isVipUnmanaged(config, s));
+  const isRouted = services.some(
+    (s) => !includesAddress(listVips(config), s.vip) && !isVipUnmanaged(config, s) && !findFloatingGateway(config, s),
+  );
   const unicastCount = Math.max(0, ...instances.map((instance) => listOtherPeers(instance).length));
   const addresses = new AddressPlan(config, machines);
   for (const [index, pairs] of counterparts.entries())

@@ -111,6 +111,15 @@ export interface EnvironmentValue {
 /** A request whose `files` are those that one kind of program reads itself. */
 type ProgramRequest = ImportRequest & InputAccess;
 
+/** Returns whether two keepalived files define the same thing, so that neither is a part of the other. */
+function arePeers(...texts: readonly [string, string]): boolean {
+  const [a, b] = texts.map(
+    (text): readonly string[] =>
+      text.match(/(?<=^[ \t]*)(global_defs|(vrrp_instance|virtual_server)( [\w.:-]+)+)/gm) ?? [],
+  );
+  return a?.some((title) => b?.includes(title)) ?? false;
+}
+
 /**
  * Sorts the given files by the program that reads them. A file that another one refers to is only an `input`, whatever it
  * contains, and so is one that no program recognizes.
@@ -126,10 +135,12 @@ function sortFiles(request: ImportRequest, notes: ImportNotes) {
     /^#! ?\//.test(text) && files.some((other) => other.file !== file && other.text.includes(`/${basename(file)}`));
   const detected = files.map((one) => ({ ...one, program: isCalledScript(one) ? undefined : detectProgram(one.text) }));
   const listPaths = (some: typeof detected) => some.map(({ file }) => resolve(file));
-  const fragments = listPaths(detected.filter(({ program }) => !program || program === keepalived));
   const included = detected
     .filter(({ program }) => program === keepalived)
-    .flatMap(({ file }) => {
+    .flatMap(({ file, text }) => {
+      const fragments = listPaths(
+        detected.filter((one) => !one.program || (one.program === keepalived && !arePeers(one.text, text))),
+      );
       const read = (host?: string) =>
         preprocessConfig(file, { allowOutside, inputs: fragments, host }, new ImportNotes());
       const base = read();

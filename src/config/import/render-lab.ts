@@ -8,13 +8,13 @@ import { addsAddressWithDpip } from '../../core/model/dpvs.ts';
 import { MODES } from '../../core/model/keywords.ts';
 import { listensOn } from '../../core/model/proxy.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
-import { type Address, formatSubnet, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, formatSubnet, getHostPrefix, subnetContains } from '../../core/net/cidr.ts';
 import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
-import { findServiceObstacle } from '../derive/services.ts';
 import { findLimitViolation } from '../source.ts';
 import { type Cluster, describeVirtualServer, findHighestPriorityMember, type ImportedDirector } from './cluster.ts';
+import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
 import type { RoutedTopology } from './routing.ts';
 import { withRouters } from './routing.ts';
@@ -103,10 +103,22 @@ function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: Impo
 function renderNodes(context: ImportContext): readonly string[] {
   const { clients, router, otherRouters, staticRoutes, routeGuesses, backendRouters, servers, directors } =
     context.topology;
-  const gateway = router[0] && { kind: 'switch', ...buildInterfaces(router), routes: toMapping(staticRoutes) };
+  const floating = context.topology.floatingRoutes.map(
+    ({ vip, via }): RouteEntry => [`${vip.text}/${getHostPrefix(vip.family)}`, via.text],
+  );
+  const floatingGuesses = floating.slice(0, 1).map(([to, via]) => `the router sends ${to} to the VRRP address ${via}`);
+  const gateway = router[0] && {
+    kind: 'switch',
+    ...buildInterfaces(router),
+    routes: toMapping([...staticRoutes, ...floating]),
+  };
   return [
     ...clients.flatMap((client, i) => renderClient(client, i > 0, context)),
-    ...renderEntry('gw', gateway, [...routeGuesses, ...describeGuessedAddresses(router, 'the router')]),
+    ...renderEntry('gw', gateway, [
+      ...routeGuesses,
+      ...floatingGuesses,
+      ...describeGuessedAddresses(router, 'the router'),
+    ]),
     ...otherRouters.flatMap((assignments, i) =>
       renderEntry(`gw${i + 2}`, { kind: 'switch', ...buildInterfaces(assignments) }, [
         `gw${i + 2} must learn the same routes as gw, but no client is behind it`,

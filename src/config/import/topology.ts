@@ -20,6 +20,7 @@ import { stripDeviceAlias, TUNNEL_DEVICE } from '../../programs/common/statement
 import {
   type AddressRange,
   DEFAULT_PREFIX,
+  findFloatingGateway,
   includesAddress,
   type VirtualServerConfig,
 } from '../../programs/keepalived/config-model.ts';
@@ -255,6 +256,8 @@ export class TopologyBuilder {
   readonly #vips: readonly Address[];
   /** They need no segment. `withRouters` adds the way to them. */
   readonly #routedVips: readonly Address[];
+  /** The VIPs that are routed to a VRRP address. */
+  readonly #floatingRoutes: readonly { readonly vip: Address; readonly via: Address }[];
   #planner = new SubnetPlanner([], 0);
   readonly #segments: InferredSegment[] = [];
   /** The subnets that only a single address suggests. */
@@ -265,7 +268,15 @@ export class TopologyBuilder {
 
   constructor(cluster: Cluster, services: readonly VirtualServerConfig[]) {
     this.#cluster = cluster;
-    this.#services = services;
+    this.#floatingRoutes = services.flatMap((service) => {
+      const [via] = cluster.directors.flatMap(({ config }) => findFloatingGateway(config, service) ?? []);
+      return via ? { vip: service.vip, via } : [];
+    });
+    // Clients reach such a service wherever its gateway is.
+    this.#services = services.map((service) => ({
+      ...service,
+      vip: this.#findFloatingRoute(service.vip)?.via ?? service.vip,
+    }));
     this.#servers = this.#services.flatMap(listServers);
     this.#routedVips = listRoutedVips(cluster.directors);
     this.#vips = [
@@ -335,7 +346,10 @@ export class TopologyBuilder {
     const backendRouters = [...this.#backendGateways].flatMap(([back, via]) => this.#buildBackendRouter(back, via));
     const { client, gateway } =
       (this.#services[0] ?? routed[0])
-        ? addClientSegment(this.#segments, this.#services, this.#planner, routed)
+        ? addClientSegment(this.#segments, this.#services, this.#planner, [
+            ...routed,
+            ...this.#floatingRoutes.map(({ vip }) => vip),
+          ])
         : { client: this.#placeOnLinkClients(), gateway: [] };
     nameSegments(this.#segments, this.#services.length === 0 ? this.#vips : this.#services.map((s) => s.vip));
     const places = [...backends, ...this.#vips, ...[...directorAddresses.values()].flat().map((a) => a.address)];
@@ -364,6 +378,7 @@ export class TopologyBuilder {
       servers,
       /** The host names of backends, by the address that the lab gives them. */
       hostnames: new Map(named.map(({ host, address }) => [address.text, host])),
+      floatingRoutes: this.#floatingRoutes,
       lips: this.#assignLips(directorAddresses),
       snat: inferSnatRules(
         this.#cluster,
@@ -486,6 +501,10 @@ export class TopologyBuilder {
     return [...new Set(servers.values())];
   }
 
+  #findFloatingRoute({ text }: Address) {
+    return this.#floatingRoutes.find(({ vip }) => vip.text === text);
+  }
+
   #isFloating(address: Address): boolean {
     return includesAddress(this.#cluster.vips, address);
   }
@@ -506,7 +525,7 @@ export class TopologyBuilder {
   #placeVips(): void {
     let segment: InferredSegment | undefined;
     for (const { vip } of this.#cluster.services) {
-      if (this.#findSegment(vip) || isLoopback(vip) || this.#routedVips[0]) continue;
+      if (this.#findSegment(vip) || isLoopback(vip) || this.#routedVips[0] || this.#findFloatingRoute(vip)) continue;
       segment ??= this.#addSegment(this.#cluster.directors);
       this.#guessSubnet(segment, vip, 'the VIP');
     }
@@ -600,7 +619,8 @@ export class TopologyBuilder {
   /** Returns a director's known addresses, and allocates any others that it needs. */
   #assignDirectorAddresses({ name, machine, knownAddresses, config, proxy }: ImportedDirector): AddressAssignment[] {
     const own = (machine?.addresses ?? []).filter(({ address }) => !this.#isFloating(address));
-    const known = [...own, ...knownAddresses, ...config.staticAddresses].map(({ address }) => address);
+    const onLinks = config.staticAddresses.filter(({ dev }) => dev !== 'lo' && dev !== TUNNEL_DEVICE);
+    const known = [...own, ...knownAddresses, ...onLinks].map(({ address }) => address);
     const translated = config.snat.map(({ to }) => to).filter((to) => !this.#isFloating(to));
     const isAttached = ({ devices }: InferredSegment) => devices.has(name);
     const assignments = this.#locate([...known, ...config.checkSources, ...translated], isAttached);

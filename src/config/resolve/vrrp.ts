@@ -73,6 +73,7 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
   validateAddressOwner(scope, raw, members);
   for (const member of members) validateAddressFamilies(scope, member, family, addresses);
   validateMulticastGroup(scope.at('group'), name, raw);
+  const routed = services.filter(({ vip }) => isRoutedTo(scope, vip, addresses));
   const isExcluded = ({ address }: HostAddress) => Number(getAddressFamily(address) !== family);
   return {
     name,
@@ -82,7 +83,10 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
     advertIntervalMs,
     members: sortByElectionOrder(scope, resolveIpvlan(scope.at('ipvlan'), name, raw, members), family),
     addresses: addresses.sort((a, b) => isExcluded(a) - isExcluded(b)),
-    services: serviceNames.filter((service) => !(service in scope.raw.blackBoxServices)),
+    services: [...new Set([...serviceNames, ...routed.map((s) => s.name)])].filter(
+      (service) => !(service in scope.raw.blackBoxServices),
+    ),
+    ...(routed[0] && { routedAddresses: [...new Set(routed.map(({ vip }) => vip))] }),
     unicast: raw.unicast ?? false,
     preempt: raw.preempt !== false,
     preemptDelayMs: typeof raw.preempt === 'string' ? durationToMs(raw.preempt) : 0,
@@ -97,6 +101,16 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
     ...(raw.promote && { promoteSecondaries: true }),
     ...(raw.vmac && { vmac: raw.vmac === true ? 'full' : raw.vmac }),
   };
+}
+
+/** Returns whether a VIP is on no segment, and a switch has a host route to it through one of these addresses. */
+function isRoutedTo(scope: Resolver, vip: string, gateways: readonly HostAddress[]): boolean {
+  const destinations = [vip, `${vip}/${getHostPrefix(getAddressFamily(vip))}`];
+  const routes = scope.nodes.flatMap(({ kind, routes }) => (kind === 'switch' ? routes : []));
+  const hasRoute = routes.some(
+    ({ to, via }) => destinations.includes(to) && gateways.some(({ address }) => address === via),
+  );
+  return hasRoute && !scope.findSubnet(requireAddress(vip));
 }
 
 /** Returns the address of an item of `addresses`, without its prefix length. */

@@ -133,9 +133,10 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   timeouts: timeoutsSchema.optional(),
   untested: listSchema(
     stringSchema(
-      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, hung PROGRAM or firewall',
+      'a service such as tcp 10.0.0.100:25, "tcp [fd00::100]:25" or fwm 7; or script NAME, backend NAME, instance NAME, include PATH, hung PROGRAM or firewall',
       'A service',
-      (v) => parseTableEntryKey(v) !== undefined || /^firewall$|^(script|instance|snat|backend|hung) \S/.test(v),
+      (v) =>
+        parseTableEntryKey(v) !== undefined || /^firewall$|^(script|instance|snat|backend|hung|include) \S/.test(v),
     ),
     'a list of virtual services: [tcp 10.0.0.100:25, fwm 7]',
     'service',

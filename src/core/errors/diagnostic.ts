@@ -18,6 +18,8 @@ export interface Diagnostic {
   readonly location?: SourceLocation;
   /** The source line at `location`. */
   readonly source?: string;
+  /** Set if the file is not at fault: lvslab cannot test it. */
+  readonly isUnsupported?: true;
   /** A related location, such as "first used here". */
   readonly related?: { readonly message: string; readonly line: number };
 }

@@ -300,7 +300,7 @@ export function isPointToPoint({ nodes }: Pick<Lab, 'nodes'>, segment: string, n
 
 /** Finds the VRRP instance that manages an address. */
 export function findVrrpInstanceByAddress({ vrrp }: Pick<Lab, 'vrrp'>, address: string): VrrpInstance | undefined {
-  return vrrp.find((v) => v.addresses.some((a) => a.address === address));
+  return vrrp.find((v) => v.addresses.some((a) => a.address === address) || v.routedAddresses?.includes(address));
 }
 
 /** Returns a member by node name. The resolver has already verified that it exists. */

@@ -24,6 +24,8 @@ export interface VrrpInstance {
   /** All virtual addresses. Those in the adverts' address family come first, starting with service VIPs. */
   readonly addresses: readonly HostAddress[];
   readonly services: readonly string[];
+  /** The VIPs on no segment that a router sends to one of `addresses`. Nobody resolves or announces them. */
+  readonly routedAddresses?: readonly string[];
   /** Whether adverts are sent only to the other members. */
   readonly unicast: boolean;
   /** A non-default multicast group for adverts. */

@@ -46,6 +46,8 @@ export class ImportNotes {
   readonly diagnostics = new DiagnosticCollector('import');
   /** Keywords that keepalived does not accept. */
   readonly rejectedKeywords: { reason: KeywordRejection; at: ConfigLocation; message: string }[] = [];
+  /** The files that an `include` names without a wildcard, and that are not there. */
+  readonly missingIncludes: { at: ConfigLocation; pattern: string; message: string }[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
   readonly #warnings = new Map<string, ImportWarning>();

@@ -121,8 +121,10 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
   if (lab.services.length === 0 && !node.keepalived && getNodeVrrpInstances(lab, node).length === 0) return {};
   // Among several directors, a routing protocol announces the VIP, or else one of the user's programs moves it.
   const staticVipCommands = lab.services
-    .filter((s) => getDirectors(lab).length === 1 || findRoutingDomain(lab, s.name))
-    .filter((s) => !findVrrpInstanceByAddress(lab, s.vip) && !hasAddress(node, s.vip))
+    .filter(
+      (s) => getDirectors(lab).length === 1 || findRoutingDomain(lab, s.name) || findVrrpInstanceByAddress(lab, s.vip),
+    )
+    .filter(({ vip }) => !lab.vrrp.some((v) => v.addresses.some((a) => a.address === vip)) && !hasAddress(node, vip))
     .map((s) => buildHostAddressCommand(s.vip, findSubnetLink(node, s.vip)?.name ?? 'lo'));
   // The bundled keepalived is known to accept a generated file.
   const needsCheck = !hasGeneratedConf(node) || resolveBuild(KEEPALIVED_BUILDS, lab, node);

@@ -1,6 +1,6 @@
 import type { DriverName, Mode } from '../../core/model/keywords.ts';
 import type { ConnectionLimit, DpvsServiceOptions, TunnelOptions } from '../../core/model/service.ts';
-import { type Address, subnetContains } from '../../core/net/cidr.ts';
+import { type Address, isLinkLocal, subnetContains } from '../../core/net/cidr.ts';
 import type { ConfigLocation } from '../common/notes.ts';
 import type { Block, ConfigStatement, ConfiguredAddress } from '../common/statements.ts';
 import type { readCheckers } from './read-checker.ts';
@@ -153,4 +153,24 @@ export function isVipUnmanaged(config: DirectorConfig, { vip, mark, quorum }: Vi
   const isAssigned = includesAddress([...listVips(config), ...config.staticAddresses], vip);
   if (isAssigned || mark !== undefined || quorum?.up !== undefined) return false;
   return listVips(config).some((floating) => isNextTo(floating, vip));
+}
+
+/**
+ * Returns the VRRP address to which routers presumably send a service's packets: its VIP is on `lo` or comes from
+ * `quorum_up`, and is on none of the links.
+ */
+export function findFloatingGateway(
+  config: DirectorConfig,
+  { vip, quorum, realServers }: VirtualServerConfig,
+): Address | undefined {
+  const own = config.instances.filter(({ vips }) => includesAddress(vips, vip));
+  const assigned = [...listVips(config), ...config.staticAddresses].filter(({ address }) => address.text === vip.text);
+  const floating = listVips({ instances: [...own, ...config.instances] }).filter(
+    ({ address, dev }) => dev !== 'lo' && address.family === vip.family && !isLinkLocal(address),
+  );
+  const isLocal = assigned[0] ? assigned.every(({ dev }) => dev === 'lo') : quorum?.up !== undefined;
+  const isOnLink =
+    floating.some((one) => isNextTo(one, vip)) ||
+    realServers.some(({ address }) => subnetContains({ address, prefix: DEFAULT_PREFIX[address.family] }, vip));
+  return isLocal && !isOnLink && !config.driver ? floating[0]?.address : undefined;
 }

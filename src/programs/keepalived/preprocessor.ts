@@ -1,7 +1,7 @@
 import { dirname, isAbsolute, join } from 'node:path';
 import { requireDefined } from '../../core/model/lookup.ts';
 import type { InputAccess } from '../common/files.ts';
-import { describeImportLimit, IMPORT_LIMITS } from '../common/files.ts';
+import { describeImportLimit, IMPORT_LIMITS, WILDCARD } from '../common/files.ts';
 import { type ConfigLocation, type ImportNotes, toDisplayPath } from '../common/notes.ts';
 import { KEEPALIVED_CONF } from './conf.ts';
 import { type ConfigFilePath, type ConfigFileSource, createDiskFileSource } from './file-source.ts';
@@ -266,7 +266,11 @@ class Preprocessor {
   #include(pattern: string, { location, originalPath, includeChain }: Position): void {
     const absolutePattern = isAbsolute(pattern) ? pattern : join(dirname(originalPath), pattern);
     const matches = this.#files.find(absolutePattern);
-    if (!matches[0]) this.#notes.warn(location, `include ${pattern}: ${this.#files.describeMissing(absolutePattern)}`);
+    if (!matches[0]) {
+      const message = this.#files.describeMissing(absolutePattern);
+      this.#notes.warn(location, `include ${pattern}: ${message}`);
+      if (!WILDCARD.test(pattern)) this.#notes.missingIncludes.push({ at: location, pattern, message });
+    }
     const chain = [...includeChain, location];
     for (const file of matches) {
       if (chain.some((ancestor) => ancestor.file === file.localPath)) {

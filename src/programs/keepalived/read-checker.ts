@@ -85,7 +85,8 @@ export function readCheckers(serverBlock: Block, service: CheckerSettings, addre
       ...timers,
       retry: timers.retry ?? DEFAULT_RETRIES[kind] ?? 1,
       retryDelayMs: timers.retryDelayMs ?? (kind === 'dns' ? timers.intervalMs : fixedRetryDelayMs),
-      port: readNumberArg(block, notes, 'connect_port'),
+      // An SMTP_CHECK of keepalived 1 has its target in a `host` block.
+      port: readNumberArg(flattenTree(block), notes, 'connect_port'),
       /** The command that is run, or the name that is looked up. */
       target: kind === 'misc' ? command : (readStringArg(block, 'name') ?? '.'),
       /** The URLs that HTTP_GET or SSL_GET requests in order. Empty for other checks. */
@@ -121,8 +122,8 @@ function readUrl(block: Block, host: string | undefined) {
 /** Returns the reason if no lab server can pass the check. */
 function explainUnpassable(keyword: string, block: Block, addresses: readonly string[]): string | undefined {
   if (keyword === 'FILE_CHECK') return 'FILE_CHECK: a lab file cannot describe the contents of the tracked file';
-  const connectIp = readStringArg(block, 'connect_ip');
-  if ((connectIp !== undefined && !addresses.includes(connectIp)) || findLastStatement(block, 'host'))
+  const targets = findStatements(flattenTree(block), 'connect_ip').map(({ tokens }) => tokens[1] ?? '');
+  if (targets.some((target) => !addresses.includes(target)))
     return "it connects to an address other than the real servers'";
   if (findLastStatement(block, 'require_reply', 'payload'))
     return "it expects a specific reply, which the lab's servers do not send";

@@ -32,6 +32,9 @@ export type Endpoint = Pick<VirtualServerConfig, 'vip' | 'port' | 'mark' | 'prot
 /** Like the kernel, keepalived defaults to UDP (validate_check_config in check_data.c). */
 const DEFAULT_PROTOCOL = 'udp';
 
+/** Where nothing names a port, any port of a marked address will do. */
+const DEFAULT_MARKED_PORT = 80;
+
 /** Returns the endpoints of a mark. Those of the service, `defaults`, apply where a rule matches all ports or protocols. */
 export function listMarkedEndpoints(
   marks: readonly FirewallMark[],
@@ -71,7 +74,7 @@ export function readEndpoints(statement: ConfigStatement, { tree, marks, notes }
   const entries = first === 'group' ? (group?.block ?? []) : [{ tokens: tokens.slice(1), location }];
   return entries.flatMap((entry) => {
     if (entry.tokens[0] !== 'fwmark') return parseEndpoints(entry, protocol ?? DEFAULT_PROTOCOL, notes);
-    const [mark, port] = [Number(entry.tokens[1]), findServerPort(block)];
+    const [mark, port] = [Number(entry.tokens[1]), findServerPort(block) ?? DEFAULT_MARKED_PORT];
     const endpoints = listMarkedEndpoints(marks, mark, { port, protocol });
     const allPorts = marks.find((m) => m.mark === mark && m.port === undefined);
     const warn = (text: string) => notes.warn(entry.location, `fwmark ${mark} ${text}`);

@@ -56,7 +56,8 @@ export function readHostSettings(tree: Block, vips: readonly ConfiguredAddress[]
 function readTimeouts(tokens: readonly string[] | undefined) {
   const readMs = (name: string, defaultSeconds: number) => {
     const seconds = Number(readOption(tokens ?? [], name));
-    return 1000 * (Number.isFinite(seconds) ? seconds : defaultSeconds);
+    // 0 keeps the kernel's value.
+    return 1000 * (seconds || defaultSeconds);
   };
   return tokens && { tcpMs: readMs('tcp', 900), finMs: readMs('tcpfin', 120), udpMs: readMs('udp', 300) };
 }

@@ -285,7 +285,7 @@ export function buildAnnouncementChecks(
   change: Action<TimeRange>,
   timeoutMs: number,
 ): readonly Check[] {
-  const addresses = vrrp.addresses.map((a) => a.address);
+  const addresses = vrrp.addresses.map((a) => a.address).filter((address) => !vrrp.routedAddresses?.includes(address));
   if (addresses.length === 0) return [];
   const evaluate = (recording: Recording): Evaluation => {
     const { startUs, value: window } = recording.result(change);

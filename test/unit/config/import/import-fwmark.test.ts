@@ -117,10 +117,8 @@ describe('a firewall mark for all ports of an address', () => {
       /^k\.conf:1 fwmark 7 covers all ports of 10\.0\.0\.100; the lab uses only port 443$/m,
     );
   });
-  it('is left untested if no port is specified', () =>
-    expect(importWarnings(CONF)).toMatch(
-      /^k\.conf:1 fwmark 7 was not imported: the firewall marks packets to all ports/m,
-    ));
+  it('is tested on port 80 if no port is specified', () =>
+    expect(importWarnings(CONF)).toMatch(/the lab uses only port 80/));
   it('is reported at its rule if the port range is too large', () =>
     expect(
       importWarnings(CONF, '-A PREROUTING -d 10.0.0.100/32 -p tcp --dport 10000:20000 -j MARK --set-mark 7\n'),

@@ -88,8 +88,8 @@ describe('importing a generated configuration', () => {
       const match = reimported.lab.services.find((s) => serviceIdentity(s) === serviceIdentity(service));
       if (match) expect(comparableService(match)).toEqual(comparableService(service));
       else
-        expect(reimported.warnings.join('\n')).toContain(
-          service.entry?.kind === 'mark' ? 'fwmark' : serviceIdentity(service),
+        expect([...reimported.warnings, ...reimported.guesses].join('\n')).toMatch(
+          service.entry?.kind === 'mark' ? /fwmark|a firewall rule marks/ : serviceIdentity(service),
         );
     }
     expect(comparableInstances(reimported.lab)).toMatchObject(comparableInstances(lab));

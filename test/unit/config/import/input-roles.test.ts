@@ -38,6 +38,14 @@ it('includes a given file from another folder, but not the file that has the wil
   expect(lab.services).toHaveLength(1);
 });
 
+it('does not take the other director for a file that a wildcard includes', () => {
+  const { roles } = importFixture({
+    'a.conf': `${renderInstance()}include conf.d/*.conf\n`,
+    'b.conf': renderInstance(),
+  });
+  expect(roles).toEqual(['a.conf: keepalived on lb1', 'b.conf: keepalived on lb2']);
+});
+
 it('prefers the script next to each director', () => {
   const conf = renderInstance('notify_master /etc/keepalived/up.sh');
   const { roles } = importFixture({

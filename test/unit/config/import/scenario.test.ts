@@ -70,8 +70,8 @@ describe('a real server fails', () => {
     (command) => {
       const imported = importFixture({ 'k.conf': withCheck(`MISC_CHECK {\nmisc_path "${command}"`) });
       expect(listImportedSteps(imported)).toContain('kill:rs1');
-      expect(readNodeFile(imported, 'lb1', '/opt/gone.sh')).toContain(
-        `!= '${command.replace(/\S+ /, '').replace('$1', '10.40.0.21')}' ] || { nc -z -w 1 10.40.0.21 80; }`,
+      expect(readNodeFile(imported, 'lb1', '/opt/gone.sh')).toMatch(
+        /10\.40\.0\.21\S*; then nc -z -w 1 10\.40\.0\.21 80;/,
       );
     },
   );
@@ -166,7 +166,7 @@ it('names the address of a director that is a real server on one of its segments
 
 it.each([
   [514, 'syslog'],
-  [53, 'http'],
+  [53, 'dns'],
 ])('gives a NAT service with one-packet scheduling on port %d the app %s', (port, app) => {
   const conf = renderVirtualServer('protocol UDP\nlb_kind NAT\nops').replaceAll(' 80 ', ` ${port} `);
   expect(importFixture({ 'k.conf': conf }).lab.services[0]?.app).toBe(app);

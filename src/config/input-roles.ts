@@ -2,17 +2,17 @@
 
 import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { Diagnostic } from '../../core/errors/diagnostic.ts';
-import { fail, ok, type Result } from '../../core/errors/result.ts';
-import { formatList } from '../../core/text/format.ts';
-import { groupBy } from '../../core/util/lists.ts';
-import { attempt } from '../../core/util/safe-read.ts';
-import { tryReadConfigText } from '../../programs/common/files.ts';
-import { toDisplayPath } from '../../programs/common/notes.ts';
-import { getProgramTitle } from '../../programs/index.ts';
-import { toEntries } from '../derive/context.ts';
-import type { LabFile } from '../read.ts';
-import { describeUnusedFile } from './formats.ts';
+import type { Diagnostic } from '../core/errors/diagnostic.ts';
+import { fail, ok, type Result } from '../core/errors/result.ts';
+import { formatList } from '../core/text/format.ts';
+import { groupBy } from '../core/util/lists.ts';
+import { attempt } from '../core/util/safe-read.ts';
+import { tryReadConfigText } from '../programs/common/files.ts';
+import { toDisplayPath } from '../programs/common/notes.ts';
+import { getProgramTitle } from '../programs/index.ts';
+import { toEntries } from './derive/context.ts';
+import { describeUnusedFile } from './import/formats.ts';
+import type { LabFile } from './read.ts';
 
 /** A use of a file on this machine. `role` is a program, or a path on the node. */
 interface FileUse {
