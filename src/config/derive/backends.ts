@@ -6,7 +6,7 @@ import { hasOwnServer } from '../../core/model/derived-services.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { BackendServer } from '../../core/model/proxy.ts';
 import { isSocket, listensOn } from '../../core/model/proxy.ts';
-import { findServerNode, getServerAddress } from '../../core/model/proxy-servers.ts';
+import { findServerNode, getServerAddress, listCounterparts } from '../../core/model/proxy-servers.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { groupBy } from '../../core/util/lists.ts';
@@ -24,7 +24,7 @@ export function isPortTaken(
   address: string | undefined,
   { proxies, nodes }: DeriveContext,
 ): boolean {
-  const { listeners = [] } = proxies.find((proxy) => proxy.node === node.name) ?? {};
+  const listeners = proxies.flatMap((proxy) => (proxy.node === node.name ? proxy.listeners : []));
   return (
     nodes.some((declared) => declared.name === node.name && hasOwnServer(declared, 'tcp', port)) ||
     listeners.some((l) => l.protocol === 'tcp' && l.port === port && (address === undefined || listensOn(l, address)))
@@ -32,11 +32,12 @@ export function isPortTaken(
 }
 
 /** Lists a proxy's servers with their nodes. The key is the same for a server and its counterpart on another director. */
-function listPlacedServers({ node: own, backends }: DerivedProxy, context: DeriveContext) {
-  return listServerUses(backends).flatMap((use) => {
+function listPlacedServers(proxy: DerivedProxy, context: DeriveContext) {
+  const counterparts = listCounterparts(context, context.proxies, proxy);
+  return listServerUses(proxy.backends).flatMap((use) => {
     const { server } = use;
-    const node = findServerNode(context, server, own);
-    const isLocal = context.proxies.some((proxy) => proxy.node === node?.name);
+    const node = findServerNode(context, server, proxy.node);
+    const isLocal = counterparts.some((other) => other.node === node?.name);
     const key = `${isLocal ? '' : node?.name} ${server.protocol} ${isSocket(server) ? server.host : server.port}`;
     return node ? { ...use, node, key, ...(isLocal && { address: getServerAddress(context, server) }) } : [];
   });
@@ -44,9 +45,16 @@ function listPlacedServers({ node: own, backends }: DerivedProxy, context: Deriv
 
 /** Lists the servers of every proxy, each with the first proxy's counterpart if there is one. */
 function listAllServers(context: DeriveContext) {
-  const lists = context.proxies.map((proxy) => listPlacedServers(proxy, context).map((use) => ({ ...use, proxy })));
-  const originals = groupBy(lists[0] ?? [], ({ key }) => key);
-  return lists.flat().map((use) => ({ ...use, originals: originals.get(use.key) ?? [] }));
+  return context.proxies.flatMap((proxy) => {
+    const [first = proxy] = listCounterparts(context, context.proxies, proxy);
+    const originals = groupBy(listPlacedServers(first, context), ({ key }) => key);
+    return listPlacedServers(proxy, context).map((use) => ({
+      ...use,
+      proxy,
+      first,
+      originals: originals.get(use.key) ?? [],
+    }));
+  });
 }
 
 /** Returns a function that gives the stand-ins that a node needs as a backend. */
@@ -64,9 +72,8 @@ export function planBackends(context: DeriveContext): (node: LabNode) => NodeExt
 
 /** Finds the ports to which only a backup connects. The lab does not supply them, unless the lab file does. */
 export function findUnsuppliedServers(context: DeriveContext): readonly FileFinding[] {
-  const [first] = context.proxies;
   return listAllServers(context).flatMap((use) => {
-    const { proxy, server, node, originals } = use;
+    const { proxy, first, server, node, originals } = use;
     const known = originals
       .flatMap((original) => [original.server, ...listServerPorts(original)])
       .map(({ port }) => port);
@@ -78,7 +85,7 @@ export function findUnsuppliedServers(context: DeriveContext): readonly FileFind
     return ports.map((port): FileFinding => {
       const endpoint = isSocket(server) ? server.host : formatEndpoint(server.host, port);
       const advice = `if that server exists, add \`serve: [${port}/${server.protocol}]\` to ${node.name} in the lab file`;
-      const actual = `${proxy.node} uses it and ${first?.node} does not, so the lab has no server there${isSocket(server) ? '' : `; ${advice}`}`;
+      const actual = `${proxy.node} uses it and ${first.node} does not, so the lab has no server there${isSocket(server) ? '' : `; ${advice}`}`;
       return { id: 'files.match', subject: `server ${endpoint}`, verdict: 'failed', actual };
     });
   });

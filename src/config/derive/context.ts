@@ -24,6 +24,16 @@ export function isMapping(value: unknown): value is Entry {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
+/** A port to which a virtual service or a proxy forwards. */
+export interface NextHop {
+  readonly node: string;
+  readonly address: string;
+  readonly port: number;
+  readonly protocol: string;
+  /** Whether the client's bytes arrive there unchanged. */
+  readonly isTransparent: boolean;
+}
+
 /** A service, VRRP instance or SNAT rule of the directors' files, as an entry of a lab file. */
 export interface DerivedEntry {
   readonly section: 'services' | 'vrrp' | 'snat';
@@ -36,6 +46,10 @@ export interface DerivedEntry {
   readonly obstacle?: string | undefined;
   /** The nodes to which a proxy sends the service's requests. */
   readonly backends?: readonly string[];
+  /** Where its connections go next. */
+  readonly hops?: readonly NextHop[];
+  /** The backends to which a proxy there passes them. */
+  readonly stageBackends?: readonly string[];
   /** Whether the lab's own web servers are behind this service of a proxy. */
   readonly reachesStandIns?: boolean;
   /** See `BlackBoxService.alternateServers`. */
@@ -66,6 +80,8 @@ export type Firewall = Ruleset & { readonly file: string };
 export interface DerivedProxy extends ProxyObservation {
   readonly config: ProxyFiles;
   readonly hints: UnobservedProxy;
+  /** Those of `hints.vips` at which clients reach it directly, rather than through a virtual service or another proxy. */
+  readonly publicVips: readonly string[];
 }
 
 /** What the entries, stand-ins and steps of a lab are derived from. */
@@ -77,7 +93,7 @@ export interface DeriveContext {
   readonly nodes: readonly LabNode[];
   /** The subjects that the lab file lists as `untested`. */
   readonly accepted: readonly string[];
-  /** The first is the one whose files say which servers exist. */
+  /** Those of the directors come first. */
   readonly proxies: readonly DerivedProxy[];
   /** The name of the proxy's processes, if it is not the usual one. */
   readonly proxyProcess: string | undefined;

@@ -78,6 +78,7 @@ import { deriveAnycastProbes, reviewRouting, withAssumedMasquerading, withRoutin
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
+import { addStageRoutes } from './stages.ts';
 import { deriveInstances, findLinkDoubts, findLoneInstances } from './vrrp.ts';
 
 /** How a lab may read the configuration files that it names. */
@@ -103,11 +104,11 @@ function derivesFromFiles(file: unknown): file is Entry {
     .filter((node) => node['kind'] === 'director');
   const isDescribed =
     file['vrrp'] ?? file['scenario'] ?? toEntries(file['services']).some(([, service]) => service['mode']);
-  const hasOtherFiles = directors.some((node) => ['haproxy', 'nginx', 'ipvsadm', 'backup_of'].some((key) => node[key]));
+  const keys = [...PROXY_PROGRAMS.map(({ name }) => name), 'ipvsadm', 'backup_of', 'firewall'];
+  const hasOtherFiles = toEntries(file['nodes']).some(([, node]) => keys.some((key) => node[key]));
   return (
     file['from_files'] === true ||
     hasOtherFiles ||
-    toEntries(file['nodes']).some(([, node]) => node['firewall']) ||
     (!isDescribed && directors.length > 0 && directors.every((node) => node['keepalived']))
   );
 }
@@ -148,18 +149,39 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
     const address = parseAddress(String(vip));
     return typeof mark === 'number' && address ? ({ mark, vip: address, port, protocol } as FirewallMark) : [];
   });
+  const locateKey = (name: string, key: string) =>
+    [(raw.nodes[name] as Entry)[key] ?? []]
+      .flat()
+      .map(String)
+      .flatMap((file) => {
+        const path = access.locate(file);
+        if (!path.ok) errors.push(source.createDiagnostic(['nodes', name, key], `the file "${file}" ${path.error}`));
+        return path.ok ? path.value : [];
+      });
+  // The first of a node's keys is the proxy that its trackers watch.
+  const readProxies = ({ name, environment = [] }: LabNode) =>
+    Object.keys(toEntries((source.value as Entry)['nodes']).find(([own]) => own === name)?.[1] ?? {}).flatMap((key) => {
+      const program = PROXY_PROGRAMS.find((one) => one.name === key);
+      return (
+        (program &&
+          readProxy(
+            program,
+            locateKey(name, key),
+            { allowOutside, inputs: selectInputs(inputs, key), environment },
+            notes,
+          )) ??
+        []
+      );
+    });
+  const proxies = new Map(nodes.map((node) => [node.name, readProxies(node)]));
+  const stages = nodes.flatMap(({ name, kind }) =>
+    (proxies.get(raw.nodes[name]?.backup_of ?? name) ?? [])
+      .slice(kind === 'director' ? 1 : 0)
+      .map((proxy) => ({ proxy, hosts: [name] })),
+  );
   const readOwn = ({ name, configId, environment = [] }: LabNode): DirectorSource => {
-    const locate = (key: string) =>
-      [(raw.nodes[name] as Entry)[key] ?? []]
-        .flat()
-        .map(String)
-        .flatMap((file) => {
-          const path = access.locate(file);
-          if (!path.ok) errors.push(source.createDiagnostic(['nodes', name, key], `the file "${file}" ${path.error}`));
-          return path.ok ? path.value : [];
-        });
+    const locate = (key: string) => locateKey(name, key);
     const [[keepalived], [rules]] = [locate('keepalived'), locate('ipvsadm')];
-    const program = PROXY_PROGRAMS.find((one) => (raw.nodes[name] as Entry)[one.name]);
     const conf = keepalived
       ? preprocessConfig(
           keepalived,
@@ -171,14 +193,7 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
     const config =
       (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
       (rules ? readIpvsadmRules(rules, text ?? '', marks, notes) : createEmptyConfig(''));
-    const proxy =
-      program &&
-      readProxy(
-        program,
-        locate(program.name),
-        { allowOutside, inputs: selectInputs(inputs, program.name), environment },
-        notes,
-      );
+    const proxy = proxies.get(name)?.[0];
     const [routing] = listRoutingKeys(raw.nodes[name]).flatMap(({ program }) =>
       locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),
     );
@@ -232,7 +247,7 @@ function readDirectors(source: LabSource, { raw, nodes }: Resolver, access: File
       });
   const firewalls = new Map(nodes.map(({ name }) => [name, readFirewall(name)]));
   const hasErrors = errors.length + notes.diagnostics.count > 0;
-  return { errors, inputs, firewalls, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes) };
+  return { errors, inputs, firewalls, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes, stages) };
 }
 
 /** Returns a node for each server that the files name and the lab file does not, if it is on a segment of the lab. */
@@ -340,7 +355,10 @@ export function deriveLab(
     balanced.some(({ obstacle }) => !obstacle) ||
     getDirectors(context).some(({ programs }) => programs);
   const probes = servesTraffic ? [] : [...deriveProbeServices(context), ...deriveAnycastProbes(context)];
-  const entries = [...balanced, ...deriveProxyServices(context), ...probes, ...deriveInstances(context)];
+  const entries = addStageRoutes(
+    [...balanced, ...deriveProxyServices(context), ...probes, ...deriveInstances(context)],
+    context,
+  );
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
   // The lab file's own reader would refuse a keepalived.conf or dpvs.conf outside its folder.
   const readAny: ReferencedFileReader = (name, mayBeExternal) => {
@@ -416,7 +434,12 @@ function supplyNode(
   buildBackend: ReturnType<typeof planBackends>,
   context: DeriveContext,
 ) {
-  const server = withServerPorts(withResponder(node, probePorts, context), services, context);
+  const withProxies = (base: LabNode) =>
+    context.proxies
+      .filter((proxy) => proxy.node === node.name)
+      .reduce((own, proxy) => withProxy(own, proxy, context), base);
+  const base = withResponder(node, probePorts, context);
+  const server = withServerPorts(node.kind === 'director' ? base : withProxies(base), services, context);
   const backend = extendNode(server, buildBackend(server));
   const director = context.cluster.directors.find(({ name }) => name === node.name);
   if (!director) return backend;
@@ -425,10 +448,9 @@ function supplyNode(
   const plan = planScripts(director, node, own);
   context.plans.set(node.name, plan);
   const serve = probePorts.map((port) => ({ port, protocol: 'tcp' }) as const);
-  const proxy = context.proxies.find((one) => one.node === node.name);
   const routed = withAssumedMasquerading(withRoutingFiles(backend, director, context), context);
   const balancer = withBalancerFiles(extendNode(routed, { ...plan.extension, serve }), director, own);
-  return withNamedInputs(proxy ? withProxy(balancer, proxy, context) : balancer, director, context);
+  return withNamedInputs(withProxies(balancer), director, context);
 }
 
 function getEntryKey({ section, name }: DerivedEntry): string {
@@ -523,10 +545,12 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
   );
   const findings = [
-    ...[...mismatches, ...findUnsuppliedServers(context), ...findUnreachedBackends(context)].map((finding) => ({
-      ...finding,
-      actual: notes.redact(finding.actual),
-    })),
+    ...[...mismatches, ...findUnsuppliedServers(context), ...findUnreachedBackends(entries, context)].map(
+      (finding) => ({
+        ...finding,
+        actual: notes.redact(finding.actual),
+      }),
+    ),
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findUnloadableRules(context),

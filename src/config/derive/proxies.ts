@@ -14,15 +14,23 @@ import {
   hasAddress,
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
-import type { Listener, ObservedBackend, ProxyObservation, Route, UserProxy } from '../../core/model/proxy.ts';
-import {
-  findListenerHints,
-  isWildcard,
-  listensOn,
-  listUnreachedBackends,
-  MAX_REQUIRED_SERVERS,
+import type {
+  BackendServer,
+  Listener,
+  ObservedBackend,
+  ProxyObservation,
+  Route,
+  UserProxy,
 } from '../../core/model/proxy.ts';
-import { findServerNode, formatServerEndpoint, guessRoutes, isInnerServer } from '../../core/model/proxy-servers.ts';
+import { findListenerHints, isSocket, isWildcard, listensOn, MAX_REQUIRED_SERVERS } from '../../core/model/proxy.ts';
+import {
+  findServerNode,
+  formatServerEndpoint,
+  getServerAddress,
+  guessRoutes,
+  isInnerServer,
+  listCounterparts,
+} from '../../core/model/proxy-servers.ts';
 import type { FileFinding } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
@@ -35,9 +43,10 @@ import { toDisplayPath } from '../../programs/common/notes.ts';
 import { listBoundAddresses } from '../import/anycast.ts';
 import { withNames } from '../import/cluster.ts';
 import { hasUserServer } from './backends.ts';
-import type { DerivedProxy } from './context.ts';
+import type { DerivedProxy, NextHop } from './context.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
 import { listAnycastVips } from './routing.ts';
+import { findStage, listReachedBackends, listRealServerHops } from './stages.ts';
 
 /** Lists the addresses at which clients may reach a proxy: those of VRRP and the routed ones, or else the directors' own. */
 function listProxyAddresses({
@@ -66,21 +75,46 @@ function listProxyAddresses({
   return [...new Set(texts)].flatMap((text) => (isReachable(text) && parseAddress(text)) || []);
 }
 
+function toHop(
+  lab: Pick<DeriveContext, 'nodes'>,
+  server: BackendServer,
+  proxyNode: string,
+  isTransparent = false,
+): NextHop | [] {
+  const node = findServerNode(lab, server, proxyNode)?.name;
+  const { port, protocol } = server;
+  return node && !isSocket(server)
+    ? { node, address: getServerAddress(lab, server), port, protocol, isTransparent }
+    : [];
+}
+
 /** Lists the proxies of a lab, each with its observation if there is one. */
 export function listProxies(
   context: Pick<DeriveContext, 'cluster' | 'nodes' | 'source'>,
   observations: readonly ProxyObservation[] = [],
 ): readonly DerivedProxy[] {
-  const vips = listProxyAddresses(context).map(({ text }) => text);
-  const directors = context.cluster.directors.flatMap(({ name, proxy }) =>
-    proxy ? { node: name, config: proxy } : [],
-  );
-  const lab = {
-    nodes: context.nodes,
-    proxies: directors.map(({ node, config }) => ({ node, program: config.program })),
-  };
-  return directors.map(({ node, config }) => {
+  const clientVips = listProxyAddresses(context).map(({ text }) => text);
+  const { cluster, nodes } = context;
+  const placed = [
+    ...cluster.directors.flatMap(({ name, proxy }) => (proxy ? { node: name, config: proxy } : [])),
+    ...cluster.stages.flatMap(({ proxy, hosts }) => hosts.map((node) => ({ node, config: proxy }))),
+  ].map((proxy) => ({ ...proxy, program: proxy.config.program }));
+  const lab = { nodes, proxies: placed };
+  const hops = cluster.services.flatMap((service) => listRealServerHops(context, service));
+  return placed.map((proxy) => {
+    const { node, program, config } = proxy;
     const { listeners, internalPorts, backends, requests } = config;
+    const counterparts = listCounterparts(lab, placed, proxy);
+    const proxied = placed
+      .filter((other) => !counterparts.includes(other))
+      .flatMap((other) =>
+        other.config.backends.flatMap(({ servers }) => servers.flatMap((server) => toHop(lab, server, other.node))),
+      );
+    const entrances = [...hops, ...proxied].filter(
+      (hop) => hop.node === node && listeners.some(({ port }) => port === hop.port),
+    );
+    const publicVips = getNode(lab, node).kind === 'director' ? clientVips : [];
+    const vips = [...new Set([...publicVips, ...entrances.map(({ address }) => address)])];
     const sources = [...config.files].flatMap(([path, file]) =>
       typeof file === 'string' ? [] : [[path, toDisplayPath(file.path)]],
     );
@@ -91,26 +125,42 @@ export function listProxies(
     );
     const guess = () => ({
       node,
+      program,
       files: {},
       names: [],
       listeners: sockets.map((listener) => ({ ...listener, routes: guessRoutes(lab, hints, listener) })),
       backends: backends.map((backend) => ({
         ...backend,
-        servers: backend.servers.map((server) => ({ ...server, isInner: isInnerServer(lab, server, sockets, vips) })),
+        servers: backend.servers.map((server) => ({
+          ...server,
+          isInner: isInnerServer(lab, { node, program, hints }, server, sockets),
+        })),
       })),
     });
-    return { ...(observations.find((observation) => observation.node === node) ?? guess()), config, hints };
+    return {
+      ...(observations.find((observation) => observation.node === node && observation.program === program) ?? guess()),
+      config,
+      hints,
+      publicVips,
+    };
   });
 }
 
 /** Returns what the model says about a proxy. It needs the hints only in order to observe it. */
-export function toUserProxy({ node, config, hints }: DerivedProxy, isObserved: boolean): UserProxy {
-  return { node, program: config.program, ...(!isObserved && { hints }) };
+export function toUserProxy({ node, program, hints }: DerivedProxy, isObserved: boolean): UserProxy {
+  return { node, program, ...(!isObserved && { hints }) };
 }
 
 /** Finds the backends to which no service of the lab leads. */
-export function findUnreachedBackends({ proxies, accepted }: DeriveContext): readonly FileFinding[] {
-  return proxies.flatMap(listUnreachedBackends).flatMap(({ name, obstacle, servers }): FileFinding | [] => {
+export function findUnreachedBackends(
+  entries: readonly DerivedEntry[],
+  { proxies, accepted }: DeriveContext,
+): readonly FileFinding[] {
+  const unreached = proxies.flatMap((proxy) => {
+    const reached = listReachedBackends(proxy, entries);
+    return proxy.backends.filter(({ name }) => !reached.includes(name));
+  });
+  return unreached.flatMap(({ name, obstacle, servers }): FileFinding | [] => {
     const subject = `backend ${name}`;
     const reason =
       obstacle ??
@@ -151,7 +201,12 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
     }));
   const listNodes = (some: typeof servers) => [...new Set(some.flatMap(({ node }) => node?.name ?? []))];
   const backends = listNodes(servers);
-  const supplied = servers.filter((server) => server.node && hasUserServer(server.node, server));
+  const hops = servers.flatMap((server) => toHop(context, server, proxy.node, hint?.isTransparent));
+  const leadsToStage = (server: BackendServer) =>
+    [toHop(context, server, proxy.node)].flat().some((hop) => findStage(context, hop));
+  const supplied = servers.filter(
+    (server) => server.node && (hasUserServer(server.node, server) || leadsToStage(server)),
+  );
   const missing = servers.find(({ node }) => !node);
   const failing = own.find((backend) => backend.obstacle && supplied.length < servers.length);
   const obstacle = [
@@ -185,6 +240,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
           : undefined,
     },
     backends: isLocal ? [] : backends,
+    hops,
     preferred,
     isSticky,
     reachesStandIns,
@@ -199,7 +255,13 @@ function describeListener(
   proxy: DerivedProxy,
   context: DeriveContext,
 ): readonly RouteEntry[] {
-  const { address, port, routes } = listener;
+  const { address, port, protocol } = listener;
+  // A virtual service gets the packets before any socket does.
+  const isFree = (vip: string) =>
+    !context.cluster.services.some((s) => s.vip.text === vip && s.port === port && s.protocol === protocol);
+  const vips = proxy.publicVips.filter((one) => listensOn(listener, one));
+  const routes = listener.routes.filter((route) => vips.includes(route.vip) && isFree(route.vip));
+  if (listener.routes[0] && !routes[0]) return [];
   const hints = findListenerHints(proxy.hints, listener);
   const [hint] = hints;
   const isStatusPage = hints.some((one) => one.isStatusPage);
@@ -210,7 +272,7 @@ function describeListener(
   const hasBackends = hints.some(({ rules }) =>
     rules.some((rule) => proxy.backends.some(({ name }) => name === rule.backend)),
   );
-  const vip = proxy.hints.vips.find((one) => listensOn(listener, one));
+  const vip = vips.find(isFree);
   const describe = (at: string, obstacle: string | undefined) => {
     const route = {
       vip: at,
@@ -297,7 +359,7 @@ function assignPeers({ proxies, nodes }: DeriveContext) {
 
 /** Returns the commands with which the names in a proxy's files resolve, other than those of the lab's nodes. */
 function listHostCommands(proxy: DerivedProxy, context: DeriveContext): readonly string[] {
-  const [first = proxy] = context.proxies;
+  const [first = proxy] = listCounterparts(context, context.proxies, proxy);
   const entries = [
     ...assignPeers(context).map(({ host, node }) => [host, getNodeAddresses(node)[0]]),
     ...proxy.hints.listeners.map(({ address }) => [address, proxy.hints.vips[0]]),
@@ -354,7 +416,7 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   const { config, listeners, hints } = proxy;
   const { program, check, logSocket, accounts } = config;
   // A process gets the name of the link through which it was started.
-  const link = proxyProcess && `/usr/local/sbin/${proxyProcess}`;
+  const link = proxyProcess && program === context.proxies[0]?.program && `/usr/local/sbin/${proxyProcess}`;
   const peer = assignPeers(context).find((one) => one.node.name === node.name && SAFE_NAME.test(one.name));
   if (config.peers[0] && !peer) notes.warn(undefined, `the peers of ${program}: ${node.name} has the address of none`);
   const command = [link ? config.command.replace(/^\S+/, link) : config.command, peer?.option ?? []].flat().join(' ');

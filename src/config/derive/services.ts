@@ -33,6 +33,7 @@ import { checksServicePort, findInstanceObstacle, findServiceObstacle } from '..
 import { getCoveringSubnet, inferSnatRules, isInRange } from '../import/snat.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment } from './context.ts';
+import { listRealServerHops } from './stages.ts';
 
 export function deriveVirtualServices(context: DeriveContext): readonly DerivedEntry[] {
   const { cluster } = context;
@@ -46,7 +47,15 @@ export function deriveVirtualServices(context: DeriveContext): readonly DerivedE
     const blocker = findServiceObstacle(service, cluster);
     const obstacle = blocker?.text ?? listExpectedPages(service, context).find(({ problem }) => problem)?.problem;
     const value = { vip: vip.text, port, protocol, ...(!obstacle && buildService(service, context)) };
-    return { section: 'services', name, subject, location: blocker?.location ?? location, obstacle, value };
+    return {
+      section: 'services',
+      name,
+      subject,
+      location: blocker?.location ?? location,
+      obstacle,
+      value,
+      hops: listRealServerHops(context, service),
+    };
   });
   const obstacle = 'no service of the lab file has this `mark`, so its packets are unknown';
   for (const mark of new Set(cluster.directors.flatMap(({ config }) => config.marks)))

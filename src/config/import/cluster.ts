@@ -47,6 +47,7 @@ export function buildCluster(
   sources: readonly DirectorSource[],
   machines: readonly MachineFacts[],
   notes: ImportNotes,
+  stages: readonly ProxyStage[],
 ) {
   const given = sources.filter(({ derived }) => !derived);
   for (const { config, proxy, routing } of given)
@@ -64,7 +65,7 @@ export function buildCluster(
     listOwnServers(config, configs).map((local) => ({ ...local, director: name })),
   );
   for (const shared of sharedInstances) reportMissingTakeoverScripts(shared, notes);
-  return { directors, sharedInstances, vips, services, ownServers, machines };
+  return { directors, sharedInstances, vips, services, ownServers, machines, stages };
 }
 
 /** Reads the files of a proxy. Returns undefined if one is unreadable, which `notes` then says. */
@@ -203,8 +204,8 @@ export function listServers({ realServers, sorry, mode }: VirtualServerConfig): 
 }
 
 /** Lists the servers of all backends of the directors' proxies, by address or host name. A socket has no host. */
-export function listBackendHosts({ directors }: Cluster): readonly string[] {
-  const backends = directors.flatMap(({ proxy }) => proxy?.backends ?? []);
+export function listBackendHosts({ directors, stages }: Cluster): readonly string[] {
+  const backends = [...directors, ...stages].flatMap(({ proxy }) => proxy?.backends ?? []);
   return [
     ...new Set(backends.flatMap(({ servers }) => servers.flatMap((server) => (isSocket(server) ? [] : server.host)))),
   ];
@@ -252,6 +253,13 @@ export function findLocalServers({ services, instances }: DirectorConfig) {
 }
 
 export type ProxyFiles = ProxyConfig & { readonly program: string };
+
+/** A proxy besides the first of each director. */
+export interface ProxyStage {
+  readonly proxy: ProxyFiles;
+  /** The nodes that run it, each by its name, address or host name. Empty for every director. */
+  readonly hosts: readonly string[];
+}
 
 /** The files of a director. */
 export interface DirectorSource {

@@ -8,12 +8,12 @@ import {
   parseDestination,
   subnetContains,
 } from '../../core/net/cidr.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
 import { readReferencedFile, resolveConfigFolder, tryReadConfigText } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
-import { detectProgram } from '../../programs/index.ts';
+import { detectProgram, getProxyProgram } from '../../programs/index.ts';
 import { containsIpvsadmRules, readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
 import {
   type DirectorConfig,
@@ -44,6 +44,8 @@ import {
 import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, parseFirewallMarks, readMachineFacts } from './facts.ts';
 import { describeForeignFormat, describeUnusedFile, detectProxyProgram } from './formats.ts';
+import type { ProxyGroup } from './stages.ts';
+import { placeProxies } from './stages.ts';
 import { guessSubnet } from './subnets.ts';
 
 /** 192.0.2.0 and 2001:db8::, which are reserved for documentation (RFC 5737, RFC 3849). */
@@ -179,7 +181,14 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const marks = request.facts === undefined && !firewalls[0] ? assumeFirewallMarks(own) : distinctMarks;
   const sources = readSources(own, marks, notes);
   reportSplitDirector(sources, notes);
-  const proxies = selectFiles('proxy');
+  const { stages, frontFiles } = placeProxies(
+    readProxyGroups(selectFiles('proxy')),
+    sources.map(({ config }) => config),
+  );
+  const proxies = {
+    ...selectFiles('proxy'),
+    files: selectFiles('proxy').files.filter((file) => frontFiles.includes(file)),
+  };
   const routing = readMainRoutingFiles(selectFiles('router'), notes);
   const directors = addProxies(
     listDirectors(
@@ -198,7 +207,7 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const [first, second] = given;
   const texts = first && !second ? derivePeerConfigs(first.config, machines) : [];
   const peers = first ? texts.map((text) => readPeer(first, text, { host: undefined, marks })) : [];
-  const cluster = buildCluster([...addFirewalls(given, firewalls, request), ...peers], machines, notes);
+  const cluster = buildCluster([...addFirewalls(given, firewalls, request), ...peers], machines, notes, stages);
   reportBrokenDirectRouting(cluster, notes);
   return notes.diagnostics.count > 0 ? undefined : cluster;
 }
@@ -252,6 +261,33 @@ function addDpvsConfs(sources: readonly DirectorSource[], paths: readonly string
     const near = selectNearFiles(paths, source, sources);
     const dpvsConf = near[near.length === sources.length ? i : 0] ?? (paths.length === 1 ? paths[0] : undefined);
     return dpvsConf ? { ...source, dpvsConf, config: { ...source.config, driver: CUSTOM_BUILD_DRIVER } } : source;
+  });
+}
+
+/** Reads each main file of a proxy with the further files that are closest to it. Their errors are reported later. */
+function readProxyGroups(request: ProgramRequest): readonly ProxyGroup[] {
+  const files = request.files.map((path) => describeProxyFile(path, request));
+  const getDistance = (from: string, to: string) =>
+    relative(dirname(from), dirname(to)).split(sep).filter(Boolean).length;
+  return [...groupBy(files, ({ program }) => program ?? '')].flatMap(([name, alike]) => {
+    const [first] = alike;
+    const mains = alike.filter(({ path, isMain }) =>
+      alike.some((one) => one.isMain) ? isMain : basename(path) === basename(first.path),
+    );
+    const findMain = ({ path }: typeof first) =>
+      mains.toSorted((a, b) => getDistance(a.path, path) - getDistance(b.path, path))[0];
+    return mains.flatMap((main) => {
+      const paths = [main, ...alike.filter((one) => !mains.includes(one) && findMain(one) === main)].map(
+        ({ path }) => path,
+      );
+      const proxy = readProxy(
+        getProxyProgram(name),
+        paths,
+        { ...request, environment: selectEnvironment(request, main.path) },
+        new ImportNotes(),
+      );
+      return proxy ? { paths, proxy } : [];
+    });
   });
 }
 

@@ -13,6 +13,7 @@ import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { findLimitViolation } from '../source.ts';
+import type { ProxyFiles } from './cluster.ts';
 import { type Cluster, describeVirtualServer, findHighestPriorityMember, type ImportedDirector } from './cluster.ts';
 import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
@@ -225,7 +226,10 @@ function renderDirector(director: ImportedDirector, context: ImportContext): rea
     keepalived: conf && refer(config.file),
     ipvsadm: !conf && (config.services[0] ?? config.snat[0]) ? refer(config.file) : undefined,
     ...(routing && { [routing.program.name]: refer(routing.file.path) }),
-    ...(proxy && { [proxy.program]: unwrapSingle(proxy.sources.map(refer)) }),
+    ...referToProxies(
+      [proxy ?? [], listStages([name, ...assignments.map(({ address }) => address.text)], context, true)].flat(),
+      context,
+    ),
   };
   const variables = environment.map((pair) => [pair.replace(/=.*/s, ''), pair.slice(pair.indexOf('=') + 1)] as const);
   const describeLip = (lip: string) => `${name} has no LIP of its own for these real servers; expecting ${lip}`;
@@ -261,6 +265,17 @@ function findMachine({ assignments }: InferredServer, { machines }: Cluster) {
   return machines.find(({ addresses }) => addresses.some(({ address }) => includesAddress(assignments, address)));
 }
 
+/** Lists the later proxies that run on the node with these names and addresses. */
+function listStages(names: readonly string[], { stages }: Cluster, isDirector = false): readonly ProxyFiles[] {
+  return stages.flatMap(({ proxy, hosts }) =>
+    (hosts[0] ? hosts.some((host) => names.includes(host)) : isDirector) ? proxy : [],
+  );
+}
+
+function referToProxies(proxies: readonly ProxyFiles[], { refer }: ImportContext): object {
+  return Object.fromEntries(proxies.map(({ program, sources }) => [program, unwrapSingle(sources.map(refer))]));
+}
+
 function renderServer(server: InferredServer, context: ImportContext): readonly string[] {
   const { routes, guesses } = inferReturnRoutes(server, context);
   const hostnames = server.assignments.flatMap(({ address }) => context.topology.hostnames.get(address.text) ?? []);
@@ -269,6 +284,10 @@ function renderServer(server: InferredServer, context: ImportContext): readonly 
     ...buildInterfaces(server.assignments),
     routes: toMapping(routes),
     hostnames: hostnames[0] && hostnames,
+    ...referToProxies(
+      listStages([...hostnames, ...server.assignments.map(({ address }) => address.text)], context),
+      context,
+    ),
     firewall: referToAll(findMachine(server, context)?.firewall ?? [], context),
   };
   return renderEntry(server.name, node, [...guesses, ...hostnames.map((host) => `${host} is next to the directors`)]);

@@ -360,6 +360,7 @@ export class TopologyBuilder {
     });
     const allBackends = [...backends, ...named.map(({ address }) => address)];
     const servers = this.#inferServers(allBackends, directorAddresses);
+    this.#connectStages(servers, named);
     const serverLinks = servers.flatMap((s) => s.assignments);
     const others = [...router, ...gateway, ...backendRouters.map((r) => r.front), ...client, ...serverLinks];
     const extraAddresses = this.#populateSwitchedSegments(new Set(others.map((p) => p.segment)));
@@ -503,6 +504,19 @@ export class TopologyBuilder {
 
   #findFloatingRoute({ text }: Address) {
     return this.#floatingRoutes.find(({ vip }) => vip.text === text);
+  }
+
+  /** Gives a server that runs a proxy an address next to each backend of that proxy. */
+  #connectStages(servers: readonly InferredServer[], named: readonly { host: string; address: Address }[]): void {
+    const resolve = (host: string) => named.find((one) => one.host === host)?.address ?? parseAddress(host) ?? [];
+    for (const { proxy, hosts } of this.#cluster.stages) {
+      const backends = proxy.backends.flatMap((backend) => backend.servers.flatMap(({ host }) => resolve(host)));
+      for (const { assignments } of servers.filter((s) =>
+        hosts.flatMap(resolve).some((a) => includesAddress(s.assignments, a)),
+      ))
+        for (const { segment, subnet } of backends.flatMap((address) => locateAddress(this.#segments, address)))
+          if (!assignments.some((own) => own.subnet === subnet)) assignments.push(...this.#allocate(segment, subnet));
+    }
   }
 
   #isFloating(address: Address): boolean {

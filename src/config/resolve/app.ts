@@ -127,7 +127,7 @@ export function resolveBlackBoxService(scope: Resolver, name: string, raw: RawEn
   else if (balancingKey)
     scope.rejectKey(`${missing} "mode": expected one of ${MODES.join(', ')}, because it has "${balancingKey}"`);
   else if (port === 0) scope.reject('port', 'only a service with a mode can match every port');
-  else if (twin) scope.reject('port', `service "${twin}" already uses ${raw.vip} port ${port}`);
+  else if (twin && !request) scope.reject('port', `service "${twin}" already uses ${raw.vip} port ${port}`);
   if (scope.lacks('client') && !balancingKey) scope.rejectKey(NO_CLIENT_MESSAGE);
   for (const [server, item] of scope.at('servers').listItems(servers)) item.resolveNodeName(server);
   scope.at('vip').validateAssignable(vip);

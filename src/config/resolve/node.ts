@@ -135,8 +135,6 @@ const DIRECTOR_KEYS = {
   lips: 'only a director has LIPs',
   keepalived: 'keepalived runs on directors',
   ipvsadm: 'ipvsadm runs on directors',
-  haproxy: 'haproxy runs on directors',
-  nginx: 'nginx runs on directors',
   backup_of: 'backup_of applies to directors',
   driver: 'only a director has a driver',
   workers: 'only a director has workers',
@@ -149,7 +147,7 @@ function validateKeys(scope: Resolver, name: string, raw: RawNode, driver: Drive
   for (const [key, reason] of Object.entries(DIRECTOR_KEYS))
     if (!driver && raw[key]) scope.rejectKey(key, `${reason}; "${name}" is a ${raw.kind}`);
   for (const key of ['ipvsadm', 'haproxy', 'nginx', 'backup_of'] as const)
-    if (driver && raw[key] && scope.raw.from_files === false)
+    if (raw[key] && scope.raw.from_files === false)
       scope.rejectKey(key, `${key} has no effect with from_files: false; remove one of the two`);
   if (raw.firewall && scope.raw.from_files === false)
     scope.rejectKey('firewall', 'firewall has no effect with from_files: false; load the rules in a setup script');

@@ -4,7 +4,7 @@ import { formatEndpoint, isLoopback, parseAddress } from '../net/cidr.ts';
 import type { Lab } from './lab.ts';
 import { findNodeByAddress, getNode, getNodeAddresses } from './lookup.ts';
 import type { LabNode } from './node.ts';
-import type { BackendServer, Listener, Route, UnobservedProxy } from './proxy.ts';
+import type { BackendServer, Listener, Route, UnobservedProxy, UserProxy } from './proxy.ts';
 import { findListenerHints, isSocket, listensOn } from './proxy.ts';
 
 /** Returns the node that has a server's address or name. `proxyNode` has the sockets, the loopback addresses and any other name. */
@@ -30,21 +30,30 @@ export function formatServerEndpoint(lab: Pick<Lab, 'nodes'>, server: BackendSer
   return isSocket(server) ? server.host : formatEndpoint(getServerAddress(lab, server), server.port);
 }
 
-/** Returns whether a server is one of these listeners, on any node that runs a proxy or on a VIP. */
+/** Lists a proxy and its counterparts: the same program on every director, or on every other node. */
+export function listCounterparts<P extends UserProxy>(
+  { nodes }: Pick<Lab, 'nodes'>,
+  proxies: readonly P[],
+  proxy: UserProxy,
+): readonly P[] {
+  const isOnDirector = ({ node }: UserProxy) => getNode({ nodes }, node).kind === 'director';
+  return proxies.filter((other) => other.program === proxy.program && isOnDirector(other) === isOnDirector(proxy));
+}
+
+/** Returns whether a server is one of a proxy's own listeners: on its node, on that of a counterpart or on a VIP. */
 export function isInnerServer(
   lab: Pick<Lab, 'nodes' | 'proxies'>,
+  proxy: Required<UserProxy>,
   server: BackendServer,
   listeners: readonly Listener[],
-  vips: readonly string[],
 ): boolean {
   const address = getServerAddress(lab, server);
+  const owner = findServerNode(lab, server, proxy.node)?.name;
   const isLocal =
-    lab.proxies?.some(({ node }) => findServerNode(lab, server, node)?.name === node) || vips.includes(address);
-  return listeners.some(
-    (l) =>
-      l.protocol === server.protocol &&
-      l.port === server.port &&
-      (isLocal ? listensOn(l, address) : l.address === address),
+    listCounterparts(lab, lab.proxies ?? [], proxy).some(({ node }) => node === owner) ||
+    proxy.hints.vips.includes(address);
+  return (
+    isLocal && listeners.some((l) => l.protocol === server.protocol && l.port === server.port && listensOn(l, address))
   );
 }
 

@@ -120,8 +120,7 @@ export interface Route {
 export type MissingFileKind = 'folder' | 'empty' | 'pem' | 'pem-list' | 'module';
 
 /** What running a proxy has shown. */
-export interface ProxyObservation {
-  readonly node: string;
+export interface ProxyObservation extends Omit<UserProxy, 'hints'> {
   /** What it needs and the user has not supplied. */
   readonly files: Readonly<Record<string, MissingFileKind>>;
   /** The names that it looks up, other than those of the lab's nodes. */

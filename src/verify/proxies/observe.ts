@@ -155,10 +155,12 @@ function toRehearsalLab(lab: Lab, { node: name, program }: Subject): Lab {
       'echo nameserver 127.0.0.1 > /etc/resolv.conf',
       ...(node.preparation ?? []),
     ],
-    programs: (node.programs ?? []).map((own) => {
-      if (own.name === program) return { name: program, command: traceCommand(own.command), ready: [] };
-      return own;
-    }),
+    programs: (node.programs ?? [])
+      .filter((own) => own.name === program || !lab.proxies?.some((other) => other.program === own.name))
+      .map((own) => {
+        if (own.name === program) return { name: program, command: traceCommand(own.command), ready: [] };
+        return own;
+      }),
   };
   const routes = [
     { to: 'default', via: LINK[4].proxy },
@@ -233,6 +235,7 @@ async function inspect(rehearsal: Rehearsal, otherSockets: readonly Listener[]):
   const backends = await verifyServers(rehearsal, declared);
   return {
     node,
+    program: rehearsal.program.name,
     listeners: await findRoutes(rehearsal, listeners, backends, (vip) => sources.get(vip) ?? []),
     backends,
     files,
@@ -268,7 +271,9 @@ async function listBackends(rehearsal: Rehearsal, sockets: readonly Listener[]):
     ...backend,
     servers: backend.servers.map((server) => ({
       ...server,
-      isInner: bound.includes(server.host) || isInnerServer(lab, server, sockets, hints.vips),
+      isInner:
+        bound.includes(server.host) ||
+        isInnerServer(lab, { node, program: rehearsal.program.name, hints }, server, sockets),
     })),
   }));
 }

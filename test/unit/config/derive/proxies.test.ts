@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { readLab } from '../../../../src/config/read.ts';
-import { getDirectors, getNode, getNodeAddresses } from '../../../../src/core/model/lookup.ts';
+import { getDirectors, getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
 import type { LabNode } from '../../../../src/core/model/node.ts';
 import type { ProxyObservation } from '../../../../src/core/model/proxy.ts';
 import { findFaultStep, importFixture, listImportedSteps, readNodeFile } from '../../../support/import-fixtures.ts';
-import { renderInstance, renderPair } from '../../../support/keepalived-configs.ts';
+import { renderInstance, renderPair, renderVirtualServer } from '../../../support/keepalived-configs.ts';
 import { renderHaproxy, renderNginx } from '../../../support/proxy-configs.ts';
 
 describe('a pair of proxies', () => {
@@ -119,6 +119,7 @@ describe('an observation', () => {
     const { folder } = importFixture({ 'haproxy.cfg': renderHaproxy('', '', ':80') });
     const observation = {
       node: 'lb1',
+      program: 'haproxy',
       files: {},
       names: [],
       listeners: [listener],
@@ -153,5 +154,33 @@ describe('an observation', () => {
     const lab = observe({ files: { '/etc/ssl/a.pem': 'pem' }, names: ['logs.example.org'] });
     for (const text of [getNode(lab, 'lb1').preparation, lab.caveats?.replaced])
       expect(text?.join()).toMatch(/^(?=.*\/etc\/ssl\/a\.pem)(?=.*logs\.example\.org)/s);
+  });
+});
+
+describe('a later stage', () => {
+  const SHOP = 'use_backend shop if { hdr(host) shop }\nbackend shop\n  server s 10.50.0.23:80\nfrontend idle';
+  const behindLvs = renderHaproxy('', '', ':80')
+    .replaceAll('10.40.', '10.50.')
+    .replace('default_backend app', `default_backend app\n  ${SHOP}`);
+
+  it('runs on the real servers that have its port, and each of its routes is requested through the VIP', () => {
+    const { lab, roles } = importFixture({ 'a.conf': renderVirtualServer(), 'haproxy.cfg': behindLvs });
+    expect(roles).toContain('haproxy.cfg: HAProxy on rs1 and rs2');
+    expect(listServices(lab)).toMatchObject([{ mode: 'dr', hasCustomServers: true }, { request: { host: 'shop' } }]);
+    expect(getNodeAddresses(getNode(lab, 'rs1'))).toEqual(['10.40.0.21', expect.stringMatching(/^10\.50\./)]);
+    expect(lab.findings).toEqual([]);
+  });
+
+  it.each([
+    ['10.40.0.21:8080', 'rs1 and rs2'],
+    ['127.0.0.1:8080', 'lb1'],
+  ])('behind the server %s of another proxy runs on %s', (server, nodes) => {
+    const site = renderNginx('listen 8080; server_name shop;').replaceAll('10.40.', '10.50.');
+    const { lab, roles } = importFixture({
+      'haproxy.cfg': renderHaproxy().replace('10.40.0.21:8080', server),
+      'nginx.conf': site,
+    });
+    expect(roles).toEqual(['haproxy.cfg: HAProxy on lb1', `nginx.conf: nginx on ${nodes}`]);
+    expect(lab.blackBoxServices?.[0]).toMatchObject({ port: 80, request: { host: 'shop' } });
   });
 });

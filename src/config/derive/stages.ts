@@ -1,0 +1,90 @@
+// The routes of a proxy that clients reach through a virtual service or another proxy.
+
+import { isDeepStrictEqual } from 'node:util';
+import { findNodeByAddress } from '../../core/model/lookup.ts';
+import type { Route } from '../../core/model/proxy.ts';
+import { listensOn } from '../../core/model/proxy.ts';
+import { modes } from '../../core/modes/index.ts';
+import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
+import type { DeriveContext, DerivedEntry, DerivedProxy, Entry, NextHop } from './context.ts';
+
+/** Returns the listener of a proxy that takes a port of a node, and its routes for connections to that address. */
+export function findStage({ proxies }: Pick<DeriveContext, 'proxies'>, { node, address, port, protocol }: NextHop) {
+  return proxies.flatMap((proxy) =>
+    proxy.listeners.flatMap((listener) =>
+      proxy.node === node && listener.port === port && listener.protocol === protocol && listensOn(listener, address)
+        ? { proxy, listener, routes: listener.routes.filter(({ vip }) => vip === address) }
+        : [],
+    ),
+  )[0];
+}
+
+/** Lists where the directors' tables send the connections of a virtual service. */
+export function listRealServerHops(
+  { nodes }: Pick<DeriveContext, 'nodes'>,
+  service: VirtualServerConfig,
+): readonly NextHop[] {
+  return service.realServers.flatMap(({ address, port, mode }) => {
+    const node = findNodeByAddress({ nodes }, address.text)?.name;
+    const target =
+      modes[mode].forwardingPath.target === 'vip'
+        ? { address: service.vip.text, port: service.port }
+        : { address: address.text, port };
+    return node ? { ...target, node, protocol: service.protocol, isTransparent: true } : [];
+  });
+}
+
+/** Gives each service that leads to another proxy the request of that proxy's first route, and adds a service for each other one. */
+export function addStageRoutes(entries: readonly DerivedEntry[], context: DeriveContext): readonly DerivedEntry[] {
+  const expanded = entries.map((entry) => {
+    const { hops = [], value } = entry;
+    const [hop] = hops;
+    const stage = hop && !entry.obstacle ? findStage(context, hop) : undefined;
+    const own = (value['request'] ?? {}) as Entry;
+    const fits = ({ request }: Route) =>
+      Object.entries(request).every(([key, text]) => isDeepStrictEqual(own[key] ?? text, text));
+    const routes = (stage?.routes ?? [])
+      .filter(fits)
+      .sort((a, b) => Object.keys(a.request).length - Object.keys(b.request).length);
+    const describe = ({ request, usesTls, sendsProxyHeader }: Route): Entry => ({
+      // A request tells the lab that the responses are not those of its own servers.
+      request: {
+        path: '/',
+        ...request,
+        ...own,
+        ...(hop?.isTransparent && sendsProxyHeader && !entry.backends && { proxy_protocol: true }),
+      },
+      ...(hop?.isTransparent && { app: usesTls ? 'https' : 'http' }),
+    });
+    const [first, ...others] = value['protocol'] === 'tcp' ? routes : [];
+    // Only a virtual service knows when its last real server is gone.
+    const isFragile = !entry.backends && !(hops[1] && value['health']);
+    const added = others.map((route, i): DerivedEntry => {
+      const { vip, port, protocol, app } = value;
+      return { ...entry, name: `${entry.name}-route${i + 2}`, value: { vip, port, protocol, app, ...describe(route) } };
+    });
+    if (stage?.proxy.backends[0])
+      context.notes.warn(undefined, `the failure of the servers behind ${stage.proxy.config.program}`);
+    const tested = routes.slice(0, isFragile ? 1 : undefined);
+    return {
+      entry: first ? { ...entry, value: { ...value, ...describe(first) } } : entry,
+      added: isFragile ? [] : added,
+      reached: tested.flatMap(({ backends }) => backends),
+    };
+  });
+  return [
+    ...expanded.map(({ entry, reached }) => ({ ...entry, stageBackends: reached })),
+    ...expanded.flatMap(({ added }) => added),
+  ];
+}
+
+/** Lists the backends of a proxy through which a request to a VIP passes. */
+export function listReachedBackends(proxy: DerivedProxy, entries: readonly DerivedEntry[]): readonly string[] {
+  const routes = proxy.listeners.flatMap((listener) => listener.routes);
+  const direct = routes.flatMap(({ vip, backends }) => (proxy.publicVips.includes(vip) ? backends : []));
+  const observed = routes.flatMap(({ backends }) => backends);
+  return [
+    ...direct,
+    ...entries.flatMap(({ stageBackends = [] }) => stageBackends.filter((name) => observed.includes(name))),
+  ];
+}
