@@ -1,4 +1,5 @@
 /** Imports configurations and tests them without edits. */
+
 import { expect } from 'vitest';
 import {
   renderDatabaseDirector,
@@ -11,7 +12,7 @@ import {
   renderVirtualServer,
   TRACK_SCRIPT,
 } from '../support/keepalived-configs.ts';
-import { type Files, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
+import { type Files, HAPROXY_CFG, importOwnFiles, writeOwnFiles } from '../support/own-files.ts';
 import type { Variant } from '../support/variant.ts';
 
 type Case = readonly [name: string, files: Files, stdout: RegExp];
@@ -45,7 +46,16 @@ const renderIpv6Pair = (mode: string) =>
       renderVirtualServer(`lb_kind ${mode}`, 'fd00:40::100', ['fd00:40::21', 'fd00:40::22']),
   );
 
+const renderAnycast = (policy = 'no bgp ebgp-requires-policy') =>
+  `router bgp 64512\n ${policy}\n neighbor 10.41.0.1 remote-as 64513\n network 192.0.2.53/32\n`;
+const MAIN_HAPROXY_CFG = `global\n  maxconn 100\n${HAPROXY_CFG}`;
+
 const WORKING: readonly Case[] = [
+  [
+    'anycast',
+    { 'a.conf': renderAnycast(), 'b.conf': renderAnycast() },
+    /pass bgp\.spread[\s\S]*pass failover\.nexthops/,
+  ],
   ['namespace', renderPair((p) => `net_namespace front\n${renderInstance(p)}`), /the network namespace front, by/],
   ['namespace-lvs', { 'a.conf': `net_namespace front\n${renderVirtualServer()}` }, /pass health\.result/],
   ['ipv6-nat', renderIpv6Pair('NAT'), /pass health\.check.*\n.*\n.*lb1 \(fd00:40::100\)/],
@@ -181,6 +191,16 @@ const WORKING: readonly Case[] = [
 ];
 
 const BROKEN: readonly Case[] = [
+  [
+    'anycast-policy',
+    { 'a.conf': renderAnycast(), 'b.conf': renderAnycast('') },
+    /FAIL bgp\.nexthops[\s\S]*On lb2, FRR announces no route/,
+  ],
+  [
+    'ecmp-second-proxy',
+    { 'a.cfg': MAIN_HAPROXY_CFG, 'b.cfg': MAIN_HAPROXY_CFG.replace('  server', '  http-request deny\n  server') },
+    /FAIL service\.responds/,
+  ],
   ['ids', { 'a.conf': renderInstance(150), 'b.conf': renderInstance(100, 'virtual_router_id 41') }, /FAIL vrrp\.id/],
   [
     'weight',

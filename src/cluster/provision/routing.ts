@@ -2,8 +2,16 @@
 
 import { posix } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAnyService, getLinks, getNodeAddresses, getRoutingDomains } from '../../core/model/lookup.ts';
+import {
+  findSubnetLink,
+  getAnyService,
+  getLinks,
+  getNode,
+  getNodeAddresses,
+  getRoutingDomains,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
+import { isStatic } from '../../core/model/routing-protocols.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import {
@@ -16,7 +24,7 @@ import {
 import { compileGlob } from '../../programs/common/files.ts';
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { runsFrr } from '../../programs/frr/domain.ts';
+import { getDomainVips, runsFrr } from '../../programs/frr/domain.ts';
 import { buildFrrConfig } from '../../programs/frr/frr-conf.ts';
 import { getRoutingProgram } from '../../programs/index.ts';
 
@@ -50,9 +58,27 @@ export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
   });
   return mergeNodeConfigs([
     routing ? getRoutingProgram(routing.program).configure(lab, node, routing.file) : generated,
-    { ip: [...loopbacks, ...(source === 'addresses' ? listAnycastCommands(lab, node) : [])] },
+    {
+      ip: [
+        ...loopbacks,
+        ...listBlackholeCommands(lab, node),
+        ...(source === 'addresses' ? listAnycastCommands(lab, node) : []),
+      ],
+    },
     { files: isRouter ? { '/etc/sysctl-optional.conf': [4, 6].map(renderEcmpSysctls).join('') } : {} },
   ]);
+}
+
+/** zebra reads the first byte of a kernel route's metric as its distance, so it prefers any other route to this one. */
+const LAST_RESORT_METRIC = 255 * 2 ** 24;
+
+/** Keeps a router from reaching a VIP on one of its own subnets by ARP, if the directors' own files do not announce it. */
+function listBlackholeCommands(lab: Lab, node: LabNode): readonly string[] {
+  return getRoutingDomains(lab)
+    .filter((domain) => !isStatic(domain) && domain.routers.includes(node.name) && !node.routing)
+    .filter(({ members }) => members.some((name) => getNode(lab, name).routing))
+    .flatMap((domain) => getDomainVips(lab, domain).filter((vip) => findSubnetLink(node, vip)))
+    .map((vip) => `route replace blackhole ${vip} metric ${LAST_RESORT_METRIC}`);
 }
 
 /** Puts a director's routed VIPs where its daemon looks for them, unless that is left to a script or to the daemon. */

@@ -1,5 +1,6 @@
 import { posix } from 'node:path';
 import type { Lab } from '../../core/model/lab.ts';
+import { getLinks } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { isBgp, isStatic, type VipAnnouncement } from '../../core/model/routing-protocols.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -120,8 +121,15 @@ export function buildFrrConfig(lab: Lab, node: LabNode, source: AnnouncementSour
     file,
     command: ['vtysh', '-C', '-f', file],
   }));
+  // bgpd resets an unnumbered session whose interface has no link-local address (bgp_zebra_nexthop_set).
+  const unnumbered = getLinks(node).flatMap(({ name }) =>
+    own?.neighbours.some((n) => n.address === name) ? name : [],
+  );
   return {
     checks: [...getCustomFrrChecks(['mgmtd', ...daemons], version), ...checks],
+    sysctls: Object.fromEntries(
+      unnumbered.flatMap((name) => ['disable_ipv6', 'accept_dad'].map((key) => [`net/ipv6/conf/${name}/${key}`, '0'])),
+    ),
     // bgpd listens on port 179.
     capabilities: daemons.includes('bgpd') ? ['NET_BIND_SERVICE'] : [],
     files: { ...files, ...(integrated && { [START_SCRIPT_PATH]: START_SCRIPT }) },

@@ -74,12 +74,19 @@ function getSessions<D extends RoutingDomain>(lab: Lab, node: LabNode, domain: D
  * time expires, which takes several one-second intervals (RFC 5880 §6.8.3).
  */
 function renderBfdPeers(lab: Lab, node: LabNode, domain: RoutingDomain): readonly string[] {
-  if (!domain.bfd || !domain.members.includes(node.name)) return [];
-  return getSessions(lab, node, domain).flatMap(({ iface, localAddress, neighbour }) => [
-    ` peer ${neighbour} local-address ${localAddress} interface ${iface}`,
-    `  profile ${domain.name}`,
-    ' exit',
-  ]);
+  if (!domain.bfd) return [];
+  // A director with its own file may take the first session's end for a failure, and close its BGP session.
+  const matched = ((isBgp(domain) && domain.sessions) || [])
+    .filter(({ router }) => router === node.name)
+    .map(({ directorAddress, routerAddress, via, isMultihop }) =>
+      (via ?? isMultihop)
+        ? `${directorAddress} multihop local-address ${routerAddress}`
+        : `${directorAddress} local-address ${routerAddress} interface ${findSubnetLink(node, directorAddress)?.name}`,
+    );
+  const own = (domain.members.includes(node.name) ? getSessions(lab, node, domain) : []).map(
+    ({ iface, localAddress, neighbour }) => `${neighbour} local-address ${localAddress} interface ${iface}`,
+  );
+  return [...own, ...matched].flatMap((peer) => [` peer ${peer}`, `  profile ${domain.name}`, ' exit']);
 }
 
 function renderBfdProfile(name: string, { multiplier, intervalMs }: Bfd): readonly string[] {

@@ -70,6 +70,8 @@ export const USUAL_FIXES = {
   hook: 'Add the script to keepalived.conf.',
   'backup-only': 'Run lvs_sync_daemon, and set net.ipv4.vs.backup_only to 1 on backups from a notify script.',
   routing: 'Use the same area, timers and BFD settings on both neighbours, and announce the VIP.',
+  announcement:
+    'Check the sessions with `lab inspect`, and that the export policy permits the VIP. FRR needs one for an external neighbour, unless it has `no bgp ebgp-requires-policy`.',
   timers: 'Shorten these timers, or raise the limit.',
   expectation: 'Change what the scenario step expects.',
   unknown: 'Start with the captures and logs that the failed check lists.',

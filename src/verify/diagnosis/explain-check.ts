@@ -1,9 +1,11 @@
 import { predictFailovers } from '../../cluster/faults/failovers.ts';
 import { findRoutingDomain, getAnyService, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
+import { listNextHops } from '../../core/model/routing-protocols.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
+import { getVipRoutes } from '../analysis/directors.ts';
 import { toHops } from '../analysis/hops.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
 import { getOutageBudget } from '../prediction/damage.ts';
@@ -229,7 +231,15 @@ function explainHealthChecks(incident: Incident): readonly Suspect[] {
 
 function explainMissingNextHop(incident: Incident, mentionedNodes: readonly string[]): readonly Suspect[] {
   const absent = incident.directors.filter((node) => !mentionedNodes.includes(node));
-  return incident.findSuspects(absent, 'program', 'link', 'routing');
+  const suspects = incident.findSuspects(absent, 'program', 'link', 'routing');
+  // A router with its own file may reject a route that it has learned.
+  const hasOwnRouter = incident.lab.nodes.some(({ kind, routing }) => kind === 'switch' && routing);
+  const domain = getRoutingDomains(incident.lab).find(({ name }) => name === incident.failure.subject);
+  if (suspects[0] || hasOwnRouter || !domain) return suspects;
+  const routes = getVipRoutes(incident.recording, domain);
+  return incident.findSilentDaemons(
+    listNextHops(domain).filter((name) => routes.some((r) => !r.directors.includes(name))),
+  );
 }
 
 function explainSpread(incident: Incident): readonly Suspect[] {

@@ -16,6 +16,8 @@ import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
+import { getDomainVips } from '../../programs/frr/domain.ts';
+import { getRoutingProgram } from '../../programs/index.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Cause, Suspect } from './causes.ts';
 import {
@@ -136,6 +138,16 @@ export class Incident {
     return causes.flatMap((cause) => this.suspects.filter((s) => s.cause === cause && nodes.includes(s.node)));
   }
 
+  /** Returns a suspect for each of these directors whose own routing file has not made it a next hop. */
+  findSilentDaemons(directors: readonly string[]): readonly Suspect[] {
+    return directors.flatMap((node): Suspect | [] => {
+      const { routing } = getNode(this.lab, node);
+      if (!routing) return [];
+      const { name, title = name } = getRoutingProgram(routing.program);
+      return { cause: 'announcement', node, text: `${title} announces no route to the VIP that the routers use` };
+    });
+  }
+
   /** Returns a suspect for each node that has no usable route to an address, or whose route `isWrong`. */
   findBadRoutes(nodes: readonly string[], address: string, isWrong?: (route: string) => boolean): readonly Suspect[] {
     return nodes.flatMap((node): Suspect[] => {
@@ -143,6 +155,11 @@ export class Incident {
       if (!snapshot || !getNetworkStack(this.lab, getNode(this.lab, node)).addresses) return [];
       const [route] = findMatchingRoutes(snapshot, address);
       const suspect = { cause: 'route', node, destination: address } as const;
+      const domain = getRoutingDomains(this.lab).find(
+        (d) => d.routers.includes(node) && getDomainVips(this.lab, d).includes(address),
+      );
+      const silent = /^(blackhole |$)/.test(route ?? '') ? this.findSilentDaemons(domain?.members ?? []) : [];
+      if (silent[0]) return [...silent];
       if (route === undefined) return [{ ...suspect, text: `there is no route to ${address}` }];
       // A network prefix on lo makes all of its addresses local.
       const isBad = /^(blackhole|unreachable|prohibit|local \S+\/)/.test(route) || isWrong?.(route);
