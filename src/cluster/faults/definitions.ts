@@ -16,7 +16,7 @@ import { parseAddress } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { getRoutingDaemon } from '../../programs/frr/domain.ts';
+import { getRoutingDaemon, runsFrr } from '../../programs/frr/domain.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import {
   type AdvertEffect,
@@ -90,7 +90,7 @@ function getProgramRoutingEffect(lab: Lab, fault: Fault, domain: RoutingDomain, 
   if (targetsEntireNode(fault)) return 'silent';
   const dataPlane = getTargetedDataPlane(lab, fault);
   if (dataPlane) return dataPlane.detection ? 'notified' : 'silent';
-  const daemon = domain.program ?? getRoutingDaemon(domain);
+  const daemon = runsFrr(lab, getNode(lab, fault.node)) ? getRoutingDaemon(domain) : domain.program;
   if (fault.program !== daemon) return 'unchanged';
   // When bgpd exits, the kernel closes its connections.
   return isBgp(domain) && daemonEffect === 'silent' ? 'notified' : daemonEffect;

@@ -409,8 +409,6 @@ function deriveDomains(resolver: Resolver, services: Services, protocol: Routing
 function addAnnouncers<D extends BgpDomain | OspfDomain>(scope: Resolver, domain: D): D {
   const directors = getDirectors({ nodes: listDomainNodes(scope, domain) });
   const [program] = directors.flatMap(({ routing }) => (routing && getRoutingProgram(routing.program).process) ?? []);
-  for (const { name } of directors.filter(({ routing }) => program && !routing))
-    scope.root.rejectKey(['nodes', name], `another director runs ${program}, so "${name}" needs a routing file too`);
   const vips = listServices(scope.lab).flatMap(({ name, vip }) => (domain.services.includes(name) ? vip : []));
   const networks = listSpeakers(directors).flatMap(({ hints }) =>
     hints.prefixes.flatMap((p) => (p.isRange ? [] : p.network)),

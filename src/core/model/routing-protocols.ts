@@ -12,7 +12,7 @@ export interface DomainBase {
   readonly services: readonly string[];
   /** The standby directors, ranked from 1; the others have rank 0. Routers use the members of the lowest rank (ECMP). */
   readonly standbyRanks?: Readonly<Record<string, number>>;
-  /** The program that speaks the protocol on the directors, in place of FRR. */
+  /** The program that speaks the protocol in place of FRR, on the directors that have it. */
   readonly program?: string;
   /** The larger networks as part of which the directors may announce the VIPs. */
   readonly aggregates?: readonly string[];

@@ -24,10 +24,13 @@ export function ospfRetransmitIntervalMs(domain: OspfDomain): number {
 }
 
 /** Returns the domains for which a node runs FRR. */
-export function getNodeDomains(lab: Lab, { name }: LabNode): readonly RoutingDomain[] {
+export function getNodeDomains(lab: Lab, { name, programs = [] }: LabNode): readonly RoutingDomain[] {
   return getRoutingDomains(lab).filter((domain) => {
     if (isStatic(domain) && !domain.bfd) return false;
-    return domain.routers.includes(name) || (domain.members.includes(name) && !domain.program);
+    return (
+      domain.routers.includes(name) ||
+      (domain.members.includes(name) && !programs.some((own) => own.name === domain.program))
+    );
   });
 }
 
