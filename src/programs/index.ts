@@ -1,4 +1,5 @@
 import { getByName } from '../core/model/lookup.ts';
+import { bird } from './bird/index.ts';
 import { dpvs } from './dpvs/index.ts';
 import { frr } from './frr/index.ts';
 import { haproxy } from './haproxy/index.ts';
@@ -9,7 +10,7 @@ import { nginx } from './nginx/index.ts';
 import type { BuildName, Program, ProgramBuilds, ProxyProgram, RoutingProgram } from './program.ts';
 
 /** Every program whose files lvslab reads. */
-const PROGRAMS: readonly Program[] = [dpvs, keepalived, haproxy, nginx, ipvs, netfilter, frr];
+const PROGRAMS: readonly Program[] = [dpvs, keepalived, haproxy, nginx, ipvs, netfilter, frr, bird];
 
 /** Returns the program that a configuration is for, or undefined if none recognizes it. */
 export function detectProgram(text: string): Program | undefined {

@@ -52,6 +52,14 @@ const MAIN_HAPROXY_CFG = `global\n  maxconn 100\n${HAPROXY_CFG}`;
 
 const WORKING: readonly Case[] = [
   [
+    'bird',
+    {
+      'bird.conf':
+        'protocol device {}\nprotocol direct { ipv4; }\nprotocol bgp {\n local as 64512;\n neighbor 10.41.0.1 as 64513;\n ipv4 { import none; export where net = 192.0.2.53/32; };\n}\n',
+    },
+    /pass bgp\.nexthops 192\.0\.2\.53/,
+  ],
+  [
     'anycast',
     { 'a.conf': renderAnycast(), 'b.conf': renderAnycast() },
     /pass bgp\.spread[\s\S]*pass failover\.nexthops/,

@@ -1,0 +1,69 @@
+// Guesses what an export filter accepts, from the networks and attributes that it names. It evaluates nothing.
+
+import { isInNetwork, parseSubnet, toNetworkCidr } from '../../core/net/cidr.ts';
+import { type AnnouncedPrefix, toRouteCost } from '../common/routing-hints.ts';
+import type { Statement } from './parser.ts';
+
+/** The part of a filter up to an `accept` or a `reject`. */
+export interface FilterTerm {
+  readonly text: string;
+  /** Whether its networks are the ones to announce. */
+  readonly accepts: boolean;
+  readonly prefixes: readonly AnnouncedPrefix[];
+}
+
+/** Splits an `export` statement into terms, with the filters and functions that it uses. `export none` has none. */
+export function readExportTerms(statement: Statement | undefined, all: readonly Statement[]): readonly FilterTerm[] {
+  if (!statement || statement.words[1] === 'none') return [];
+  const unused = new Map(
+    all.flatMap((s) => (['filter', 'function'].includes(s.words[0] ?? '') ? [[s.words[1], s.block]] : [])),
+  );
+  const expandWord = (word: string) => {
+    const body = unused.get(word);
+    unused.delete(word);
+    return body ? body.map(expand).join(' ') : word;
+  };
+  const expand = ({ words, block }: Statement): string => [...words.map(expandWord), ...block.map(expand)].join(' ');
+  const code = `${expand(statement)}${statement.words[1] === 'filter' ? '' : ' accept'}`;
+  const parts = code.split(/\b(accept|reject)\b/);
+  return parts.flatMap((text, i) => {
+    if (i % 2 === 1 || !parts[i + 1]) return [];
+    return {
+      text,
+      accepts: (parts[i + 1] === 'accept') !== /\bnet !|\bif (\( )?!/.test(text),
+      prefixes: listPrefixes(text),
+    };
+  });
+}
+
+/** Lists the networks in a text. `net ~ NETWORK`, `NETWORK+` and `NETWORK{32,32}` match its host routes too. */
+export function listPrefixes(text: string): readonly AnnouncedPrefix[] {
+  return [...text.matchAll(/(~ )?(?<![\w:.])([\da-f:.]+\/\d+)(\+|\s*\{\s*\d+\s*,\s*(?:32|128)\s*\})?/gi)].flatMap(
+    ([, isMatch, network = '', lengths]) => {
+      const subnet = parseSubnet(network);
+      if (!subnet?.prefix) return [];
+      return { network: toNetworkCidr(subnet.address.text, subnet.prefix), isRange: !!(isMatch ?? lengths) };
+    },
+  );
+}
+
+/** Returns the cost that the first term for a VIP gives its route. Undefined if no term seems to accept it. */
+export function getExportCost(terms: readonly FilterTerm[], vip: string): number | undefined {
+  const index = terms.findIndex(
+    ({ accepts, prefixes }) => accepts && (!prefixes[0] || prefixes.some(({ network }) => isInNetwork(vip, network))),
+  );
+  if (index < 0) return undefined;
+  // What precedes a condition applies to the later terms too, and they may set attributes for what a guard lets through.
+  const isGuard = /\bnet !|\bif (\( )?!/.test(terms[index]?.text ?? '');
+  const text = terms
+    .slice(0, index + 1 + Number(isGuard))
+    .map((term, i) => (i < index ? term.text.replace(/\bif\b.*/s, '') : term.text))
+    .join(' ');
+  const read = (attribute: string, defaultValue: number) =>
+    Number(new RegExp(`\\b${attribute} = (\\d+)`).exec(text)?.[1] ?? defaultValue);
+  return toRouteCost({
+    localPreference: read('bgp_local_pref', 100),
+    prepends: text.match(/\bprepend\b/g)?.length ?? 0,
+    metric: read('(?:bgp_med|ospf_metric[12])', 0),
+  });
+}

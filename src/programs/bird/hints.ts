@@ -1,0 +1,223 @@
+// The defaults are those of the BIRD 2.17 User's Guide.
+
+import { getAddressFamily } from '../../core/model/lookup.ts';
+import { isInNetwork, parseAddress, parseSubnet } from '../../core/net/cidr.ts';
+import { compileGlob } from '../common/files.ts';
+import type {
+  BfdTimers,
+  BgpNeighbour,
+  IncludeReader,
+  LineRemark,
+  OspfSettings,
+  RoutingHints,
+} from '../common/routing-hints.ts';
+import { getExportCost, listPrefixes, readExportTerms } from './filters.ts';
+import { isEnabled, matchLast, parseBirdConf, readNumber, type Statement, select, unquote } from './parser.ts';
+
+/** A `protocol`, whose block begins with the statements of its templates. */
+interface Protocol extends Statement {
+  readonly kind: string;
+}
+
+export function readBirdHints(text: string, include: IncludeReader): RoutingHints {
+  const { statements, missing } = parseBirdConf(text, include);
+  const all = listProtocols(statements);
+  const enabled = all.filter(({ block }) => !isEnabled(block, 'disabled'));
+  const getBlocks = (kind: string) => enabled.flatMap((protocol) => (protocol.kind === kind ? protocol.block : []));
+  const bfd = getBlocks('bfd');
+  const sessions = enabled.flatMap((p) => (p.kind === 'bgp' ? { ...p, neighbour: readNeighbour(p, bfd) } : []));
+  const ospf = enabled.flatMap((protocol) => (protocol.kind === 'ospf' ? listOspfInterfaces(protocol, bfd) : []));
+  const readTerms = ({ block }: Statement, family: 4 | 6) =>
+    readExportTerms(
+      select(
+        select(block, `ipv${family}`).flatMap((channel) => channel.block),
+        'export',
+      ).at(-1),
+      statements,
+    );
+  const speakers = enabled.filter(({ kind }) => kind === 'bgp' || kind === 'ospf');
+  const terms = speakers.flatMap((protocol) => [...readTerms(protocol, 4), ...readTerms(protocol, 6)]);
+  const accepted = terms.flatMap(({ accepts, prefixes }) => (accepts ? prefixes : []));
+  const routes = select(getBlocks('static'), 'route');
+  const stubnets = select(
+    select(getBlocks('ospf'), 'area').flatMap(({ block }) => block),
+    'stubnet',
+  );
+  const own = [...routes, ...stubnets]
+    .flatMap(({ words }) => listPrefixes(words[1] ?? ''))
+    .filter(({ network }) => !accepted[0] || accepted.some((p) => isInNetwork(network.replace(/\/.*/, ''), p.network)));
+  const readsAddresses = enabled.some(({ kind }) => kind === 'direct') || ospf.some(({ isStub }) => isStub);
+  const isRoute = !readsAddresses && !own[0] && isEnabled(getBlocks('kernel'), 'learn');
+  const devices = [
+    ...terms.flatMap((term) => (term.accepts && /\bifname [=~] "([^"]+)"/.exec(term.text)?.[1]) || []),
+    ...routes.flatMap(({ words }) => (words[2] === 'via' && words[3]?.startsWith('"') ? unquote(words[3]) : [])),
+    ...select(getBlocks('direct'), 'interface').flatMap(listPatterns),
+    ...ospf.flatMap(({ isStub, patterns }) => (isStub ? patterns : [])),
+  ];
+  const [routerId] = matchLast(statements, /^router id ([\d.]+)$/);
+  const switched =
+    !readsAddresses && !own[0] && all.find((p) => /^(static|direct)$/.test(p.kind) && !enabled.includes(p));
+  return {
+    obstacle:
+      findObstacle(statements, all) ??
+      missing ??
+      (switched ? { line: switched.line, text: 'this protocol is disabled, and no given file enables it' } : undefined),
+    unmatched: [],
+    routerId,
+    addresses: [],
+    prefixes: own[0] ? own : accepted,
+    source: { device: toDevice(devices.find((name) => LOOPBACK.test(name)) ?? devices[0]) ?? 'lo', isRoute },
+    neighbours: sessions.map(({ neighbour }) => neighbour),
+    startDelayMs: 1000 * Math.max(0, ...sessions.map(({ block }) => readNumber(block, /^connect delay time (\d+)/, 5))),
+    ospfLinks: ospf.flatMap(({ isStub, family, patterns: [pattern = '*'] }) => {
+      if (isStub) return [];
+      return parseSubnet(pattern) ? { family, network: pattern } : { family, device: toDevice(pattern) };
+    }),
+    staticRoutes: [],
+    findOspfSettings({ name, addresses }, family) {
+      const matches = (pattern: string) =>
+        compileGlob(pattern)?.test(name) || addresses.some(({ address }) => isInNetwork(address, pattern));
+      const match = ospf.find((one) => one.family === family && one.patterns.some(matches));
+      return match?.isStub ? undefined : match?.settings;
+    },
+    findBfdPeer: (address) =>
+      select(bfd, 'neighbor').some(({ words }) => words[1] === address) ? readBfdTimers(bfd, 'interface') : undefined,
+    getRouteCost(protocol, vip, address) {
+      const family = getAddressFamily(vip);
+      const session = sessions.find(({ neighbour }) => neighbour.address === address) ?? sessions[0];
+      const speaker = protocol === 'bgp' ? session : ospf.find((one) => one.family === family)?.protocol;
+      const stub = protocol === 'ospf' ? ospf.find((one) => one.family === family && one.isStub) : undefined;
+      return stub?.cost ?? (speaker && getExportCost(readTerms(speaker, family), vip));
+    },
+  };
+}
+
+function listProtocols(statements: readonly Statement[]): readonly Protocol[] {
+  const blocks = new Map<string | undefined, readonly Statement[]>();
+  return statements.flatMap((statement) => {
+    const { words } = statement;
+    if (words[0] !== 'protocol' && words[0] !== 'template') return [];
+    const from = words.indexOf('from');
+    const block = [...((from > 0 && blocks.get(words[from + 1])) || []), ...statement.block];
+    blocks.set(words[from > 0 ? from - 1 : words.length - 1], block);
+    return words[0] === 'protocol' ? { ...statement, kind: words[1] ?? '', block } : [];
+  });
+}
+
+function findObstacle(statements: readonly Statement[], protocols: readonly Protocol[]): LineRemark | undefined {
+  const routing = protocols.filter(({ kind }) => /^(bgp|static|kernel|direct|ospf)$/.test(kind));
+  const options = routing.flatMap(({ block }) => block);
+  const find = (list: readonly Statement[], pattern: RegExp) => list.find(({ words }) => pattern.test(words.join(' ')));
+  // BIRD 2 has moved the filters into channels, and BGP and static routes need one.
+  const old =
+    find(options, /^(im|ex)port (all|none|filter|where)\b/) ??
+    find(statements, /^listen bgp\b/) ??
+    (find(options, /^ipv[46]\b/) ? undefined : routing.find(({ kind }) => kind === 'bgp' || kind === 'static'));
+  const obstacles = [
+    [old, 'this is the syntax of BIRD 1, but Debian has only BIRD 2 and later'],
+    [find(statements, /^threads?\b/), 'this needs BIRD 3, but the lab runs BIRD 2'],
+    [find(options, /^neighbor (range )?fe80:/i), 'labs have no sessions between link-local addresses'],
+    [find(options, /^(neighbor|local) .*\bport (?!179\b)/), "the lab's router speaks BGP only on port 179"],
+    [find(options, /^vrf "/), 'labs have no VRFs'],
+  ] as const;
+  return obstacles.flatMap(([statement, text]) => (statement ? { line: statement.line, text } : []))[0];
+}
+
+/** Names of interfaces that only hold addresses. */
+const LOOPBACK = /^(lo|dummy|anycast|vip)/;
+
+/** Lists the names, wildcards and networks that an `interface` statement includes. */
+function listPatterns({ words }: Statement): readonly string[] {
+  return words.slice(1).flatMap((word, i) => (/^[,-]|^"-/.test(word) || words[i] === '-' ? [] : unquote(word)));
+}
+
+/** Returns a name that matches a pattern. Undefined if any will do. */
+function toDevice(pattern = '*'): string | undefined {
+  const name = pattern.replace(/^lo\b.*/, 'lo').replaceAll(/[*?]/g, '0');
+  return /^[A-Za-z][\w.-]{0,14}$/.test(name) ? name : undefined;
+}
+
+function readBfdTimers(
+  bfd: readonly Statement[],
+  kind: 'interface' | 'multihop',
+  own: readonly Statement[] = [],
+): BfdTimers {
+  const options = [...(select(bfd, kind)[0]?.block ?? []), ...own];
+  const readMs = (direction: string, defaultMs: number) => {
+    const [value, unit] = matchLast(options, new RegExp(`^(?:min ${direction} )?interval (\\d+) ?(s|ms|us)$`));
+    return value === undefined ? defaultMs : Number(value) * ({ s: 1000, us: 0.001 }[unit ?? ''] ?? 1);
+  };
+  return {
+    transmitMs: readMs('tx', 100),
+    receiveMs: readMs('rx', 10),
+    multiplier: readNumber(options, /^multiplier (\d+)/, 5),
+  };
+}
+
+function readNeighbour({ block }: Protocol, bfd: readonly Statement[]): BgpNeighbour {
+  const [address = ''] = matchLast(block, /^neighbor (?:range )?(\S*[.:]\S*)/);
+  const localAs = readNumber(block, /^local .*\bas (\d+)/, 0) || undefined;
+  const [as, isInternal] = matchLast(block, /^neighbor .*\b(?:as (\d+)|(internal))/);
+  const remoteAs = isInternal ? localAs : Number(as) || undefined;
+  const isMultihop = select(block, 'multihop').length > 0;
+  const holdSeconds = readNumber(block, /^hold time (\d+)/, 240);
+  const [localAddress = ''] = matchLast(block, /^(?:local|source address) (\S*[.:]\S*)/);
+  // An internal session is multihop by default, and FRR answers that kind of BFD only for an external neighbour.
+  const hasBfd = isEnabled(block, 'bfd') && (remoteAs !== localAs || isEnabled(block, 'direct'));
+  const ownTimers = select(block, 'bfd').flatMap((statement) => statement.block);
+  return {
+    address: parseAddress(address)?.text ?? address,
+    as: remoteAs,
+    localAs,
+    localAddress: parseAddress(localAddress)?.text,
+    device: matchLast(block, /^interface "(.+)"/)[0],
+    isMultihop,
+    password: matchLast(block, /^password "(.*)"/)[0],
+    ttlSecurityHops: isEnabled(block, 'ttl security') ? readNumber(block, /^multihop (\d+)/, 1) : undefined,
+    keepaliveMs: 1000 * readNumber(block, /^keepalive time (\d+)/, Math.floor(holdSeconds / 3)),
+    holdTimeMs: 1000 * holdSeconds,
+    connectRetryMs: 1000 * readNumber(block, /^connect retry time (\d+)/, 120),
+    advertisementIntervalMs: 0,
+    restartTimeMs: isEnabled(block, 'graceful restart')
+      ? 1000 * readNumber(block, /^graceful restart time (\d+)/, 120)
+      : undefined,
+    isRestartHelper: matchLast(block, /^graceful restart (no|off)$/).length === 0,
+    bfd: hasBfd ? readBfdTimers(bfd, isMultihop ? 'multihop' : 'interface', ownTimers) : undefined,
+  };
+}
+
+/** MinLSInterval (RFC 2328 appendix B), which BIRD has no option for. */
+const OSPF_THROTTLE_MS = 5000;
+
+function listOspfInterfaces(protocol: Protocol, bfd: readonly Statement[]) {
+  const family: 4 | 6 = protocol.words.includes('v3') ? 6 : 4;
+  return select(protocol.block, 'area').flatMap((area) =>
+    select(area.block, 'interface').map((statement) => {
+      const { block } = statement;
+      const patterns = listPatterns(statement);
+      const helloSeconds = readNumber(block, /^hello (\d+)/, 10);
+      const [method] = matchLast(block, /^authentication (simple|cryptographic)/);
+      const [key] = select(block, 'password');
+      const settings: OspfSettings = {
+        area: area.words[1] ?? '0',
+        areaType: (['stub', 'nssa'] as const).find((type) => isEnabled(area.block, type)),
+        helloIntervalMs: 1000 * helloSeconds,
+        deadIntervalMs:
+          1000 * readNumber(block, /^dead (\d+)/, helloSeconds * readNumber(block, /^dead count (\d+)/, 4)),
+        retransmitIntervalMs: 1000 * readNumber(block, /^retransmit (\d+)/, 5),
+        throttleMs: OSPF_THROTTLE_MS,
+        isPointToPoint: matchLast(block, /^type (ptp|pointopoint)$/).length > 0,
+        authentication:
+          method && key
+            ? {
+                password: unquote(key.words[1] ?? ''),
+                keyId: method === 'simple' ? undefined : readNumber(key.block, /^id (\d+)/, 1),
+              }
+            : undefined,
+        bfd: isEnabled(block, 'bfd') ? readBfdTimers(bfd, 'interface') : undefined,
+      };
+      const isStub = isEnabled(block, 'stub') || patterns.every((pattern) => LOOPBACK.test(pattern));
+      return { protocol, family, patterns, settings, isStub, cost: readNumber(block, /^cost (\d+)/, 10) };
+    }),
+  );
+}

@@ -1,0 +1,79 @@
+import { expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
+import { getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
+import { listNextHops } from '../../../../src/core/model/routing-protocols.ts';
+import { readBirdHints } from '../../../../src/programs/bird/hints.ts';
+import { importFixture } from '../../../support/import-fixtures.ts';
+
+const render = (exported = 'where net = 192.0.2.53/32', more = '', n = 1) => `router id 10.8.0.1${n}; # a comment; {
+protocol device {}
+protocol direct { ipv4; interface "-eth*", "dummy*"; }
+${more}
+template bgp tor { local as 64512; hold time 9; ipv4 { import none; export ${exported}; }; }
+protocol bgp from tor { neighbor 10.8.0.1 as 64513; password "hunter2"; }
+`;
+
+it('runs BIRD in place of FRR, with its included files', () => {
+  const files = {
+    'bird.conf': render('where net ~ VIPS', 'include "vips.conf";'),
+    'vips.conf': 'define VIPS = [ 192.0.2.53/32 ];',
+  };
+  const { lab } = importFixture(files, { confs: ['bird.conf'] });
+  const director = getNode(lab, 'lb1');
+  const { programs, ip } = buildNodeConfig(lab, director);
+  expect(lab.bgp).toMatchObject([{ program: 'bird', holdTimeMs: 9000, sessions: [{ password: 'hunter2' }] }]);
+  expect([getNodeAddresses(director), director.packages]).toEqual([['10.8.0.11'], ['bird2']]);
+  expect(Object.keys(director.files)).toContain('/etc/bird/vips.conf');
+  expect(Object.keys(programs)).not.toContain('bgpd');
+  expect(ip).toContain('addr replace 192.0.2.53/32 dev dummy0');
+});
+
+it.each([
+  ['all', 'protocol static { ipv4; route 192.0.2.0/24 blackhole; route 0.0.0.0/0 via 10.8.0.1; }', '192.0.2.0/24'],
+  [
+    'filter f',
+    'filter f { if net ~ [ 10.0.0.0/8+ ] then reject; if net = 192.0.2.7/32 then accept; reject; }',
+    '192.0.2.7/32',
+  ],
+  ['filter { if net !~ [ 10.3.0.0/24{32,32} ] then reject; accept; }', '', '10.3.0.0/24'],
+  ['where is_vip()', 'function is_vip() { return net ~ [ 192.0.2.7/32 ]; }', '192.0.2.7/32'],
+])('finds what `export %s` announces', (exported, more, network) =>
+  expect(readBirdHints(render(exported, more), () => []).prefixes).toMatchObject([{ network }]),
+);
+
+it.each([
+  ['', 'lb1,lb2'],
+  ['bgp_path.prepend(64512);', 'lb1'],
+  ['bgp_med = 50;', 'lb1'],
+])('takes the standby from `%s`', (action, nextHops) => {
+  const { lab } = importFixture({
+    'a/bird.conf': render(),
+    'b/bird.conf': render(`filter { ${action} accept; }`, '', 2),
+  });
+  expect(lab.bgp?.map((domain) => listNextHops(domain).join())).toEqual([nextHops]);
+});
+
+it('reads OSPF', () => {
+  const conf = `protocol ospf { area 7 { interface "ens*" { hello 2; type ptp; bfd; }; interface "lo" { stub; }; }; }
+protocol bfd { interface "*" { interval 200 ms; }; }`;
+  const { lab } = importFixture({ 'bird.conf': conf });
+  expect(lab.ospf).toMatchObject([
+    {
+      program: 'bird',
+      area: '7',
+      deadIntervalMs: 8000,
+      multiAccessSegments: [],
+      bfd: { intervalMs: 200, multiplier: 5 },
+    },
+  ]);
+});
+
+it.each([
+  ['protocol bgp {\n local as 1;\n neighbor 10.8.0.1 as 2;\n export all;\n}', /bird.conf:4: .*syntax of BIRD 1/],
+  [render('all', 'include "missing.conf";'), /bird.conf:4: it includes \/etc\/bird\/missing.conf/],
+  [render().replace('ipv4; interface', 'disabled; $&'), /bird.conf:3: this protocol is disabled/],
+])('is inconclusive, and tests the rest, if it cannot run file %#', (conf, actual) => {
+  const { lab } = importFixture({ 'bird.conf': conf });
+  expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringMatching(actual) }]);
+  expect([getNode(lab, 'lb1').routing, listServices(lab).length]).toEqual([undefined, 1]);
+});
