@@ -25,9 +25,13 @@ export function listServerUses(backends: readonly ObservedBackend[]): readonly S
 
 /** Lists the TCP ports to which a proxy connects for a server, each with what it must say there. */
 export function listServerPorts({ server, responses }: ServerUse) {
-  const { port: own, checkPort = own } = server;
+  const { port: own, checkPort = own, certificateName } = server;
   const ports = server.protocol === 'tcp' ? [{ port: own }, { port: checkPort }, ...(responses?.checkPorts ?? [])] : [];
-  return ports.map(({ port = checkPort, ...speech }) => ({ ...speech, port }));
+  return ports.map(({ port = checkPort, ...speech }) => ({
+    ...speech,
+    port,
+    ...(certificateName && { certificateName }),
+  }));
 }
 
 /** Several backends may check the same page of a server, each for its own text. */

@@ -38,6 +38,22 @@ const MIXED_CHECKS = [
   )
   .join('');
 
+/** Each backend has another kind of health check, and there are enough servers to share a node. */
+const MANY_BACKENDS = `defaults\n  timeout connect 1s\n  timeout client 1m\n  timeout server 1m\n${[
+  'option smtpchk',
+  'option mysql-check user haproxy',
+  'option pgsql-check user haproxy',
+  'option ldap-check',
+  'option tcp-check\n  tcp-check send info\\r\\n\n  tcp-check expect string role:master',
+  'option httpchk /up\n  http-check expect status 401\n  default-server ssl verify required verifyhost a.test ca-file /etc/ca.pem send-proxy-v2',
+  'mode http\n  option httpchk\n  default-server proto h2 check-proto h2',
+]
+  .map((check, i) => {
+    const servers = [21, 41].map((first) => `  server s${first} 10.40.0.${first + i}:80 check inter 500ms\n`);
+    return `listen l${i}\n  bind :${8000 + i}\n  ${check}\n${servers.join('')}`;
+  })
+  .join('')}`;
+
 /** With this prefix length, the master sends its health checks from the VIP. */
 const renderIpv6Pair = (mode: string) =>
   renderPair(
@@ -125,7 +141,12 @@ const WORKING: readonly Case[] = [
     { 'a.conf': renderMail('192.0.2.25') + renderInstance(100) + SMTP_SERVICE },
     /pass health\.[\s\S]*Subject: \[lb2\] VRRP Instance FRONT - Entering MASTER state/,
   ],
-  ['mixed-checks', { 'a.conf': MIXED_CHECKS }, /pass health\.result[\s\S]*responder on rs1 is stopped/],
+  ['mixed-checks', { 'a.conf': MIXED_CHECKS }, /pass health\.result[\s\S]*rs1 is killed/],
+  [
+    'many-backends',
+    { 'haproxy.cfg': MANY_BACKENDS },
+    /responder on rs1 is stopped[\s\S]*the nodes of \d+ servers that no step names/,
+  ],
   [
     'database',
     {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { Lab } from '../../core/model/lab.ts';
-import { getAddressFamily, getLinks, getNodeAddresses, type Link } from '../../core/model/lookup.ts';
+import { getAddressFamily, getLinks, getNodeAddresses, type Link, listUnpooledNodes } from '../../core/model/lookup.ts';
 import type { LabNode, Route, UserFile } from '../../core/model/node.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
@@ -64,7 +64,9 @@ export function buildNodeFiles(lab: Lab, node: LabNode, kernel: Kernel): Readonl
   ];
   const ipBatch = `${ip.join('\n')}\n`;
   const linkSysctls = renderSysctls((name) => perLinkSysctl.test(name));
-  const hosts = lab.nodes.flatMap((n) => (n.hostnames ? `${getNodeAddresses(n)[0]} ${n.hostnames.join(' ')}` : []));
+  const hosts = listUnpooledNodes(lab).flatMap((n) =>
+    n.hostnames ? `${getNodeAddresses(n)[0]} ${n.hostnames.join(' ')}` : [],
+  );
   const preparation = [
     ...hosts.map((line) => `grep -qxF '${line}' /etc/hosts || echo '${line}' >> /etc/hosts`),
     ...(isBlank(node) ? BLANK_NODE_PREPARATION : []),

@@ -417,3 +417,14 @@ export function createNoNodeFailure(lab: Lab, node: string): Failure {
     `available nodes: ${nodes.join(', ')}`,
   );
 }
+
+const unpooledNodes = new WeakMap<readonly LabNode[], readonly LabNode[]>();
+
+/** Lists the nodes of a lab, with the servers of each pool in place of its node. */
+export function listUnpooledNodes({ nodes }: Pick<Lab, 'nodes'>): readonly LabNode[] {
+  if (!nodes.some(({ pooledServers }) => pooledServers)) return nodes;
+  // A check calls this for every response.
+  const unpooled = unpooledNodes.get(nodes) ?? nodes.flatMap((node) => node.pooledServers ?? node);
+  unpooledNodes.set(nodes, unpooled);
+  return unpooled;
+}

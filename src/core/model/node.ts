@@ -50,6 +50,8 @@ export interface LabNode {
   readonly standIns?: readonly StandIn[];
   /** Set if the responder also replaces the node's built-in web and mail servers: the name of that program. */
   readonly responder?: string;
+  /** The servers that it stands for, as they would be on nodes of their own. See `withServerPools`. */
+  readonly pooledServers?: readonly LabNode[];
   /** Whether a custom script configures the services on this node instead of lvslab. */
   readonly manual: boolean;
   /** Names that resolve to the node's first address on every node. */

@@ -49,6 +49,8 @@ export interface BackendServer {
   readonly protocol: 'tcp' | 'udp';
   /** The port of its health check, if that is another one. */
   readonly checkPort?: number | undefined;
+  /** The name that the proxy requires in its certificate without sending it. */
+  readonly certificateName?: string;
 }
 
 /** What a stand-in must do to pass a proxy's health check. Without a `port`, an item applies to the server's check port. */

@@ -1,5 +1,6 @@
 // The server that stands in for those that the user's files name. See images/node/src/responder.
 
+import { getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode, Page, StandIn } from '../../core/model/node.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { mergeNodeConfigs, type NodeConfig, renderLines } from '../base/node-config.ts';
@@ -28,12 +29,17 @@ export const responderServer: ServerDefinition = {
   },
 };
 
-/** Configures the stand-ins that have a program of their own. Those that start last wait for the programs in `after`. */
+/** Configures the pooled servers, and the stand-ins that have a program of their own. Those that start last wait for the programs in `after`. */
 export function buildSeparateResponders(node: LabNode, after: readonly string[]): NodeConfig {
   const groups = [...groupBy(node.standIns ?? [], ({ program }) => program)];
-  return mergeNodeConfigs(
-    groups.map(([name, own]) => (name ? buildProcess(node, name, own, own[0].startsLast ? after : []) : {})),
-  );
+  const pooled = (node.pooledServers ?? []).map((server) => {
+    const bind = (standIn: StandIn) => getNodeAddresses(server).map((address) => ({ ...standIn, address }) as StandIn);
+    return buildProcess(server, server.name, (server.standIns ?? []).flatMap(bind), []);
+  });
+  return mergeNodeConfigs([
+    ...groups.map(([name, own]) => (name ? buildProcess(node, name, own, own[0].startsLast ? after : []) : {})),
+    ...pooled,
+  ]);
 }
 
 function buildProcess(node: LabNode, name: string, standIns: readonly StandIn[], after: readonly string[]) {

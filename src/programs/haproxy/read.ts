@@ -33,6 +33,7 @@ function readBackend(section: Section, clientPorts: readonly number[]): Backend 
     if (host.startsWith('/')) return [{ name, host, port: 0, protocol: 'tcp' }];
     if (/[@$]/.test(host) || /^(0\.0\.0\.0|\*)?$/.test(host)) return [];
     const checkPort = Number(getValue(options, 'port')) || undefined;
+    const certificateName = getValue(options, 'verifyhost');
     // The port of an SRV record is the lab's choice.
     const defaultPorts = host.startsWith('_') ? [80] : clientPorts;
     return (port ? [port] : defaultPorts).map((own) => ({
@@ -41,6 +42,7 @@ function readBackend(section: Section, clientPorts: readonly number[]): Backend 
       port: own,
       protocol: 'tcp',
       checkPort,
+      ...(certificateName && { certificateName }),
     }));
   });
   return { name: section.name, servers, responses, isSticky: findLines(section, /^stick (on|match) /).length > 0 };

@@ -1,8 +1,8 @@
 import { X509Certificate } from 'node:crypto';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
-import { getPrimaryClient } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import { getPrimaryClient, listUnpooledNodes } from '../../core/model/lookup.ts';
+import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { speaksHttp } from '../../nodes/apps/index.ts';
@@ -26,8 +26,10 @@ export async function recordBaseline(testbed: Testbed, service: Service): Promis
   for (const { name: client } of listExpectedClients(lab, service))
     batches.push(await sendBatch(testbed, service, { client }));
   const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
-  const hasUnusedServer = lab.nodes.some(
+  const { backends } = service as BlackBoxService;
+  const hasUnusedServer = listUnpooledNodes(lab).some(
     (n) =>
+      (backends?.includes(n.name) ?? true) &&
       n.kind !== 'director' &&
       (n.serve[0] ?? n.standIns?.some(({ mailbox }) => !mailbox)) &&
       !responders.includes(n.name),

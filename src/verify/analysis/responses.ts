@@ -1,5 +1,11 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, hasAddress, isDirector, parseRealServerKey } from '../../core/model/lookup.ts';
+import {
+  getDirectors,
+  hasAddress,
+  isDirector,
+  listUnpooledNodes,
+  parseRealServerKey,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { BlackBoxService, Service, VirtualService } from '../../core/model/service.ts';
 import { getRealServers, isVirtualService } from '../../core/model/service.ts';
@@ -134,8 +140,9 @@ export function describeRequestFailure(
 }
 
 /** The page of lvslab's own server shows the addresses of each connection, so it has no stable digest. */
-export function isBuiltInServer({ nodes }: Lab, name: string): boolean {
-  const node = nodes.find((n) => n.name === parseRealServerKey(name).node);
+export function isBuiltInServer(lab: Lab, name: string): boolean {
+  const { node: nodeName } = parseRealServerKey(name);
+  const node = listUnpooledNodes(lab).find((n) => n.name === nodeName);
   return (
     node !== undefined &&
     !node.programs &&

@@ -81,12 +81,12 @@ function getBackgroundIntervalMs(all: readonly ProbeSeries[], client: string): n
   return Math.max(PROBE_INTERVAL_MS * count, Math.min(BACKGROUND_INTERVAL_MS * sharers, MAX_SHARED_INTERVAL_MS));
 }
 
-/** Returns what decides the path of a service's packets, and how a fault affects them. */
-function getShape(service: Service): string {
+/** Returns what decides the path of a service's packets, and how a fault affects them. `pools` has the node of each pooled server. */
+function getShape(service: Service, pools: ReadonlyMap<string, string>): string {
   const { vip, protocol, app } = service;
   if (!isVirtualService(service)) {
     const { name, servers, backends = servers } = service as BlackBoxService;
-    return JSON.stringify([vip, protocol, app, backends ?? name]);
+    return JSON.stringify([vip, protocol, app, backends?.map((server) => pools.get(server) ?? server) ?? name]);
   }
   const { mode, scheduler, persistence, health, realServers } = service;
   const servers = realServers.map((r) => [r.node, r.mode]);
@@ -100,7 +100,10 @@ function getShape(service: Service): string {
 export function listSampledServices(lab: Lab, step: Step): readonly string[] {
   const services = listServices(lab);
   if (step.kind !== 'fault' || (step.flow ?? step.failback?.flow) || services.length <= MANY_SERVICES) return [];
-  const tested = new Set(uniqueBy(services, getShape));
+  const pools = new Map(
+    lab.nodes.flatMap((node) => node.pooledServers?.map(({ name }) => [name, node.name] as const) ?? []),
+  );
+  const tested = new Set(uniqueBy(services, (service) => getShape(service, pools)));
   return services.filter((s) => !tested.has(s) && !step.services?.includes(s.name)).map(({ name }) => name);
 }
 

@@ -2,6 +2,7 @@ import { addAbortListener, setMaxListeners } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { withServerPools } from '../../cluster/server-pools.ts';
 import { environmentError, Failure, getErrorMessage, usageError } from '../../core/errors/failure.ts';
 import { type CheckResult, countResults, type Diagnosis, type EventSink } from '../../core/events.ts';
 import type { ClockChoice } from '../../core/model/keywords.ts';
@@ -100,10 +101,12 @@ export async function testLab(
   signal: AbortSignal,
   earlierAttempts: readonly Report[] = [],
 ): Promise<TestOutcome> {
-  const { lab, alreadyRunning } = requested;
-  const clock = await chooseClock(host, lab, requested, alreadyRunning || requested.keep);
+  const { alreadyRunning, keep } = requested;
+  // Commands on a lab that stays up may name any node.
+  const lab = alreadyRunning || keep ? requested.lab : withServerPools(requested.lab);
+  const clock = await chooseClock(host, lab, requested, alreadyRunning || keep);
   const report = requested.report ?? mkdtempSync(join(tmpdir(), 'lvslab-'));
-  const run = { ...requested, clock, report, earlierAttempts };
+  const run = { ...requested, lab, clock, report, earlierAttempts };
   return testOnClock(host, run, emit, signal);
 }
 

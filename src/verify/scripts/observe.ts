@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
+import { withServerPools } from '../../cluster/server-pools.ts';
 import {
   buildIdleProgram,
   extendNode,
@@ -103,7 +104,11 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
   try {
     for (let round = 1; ; round++) {
       const supplied = withSupplies(lab, supplies);
-      const { running } = await bringUp(engine, toRehearsal(supplied, name), { ...options, emit, recreate: true });
+      const { running } = await bringUp(engine, withServerPools(toRehearsal(supplied, name)), {
+        ...options,
+        emit,
+        recreate: true,
+      });
       const executor = new LabExecutor(engine, running, signal);
       const rehearsal: Rehearsal = { executor, lab: supplied, supplies, bootTimeoutMs, wanted: [], needed: new Set() };
       const needsRestart = () => rehearsal.wanted.length > 0 && round < MAX_ROUNDS;

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
+import { withServerPools } from '../../../../src/cluster/server-pools.ts';
 import { withSupplies } from '../../../../src/cluster/stand-ins.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
 import { findNodeByAddress, getNode } from '../../../../src/core/model/lookup.ts';
@@ -93,5 +94,25 @@ describe('the mail server', () => {
     const imported = importMail('127.0.0.1', ':25');
     expect(getNode(imported.lab, 'lb1').standIns).toBeUndefined();
     expect(imported.warnings.join()).toContain('mail to 127.0.0.1: your own program has port 25');
+  });
+});
+
+describe('many backend servers', () => {
+  const importServers = (count: number) => {
+    const text = Array.from({ length: count }, (_, i) =>
+      renderProxy(`:${8000 + i}`, `10.40.0.${21 + i}:80`).replace('listen a', `listen a${i}`),
+    );
+    return withServerPools(importFixture({ 'haproxy.cfg': text.join('') }).lab);
+  };
+  const listServers = ({ nodes }: Lab) => nodes.filter(({ kind }) => kind === 'realserver');
+
+  it('keep their nodes while there are few', () => expect(listServers(importServers(12))).toHaveLength(12));
+
+  it('share a node unless a step names them, each with its own process, address and name', () => {
+    const lab = importServers(13);
+    expect(listServers(lab).map(({ name }) => name)).toEqual(['rs1', 'rs2', 'rs3', 'rs13', 'rs4']);
+    const { programs } = buildNodeConfig(lab, getNode(lab, 'rs4'));
+    expect([Object.keys(programs).length, programs['rs9']?.command.slice(3)]).toEqual([9, ['rs9', '80@10.40.0.29']]);
+    expect(findNodeByAddress(lab, '10.40.0.29')?.name).toBe('rs4');
   });
 });
