@@ -12,6 +12,7 @@ import { IMPORTED_VARIANTS } from './imported.ts';
 import { LOAD_VARIANTS } from './load.ts';
 import { OUTAGE_VARIANTS } from './outage.ts';
 import { OWN_FILE_VARIANTS } from './own-files.ts';
+import { PROXY_VARIANTS } from './proxies.ts';
 import { ROUTING_VARIANTS } from './routing.ts';
 import { RUNTIME_CHANGE_VARIANTS } from './runtime-changes.ts';
 import { SAMPLE_VARIANTS } from './sample.ts';
@@ -34,6 +35,7 @@ export const SMOKE_VARIANTS = nameVariants({ sample: SAMPLE_VARIANTS });
 /** The variants that the full tier adds. Groups with long labs come first, so that none runs alone at the end. */
 export const FULL_VARIANTS = nameVariants({
   'own-files': OWN_FILE_VARIANTS,
+  proxies: PROXY_VARIANTS,
   load: LOAD_VARIANTS,
   imported: IMPORTED_VARIANTS,
   'dpvs-options': DPVS_OPTION_VARIANTS,

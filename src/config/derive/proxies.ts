@@ -422,6 +422,9 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   const command = [link ? config.command.replace(/^\S+/, link) : config.command, peer?.option ?? []].flat().join(' ');
   const replaced = Object.keys(proxy.files).filter((path) => proxy.files[path] !== 'folder');
   if (replaced[0]) notes.replace(undefined, `${formatList(replaced)}, by test certificates and empty files`);
+  const [first = proxy] = listCounterparts(context, context.proxies, proxy);
+  const own = Object.keys(proxy.files).filter((path) => !first.files[path]);
+  if (own[0]) notes.assume(undefined, `${node.name} has ${formatList(own)}, which ${first.node} does not use`);
   for (const { location, text } of config.remarks) notes.remark(location, text);
   const foreign = [...listeners, ...hints.listeners]
     .flatMap((listener) => (isWildcard(listener) ? [] : (parseAddress(listener.address) ?? [])))

@@ -123,6 +123,7 @@ function listAttempts(target: Target, request: RouteRequest): readonly Attempt[]
 
 /** Bounds the search for the backends that no rule has led to. */
 const MAX_GUESSES = 400;
+const GUESSES_PER_BATCH = 25;
 const CLIENTS_PER_SERVER = 8;
 
 function isAnswered({ status }: Outcome): boolean {
@@ -153,13 +154,7 @@ class RouteSearch {
     if (await this.#supplyRequestedFiles(missed)) await this.#followRules(missed);
     await this.#guess();
     for (const [target, outcome] of this.#fallbacks)
-      if (
-        !target.routes[0] ||
-        (outcome.backends.length === 0 &&
-          !target.routes.some((r) => r.backends.length === 0) &&
-          Object.keys(outcome.request).length === 0)
-      )
-        this.#add(target, outcome);
+      if (!target.routes[0] || isDeepStrictEqual(outcome.request, {})) this.#add(target, outcome);
     await this.#findAllServers();
   }
 
@@ -227,9 +222,8 @@ class RouteSearch {
           : listAttempts(target, request).slice(0, 1),
       ),
     );
-    const BATCH = 25;
-    for (let i = 0; i < Math.min(attempts.length, MAX_GUESSES) && this.#listUnreached()[0]; i += BATCH) {
-      const batch = attempts.slice(i, i + BATCH);
+    for (let i = 0; i < Math.min(attempts.length, MAX_GUESSES) && this.#listUnreached()[0]; i += GUESSES_PER_BATCH) {
+      const batch = attempts.slice(i, i + GUESSES_PER_BATCH);
       for (const [n, outcome] of (await send(this.#rehearsal, this.#backends, batch)).entries())
         if (this.#listUnreached().some((name) => outcome.backends.includes(name)))
           this.#add(requireDefined(batch[n], 'attempt').target, outcome);

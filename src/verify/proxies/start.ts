@@ -125,36 +125,40 @@ function quoteLines(error: string, { lab, node }: Rehearsal): string {
   return [error, ...quotes].join('\n');
 }
 
+/** Returns whether a text has a path, or the end of it as a relative path. */
+function namesPath(text: string, path: string): boolean {
+  return text
+    .split(/[^\w./@+-]+/)
+    .some((word) => word.includes(path) || (/[./]/.test(word) && path.endsWith(`/${word}`)));
+}
+
 /** Chooses stand-ins for what the errors name: the first for a missing file, and the next for one that the proxy rejects. */
 export function chooseFiles(
   errors: readonly string[],
   quoted: readonly string[],
   lookups: Lookups,
   supplied: ProxyObservation['files'],
-) {
-  const isNamed = (path: string, text: string) =>
-    text
-      .split(/[^\w./@+-]+/)
-      .some((word) => word.includes(path) || (word !== '' && path.endsWith(`/${word}`) && /[./]/.test(word)));
-  const isMissed = (path: string) => !supplied[path] && quoted.some((text) => isNamed(path, text));
-  // A folder of certificates needs one in it.
-  const missing = lookups.files
-    .filter(isMissed)
-    .map((path) => path.replace(/\/$/, '/lab.pem'))
-    .filter((path) => !supplied[path]);
-  // A program may probe for a file with several extensions.
-  const exact = missing.filter((path) => errors.some((text) => isNamed(path, text)));
-  const added: [string, MissingFileKind | undefined][] = [
-    ...lookups.folders.filter(isMissed).map((path): [string, MissingFileKind] => [path, 'folder']),
-    ...(exact[0] ? exact : missing).map((path): [string, MissingFileKind | undefined] => [path, listKinds(path)[0]]),
-  ];
-  const listRejected = (texts: readonly string[]) =>
-    Object.entries(supplied).flatMap(([path, kind]): typeof added => {
-      const next = kind !== 'folder' && listKinds(path)[listKinds(path).indexOf(kind) + 1];
-      return next && texts.some((text) => isNamed(path, text)) ? [[path, next]] : [];
+): ProxyObservation['files'] {
+  const selectNamed = (paths: readonly string[], texts: readonly string[]) =>
+    paths.filter((path) => texts.some((text) => namesPath(text, path)));
+  const addFolders = (texts: readonly string[]) =>
+    selectNamed(lookups.folders, texts).map((path) => [path, 'folder'] as const);
+  const addFiles = (texts: readonly string[]) =>
+    // A folder of certificates needs one in it.
+    selectNamed(lookups.files, texts)
+      .map((path) => path.replace(/\/$/, '/lab.pem'))
+      .map((path) => [path, listKinds(path)[0] ?? 'empty'] as const);
+  const replaceFiles = (texts: readonly string[]) =>
+    selectNamed(Object.keys(supplied), texts).flatMap((path) => {
+      const [kind = 'folder', kinds] = [supplied[path], listKinds(path)];
+      const next = kind !== 'folder' && kinds[kinds.indexOf(kind) + 1];
+      return next ? [[path, next] as const] : [];
     });
-  const chosen = [added, listRejected(errors), listRejected(quoted)].find((list) => list[0]) ?? [];
-  return Object.fromEntries(chosen) as ProxyObservation['files'];
+  // A socket in a missing folder looks like a missing file. What an error names itself is likelier than the rest of its line.
+  const additions = [addFolders(quoted), addFiles(errors), addFiles(quoted)].map((list) =>
+    list.filter(([path]) => !supplied[path]),
+  );
+  return Object.fromEntries([...additions, replaceFiles(errors), replaceFiles(quoted)].find((list) => list[0]) ?? []);
 }
 
 /** nginx reports only its first error, so each attempt supplies one file. */

@@ -1,0 +1,164 @@
+/** Proxies whose needs and routes only the running program shows. A replay does not repeat that, so all are live. */
+import { expect } from 'vitest';
+import { renderVirtualServer } from '../support/keepalived-configs.ts';
+import { type Files, writeOwnFiles } from '../support/own-files.ts';
+import type { Variant } from '../support/variant.ts';
+
+interface Case {
+  readonly title: string;
+  readonly files: Files;
+  /** A pattern for the steps to run besides the contracts. */
+  readonly steps?: string;
+  readonly flags?: readonly string[];
+  readonly code: number;
+  readonly output: RegExp;
+}
+
+const haproxy = (text: string, mode = 'http'): Files => ({
+  'haproxy.cfg': `${text.includes('global') ? '' : 'global\n'}${text.replace('DEFAULTS', `defaults\n  mode ${mode}\n  timeout connect 1s\n  timeout client 1m\n  timeout server 1m`)}\n`,
+});
+const listen = (lines: string, options = 'check inter 500ms') =>
+  `DEFAULTS\nlisten web\n  bind :80\n  ${lines}\n${[21, 22, 23].map((n) => `  server s${n} 10.40.0.${n}:80 ${options}\n`).join('')}`;
+
+const TWO_STAGES = `global
+  chroot /var/lib/lb
+  stats socket /run/lb/admin.sock
+  log logs.example.org:514 local0
+  ssl-dh-param-file /etc/haproxy/dh
+DEFAULTS
+  errorfile 503 /etc/haproxy/absent.http
+listen outer
+  mode tcp
+  bind :443
+  server inner 127.0.0.1:8443 send-proxy-v2
+frontend inner
+  bind 127.0.0.1:8443 accept-proxy ssl crt-list /etc/haproxy/sites
+  http-request deny unless { hdr(host) shop.example.org }
+  use_backend sockets if { hdr(Upgrade) -i websocket }
+  default_backend shop
+backend sockets
+  server a 10.40.0.21:81 check
+backend shop
+  http-response set-header X-Server %s
+  server one 10.40.0.21:80 check inter 500ms
+  server two 10.40.0.22:80 check inter 500ms`;
+
+const NGINX_SITE = `server {
+  listen 443 ssl;
+  server_name shop.example.org;
+  ssl_certificate /etc/pki/shop.crt;
+  ssl_certificate_key /etc/pki/shop.key;
+  ssl_client_certificate /etc/pki/ca.crt;
+  ssl_verify_client on;
+  access_log /var/log/shop/access.log;
+  resolver 10.40.0.53;
+  root /srv/shop;
+  location /api/ { set $api api.internal:9000; proxy_pass http://$api; }
+  location ~ \\.php$ { try_files $uri =404; include fastcgi_params; fastcgi_pass unix:/run/php/fpm.sock; }
+}
+`;
+
+const renderUdp = (lines: string): Files => ({
+  'nginx.conf': `events {}\nstream {\n  upstream a { server 10.40.0.21:514; server 10.40.0.22:514; }\n  server { listen 514 udp; proxy_pass a; proxy_connect_timeout 1s; ${lines} }\n}\n`,
+});
+
+const OLD_SYNTAX = haproxy(listen(String.raw`option httpchk GET / HTTP/1.1\r\nHost:\ shop`));
+const BEHIND_LVS = listen('').replaceAll('10.40.', '10.50.');
+
+const CASES: readonly Case[] = [
+  {
+    title: 'a proxy gets its files and names, and requests pass both of its stages',
+    files: haproxy(TWO_STAGES),
+    steps: 'on rs2 is stopped',
+    code: 0,
+    output: /logs\.example\.org, by[\s\S]*\/etc\/haproxy\/sites|\/etc\/haproxy\/sites[\s\S]*logs\.example\.org, by/,
+  },
+  {
+    title: 'an nginx site reaches a FastCGI socket, and a name through its resolver',
+    files: { 'site.conf': NGINX_SITE },
+    code: 0,
+    output: /port443-2 responds correctly/,
+  },
+  {
+    title: 'a backend is inconclusive if no request reaches it',
+    files: haproxy(`${listen('use_backend office if { src 192.168.7.7 }')}backend office\n  server a 10.40.0.31:80`),
+    code: 3,
+    output: /backend office.*found no request/s,
+  },
+  {
+    title: 'a backend is inconclusive if its stand-in fails the health check',
+    files: haproxy(listen('option httpchk\n  http-check expect string-lf %[srv_id]-ok')),
+    code: 3,
+    output: /stand-in for s21 does not pass its health check/,
+  },
+  {
+    title: 'stand-ins pass the SMTP check',
+    files: haproxy(listen('option smtpchk'), 'tcp'),
+    code: 0,
+    output: /PASSED/,
+  },
+  {
+    title: 'leastconn with a slow check passes once the proxy has marked the server down',
+    files: haproxy(listen('balance leastconn', 'check inter 10s'), 'tcp'),
+    steps: 'on rs1 is stopped',
+    code: 0,
+    output: /on rs1 is stopped/,
+  },
+  {
+    title: 'a rejected file names a version that accepts it',
+    files: OLD_SYNTAX,
+    code: 3,
+    output: /HAProxy 3\.0 on lb1 rejects.*haproxy\.cfg:9.*--haproxy 2\.6/s,
+  },
+  {
+    title: 'a file passes with the version that accepts it',
+    files: OLD_SYNTAX,
+    flags: ['--haproxy', '2.6'],
+    code: 0,
+    output: /PASSED/,
+  },
+  {
+    title: 'a file that every version rejects fails',
+    files: haproxy(listen('ballance source')),
+    code: 1,
+    output: /unknown keyword 'ballance'.*no other version/s,
+  },
+  {
+    title: 'one-way datagrams reach every server of nginx',
+    files: renderUdp('proxy_responses 0;'),
+    code: 0,
+    output: /PASSED/,
+  },
+  {
+    title: 'UDP sessions of nginx run out',
+    files: renderUdp(''),
+    steps: 'on rs1 is stopped',
+    code: 1,
+    output: /nginx has run out of connections.*proxy_responses 1/s,
+  },
+  {
+    title: 'a proxy runs behind LVS',
+    files: { 'a.conf': renderVirtualServer(), ...haproxy(BEHIND_LVS) },
+    steps: 'on rs1 is stopped',
+    code: 0,
+    output: /HAProxy on rs1 and rs2/,
+  },
+  {
+    title: 'a proxy behind LVS fails if it does not listen on the VIP',
+    files: { 'a.conf': renderVirtualServer(), ...haproxy(BEHIND_LVS.replace('bind :80', 'bind 127.0.0.1:80')) },
+    code: 1,
+    output: /FAIL/,
+  },
+];
+
+export const PROXY_VARIANTS = CASES.map(
+  ({ title, files, steps = 'no other step', flags = [], ...expected }): Variant => ({
+    title,
+    live: true,
+    write: async (folder) => [...writeOwnFiles(folder, files), '--bail', '--grep', `correctly|${steps}`, ...flags],
+    verify({ code, stdout, output }) {
+      expect(stdout + output).toMatch(expected.output);
+      expect(code, stdout + output).toBe(expected.code);
+    },
+  }),
+);
