@@ -207,7 +207,7 @@ function needsCarrier({ vrrp = {} }: RawLab, node: string): boolean {
   return Object.values(vrrp).some((v) => v.priorities[node] && (v.sync || v.track?.some((t) => t.segment)));
 }
 
-export function parseServedPort(text: string): ServedPort {
+function parseServedPort(text: string): ServedPort {
   const [port = '', protocol, proxy] = text.split(/[/+]/);
   return {
     port: Number(port),
