@@ -47,14 +47,28 @@ export function readRoutingFiles(program: RoutingProgram, path: string, access: 
 
 type Request = InputAccess & { readonly files: readonly string[] };
 
-/** Leaves out the routing files that another one includes. */
+/** Leaves out the routing files that another one includes, and rejects that of a router. */
 export function readMainRoutingFiles(request: Request, notes: ImportNotes): readonly RoutingSource[] {
   const all = request.files.flatMap((path) => {
     const program = detectProgram(tryReadConfigText(path, request) ?? '');
     return (program?.role === 'router' && readRoutingFiles(program, path, request, notes)) || [];
   });
-  return all.filter(
+  const mains = all.filter(
     ({ file }) => !all.some(({ included }) => [...included.values()].some((f) => f.path === file.path)),
+  );
+  const text =
+    "this is the file of the directors' router, not of a director; leave it out, or name it on a switch in a lab file";
+  for (const { file, hints } of mains) if (isRouterOf(hints, mains)) notes.addFileError(file.path, text);
+  return mains;
+}
+
+/** Returns whether a file announces nothing, and has the AS that all the other files peer with. */
+function isRouterOf(own: RoutingHints, all: readonly RoutingSource[]): boolean {
+  const as = own.neighbours[0]?.localAs;
+  const others = all.filter(({ hints }) => hints !== own);
+  const peersWithIt = ({ hints }: RoutingSource) => hints.neighbours.some((n) => n.as === as && n.localAs !== as);
+  return (
+    as !== undefined && !own.prefixes[0] && others.some(({ hints }) => hints.prefixes[0]) && others.every(peersWithIt)
   );
 }
 

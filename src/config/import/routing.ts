@@ -264,9 +264,7 @@ export function withRouters(topology: InferredTopology, cluster: Cluster) {
   for (const link of own.flatMap(({ address }) => locateAddress(builder.segments, address))) builder.addRouter(link, 0);
   const [router = [], ...otherRouters] = builder.routers;
   const names = formatList(directors.map(({ name }) => name));
-  const routeGuesses = staticRoutes[0]
-    ? [`a router with static routes spreads the connections over ${names} (ECMP)`]
-    : [];
+  const routeGuesses = staticRoutes[0] ? [`the router has static routes to the VIPs, through ${names}`] : [];
   return {
     ...topology,
     segments: builder.segments,

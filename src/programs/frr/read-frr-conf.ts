@@ -50,7 +50,7 @@ function readNumber(statements: readonly Statement[], pattern: RegExp, defaultVa
   return Number(matchLast(statements, pattern)[0] ?? defaultValue);
 }
 
-export function hasStatement(statements: readonly Statement[], pattern: RegExp): boolean {
+function hasStatement(statements: readonly Statement[], pattern: RegExp): boolean {
   return statements.some(({ text }) => pattern.test(text));
 }
 

@@ -106,6 +106,11 @@ describe('a routing file', () => {
     expect(readRouterConf(lab, 'gw2')).toContain('router bgp 7\n');
   });
 
+  it('of a router is not taken for a director', () =>
+    expect(
+      tryImportFixture({ 'a.conf': renderBgp(), 'b.conf': 'router bgp 64513\n neighbor 10.8.0.2 remote-as 64512' }),
+    ).toMatch(/b.conf.* the file of the directors' router/));
+
   it('cannot give two directors the same address', () =>
     expect(
       tryImportFixture({
