@@ -37,15 +37,15 @@ interface Neighbours {
 
 export class SubnetPlanner {
   readonly #addresses: readonly Address[];
-  readonly #spareCount: number;
+  readonly #countGuests: (subnet: Subnet) => number;
 
   /**
    * @param addresses All distinct addresses of the files.
-   * @param spareCount How many nodes may need a free address in a subnet.
+   * @param countGuests Returns how many nodes may need a free address in a subnet.
    */
-  constructor(addresses: readonly Address[], spareCount: number) {
+  constructor(addresses: readonly Address[], countGuests: (subnet: Subnet) => number) {
     this.#addresses = addresses;
-    this.#spareCount = spareCount;
+    this.#countGuests = countGuests;
   }
 
   /** Returns the subnet for an address that is closest to `prefix`, or undefined if the neighbours leave none. */
@@ -56,7 +56,7 @@ export class SubnetPlanner {
     const hasOnlyHosts = (subnet: Subnet) => !this.#addresses.some((one) => describeReservedAddress(subnet, one));
     const isSeparate = (subnet: Subnet) => !neighbours.addresses?.some((one) => subnetContains(subnet, one));
     const hasRoom = (subnet: Subnet) =>
-      2 ** (getHostPrefix(address.family) - subnet.prefix) - 2 - this.#spareCount >=
+      2 ** (getHostPrefix(address.family) - subnet.prefix) - 2 - this.#countGuests(subnet) >=
       this.#addresses.filter((one) => subnetContains(subnet, one)).length;
     // 10.0.5.0/24 would leave 10.0.4.255 only a subnet of which it is the broadcast address.
     const blocksNone = (subnet: Subnet) =>
@@ -64,7 +64,7 @@ export class SubnetPlanner {
         if (one.family !== address.family || subnetContains(subnet, one)) return true;
         const hostBits = (one.value ^ address.value).toString(2).length - 1;
         const widest = { address: one, prefix: getHostPrefix(one.family) - hostBits };
-        return !describeReservedAddress(widest, one) && 2 ** hostBits - 3 >= this.#spareCount;
+        return !describeReservedAddress(widest, one) && 2 ** hostBits - 3 >= this.#countGuests(widest);
       });
     // A requirement is given up if it contradicts those before it.
     const kept: ((subnet: Subnet) => boolean)[] = [];

@@ -232,9 +232,6 @@ export type InferredTopology = ReturnType<TopologyBuilder['build']>;
 /** The addresses of each director, by its name. */
 type DirectorAddresses = ReadonlyMap<string, readonly AddressAssignment[]>;
 
-/** The nodes besides the directors that may need a free address in a subnet: two routers and a client. */
-const SPARE_ADDRESS_COUNT = 3;
-
 /** The widest network that is taken for a single link, if nothing but its addresses suggests that. */
 const MIN_FLAT_PREFIX = { 4: 16, 6: 64 } as const;
 
@@ -258,7 +255,7 @@ export class TopologyBuilder {
   readonly #routedVips: readonly Address[];
   /** The VIPs that are routed to a VRRP address. */
   readonly #floatingRoutes: readonly { readonly vip: Address; readonly via: Address }[];
-  #planner = new SubnetPlanner([], 0);
+  #planner = new SubnetPlanner([], () => 0);
   readonly #segments: InferredSegment[] = [];
   /** The subnets that only a single address suggests. */
   readonly #guessed = new Set<Subnet>();
@@ -318,7 +315,7 @@ export class TopologyBuilder {
     const names = hosts.filter((host) => !parseAddress(host) && host !== 'localhost');
     this.#planner = new SubnetPlanner(
       uniqueBy(known, ({ text }) => text),
-      directors.length + SPARE_ADDRESS_COUNT + names.length,
+      (subnet) => this.#countGuests(subnet) + names.length,
     );
     const linkLocalSegments = this.#inferSegments(vips, notes);
     this.#placeVips();
@@ -502,6 +499,18 @@ export class TopologyBuilder {
     return [...new Set(servers.values())];
   }
 
+  /**
+   * Counts the directors, the router or client, and the router of NAT servers. More would widen the subnet of a VIP
+   * without need, and the kernel would then send from the VIP, whose route is more specific.
+   */
+  #countGuests(subnet: Subnet): number {
+    const isElsewhere = ({ address }: { readonly address: Address }) => !subnetContains(subnet, address);
+    const directors = this.#cluster.directors.filter(({ knownAddresses }) => knownAddresses.every(isElsewhere));
+    return (
+      directors.length + 1 + Number(this.#servers.some((server) => needsGateway(server.mode) && isElsewhere(server)))
+    );
+  }
+
   #findFloatingRoute({ text }: Address) {
     return this.#floatingRoutes.find(({ vip }) => vip.text === text);
   }
@@ -637,6 +646,8 @@ export class TopologyBuilder {
     const known = [...own, ...knownAddresses, ...onLinks].map(({ address }) => address);
     const translated = config.snat.map(({ to }) => to).filter((to) => !this.#isFloating(to));
     const isAttached = ({ devices }: InferredSegment) => devices.has(name);
+    const peers = config.instances.flatMap((instance) => instance.peers.map(({ address }) => address));
+    const nextHops = [...this.#backendGateways.values(), ...config.gateways, ...peers];
     const assignments = this.#locate([...known, ...config.checkSources, ...translated], isAttached);
     for (const segment of this.#segments.filter(isAttached))
       for (const subnet of segment.subnets) {
@@ -646,10 +657,8 @@ export class TopologyBuilder {
         const hasRealServers = this.#servers.some((r) => !isTunnelled(r.mode) && subnetContains(subnet, r.address));
         // The director needs an address on this subnet to reach the probing client.
         const hasProbeAddress = this.#services.length === 0 && this.#vips.some((vip) => subnetContains(subnet, vip));
-        const hasGateway = [...this.#backendGateways.values(), ...config.gateways].some((via) =>
-          subnetContains(subnet, via),
-        );
-        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && !hasGateway && !proxy && !config.snat[0])
+        const hasNextHop = nextHops.some((address) => subnetContains(subnet, address));
+        if (hasAddressOnSegment && !hasRealServers && !hasProbeAddress && !hasNextHop && !proxy && !config.snat[0])
           continue;
         const isAbsentOnMachine = machine?.addresses.some((a) => a.address.family === family) === true;
         assignments.push(...this.#allocate(segment, subnet).map((a) => ({ ...a, isAbsentOnMachine })));

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { getNode } from '../../../../src/core/model/lookup.ts';
+import { findSubnetLink, getNode } from '../../../../src/core/model/lookup.ts';
 import { type ImportedFixture, importFixture } from '../../../support/import-fixtures.ts';
 import { arbitraryKeepalivedConf } from '../../../support/keepalived-arbitrary.ts';
 
@@ -32,6 +32,15 @@ it('gives every sound file a lab that tests all of it', { timeout: 120_000 }, ()
 it.each([
   ['a server that ends in 255', [renderService('10.8.0.100', 80, 'DR', '10.8.4.255')], ['10.8.0.0/24', '10.8.4.0/23']],
   ['a VIP that ends in 0', [renderInstance(1, 'eth0', '10.8.1.0/32')], ['10.8.0.0/23']],
+  [
+    'a /29 that is just large enough',
+    [
+      renderInstance(1, 'eth0', '10.8.0.1/29'),
+      renderService('10.8.0.1', 80, 'DR', '10.8.0.2'),
+      renderService('10.8.0.1', 81, 'DR', '10.8.0.3'),
+    ],
+    ['10.8.0.0/29'],
+  ],
   ['a VIP in a /30', [renderInstance(1, 'eth0', '10.8.0.6/30')], ['10.8.0.0/29']],
   [
     'a wide prefix that includes another link',
@@ -71,4 +80,12 @@ it('gives a director every device that its file names, except those that it has 
     ),
   );
   expect(getNode(lab, 'lb1').interfaces.map(({ name }) => name)).toEqual(['lan', 'wan', 'sync0']);
+});
+
+it('lets each director reach a unicast peer in another subnet', () => {
+  const { lab } = importAll(
+    renderInstance(1, 'eth0', '10.7.0.100', 'unicast_src_ip 10.1.0.5\nunicast_peer {\n10.2.0.5\n}'),
+  );
+  expect(findSubnetLink(getNode(lab, 'lb1'), '10.2.0.5')).toBeDefined();
+  expect(findSubnetLink(getNode(lab, 'lb2'), '10.1.0.5')).toBeDefined();
 });
