@@ -54,8 +54,10 @@ static int is_name_char(char c) {
 }
 
 void parse_server_name(const char *data, size_t len, char out[SERVER_NAME_MAX + 1]) {
-  const char *name = find_after(data, len, "\nX-Server: "), *end = data + len;
+  /* A proxy may put the name that it has for a server in X-Server. */
+  const char *name = find_after(data, len, "\nX-Lab-Server: "), *end = data + len;
   size_t n = 0;
+  if (!name) name = find_after(data, len, "\nX-Server: ");
   if (!name) name = find_after(data, len, "{\"server\":\"");
   while (name && name < end && n < SERVER_NAME_MAX && is_name_char(*name)) out[n++] = *name++;
   out[n] = 0;
