@@ -398,7 +398,7 @@ export function deriveLab(
   if (!resolved.ok) return resolved;
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
   const { proxyObservations } = overrides;
-  const proxies = context.proxies.map((proxy) => toUserProxy(proxy, proxyObservations !== undefined));
+  const proxies = context.proxies.map((proxy) => toUserProxy(proxy, context, proxyObservations !== undefined));
   const lab = {
     ...completeLab(resolved.value, trial.vetted, context),
     ...(proxies[0] && { proxies }),

@@ -147,8 +147,11 @@ export function listProxies(
 }
 
 /** Returns what the model says about a proxy. It needs the hints only in order to observe it. */
-export function toUserProxy({ node, program, hints }: DerivedProxy, isObserved: boolean): UserProxy {
-  return { node, program, ...(!isObserved && { hints }) };
+export function toUserProxy(proxy: DerivedProxy, context: DeriveContext, isObserved: boolean): UserProxy {
+  const { node, program, hints } = proxy;
+  if (isObserved) return { node, program };
+  const { programs = [], preparation = [] } = withProxy({ ...getNode(context, node), programs: [] }, proxy, context);
+  return { node, program, hints, setup: { programs, preparation } };
 }
 
 /** Finds the backends to which no service of the lab leads. */

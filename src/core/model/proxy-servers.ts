@@ -43,7 +43,7 @@ export function listCounterparts<P extends UserProxy>(
 /** Returns whether a server is one of a proxy's own listeners: on its node, on that of a counterpart or on a VIP. */
 export function isInnerServer(
   lab: Pick<Lab, 'nodes' | 'proxies'>,
-  proxy: Required<UserProxy>,
+  proxy: UserProxy & { readonly hints: UnobservedProxy },
   server: BackendServer,
   listeners: readonly Listener[],
 ): boolean {

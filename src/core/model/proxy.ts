@@ -2,7 +2,7 @@
 // from running them, and the services follow from it.
 
 import { parseAddress } from '../net/cidr.ts';
-import type { Page, Speech } from './node.ts';
+import type { LabNode, Page, Speech } from './node.ts';
 import type { Service } from './service.ts';
 
 /** What a client sends to select a route. */
@@ -90,7 +90,9 @@ export interface UnobservedProxy extends ProxyHints {
 export interface UserProxy {
   readonly node: string;
   readonly program: string;
+  /** These two are present until it has been observed. `setup` is the part of its node that it needs in order to run. */
   readonly hints?: UnobservedProxy;
+  readonly setup?: Required<Pick<LabNode, 'programs' | 'preparation'>>;
 }
 
 /** A server as its proxy reports it. */
@@ -122,7 +124,7 @@ export interface Route {
 export type MissingFileKind = 'folder' | 'empty' | 'pem' | 'pem-list' | 'module';
 
 /** What running a proxy has shown. */
-export interface ProxyObservation extends Omit<UserProxy, 'hints'> {
+export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
   /** What it needs and the user has not supplied. */
   readonly files: Readonly<Record<string, MissingFileKind>>;
   /** The names that it looks up, other than those of the lab's nodes. */

@@ -47,7 +47,6 @@ import { createFile, readFileText, renderLines } from '../../nodes/base/node-con
 import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
 import { getImageTag } from '../../nodes/images/images.ts';
 import { getNodeVersion } from '../../programs/builds.ts';
-import { DEFAULT_DRIVER } from '../../programs/drivers/index.ts';
 import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { parseListeners } from '../actions/discover-services.ts';
@@ -75,7 +74,9 @@ const LINK = {
  * not start, the lab has a `proxyRejection` instead. Does nothing if the lab has been through this before.
  */
 export async function observeProxies(engine: Engine, lab: Lab, options: ObserveOptions): Promise<Lab> {
-  const subjects = (lab.proxies ?? []).flatMap(({ hints, ...proxy }) => (hints ? { ...proxy, hints } : []));
+  const subjects = (lab.proxies ?? []).flatMap(({ hints, setup, ...proxy }) =>
+    hints && setup ? { ...proxy, hints, setup } : [],
+  );
   if (!subjects[0] || lab.proxyRejection) return lab;
   const observations: ProxyObservation[] = [];
   for (const [i, subject] of subjects.entries()) {
@@ -126,9 +127,10 @@ async function observeProxy(
   return result;
 }
 
-/** Returns a lab with only a proxy's node, which runs nothing else of lvslab's, and the host for its servers. */
-function toRehearsalLab(lab: Lab, { node: name, program }: Subject): Lab {
-  const { keepalived: _, routing: __, ...node } = getNode(lab, name);
+/** Returns a lab with a host that has a proxy's addresses and files, and another for its servers. */
+function toRehearsalLab(lab: Lab, { node: name, program, setup }: Subject): Lab {
+  const node = getNode(lab, name);
+  const { packages, environment, builds } = node;
   const createInterface = (side: 'proxy' | 'servers'): Interface => ({
     name: 'servers',
     segment: SERVERS,
@@ -137,15 +139,12 @@ function toRehearsalLab(lab: Lab, { node: name, program }: Subject): Lab {
   });
   const quickStartFiles = Object.entries(getProxyProgram(program).state?.quickStartFiles ?? {});
   const proxy: LabNode = {
-    ...node,
-    kind: 'director',
-    driver: DEFAULT_DRIVER,
-    manual: true,
-    serve: [],
-    standIns: [],
-    interfaces: [...node.interfaces, createInterface('proxy')],
-    routes: node.routes.filter(({ bfd }) => !bfd),
-    sysctls: { ...node.sysctls, 'net.ipv4.ip_nonlocal_bind': '1', 'net.ipv6.ip_nonlocal_bind': '1' },
+    ...createHost(name, createInterface('proxy')),
+    ...(packages && { packages }),
+    ...(environment && { environment }),
+    ...(builds?.[program] && { builds: { [program]: builds[program] } }),
+    interfaces: [...node.interfaces.map(({ port: _, ...link }) => link), createInterface('proxy')],
+    sysctls: { 'net.ipv4.ip_nonlocal_bind': '1', 'net.ipv6.ip_nonlocal_bind': '1' },
     files: { ...node.files, ...Object.fromEntries(quickStartFiles.map(([path, text]) => [path, createFile(text)])) },
     preparation: [
       ...lab.nodes.flatMap((one) =>
@@ -153,14 +152,11 @@ function toRehearsalLab(lab: Lab, { node: name, program }: Subject): Lab {
       ),
       // A query must be sent for the trace to show it.
       'echo nameserver 127.0.0.1 > /etc/resolv.conf',
-      ...(node.preparation ?? []),
+      ...setup.preparation,
     ],
-    programs: (node.programs ?? [])
-      .filter((own) => own.name === program || !lab.proxies?.some((other) => other.program === own.name))
-      .map((own) => {
-        if (own.name === program) return { name: program, command: traceCommand(own.command), ready: [] };
-        return own;
-      }),
+    programs: setup.programs.map((own) =>
+      own.name === program ? { name: program, command: traceCommand(own.command), ready: [] } : own,
+    ),
   };
   const routes = [
     { to: 'default', via: LINK[4].proxy },
@@ -174,6 +170,7 @@ function toRehearsalLab(lab: Lab, { node: name, program }: Subject): Lab {
     source: '',
     segments: [...segments, { name: SERVERS, subnets: Object.values(LINK).map(({ subnet }) => subnet) }],
     nodes: [proxy, servers],
+    proxies: [{ node: name, program }],
     ...{ services: [], snat: [], vrrp: [], ospf: [], scenario: [] },
     ...(lab.builds && { builds: lab.builds }),
     ...(lab.labels && { labels: lab.labels }),
