@@ -193,7 +193,7 @@ function getRootCapabilities(lab: Lab, node: LabNode): readonly string[] {
   // HAProxy's `chroot` needs this one.
   if (node.packages?.includes('haproxy')) capabilities.push('SYS_CHROOT');
   // Without this one, `ss -p` in a tracked script cannot name a program that has dropped root (proc_pid_fd(5)).
-  if (hasDirectorPrograms) capabilities.push('SYS_PTRACE');
+  if (hasDirectorPrograms || lab.proxies?.some((proxy) => proxy.node === node.name)) capabilities.push('SYS_PTRACE');
   return capabilities;
 }
 

@@ -432,7 +432,8 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   const foreign = [...listeners, ...hints.listeners]
     .flatMap((listener) => (isWildcard(listener) ? [] : (parseAddress(listener.address) ?? [])))
     .filter((address) => !isLoopback(address) && !hasAddress(node, address.text));
-  if (foreign[0])
+  // Every director has a routed VIP.
+  if (foreign.some((address) => !listAnycastVips(context).some(({ text }) => text === address.text)))
     notes.assume(undefined, `the directors have ip_nonlocal_bind, without which ${program} cannot start on a backup`);
   const syslog = logSocket &&
     SAFE_PATH.test(logSocket) && {

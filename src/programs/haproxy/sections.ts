@@ -54,7 +54,7 @@ export function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[
   return sections;
 }
 
-export function listStatements({ inherited, own }: Section): Block {
+function listStatements({ inherited, own }: Section): Block {
   return [...inherited, ...own];
 }
 

@@ -127,7 +127,7 @@ export async function forEachMissedServer(
   }
 }
 
-export function sendFromNewClients(testbed: Testbed, service: Service, wanted: number): Promise<RequestBatch> {
+function sendFromNewClients(testbed: Testbed, service: Service, wanted: number): Promise<RequestBatch> {
   return sendFromClients(testbed, service, countAvailableClients(testbed.lab, service, wanted), 1);
 }
 

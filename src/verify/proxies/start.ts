@@ -40,7 +40,7 @@ export async function restartProxy({ executor, node, program }: Rehearsal): Prom
   const command = shellCommand(
     `svc stop "$1" || true; : > "$2"; svc start "$1" || true; end=$(($(date +%s) + $4))
 until sh -c "$3" 2> /dev/null; do
-  svc status "$1" && [ "$(date +%s)" -lt $end ] || { head -c 200000 "$2" >&2; exit 1; }
+  svc status "$1" | grep -q " running" && [ "$(date +%s)" -lt $end ] || { head -c 200000 "$2" >&2; exit 1; }
   sleep 0.02
 done`,
     program.name,
