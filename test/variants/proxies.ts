@@ -88,6 +88,7 @@ const CASES: readonly Case[] = [
   {
     title: 'a backend is inconclusive if its stand-in fails the health check',
     files: haproxy(listen('option httpchk\n  http-check expect string-lf %[srv_id]-ok')),
+    steps: 'is reloaded',
     code: 3,
     output: /stand-in for s21 does not pass its health check/,
   },
@@ -108,7 +109,7 @@ const CASES: readonly Case[] = [
     title: 'a rejected file names a version that accepts it',
     files: OLD_SYNTAX,
     code: 3,
-    output: /HAProxy 3\.0 on lb1 rejects.*haproxy\.cfg:9.*--haproxy 2\.6/s,
+    output: /HAProxy 3\.0\.\d+ on lb1 rejects.*haproxy\.cfg:9.*--haproxy 2\.6/s,
   },
   {
     title: 'a file passes with the version that accepts it',

@@ -9,15 +9,15 @@ import {
   SAFE_NAME,
   SAFE_PATH,
 } from '../../cluster/stand-ins.ts';
-import type { Lab } from '../../core/model/lab.ts';
+import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Doubt, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { createFile, readFileText } from '../../nodes/base/node-config.ts';
+import { resolveProgramOverride } from '../../nodes/images/custom-build.ts';
 import { type ConfigFolder, toUserFile } from '../../programs/common/config-folder.ts';
-import type { ImportNotes } from '../../programs/common/notes.ts';
 import { getScriptPath, stripLaunchers } from '../../programs/common/statements.ts';
-import { KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
+import { KEEPALIVED, KEEPALIVED_CONF } from '../../programs/keepalived/conf.ts';
 import type {
   RealServerConfig,
   ReferencedProgram,
@@ -33,7 +33,7 @@ import {
 } from '../../programs/keepalived/script-format.ts';
 import type { Cluster, ImportedDirector, ProxyFiles } from '../import/cluster.ts';
 import { isBalancerConfig } from '../import/formats.ts';
-import type { DeriveContext, ScriptPlan } from './context.ts';
+import type { DeriveContext, Entry, ScriptPlan } from './context.ts';
 
 /** Programs in the node image that a configuration may call. A Docker test verifies this list. */
 export const NODE_IMAGE_PROGRAMS =
@@ -283,7 +283,7 @@ export function planScripts(director: ImportedDirector, node: LabNode, context: 
       files: { ...own, ...Object.fromEntries(standIns), ...watched.files },
       preparation: [
         ...(shell ? ['ln -sf bash /usr/bin/sh'] : []),
-        ...config.programs.flatMap((program) => adaptProgramPath(program, notes)),
+        ...config.programs.flatMap((program) => adaptProgramPath(program, node, context)),
       ],
     },
     scripts: observed.map(({ role, name, argv, instances }) => ({ node: node.name, role, name, argv, instances })),
@@ -346,12 +346,26 @@ function planWatchedItems({ name, config, proxy }: ImportedDirector, context: De
 const MAX_IDLE_PROCESSES = 8;
 
 /** Handles a program's path that works on other distributions, but not on Debian. Returns the commands that do so. */
-function adaptProgramPath({ path, statement: { location } }: ReferencedProgram, notes: ImportNotes): readonly string[] {
-  if (/^\/s?bin\//.test(path))
-    notes.remark(
-      location,
-      `keepalived 2.3.3 does not run ${path} as root where its folder is a symlink, as on Debian; write /usr${path}`,
-    );
+function adaptProgramPath(
+  { path, statement: { location } }: ReferencedProgram,
+  node: LabNode,
+  { notes, source }: DeriveContext,
+): readonly string[] {
+  const [folder] = /^\/s?bin(?=\/)/.exec(path) ?? [];
+  if (folder) {
+    const problem = `keepalived 2.3.3 does not run ${path} as root where ${folder} is a symlink, as on Debian; write /usr${path}`;
+    notes.remark(location, problem);
+    // Whoever has chosen a version wants to see what it does.
+    if (
+      node.builds?.[KEEPALIVED] ??
+      resolveProgramOverride(KEEPALIVED, (source.value as Entry)['builds'] as CustomBuilds)
+    )
+      return [];
+    notes.assume(location, `your keepalived is not 2.3.3, or ${folder} is a real folder: ${problem}`);
+    return [
+      `[ ! -L ${folder} ] || { rm ${folder} && mkdir ${folder} && ln -s /usr/bin/* ${folder} && ln -sf /usr/sbin/* ${folder}; }`,
+    ];
+  }
   const actual = findRelocatedProgram(path);
   if (actual === undefined) return [];
   notes.replace(location, `${path}, which Debian does not have, by a link to ${actual}`);

@@ -26,14 +26,18 @@ function restoreLines({ keepalived }: LabNode, message: string): string {
   });
 }
 
-/** Statements that keepalived 2.3.3 rejects, but whose loss changes nothing. */
+/** Statements that keepalived 2.3.3 rejects, but whose loss puts neither a service nor a failover at risk. */
 const INEFFECTIVE_STATEMENTS = [
   // The default is no delay.
   /^(vrrp_)?(garp|gna)_interval\s+0(\.0*)?$/,
-  // Removed keywords that only named something: the director in mail, and a netmask that IPVS never got.
-  /^(lvs_id|nat_mask)\s/,
-  // Only HTTP_GET and SSL_GET know the old name of `retry`, whose default is 1.
-  /^nb_(get|sock)_retry\s+1$/,
+  // Whatever only concerns mail, SNMP or the director's name in them, and a line of a list of recipients.
+  /^(notification_e?mail\w*|smtp_\w+|snmp_\w+|enable_(snmp\w*|traps)|router_id|lvs_id)(\s|$)|^[\w.+-]+@[\w.-]+$/,
+  // IPVS never got this netmask.
+  /^nat_mask\s/,
+  // Only HTTP_GET and SSL_GET have ever known this name of `retry`. Other checks retry once, which the lab measures.
+  /^nb_(get|sock)_retry\s+\d+$/,
+  // The lowest quorum is the default.
+  /^quorum\s+0$/,
 ];
 
 /** Returns whether a warning of keepalived is about a line of a director's files that it ignores without effect. */

@@ -119,7 +119,9 @@ async function observeProxy(
   const result = await rehearse(engine, lab, subject, options, async (rehearsal) => {
     const before = await listSockets(rehearsal);
     const errors = await startProxy(rehearsal);
-    return errors ? fail({ errors, files: rehearsal.files }) : ok(await inspect(rehearsal, before));
+    if (!errors) return ok(await inspect(rehearsal, before));
+    const { stdout, stderr } = await rehearsal.executor.tryRun(subject.node, [subject.program, '-v']);
+    return fail({ errors, files: rehearsal.files, release: /\d+\.\d+\.\d+/.exec(stdout + stderr)?.[0] });
   });
   if (!result.ok) return fail(await explainRejection(engine, lab, subject, options, result.error));
   // Any other result may be due to the machine.
@@ -150,6 +152,8 @@ function toRehearsalLab(lab: Lab, { node: name, program, setup }: Subject): Lab 
       ...lab.nodes.flatMap((one) =>
         (one.hostnames ?? []).map((host) => formatHostCommand(host, getNodeAddresses(one)[0])),
       ),
+      // A guest kernel starts with an empty /run, without the folders that packages have put there.
+      'find /run -mindepth 1 -type d -empty -delete',
       // A query must be sent for the trace to show it.
       'echo nameserver 127.0.0.1 > /etc/resolv.conf',
       ...setup.preparation,
@@ -362,7 +366,11 @@ async function explainRejection(
   lab: Lab,
   subject: Subject,
   options: ObserveOptions,
-  { errors, files }: Pick<ProxyObservation, 'files'> & { readonly errors: readonly string[] },
+  {
+    errors,
+    files,
+    release,
+  }: Pick<ProxyObservation, 'files'> & { readonly errors: readonly string[]; readonly release: string | undefined },
 ): Promise<ProxyRejection> {
   const { node: name, hints } = subject;
   const { builds, obsoletePattern, name: program } = getProxyProgram(subject.program);
@@ -370,7 +378,7 @@ async function explainRejection(
   const version = getNodeVersion(builds, lab, node);
   const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
   const lines = errors.slice(0, MAX_ERRORS).map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
-  const message = [`${builds.title} ${version} on ${name} rejects its configuration:`, ...lines].join('\n');
+  const message = [`${builds.title} ${release ?? version} on ${name} rejects its configuration:`, ...lines].join('\n');
   const accepts = (other: string) => {
     const nodes = lab.nodes.map((n) => (n === node ? { ...n, builds: { ...n.builds, [program]: other } } : n));
     options.emit({ type: 'wait', lab: lab.name, text: `${builds.title} ${other} to read the same files` });

@@ -261,9 +261,9 @@ describe('configuration.clean', () => {
 
   it.each([
     [[], false, 'passed'],
-    [[1, 2], false, 'measured'],
+    [[1, 2, 3], false, 'measured'],
     [[1], true, 'failed'],
-    [[3], false, 'failed'],
+    [[4], false, 'failed'],
   ])('after warnings about the lines %j, with isStrict %s, is %s', (numbers, isStrict, verdict) =>
     expect(evaluate(numbers, isStrict)?.verdict).toBe(verdict),
   );
@@ -469,4 +469,13 @@ describe('a backend of a proxy', () => {
     const { scenario } = importProxy('  bind :80', BACKENDS.replaceAll(' check', ''));
     expect(scenario.flatMap((step) => (step.kind === 'fault' ? step.faults[0].text : []))).toContain('kill:rs1');
   });
+});
+
+it.each([
+  ['', true],
+  ['builds: { keepalived: 2.3.3 }\n', false],
+])('with %j, a script in /bin gets a real folder: %s', (builds, isAdapted) => {
+  const { lab, guesses } = importFixture(renderTrackingPair('/bin/pidof haproxy'), { edit: (yaml) => yaml + builds });
+  expect(getNode(lab, 'lb1').preparation?.some((command) => command.includes('mkdir /bin')) ?? false).toBe(isAdapted);
+  expect(guesses.join().includes('your keepalived is not 2.3.3')).toBe(isAdapted);
 });
