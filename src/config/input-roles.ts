@@ -59,7 +59,10 @@ export function describeInputRoles(
     const roles = [...groupBy(uses, ({ role }) => role)].map(
       ([role, same]) => `${role} on ${formatList([...new Set(same.map(({ node }) => node))])}`,
     );
-    return { file: toDisplayPath(file), text: tryReadConfigText(file, { allowOutside: true }), role: roles.join('; ') };
+    const text = tryReadConfigText(file, { allowOutside: true });
+    // Templates leave such a file for each service that is turned off.
+    const isEmpty = text?.split('\n').every((line) => /^\s*(#|$)/.test(line));
+    return { file: toDisplayPath(file), text, role: roles.join('; ') || (isEmpty ? 'has no statements' : '') };
   });
   const errors: Diagnostic[] = [];
   const lines = inputs.map(({ file, text, role }) => {

@@ -93,7 +93,7 @@ export function importFixture(
 }
 
 /** Lists each step as its command, fault, expected master or kind. Requests are left out. */
-export function listImportedSteps({ lab }: ImportedFixture): readonly string[] {
+export function listImportedSteps({ lab }: Pick<ImportedFixture, 'lab'>): readonly string[] {
   return lab.scenario.flatMap((step) => {
     if (step.kind === 'fault') return step.faults.map(({ text }) => text);
     if (step.kind !== 'check') return step.kind;

@@ -123,6 +123,23 @@ const SCRIPT_CASES: readonly Case[] = [
     stdout,
   })),
   {
+    title: 'a command fails if it needs a shell',
+    live: true,
+    files: renderTrackingPair('/usr/bin/curl -f http://localhost:8000/ || exit 1'),
+    code: 1,
+    stdout: 'without a shell, so it gets `|| exit 1` as arguments',
+  },
+  {
+    title: 'a script of ipvsadm commands fails if bash rejects it',
+    live: true,
+    files: {
+      'lvs.sh':
+        '#!/bin/bash\nif true; then\nipvsadm -A -t 10.40.0.100:80 -s rr\nipvsadm -a -t 10.40.0.100:80 -r 10.40.0.21 -g\n',
+    },
+    code: 1,
+    stdout: '',
+  },
+  {
     title: 'a script is inconclusive if the lab cannot make it succeed',
     live: true,
     files: trackScript('varnishadm ping'),

@@ -125,6 +125,12 @@ const CASES: readonly Case[] = [
     output: /unknown keyword 'ballance'.*no other version/s,
   },
   {
+    title: 'a variable without a value is no error in the file',
+    files: haproxy(listen('').replace(':80\n', ':$PORT\n')),
+    code: 3,
+    output: /PORT is not set; add --env PORT=VALUE/,
+  },
+  {
     title: 'one-way datagrams reach every server of nginx',
     files: renderUdp('proxy_responses 0;'),
     code: 0,

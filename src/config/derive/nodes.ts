@@ -14,8 +14,10 @@ import { type Address, isLoopback } from '../../core/net/cidr.ts';
 import { tryStat } from '../../core/util/safe-read.ts';
 import { RESPONDER, SMTP_GREETING } from '../../nodes/apps/responder.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
+import { toUserFile } from '../../programs/common/config-folder.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
+import { RULES_SCRIPT } from '../../programs/ipvs/read-rules.ts';
 import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import type { LoadedConfigFile } from '../../programs/keepalived/preprocessor.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
@@ -83,7 +85,11 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
     const setup = { ...createFile(config.script), path: toDisplayPath(config.file) };
     return { ...extendNode(node, { preparation }), manual: true, setup };
   }
-  if (!main) return node;
+  if (!main) {
+    const file = context.openFolder(config.file).find(posix.basename(config.file));
+    const isScript = file && /^#! ?\S*(\/|env +)(ba)?sh\b/.test(file.bytes.toString());
+    return isScript ? extendNode(node, { files: { [RULES_SCRIPT]: toUserFile(file) } }) : node;
+  }
   // keepalived rejects a configuration file that is executable.
   const toFile = ({ localPath, bytes }: LoadedConfigFile) => ({
     path: resolve(localPath),

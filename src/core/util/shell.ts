@@ -15,6 +15,9 @@ export function shellCommand<const S extends string>(
   return ['sh', '-ec', program, 'sh', ...args];
 }
 
+/** Parses the script whose path follows. /bin/sh is bash on many distributions, and a script may turn extglob on. */
+export const SHELL_SYNTAX_COMMAND = ['bash', '-O', 'extglob', '-n'] as const;
+
 /**
  * Builds the argv that runs a command line from the lab file unchanged. Stdin is /dev/null so that it cannot block on
  * input.

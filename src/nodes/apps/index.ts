@@ -134,6 +134,8 @@ function buildDnsCommand(node: string, [first]: readonly ServerPort[]): readonly
     '--local=/#/',
     '--address=/invalid/',
     '--edns-packet-max=4096',
+    // The default of 20 is less than a scheduler check opens at once.
+    '--max-tcp-connections=500',
     `--txt-record=large.lab,${LARGE_TEXT}`,
     `--txt-record=server.lab,${JSON.stringify({ server: node })}`,
   ];

@@ -1,4 +1,5 @@
 import { posix } from 'node:path';
+import { shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import type { RoutingProgram } from '../program.ts';
 import { readBirdHints } from './hints.ts';
@@ -23,7 +24,7 @@ export const bird: RoutingProgram = {
     // BIRD opens its log files as it parses the configuration.
     const logs = [...readFileText(file).matchAll(/^\s*(?:log|mrtdump)\s+"(\/(?!dev\/)[\w./-]+)"/gm)];
     const folders = logs.map(([, path = '']) => [posix.join(posix.dirname(path), '.keep'), '']);
-    const command = ['sh', '-c', `mkdir -p ${posix.dirname(CONTROL_SOCKET)} && exec bird -f -c ${BIRD_CONF}`];
+    const command = shellCommand('mkdir -p "$1"; exec bird -f -c "$2"', posix.dirname(CONTROL_SOCKET), BIRD_CONF);
     return {
       capabilities: ['NET_BIND_SERVICE'],
       files: { ...Object.fromEntries(folders), [BIRD_CONF]: file },

@@ -19,7 +19,7 @@ import { getDirectorSnatRules } from '../../core/model/snat.ts';
 import { listStepFaults } from '../../core/model/step.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { scriptCommand, shellCommand } from '../../core/util/shell.ts';
+import { SHELL_SYNTAX_COMMAND, scriptCommand, shellCommand } from '../../core/util/shell.ts';
 import { parseIpAddrOutput, SHOW_ADDRESSES_COMMAND } from '../../nodes/base/devices.ts';
 import {
   ASYMMETRIC_ROUTING_SYSCTLS,
@@ -68,6 +68,7 @@ import { KEEPALIVED_BUILDS } from '../keepalived/builds.ts';
 import { buildKeepalivedSetup, hasGeneratedConf, KEEPALIVED, KEEPALIVED_CONF } from '../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../keepalived/versions.ts';
 import { configureIpvlan, configureVmac, getConfigIdOptions, getIpvsMethod, IPVS_DIALECT } from './dialect.ts';
+import { RULES_SCRIPT } from './read-rules.ts';
 import {
   configureFullNat,
   configureFwmark,
@@ -135,7 +136,12 @@ function configureTable(lab: Lab, node: LabNode): Partial<NodeConfig> {
     ip: staticVipCommands,
     // A configuration supplied by the user may also run the lab's commands.
     ...buildKeepalivedSetup(lab, node, IPVS_DIALECT),
-    checks: needsCheck ? [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command }] : [],
+    checks: [
+      ...(needsCheck ? [{ program: KEEPALIVED, file: KEEPALIVED_CONF, command }] : []),
+      ...(node.files[RULES_SCRIPT]
+        ? [{ program: 'bash', file: RULES_SCRIPT, command: [...SHELL_SYNTAX_COMMAND, RULES_SCRIPT] }]
+        : []),
+    ],
   };
 }
 

@@ -19,6 +19,7 @@ async function waitForStates(
   isPending: (server: ServerState, proxy: UserProxy) => boolean,
   timeoutMs: number,
 ): Promise<void> {
+  if (!proxies[0]) return;
   const isSettled = async (proxy: UserProxy) => {
     const { state } = getProxyProgram(proxy.program);
     const output =

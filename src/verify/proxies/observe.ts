@@ -360,6 +360,15 @@ async function verifyServers(
 /** More would bury the first, which usually causes the others. */
 const MAX_ERRORS = 5;
 
+/** Lists the environment variables that the rejected lines use and the proxy does not get. nginx's own variables are lowercase. */
+function listUnsetVariables(node: LabNode, errors: readonly string[]): readonly string[] {
+  const lines = [...errors.join('\n').matchAll(/(\/[\w./@+-]+):(\d+)/g)].map(
+    ([, path = '', line]) => readFileText(node.files[path]).split('\n')[Number(line) - 1] ?? '',
+  );
+  const names = [...lines.join('\n').matchAll(/\$\{?([A-Z_][A-Z\d_]*)\b(?!-)/g)].map(([, name = '']) => name);
+  return names.filter((name) => !node.environment?.some((pair) => pair.startsWith(`${name}=`)));
+}
+
 /** Describes why a proxy does not start. The user's files are to blame only if no other version and no stand-in is. */
 async function explainRejection(
   engine: Engine,
@@ -379,6 +388,8 @@ async function explainRejection(
   const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
   const lines = errors.slice(0, MAX_ERRORS).map((line) => `  ${collectLabSecrets(lab).redact(toUserPaths(line))}`);
   const message = [`${builds.title} ${release ?? version} on ${name} rejects its configuration:`, ...lines].join('\n');
+  const [variable] = listUnsetVariables(node, errors);
+  if (variable) return { kind: 'environment', message, hint: `${variable} is not set; add --env ${variable}=VALUE` };
   const accepts = (other: string) => {
     const nodes = lab.nodes.map((n) => (n === node ? { ...n, builds: { ...n.builds, [program]: other } } : n));
     options.emit({ type: 'wait', lab: lab.name, text: `${builds.title} ${other} to read the same files` });
@@ -416,6 +427,6 @@ async function explainRejection(
   return {
     kind: 'failed',
     message,
-    hint: `${rejected} either; correct the configuration, or add the --env values and \`packages\` that it needs`,
+    hint: `${rejected} either; correct the configuration, or add the \`packages\` that it needs`,
   };
 }

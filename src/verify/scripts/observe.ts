@@ -63,8 +63,8 @@ interface ScriptResult {
   readonly script: UserScript;
   readonly run: ScriptRun;
   readonly effects: readonly Effect[];
-  /** What its interpreter says, if it has failed and does not parse. */
-  readonly syntaxError?: string | undefined;
+  /** Why it fails whatever the lab supplies. */
+  readonly defect?: string | undefined;
 }
 
 /**
@@ -167,12 +167,10 @@ async function runScripts(rehearsal: Rehearsal, scripts: readonly UserScript[]):
     for (const supply of listWantedSupplies(run, readSource(lab, script, run), getNode(lab, script.node), lab, isNew))
       if (isNew(supply)) wanted.push(supply);
     if (!run.succeeded && !wanted[0]) run = await waitForProxy(rehearsal, script, run);
-    results.push({
-      script,
-      run,
-      effects: [],
-      syntaxError: run.exitCode ? await findSyntaxError(rehearsal, script, run) : undefined,
-    });
+    const defect = run.exitCode
+      ? ((await findSyntaxError(rehearsal, script, run)) ?? (await findStrayOperator(rehearsal, script)))
+      : undefined;
+    results.push({ script, run, effects: [], defect });
   }
   return results;
 }
@@ -187,9 +185,17 @@ async function findSyntaxError({ executor, lab }: Rehearsal, { node }: UserScrip
     const error = output
       .split('\n')
       .find((line) => /syntax error|unexpected EOF|^(Syntax|Indentation|Tab)Error/.test(line));
-    if (error) return error.includes(path) ? error : `${path}: ${error}`;
+    if (error) return `its interpreter rejects it: ${error.includes(path) ? error : `${path}: ${error}`}`;
   }
   return undefined;
+}
+
+/** Tries a failing command without the words that only a shell would understand. */
+async function findStrayOperator({ executor }: Rehearsal, script: UserScript) {
+  const index = script.argv.findIndex((word) => /^(\|\|?|&&|;|[\d&]?[<>]\S*)$/.test(word));
+  if (index < 1 || !(await traceScript(executor, { ...script, argv: script.argv.slice(0, index) })).succeeded)
+    return undefined;
+  return `keepalived runs it without a shell, so it gets \`${script.argv.slice(index).join(' ')}\` as arguments and fails; it succeeds without them`;
 }
 
 /** A proxy that started before its backends uses them only after its health checks have passed. */
@@ -334,7 +340,7 @@ function judgeScripts(
       ...(!run.succeeded && role !== 'notify' && { isFatal: true }),
     });
     const listLabels = (some: readonly Effect[]) => formatList(some.map(({ label }) => label));
-    if (result.syntaxError) return judge('failed', `on ${node}, its interpreter rejects it: ${result.syntaxError}`);
+    if (result.defect) return judge('failed', `on ${node}, ${result.defect}`);
     if (role === 'notify')
       return run.exitCode === 0 && !listMissingPrograms(run, readSource(lab, script, run))[0]
         ? judge('passed', 'it exits with 0')

@@ -63,7 +63,7 @@ describe('a service', () => {
     ['port: 81, app: connect, response: { contains: a }', '"contains" applies only to responses with text'],
     ['port: 81, response: { status: 199 }', 'expected an integer from 200 to 599'],
     ['port: 81, protocol: udp, app: https', 'https needs TCP; the service is UDP'],
-    ['port: 81, protocol: udp, app: syslog', 'syslog sends no response, so it needs a mode'],
+    ['port: 81, protocol: udp, app: syslog', 'syslog sends no response, so it needs `servers`, or a mode'],
   ])('with { %s } is rejected', (proxy, message) =>
     expect(collectLabErrors(render({ proxy }))).toEqual([expect.stringContaining(message)]),
   );

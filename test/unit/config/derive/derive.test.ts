@@ -18,6 +18,7 @@ import {
   renderVirtualServer,
 } from '../../../support/keepalived-configs.ts';
 import { getPhases } from '../../../support/phases.ts';
+import { observeAsHinted } from '../../../support/proxy-observations.ts';
 import { buildRecording, logEntry } from '../../../support/recording.ts';
 
 const SERVICE = renderVirtualServer('lb_algo wrr').replace('TCP_CHECK', 'weight 2\n    TCP_CHECK');
@@ -346,7 +347,10 @@ it('samples the servers without a health check first, and then one of each backe
   const renderBackend = (port: number, check: string) =>
     `listen p${port}\n  bind :${port}\n${[1, 2].map((n) => `  server s${n} 10.40.0.${port}${n}:80 ${check}\n`).join('')}`;
   const proxy = `global\n${renderBackend(2, 'check')}${renderBackend(3, 'check')}${renderBackend(4, '')}${renderBackend(5, 'check')}`;
-  const steps = listImportedSteps(importFixture({ 'k.conf': renderInstance(150), 'haproxy.cfg': proxy }));
+  const fixture = importFixture({ 'k.conf': renderInstance(150), 'haproxy.cfg': proxy });
+  const steps = listImportedSteps({
+    lab: observeAsHinted(fixture, { isUnchecked: ({ host }) => /\.4\d$/.test(host) }),
+  });
   expect(steps.filter((step) => step.includes(':rs'))).toEqual([
     'kill:rs5',
     'kill:rs6',
@@ -384,7 +388,9 @@ describe("a backup's own haproxy.cfg", () => {
       'a.cfg': render('one'),
       'b.cfg': render('two'),
     });
-    expect(listImportedSteps(fixture).filter((step) => step.includes('rs1'))).toEqual(['stop:rs1/responder']);
+    const getFiles = (node: string) => ({ [`/etc/ssl/${node === 'lb1' ? 'one' : 'two'}.pem`]: 'pem' }) as const;
+    const steps = listImportedSteps({ lab: observeAsHinted(fixture, { getFiles }) });
+    expect(steps.filter((step) => step.includes('rs1'))).toEqual(['stop:rs1/responder']);
   });
 
   it.each([
@@ -393,12 +399,14 @@ describe("a backup's own haproxy.cfg", () => {
     ['fewer servers', 'none', '22', undefined],
   ])('that prefers %s has alternate servers only if they are equivalent', (_, spareA, spareB, expected) => {
     const render = (spare: string) => renderProxy('').replace(`.${spare}:80 check`, '$& backup');
-    const { lab } = importFixture({
+    const fixture = importFixture({
       ...renderPair((p) => renderInstance(p)),
       'a.cfg': render(spareA),
       'b.cfg': render(spareB),
     });
-    expect(lab.blackBoxServices?.map(({ alternateServers }) => alternateServers)).toEqual([expected]);
+    const isUsed = (endpoint: string, node: string) => !endpoint.endsWith(`.${node === 'lb1' ? spareA : spareB}:80`);
+    const { blackBoxServices } = observeAsHinted(fixture, { isUsed });
+    expect(blackBoxServices?.map(({ alternateServers }) => alternateServers)).toEqual([expected]);
   });
 
   it('is tested while the preferred master is stopped', () =>
@@ -441,24 +449,29 @@ describe('a backend of a proxy', () => {
         'haproxy.cfg': `frontend www\n  mode http\n${frontend}\n  default_backend web\n${backends}`,
       },
       edit,
-    ).lab;
+    );
 
   it.each(['  bind :80\n  redirect scheme https', '  bind :80\n  use_backend api if { src 10.0.0.0/8 }'])(
     'is inconclusive if no service leads to it: %j',
     (frontend) =>
-      expect(listVerdicts(importProxy(frontend, `${BACKENDS}backend api\n  server a 10.40.0.23:80\n`))).toContain(
-        'inconclusive files.tested backend api',
-      ),
+      expect(
+        listVerdicts(
+          observeAsHinted(importProxy(frontend, `${BACKENDS}backend api\n  server a 10.40.0.23:80\n`), {
+            unreached: 'api',
+          }),
+        ),
+      ).toContain('inconclusive files.tested backend api'),
   );
 
   it('is accepted as untested by its name', () => {
     const backends = `${BACKENDS}backend api\n  server a 10.40.0.23:80\n`;
     const frontend = '  bind :80\n  use_backend api if { src 10.0.0.0/8 }';
-    expect(importProxy(frontend, backends, append('untested: [backend api]')).findings).toEqual([]);
+    const fixture = importProxy(frontend, backends, append('untested: [backend api]'));
+    expect(observeAsHinted(fixture, { unreached: 'api' }).findings).toEqual([]);
   });
 
   it('is told from another on the same host by its port', () => {
-    const lab = importProxy(
+    const { lab } = importProxy(
       '  bind :80\n  use_backend api if { path_beg /api }',
       `${BACKENDS}backend api\n  server a 10.40.0.21:9090\n`,
     );
@@ -466,7 +479,8 @@ describe('a backend of a proxy', () => {
   });
 
   it('loses its host if it has no health check', () => {
-    const { scenario } = importProxy('  bind :80', BACKENDS.replaceAll(' check', ''));
+    const fixture = importProxy('  bind :80', BACKENDS.replaceAll(' check', ''));
+    const { scenario } = observeAsHinted(fixture, { isUnchecked: () => true });
     expect(scenario.flatMap((step) => (step.kind === 'fault' ? step.faults[0].text : []))).toContain('kill:rs1');
   });
 });

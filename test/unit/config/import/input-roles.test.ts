@@ -62,6 +62,11 @@ it('rejects a file that nothing uses', () => {
   expect(roles).toEqual([expect.stringMatching(/^notes.txt: this file has no role/)]);
 });
 
+it('accepts a file without statements', () => {
+  const { roles } = importFixture({ 'keepalived.conf': renderInstance(), 'cache.cfg': '# turned off\n\n' });
+  expect(roles).toContain('cache.cfg: has no statements');
+});
+
 it('does not take an unknown file for a keepalived.conf', () => {
   expect(tryImportFixture({ 'my.cnf': '[mysqld]\n' })).toMatch(/^my.cnf: this file has no role/);
 });
