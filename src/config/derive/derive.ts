@@ -74,7 +74,13 @@ import {
   withServerPorts,
 } from './nodes.ts';
 import { deriveProxyServices, findUnreachedBackends, listProxies, toUserProxy, withProxy } from './proxies.ts';
-import { deriveAnycastProbes, reviewRouting, withAssumedMasquerading, withRoutingFiles } from './routing.ts';
+import {
+  deriveAnycastProbes,
+  findVipDoubts,
+  reviewRouting,
+  withAssumedMasquerading,
+  withRoutingFiles,
+} from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath, planScripts, withNamedInputs } from './scripts.ts';
 import { deriveProbeServices, deriveSnatRules, deriveVirtualServices } from './services.ts';
@@ -627,6 +633,7 @@ function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: D
     ...findFirewallDoubts(tested, context),
     ...findLinkDoubts(tested, context),
     ...findStandInDoubts(tested, context),
+    ...findVipDoubts(context),
   ];
   return {
     ...tested,

@@ -17,7 +17,7 @@ import { createFile } from '../../nodes/base/node-config.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { type ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, listChildren, TUNNEL_DEVICE } from '../../programs/common/statements.ts';
-import { RULES_SCRIPT } from '../../programs/ipvs/read-rules.ts';
+import { RULES_SCRIPT } from '../../programs/ipvs/dialect.ts';
 import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import type { LoadedConfigFile } from '../../programs/keepalived/preprocessor.ts';
 import type { ImportedDirector } from '../import/cluster.ts';

@@ -13,13 +13,13 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import { isStatic, listNextHops, listStandbys } from '../../core/model/routing-protocols.ts';
 import type { FaultStep } from '../../core/model/step.ts';
-import type { FileFinding } from '../../core/model/user-files.ts';
+import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
 import { modes, requiresDirectorAsGateway } from '../../core/modes/index.ts';
 import { type Address, formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
-import { findRoutingObstacle, listRoutedVips } from '../import/anycast.ts';
+import { DEFAULT_VIP, findRoutingObstacle, listRoutedVips } from '../import/anycast.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
 import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
 
@@ -39,6 +39,15 @@ export function listAnycastVips({ cluster, nodes, source }: TopologyContext): re
   return (vrrp ? [] : listRoutedVips(cluster.directors, isAnnounced)).filter(
     (vip) => !findNodeByAddress({ nodes }, vip.text) && (isAnnounced || hasRoute(vip)),
   );
+}
+
+/** Finds whether the user's routing files must announce an address that the lab has made up. */
+export function findVipDoubts(context: TopologyContext): readonly Doubt[] {
+  const files = context.cluster.directors.flatMap(({ routing }) => routing ?? []);
+  const isGuessed = files[0] && !files.some(({ file }) => file.bytes.includes(DEFAULT_VIP));
+  return isGuessed && listAnycastVips(context).some(({ text }) => text === DEFAULT_VIP)
+    ? [{ text: `the lab's guess that the directors announce ${DEFAULT_VIP}; their files name no VIP` }]
+    : [];
 }
 
 /** The port of the web server that stands in for whatever a routing file announces. */

@@ -67,8 +67,14 @@ import {
 import { KEEPALIVED_BUILDS } from '../keepalived/builds.ts';
 import { buildKeepalivedSetup, hasGeneratedConf, KEEPALIVED, KEEPALIVED_CONF } from '../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../keepalived/versions.ts';
-import { configureIpvlan, configureVmac, getConfigIdOptions, getIpvsMethod, IPVS_DIALECT } from './dialect.ts';
-import { RULES_SCRIPT } from './read-rules.ts';
+import {
+  configureIpvlan,
+  configureVmac,
+  getConfigIdOptions,
+  getIpvsMethod,
+  IPVS_DIALECT,
+  RULES_SCRIPT,
+} from './dialect.ts';
 import {
   configureFullNat,
   configureFwmark,

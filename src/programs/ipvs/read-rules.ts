@@ -30,9 +30,6 @@ import {
   toPrefixLength,
 } from '../keepalived/read-service.ts';
 
-/** Where a director has the script from which its table was read. The lab does not run it, but its interpreter must accept it. */
-export const RULES_SCRIPT = '/lab/rules.sh';
-
 /** One command of a script or transcript. */
 interface ScriptLine {
   /** The line number, starting at 1. */
