@@ -21,6 +21,7 @@ const listen = (lines: string, options = 'check inter 500ms') =>
   `DEFAULTS\nlisten web\n  bind :80\n  ${lines}\n${[21, 22, 23].map((n) => `  server s${n} 10.40.0.${n}:80 ${options}\n`).join('')}`;
 
 const TWO_STAGES = `global
+  user user
   chroot /var/lib/lb
   stats socket /run/lb/admin.sock
   log logs.example.org:514 local0

@@ -92,6 +92,8 @@ function listUplinks({ routing }: ImportedDirector, cluster: Cluster, vips: read
 /** The prefix length of a link that nothing else describes, and of one with only two addresses. */
 const LINK_PREFIXES = { 4: { shared: 24, pointToPoint: 30 }, 6: { shared: 64, pointToPoint: 126 } } as const;
 
+const MIN_LINK_PREFIX = 8;
+
 type Segment = InferredTopology['segments'][number];
 
 /** Extends a topology by the links between its directors and their routers. */
@@ -208,17 +210,21 @@ class UplinkBuilder {
     const address = neighbour ?? local;
     if (address) {
       const widest = local && network ? network.prefix : guessSubnet(address).prefix;
-      const candidates = Array.from({ length: hostPrefix - widest }, (_, i) =>
-        toNetwork({ address, prefix: widest + i }),
-      )
-        .filter(isApart(used))
-        .filter((subnet) => ![address, ...this.#reserved].some((one) => describeReservedAddress(subnet, one)));
+      const listSubnets = (from: number, to: number) =>
+        Array.from({ length: to - from }, (_, i) => toNetwork({ address, prefix: from + i }))
+          .filter(isApart(used))
+          .filter((subnet) => ![address, ...this.#reserved].some((one) => describeReservedAddress(subnet, one)));
+      const candidates = listSubnets(widest, hostPrefix);
       const hasBothEnds = (subnet: Subnet) =>
         !local || subnetContains(subnet, local) || !subnetContains(candidates[0] ?? subnet, local);
       const roomy = candidates.filter(
         (subnet) => hasBothEnds(subnet) && subnet.prefix < LINK_PREFIXES[family].pointToPoint - 1,
       );
-      return roomy.find(isApart(vips)) ?? candidates[0] ?? toNetwork({ address, prefix: hostPrefix - 1 });
+      // Directors that share a neighbour need more than a /31, even if its address ends in many zeros.
+      const isShared = this.#reserved.filter(({ text }) => text === address.text).length > 1;
+      const wider = isShared && !roomy[0] ? listSubnets(MIN_LINK_PREFIX, widest) : [];
+      const fallback = wider.at(-1) ?? candidates[0];
+      return roomy.find(isApart(vips)) ?? fallback ?? toNetwork({ address, prefix: hostPrefix - 1 });
     }
     const base = network && network.prefix > 0 ? toNetwork(network) : findUnusedSubnet(family, [...used, ...vips]);
     const prefix = Math.max(base.prefix, LINK_PREFIXES[family][isPointToPoint ? 'pointToPoint' : 'shared']);

@@ -9,6 +9,7 @@ import {
   isLinkLocal,
   isLoopback,
   parseAddress,
+  parseSubnet,
   type Subnet,
   subnetContains,
   subnetsOverlap,
@@ -292,7 +293,12 @@ export class TopologyBuilder {
     const backends = hosts
       .flatMap((host) => parseAddress(host) ?? [])
       .filter((address) => !isLoopback(address) && !this.#vips.some(({ text }) => text === address.text));
-    const routed = this.#routedVips[0] ? [...this.#routedVips, ...listSessionAddresses(directors)] : [];
+    const ospfNetworks = directors
+      .flatMap(({ routing }) => routing?.hints.ospfLinks ?? [])
+      .flatMap(({ network = '' }) => parseSubnet(network)?.address ?? []);
+    const routed = this.#routedVips[0]
+      ? [...this.#routedVips, ...listSessionAddresses(directors), ...ospfNetworks]
+      : [];
     const known = [
       ...routed,
       ...backends,

@@ -60,7 +60,9 @@ function listStatements({ inherited, own }: Section): Block {
 
 /** Returns the word after the last occurrence of a keyword. */
 export function getValue(words: readonly string[], keyword: string): string | undefined {
-  return words.includes(keyword) ? words[words.lastIndexOf(keyword) + 1] : undefined;
+  // The last word can only be a value, as in `user user`.
+  const index = words.slice(0, -1).lastIndexOf(keyword);
+  return index < 0 ? undefined : words[index + 1];
 }
 
 /** Returns the words of the lines that match a pattern. */

@@ -81,6 +81,12 @@ describe('a routing file', () => {
       '10.3.0.254',
     ],
     ['no address', renderBgp('10.8.0.1', 'redistribute connected'), '192.0.2.10'],
+    ['a neighbour at the start of a network', renderBgp('100.100.0.0'), VIP],
+    [
+      'OSPF in a documentation network',
+      'router ospf\n network 198.51.100.0/29 area 0\n network 10.3.0.1/32 area 0',
+      '10.3.0.1',
+    ],
     ['an unnumbered neighbour', renderBgp('swp1 interface'), VIP],
     ['an IPv6 network', renderBgp('fd00::1', 'address-family ipv6\n network fd00:53::53/128'), 'fd00:53::53'],
     ['OSPF networks', `router ospf\n network 10.8.0.0/16 area 1\n network ${VIP}/32 area 1`, VIP],
