@@ -302,8 +302,8 @@ const BROKEN: readonly Case[] = [
   ],
 ];
 
-/** A sample of the stand-ins, and two that need a particular kernel. */
-const LIVE = ['namespace-lvs', 'script', 'sudo', 'single', 'twos', 'strict'];
+/** A sample of the stand-ins, two that need a particular kernel, and one whose recording is too large. */
+const LIVE = ['namespace-lvs', 'script', 'sudo', 'single', 'twos', 'strict', 'mixed-checks'];
 
 function toVariant([name, files, expected]: Case, expectedCode: number): Variant {
   return {
