@@ -88,3 +88,6 @@ export function listCaveats({ assumed = [], replaced = [], untested = [] }: Cave
     { heading: 'Not tested', texts: untested },
   ].filter(({ texts }) => texts.length > 0);
 }
+
+/** Where a director has the script from which its table was read. The lab does not run it, but its interpreter must accept it. */
+export const RULES_SCRIPT = '/lab/rules.sh';

@@ -176,6 +176,3 @@ export function configureIpvlan(lab: Lab, node: LabNode): Partial<NodeConfig> {
     sysctls: Object.fromEntries(members.map(({ device }) => [`net/ipv4/conf/${device}/arp_ignore`, '1'])),
   };
 }
-
-/** Where a director has the script from which its table was read. The lab does not run it, but its interpreter must accept it. */
-export const RULES_SCRIPT = '/lab/rules.sh';

@@ -17,6 +17,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { getDirectorSnatRules } from '../../core/model/snat.ts';
 import { listStepFaults } from '../../core/model/step.ts';
+import { RULES_SCRIPT } from '../../core/model/user-files.ts';
 import { describeMatchingModes, modes } from '../../core/modes/index.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { SHELL_SYNTAX_COMMAND, scriptCommand, shellCommand } from '../../core/util/shell.ts';
@@ -67,14 +68,7 @@ import {
 import { KEEPALIVED_BUILDS } from '../keepalived/builds.ts';
 import { buildKeepalivedSetup, hasGeneratedConf, KEEPALIVED, KEEPALIVED_CONF } from '../keepalived/conf.ts';
 import { explainUnknownKeyword } from '../keepalived/versions.ts';
-import {
-  configureIpvlan,
-  configureVmac,
-  getConfigIdOptions,
-  getIpvsMethod,
-  IPVS_DIALECT,
-  RULES_SCRIPT,
-} from './dialect.ts';
+import { configureIpvlan, configureVmac, getConfigIdOptions, getIpvsMethod, IPVS_DIALECT } from './dialect.ts';
 import {
   configureFullNat,
   configureFwmark,
