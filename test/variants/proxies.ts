@@ -126,6 +126,14 @@ const CASES: readonly Case[] = [
     output: /unknown keyword 'ballance'.*no other version/s,
   },
   {
+    title: 'a rule that leads to a backend without servers is inconclusive',
+    files: haproxy(
+      `global\n  stats socket ipv4@*:9999\n${listen('use_backend api if { path_beg /api }')}backend api\n`,
+    ),
+    code: 3,
+    output: /backend api.*it has no server.* 0 failed, 1 inconclusive/s,
+  },
+  {
     title: 'a variable without a value is no error in the file',
     files: haproxy(listen('').replace(':80\n', ':$PORT\n')),
     code: 3,

@@ -46,7 +46,7 @@ import { hasUserServer } from './backends.ts';
 import type { DerivedProxy, NextHop } from './context.ts';
 import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
 import { listAnycastVips } from './routing.ts';
-import { findStage, listReachedBackends, listRealServerHops } from './stages.ts';
+import { findStage, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
 
 /** Lists the addresses at which clients may reach a proxy: those of VRRP and the routed ones, or else the directors' own. */
 function listProxyAddresses({
@@ -157,10 +157,11 @@ export function toUserProxy(proxy: DerivedProxy, context: DeriveContext, isObser
 /** Finds the backends to which no service of the lab leads. */
 export function findUnreachedBackends(
   entries: readonly DerivedEntry[],
-  { proxies, accepted }: DeriveContext,
+  context: DeriveContext,
 ): readonly FileFinding[] {
+  const { proxies, accepted } = context;
   const unreached = proxies.flatMap((proxy) => {
-    const reached = listReachedBackends(proxy, entries);
+    const reached = listReachedBackends(proxy, entries, context);
     return proxy.backends.filter(({ name }) => !reached.includes(name));
   });
   return unreached.flatMap(({ name, obstacle, servers }): FileFinding | [] => {
@@ -169,7 +170,7 @@ export function findUnreachedBackends(
       obstacle ??
       (servers[0]
         ? 'the lab found no request to a VIP that gets a response from it'
-        : 'its servers have no fixed addresses');
+        : 'it has no server with a fixed address');
     const actual = `${reason}; declare a service whose \`request\` leads to it, and add \`untested: ["${subject}"]\` to the lab file`;
     return accepted.includes(subject) ? [] : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
   });
@@ -258,10 +259,8 @@ function describeListener(
   proxy: DerivedProxy,
   context: DeriveContext,
 ): readonly RouteEntry[] {
-  const { address, port, protocol } = listener;
-  // A virtual service gets the packets before any socket does.
-  const isFree = (vip: string) =>
-    !context.cluster.services.some((s) => s.vip.text === vip && s.port === port && s.protocol === protocol);
+  const { address, port } = listener;
+  const isFree = (vip: string) => !isShadowed(listener, vip, context);
   const vips = proxy.publicVips.filter((one) => listensOn(listener, one));
   const routes = listener.routes.filter((route) => vips.includes(route.vip) && isFree(route.vip));
   if (listener.routes[0] && !routes[0]) return [];
@@ -291,13 +290,19 @@ function describeListener(
     // Without any backend, the test shows what is wrong.
     return describe(
       vip,
-      hasBackends || listener.protocol === 'udp' ? 'the lab found no request that it serves' : undefined,
+      hasBackends || !hint || listener.protocol === 'udp' ? 'the lab found no request that it serves' : undefined,
     );
   const parsed = parseAddress(address);
-  const isForeign = parsed && !isWildcard(listener) && !isLoopback(parsed) && !findNodeByAddress(context, address);
-  // Without any backend, it may be on an address of the director that the lab does not know.
-  if (vip === undefined && isForeign && hasBackends)
-    return describe(address, `no VRRP instance manages ${address}, and no director has it`);
+  const isInner = proxy.backends.some(({ servers }) => servers.some((s) => s.isInner && s.port === port));
+  const isElsewhere = parsed && !isWildcard(listener) && !isLoopback(parsed) && !isInner;
+  // A status page is often on an address of the director, which the lab may not know.
+  if (vip === undefined && isElsewhere && (hasBackends || !isStatusPage)) {
+    const owner = findNodeByAddress(context, address)?.name;
+    return describe(
+      address,
+      `no VRRP instance manages ${address}, and ${owner ? `only ${owner}` : 'no director'} has it`,
+    );
+  }
   if (!parsed || !isLoopback(parsed))
     context.notes.warn(
       hint?.location,

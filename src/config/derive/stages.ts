@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { findNodeByAddress } from '../../core/model/lookup.ts';
-import type { Route } from '../../core/model/proxy.ts';
+import type { Listener, Route } from '../../core/model/proxy.ts';
 import { listensOn } from '../../core/model/proxy.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
@@ -78,10 +78,23 @@ export function addStageRoutes(entries: readonly DerivedEntry[], context: Derive
   ];
 }
 
+/** Returns whether a virtual service has a listener's port on a VIP. It gets the packets before any socket does. */
+export function isShadowed({ port, protocol }: Listener, vip: string, { cluster }: DeriveContext): boolean {
+  return cluster.services.some((s) => s.vip.text === vip && s.port === port && s.protocol === protocol);
+}
+
 /** Lists the backends of a proxy through which a request to a VIP passes. */
-export function listReachedBackends(proxy: DerivedProxy, entries: readonly DerivedEntry[]): readonly string[] {
+export function listReachedBackends(
+  proxy: DerivedProxy,
+  entries: readonly DerivedEntry[],
+  context: DeriveContext,
+): readonly string[] {
   const routes = proxy.listeners.flatMap((listener) => listener.routes);
-  const direct = routes.flatMap(({ vip, backends }) => (proxy.publicVips.includes(vip) ? backends : []));
+  const direct = proxy.listeners.flatMap((listener) =>
+    listener.routes.flatMap(({ vip, backends }) =>
+      proxy.publicVips.includes(vip) && !isShadowed(listener, vip, context) ? backends : [],
+    ),
+  );
   const observed = routes.flatMap(({ backends }) => backends);
   return [
     ...direct,

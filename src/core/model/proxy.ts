@@ -71,7 +71,7 @@ export interface Backend {
 
 export interface ProxyHints {
   readonly listeners: readonly ListenerHint[];
-  /** The ports on which it listens for its peers. */
+  /** The ports on which it listens for its peers and its administrators. */
   readonly internalPorts: readonly number[];
   readonly backends: readonly Backend[];
   /** Requests for each host name and path that the files mention, for the backends to which no rule seems to lead. */

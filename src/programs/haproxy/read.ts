@@ -52,6 +52,10 @@ function readListeners(section: Section, backends: readonly string[], readList: 
   const has = (pattern: RegExp) => findLines(section, pattern).length > 0;
   const isTransparent = findLines(section, /^mode /).at(-1)?.[1] !== 'http';
   const rules = readRules(section, backends, readList);
+  // A statistics page in `defaults` is on every port, also on one that lacks its backend by mistake.
+  const lines = /stat|monitor|health|admin/i.test(section.name) ? section : { ...section, inherited: [] };
+  const isStatusPage =
+    findLines(lines, /^(stats |monitor-uri |http-request (use-service|return) |mode health)/).length > 0;
   return findStatements(section.own, 'bind').flatMap(({ tokens: words, location }) =>
     (words[1] ?? '').split(',').flatMap((endpoint): ListenerHint | [] => {
       const { host, port, lastPort } = parseEndpoint(endpoint);
@@ -66,7 +70,7 @@ function readListeners(section: Section, backends: readonly string[], readList: 
         usesTls: words.includes('ssl') || (isTransparent && (has(/req[._]ssl_/) || TLS_PORTS.includes(port))),
         expectsProxyHeader: words.includes('accept-proxy') || has(/^tcp-request connection expect-proxy layer4$/),
         isTransparent,
-        isStatusPage: has(/^(stats |monitor-uri |http-request (use-service|return) |mode health)/),
+        isStatusPage,
         rules,
       };
     }),
@@ -142,6 +146,11 @@ export function readHaproxyConfig(
   const statusPages = pools
     .filter((s) => !listServers(s)[0] && findLines(s, /^(stats|http-request) /)[0])
     .map((s) => s.name);
+  // An empty default backend is a common way to respond with 503, but a rule that leads to one is likely a mistake.
+  const chosen = findLines(sections, /^use_backend /).map(([, name]) => name);
+  const lacksServers = (section: Section) =>
+    chosen.includes(section.name) &&
+    !findLines({ ...section, inherited: [] }, /^(stats|http-request|tcp-request|redirect|error\w+) /)[0];
   const own = given.map((file, i) => {
     const name = i === 0 ? 'haproxy.cfg' : `conf.d/${i}-${basename(file.path).replace(/[^\w.-]/g, '_')}`;
     return [`${FOLDER}/${name}`, file] as const;
@@ -176,14 +185,17 @@ export function readHaproxyConfig(
       host: parseEndpoint(endpoint).host,
       option: `-L ${name}`,
     })),
-    internalPorts: findLines(select('peers'), /^(peer|server|bind) /).flatMap((words) =>
-      words.flatMap((word) => splitEndpoint(word).port ?? []),
-    ),
+    internalPorts: [
+      ...findLines(select('peers'), /^(peer|server|bind) /),
+      ...findLines(select('global'), /^stats socket /),
+    ].flatMap((words) => words.flatMap((word) => splitEndpoint(word.replace(/^\w+@/, '')).port ?? [])),
     listeners: listeners.map((listener) => ({
       ...listener,
       isStatusPage: listener.isStatusPage || listener.rules.some(({ backend = '' }) => statusPages.includes(backend)),
     })),
-    backends: pools.filter((s) => listServers(s)[0]).map((s) => readBackend(s, listClientPorts(s.name))),
+    backends: pools
+      .filter((s) => listServers(s)[0] ?? lacksServers(s))
+      .map((s) => readBackend(s, listClientPorts(s.name))),
     requests: sections.flatMap((section) => listMentionedRequests(section, readList)),
     timers: readTimers(pools),
     remarks: pools.flatMap(({ own, inherited }) => readHealthCheck(own, inherited).remark ?? []),

@@ -147,7 +147,7 @@ function findNamedFiles(block: Block, folder: ConfigFolder): readonly (readonly 
 
 /** Reads an nginx.conf, files for its conf.d, or both. */
 export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolder): ProxyConfig {
-  const { root, files } = parseFiles(given, folder);
+  const { root, files, unused } = parseFiles(given, folder);
   const all = flattenTree(root);
   for (const [path, file] of findNamedFiles(root, folder)) files.set(path, file);
   const modules = MODULES.filter(([, directive]) => all.some(({ tokens }) => directive.test(tokens[0] ?? ''))).map(
@@ -172,7 +172,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     tokens.flatMap((t) => parseProxyDurationMs(/^fail_timeout=(.*)/.exec(t)?.[1], 1000) ?? []),
   );
   return {
-    sources: given.map(({ path }) => path),
+    sources: given.filter((file) => !unused().includes(file)).map(({ path }) => path),
     command: `/usr/sbin/nginx${settings[0] ? ` -g '${settings.join(' ')}'` : ''}`,
     check: `nginx -t -q${loads[0] ? ` -c ${FOLDER}/check.conf` : ''}`,
     packages: MODULES.flatMap(([name]) =>

@@ -125,7 +125,8 @@ async function observeProxy(
   });
   if (!result.ok) return fail(await explainRejection(engine, lab, subject, options, result.error));
   // Any other result may be due to the machine.
-  if (listUnreachedBackends(result.value).length === 0) OBSERVATIONS.write(key, result.value);
+  if (!listUnreachedBackends(result.value)[0] && !result.value.backends.some(({ obstacle }) => obstacle))
+    OBSERVATIONS.write(key, result.value);
   return result;
 }
 
@@ -265,7 +266,8 @@ async function listBackends(rehearsal: Rehearsal, sockets: readonly Listener[]):
     });
     return { ...hint, name, servers: uniqueBy(servers, (server) => formatServerEndpoint(lab, server)) };
   });
-  const backends = states ? reported : hints.backends;
+  const empty = hints.backends.filter(({ name, servers }) => !servers[0] && !reported.some((b) => b.name === name));
+  const backends = states ? [...reported, ...empty] : hints.backends;
   const paths = backends.flatMap(({ servers }) => servers.filter(isSocket).map(({ host }) => host));
   const bound = paths[0] ? (await executor.tryRun(node, ['find', ...paths, '-type', 's'])).stdout.split('\n') : [];
   return backends.map((backend) => ({

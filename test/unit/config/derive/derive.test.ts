@@ -463,6 +463,36 @@ describe('a backend of a proxy', () => {
       ).toContain('inconclusive files.tested backend api'),
   );
 
+  it('is inconclusive if a rule leads to it and it has no server', () => {
+    const { lab } = importProxy('  bind :80\n  use_backend api if { path_beg /api }', `${BACKENDS}backend api\n`);
+    expect(lab.proxies?.[0]?.hints?.backends.map(({ name }) => name)).toEqual(['web', 'api']);
+  });
+
+  it.each([
+    ['10.40.0.31 8080', 'NAT', ['inconclusive files.tested backend web']],
+    ['10.40.0.11 80', 'DR', []],
+  ])('behind the port of a virtual server is reached only as its real server (%s)', (server, mode, expected) => {
+    const service = `virtual_server 10.40.0.100 80 {\n lb_algo rr\n lb_kind ${mode}\n protocol TCP\n real_server ${server} {\n }\n}\n`;
+    const fixture = importFixture({
+      'k.conf': `${renderInstance(150, 'unicast_src_ip 10.40.0.11\n unicast_peer {\n 10.40.0.12\n }')}${service}`,
+      'haproxy.cfg': `global\nfrontend www\n  bind 10.40.0.100:80\n  default_backend web\n${BACKENDS}`,
+    });
+    expect(listVerdicts(observeAsHinted(fixture, {}))).toEqual(expected);
+  });
+
+  it('does not hide a listener without one behind the statistics page of `defaults`', () => {
+    const { lab } = importProxy('  bind :80', `${BACKENDS}defaults\n  stats enable\nfrontend other\n  bind :81\n`);
+    expect(lab.blackBoxServices?.map(({ port }) => port)).toEqual([80, 81]);
+  });
+
+  it('does not hide a listener without one on an address that is no VIP', () => {
+    const { lab } = importProxy(
+      '  bind :80',
+      `${BACKENDS}frontend old\n  bind 10.40.0.10:81\n  redirect scheme https\n`,
+    );
+    expect(listVerdicts(lab)).toEqual(['inconclusive files.tested tcp 10.40.0.10:81']);
+  });
+
   it('is accepted as untested by its name', () => {
     const backends = `${BACKENDS}backend api\n  server a 10.40.0.23:80\n`;
     const frontend = '  bind :80\n  use_backend api if { src 10.0.0.0/8 }';

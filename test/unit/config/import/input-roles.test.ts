@@ -62,6 +62,14 @@ it('rejects a file that nothing uses', () => {
   expect(roles).toEqual([expect.stringMatching(/^notes.txt: this file has no role/)]);
 });
 
+it('rejects a file of nginx that nothing includes', () => {
+  const { roles } = importFixture({
+    'nginx.conf': 'events {}\nhttp {\n server {\n listen 80;\n location / { proxy_pass http://10.40.0.21; }\n }\n}\n',
+    'sql.conf': 'server {\n listen 3306;\n proxy_pass 10.40.0.22:3306;\n}\n',
+  });
+  expect(roles).toEqual([expect.stringMatching(/^sql.conf: this file has no role: it is for nginx/)]);
+});
+
 it('accepts a file without statements', () => {
   const { roles } = importFixture({ 'keepalived.conf': renderInstance(), 'cache.cfg': '# turned off\n\n' });
   expect(roles).toContain('cache.cfg: has no statements');
