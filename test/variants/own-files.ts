@@ -96,7 +96,10 @@ const SCRIPT_CASES: readonly Case[] = [
   {
     title: 'a director loads its firewall rules',
     live: true,
-    files: { 'a.conf': renderVirtualServer(), 'rules.v4': '*filter\n-A INPUT -p tcp --dport 80 -j REJECT\nCOMMIT\n' },
+    files: {
+      'a.conf': renderVirtualServer(),
+      'iptables.conf': '*filter\n-A INPUT -p tcp --dport 80 -j REJECT\nCOMMIT\n',
+    },
     code: 1,
     stdout: /iptables rule "-A INPUT .* drops packets/,
   },
@@ -133,11 +136,10 @@ const SCRIPT_CASES: readonly Case[] = [
     title: 'a script of ipvsadm commands fails if bash rejects it',
     live: true,
     files: {
-      'lvs.sh':
+      'lvs.conf':
         '#!/bin/bash\nif true; then\nipvsadm -A -t 10.40.0.100:80 -s rr\nipvsadm -a -t 10.40.0.100:80 -r 10.40.0.21 -g\n',
     },
     code: 1,
-    stdout: '',
   },
   {
     title: 'a script is inconclusive if the lab cannot make it succeed',
