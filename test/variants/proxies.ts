@@ -135,7 +135,7 @@ const CASES: readonly Case[] = [
   },
   {
     title: 'a variable without a value is no error in the file',
-    files: haproxy(listen('').replace(':80\n', ':$PORT\n')),
+    files: haproxy(listen('bind :$PORT')),
     code: 3,
     output: /PORT is not set; add --env PORT=VALUE/,
   },
