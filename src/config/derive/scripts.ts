@@ -170,7 +170,7 @@ function getFlagFile({ name }: TrackerConfig): string {
 }
 
 /** Splits a text as the stand-in does. Quotes are dropped, so that it does not matter how keepalived treats them. */
-function listWords(text: string): readonly string[] {
+function tokenize(text: string): readonly string[] {
   return text.replaceAll(/["'\\]/g, '').match(/[\w.:-]+/g) ?? [];
 }
 
@@ -194,7 +194,7 @@ function renderStandIn(calls: readonly Call[], proxy: ProxyFiles | undefined): s
   if (calls.every(({ role }) => role === 'notify')) return LOGGING_SCRIPT;
   const all = calls.map((call) => ({
     call,
-    words: listWords(splitCommand(stripLaunchers(call.command)).slice(1).join(' ')),
+    words: tokenize(splitCommand(stripLaunchers(call.command)).slice(1).join(' ')),
   }));
   const isCommon = (word: string) => all.every(({ words }) => words.includes(word));
   const groups = groupBy(all, ({ words }) => [...new Set(words.filter((word) => !isCommon(word)))].sort().join(' '));

@@ -52,7 +52,7 @@ function readListeners(section: Section, backends: readonly string[], readList: 
   const has = (pattern: RegExp) => findLines(section, pattern).length > 0;
   const isTransparent = findLines(section, /^mode /).at(-1)?.[1] !== 'http';
   const rules = readRules(section, backends, readList);
-  // A statistics page in `defaults` is on every port, also on one that lacks its backend by mistake.
+  // A statistics page in `defaults` is on every port, also on one whose backend is missing.
   const lines = /stat|monitor|health|admin/i.test(section.name) ? section : { ...section, inherited: [] };
   const isStatusPage =
     findLines(lines, /^(stats |monitor-uri |http-request (use-service|return) |mode health)/).length > 0;
@@ -146,7 +146,7 @@ export function readHaproxyConfig(
   const statusPages = pools
     .filter((s) => !listServers(s)[0] && findLines(s, /^(stats|http-request) /)[0])
     .map((s) => s.name);
-  // An empty default backend is a common way to respond with 503, but a rule that leads to one is likely a mistake.
+  // An empty default backend is a common way to respond with 503, but a rule that leads to one is likely an error.
   const chosen = findLines(sections, /^use_backend /).map(([, name]) => name);
   const lacksServers = (section: Section) =>
     chosen.includes(section.name) &&

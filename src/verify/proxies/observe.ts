@@ -414,7 +414,7 @@ async function explainRejection(
   const rejected = `no other version (${others.join(', ')}) accepts it`;
   if (errors.some((error) => obsoletePattern.test(error)))
     return { kind: 'environment', message, hint: `it is for an older ${builds.title} than a lab can run: ${rejected}` };
-  // An empty error page is as good as any.
+  // A proxy accepts an empty error page, so that stand-in is suspected only if an error names it.
   const standIns = Object.keys(files).filter(
     (path) =>
       (files[path] === 'empty' && !/\.(http|html)$/.test(path)) ||

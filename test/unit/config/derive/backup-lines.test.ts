@@ -42,7 +42,7 @@ function listWarnings(files: Readonly<Record<string, string>>): readonly string[
   return [...file.value.remarks, ...warnings.map((w) => `${w.file.replace(/.*\//, '')}:${w.location?.line}`)];
 }
 
-describe("a mistake that a derived backup shares is reported once, at the user's line", () => {
+describe("an error that a derived backup shares is reported once, at the user's line", () => {
   it('in the main file', () =>
     expect(listWarnings({ 'keepalived.conf': INSTANCE + renderService() })).toEqual(['keepalived.conf:21']));
 

@@ -500,7 +500,7 @@ describe('a backend of a proxy', () => {
     expect(observeAsHinted(fixture, { unreached: 'api' }).findings).toEqual([]);
   });
 
-  it('is told from another on the same host by its port', () => {
+  it('is distinguished from another on the same host by its port', () => {
     const { lab } = importProxy(
       '  bind :80\n  use_backend api if { path_beg /api }',
       `${BACKENDS}backend api\n  server a 10.40.0.21:9090\n`,

@@ -265,7 +265,7 @@ describe('a dpvs.conf', () => {
     ['global_defs {\n  <init> kni on\n}\n', 'dpvs.conf'],
     ['global_defs {\n  router_id a\n}\n', 'keepalived.conf'],
     [`global_defs {\n  log_level INFO\n}\n${keepalived}`, 'keepalived.conf'],
-  ])('is told from a keepalived.conf: %#', (text, name) => expect(detectProgram(text)?.fileName).toBe(name));
+  ])('is distinguished from a keepalived.conf: %#', (text, name) => expect(detectProgram(text)?.fileName).toBe(name));
 
   it('belongs to the director and its derived backup', () => {
     const { lab, roles } = importFixture({ 'dpvs.conf': IPO, 'keepalived.conf': keepalived });
