@@ -10,8 +10,8 @@ import { attempt } from '../core/util/safe-read.ts';
 import { tryReadConfigText } from '../programs/common/files.ts';
 import { toDisplayPath } from '../programs/common/notes.ts';
 import { getProgramTitle } from '../programs/index.ts';
-import { toEntries } from './derive/context.ts';
 import { describeUnusedFile } from './import/formats.ts';
+import { getValueAt, listKeys } from './load.ts';
 import type { LabFile } from './read.ts';
 
 /** A use of a file on this machine. `role` is a program, or a path on the node. */
@@ -27,15 +27,17 @@ function toRealPath(file: string): string {
 
 /** Lists the files that the keys of the nodes name. A derived backup has those of its original. */
 function listNamedFiles({ source, folder }: LabFile): readonly FileUse[] {
-  const nodes = new Map(toEntries((source.value as { nodes?: unknown }).nodes));
-  return [...nodes].flatMap(([node, own]) =>
-    Object.entries({ ...nodes.get(String(own['backup_of'])), ...own }).flatMap(([key, value]) =>
-      [value]
+  const get = (node: string, key: string) => getValueAt(source.value, ['nodes', node, key]);
+  const listOwnKeys = (node: string) => listKeys(source.value, ['nodes', node]);
+  return listKeys(source.value, ['nodes']).flatMap((node) => {
+    const original = String(get(node, 'backup_of'));
+    return [...new Set([original, node].flatMap(listOwnKeys))].flatMap((key) =>
+      [get(node, key) ?? get(original, key)]
         .flat()
         .filter((path): path is string => typeof path === 'string' && /^\.{0,2}\//.test(path))
         .map((path) => ({ file: toRealPath(resolve(folder, path)), role: getProgramTitle(key), node })),
-    ),
-  );
+    );
+  });
 }
 
 function listCopiedFiles({ lab }: LabFile): readonly FileUse[] {

@@ -1,7 +1,8 @@
 import * as z from 'zod';
 import { DiagnosticCollector } from '../core/errors/diagnostic.ts';
+import { formatLabDuration } from '../core/net/duration.ts';
 import { didYouMean } from '../core/text/suggest.ts';
-import { labFileSchema, NODE_KEYS, type RawLab, splitServices } from './schema/lab.ts';
+import { type LabFileContent, labFileSchema, NODE_KEYS, type RawLab, type RawService } from './schema/lab.ts';
 import type { Anchor, LabSource, RelatedPath, YamlPath } from './source.ts';
 
 /** The errors of a lab file, beginning with those of its syntax. Entries have keys such as `services.web`. */
@@ -36,12 +37,18 @@ export class LabErrors extends DiagnosticCollector {
 
 type Issue = z.core.$ZodIssue;
 
-function isObject(value: unknown): value is Record<string, unknown> {
+export function isObject(value: unknown): value is Record<string, unknown> {
   return value !== null && typeof value === 'object';
 }
 
-function getValueAt(value: unknown, path: YamlPath): unknown {
+export function getValueAt(value: unknown, path: YamlPath): unknown {
   return path.reduce((v, key) => (isObject(v) && Object.hasOwn(v, key) ? v[key] : undefined), value);
+}
+
+/** Lists the keys of a mapping that has not been validated, in the order of the file. */
+export function listKeys(value: unknown, path: YamlPath): readonly string[] {
+  const mapping = getValueAt(value, path);
+  return isObject(mapping) && !Array.isArray(mapping) ? Object.keys(mapping) : [];
 }
 
 function describeValue(value: unknown): string {
@@ -86,11 +93,14 @@ function unwrapUnionIssue(issue: Issue): readonly Issue[] {
   );
 }
 
-function reportIssue(errors: LabErrors, issue: Issue): void {
+function reportIssue(errors: LabErrors, issue: Issue, root: unknown): void {
   const { source } = errors;
   const path = issue.path as YamlPath;
   const [parent, name] = [path.slice(0, -1), String(path.at(-1))];
-  const value = getValueAt(source.value, path);
+  const given = getValueAt(root, path);
+  // The durations of a completed entry are no longer the text of the file.
+  const isParsed = issue.code === 'custom' && issue.params?.['isDuration'] && typeof given === 'number';
+  const value = isParsed ? formatLabDuration(given) : given;
   if (issue.code === 'unrecognized_keys') {
     const known = getKnownKeys(path);
     const suggest = (key: string) =>
@@ -113,21 +123,35 @@ function reportIssue(errors: LabErrors, issue: Issue): void {
     });
 }
 
+/** Parses the source of `errors`, or a value with the same paths, and reports what does not match the schema. */
+export function parseValue<T>(errors: LabErrors, schema: z.ZodType<T>, value = errors.source.value) {
+  const { data, error } = schema.safeParse(value);
+  const issues = (error?.issues ?? []).flatMap(unwrapUnionIssue).flatMap((i) => omitSyntaxRelated(errors.source, i));
+  for (const issue of issues) reportIssue(errors, issue, value);
+  reportUnknownNodeKeys(errors, value);
+  return { data, issues };
+}
+
 /**
  * Validates the source of `errors` against the schema.
  * @returns The file without its invalid entries, or undefined if too little is left to check further.
  */
 export function validateSchema(errors: LabErrors): RawLab | undefined {
   const { source, dropped } = errors;
-  const parsed = labFileSchema.safeParse(source.value);
-  const issues = (parsed.error?.issues ?? []).flatMap(unwrapUnionIssue).flatMap((i) => omitSyntaxRelated(source, i));
-  for (const issue of issues) reportIssue(errors, issue);
-  reportUnknownNodeKeys(errors);
-  const isValid = parsed.success && dropped.size === 0;
+  const { issues, ...parsed } = parseValue(errors, labFileSchema);
+  const isValid = parsed.data && dropped.size === 0;
   const { data } = isValid ? parsed : labFileSchema.safeParse(removeInvalidEntries(source.value, issues, dropped));
   // Addresses cannot be validated unless all segments are known. The resolver relies on this.
   const hasAllSegments = ![...dropped].some((entry) => entry.startsWith('segments.'));
-  return data && hasAllSegments ? stripPrototypes(splitServices(data)) : undefined;
+  return data && hasAllSegments ? toRawLab(data) : undefined;
+}
+
+/** Separates the services that have a mode and real servers from the others. */
+export function toRawLab({ services = {}, ...lab }: LabFileContent): RawLab {
+  const entries = Object.entries(services);
+  const virtual = entries.filter((entry): entry is [string, RawService] => !!entry[1].mode && !!entry[1].reals);
+  const others = entries.filter(([, { mode, reals }]) => !mode || !reals);
+  return keepOwnValues({ ...lab, services: Object.fromEntries(virtual), blackBoxServices: Object.fromEntries(others) });
 }
 
 /** Drops an issue, or those of its keys, that a syntax error may have caused. */
@@ -155,13 +179,13 @@ function getUnparsedPaths({ unparsedPaths, value }: LabSource): ReadonlySet<stri
 }
 
 /**
- * Returns the same mappings as objects without a prototype: a segment called `constructor` exists only if the file
- * defines it.
+ * Returns the same mappings without a prototype and without undefined keys: a segment called `constructor` exists only
+ * if the file defines it.
  */
-function stripPrototypes<T>(value: T): T {
-  if (Array.isArray(value)) return value.map(stripPrototypes) as T;
+export function keepOwnValues<T>(value: T): T {
+  if (Array.isArray(value)) return value.map(keepOwnValues) as T;
   if (!isObject(value)) return value;
-  const entries = Object.entries(value).map(([key, inner]) => [key, stripPrototypes(inner)] as const);
+  const entries = Object.entries(value).flatMap(([key, own]) => (own === undefined ? [] : [[key, keepOwnValues(own)]]));
   return Object.assign(Object.create(null), Object.fromEntries(entries)) as T;
 }
 
@@ -188,14 +212,14 @@ function removeInvalidEntries(value: unknown, issues: readonly Issue[], dropped:
 }
 
 /** Reports keys of nodes that are neither known nor the name of a segment. */
-function reportUnknownNodeKeys(errors: LabErrors): void {
+function reportUnknownNodeKeys(errors: LabErrors, value: unknown): void {
   const { source } = errors;
-  const [segments, nodes] = [getValueAt(source.value, ['segments']), getValueAt(source.value, ['nodes'])];
-  if (segments === undefined || source.unparsedPaths.has('segments.')) return; // any key may be a segment
-  const known = new Set([...(isObject(segments) ? Object.keys(segments) : []), ...NODE_KEYS]);
+  // Any key may be a segment.
+  if (getValueAt(value, ['segments']) === undefined || source.unparsedPaths.has('segments.')) return;
+  const known = new Set([...listKeys(value, ['segments']), ...NODE_KEYS]);
   const describe = (key: string) => `"${key}" is neither a segment name nor a valid node key${didYouMean(key, known)}`;
-  for (const [node, value] of isObject(nodes) ? Object.entries(nodes) : [])
-    for (const key of isObject(value) && !Array.isArray(value) ? Object.keys(value) : [])
+  for (const node of listKeys(value, ['nodes']))
+    for (const key of listKeys(value, ['nodes', node]))
       if (!known.has(key) && !isUnparsed(source, ['nodes', node, key]))
         errors.report(['nodes', node, key], 'key', () => describe(key));
 }

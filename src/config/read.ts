@@ -12,6 +12,7 @@ import { didYouMean } from '../core/text/suggest.ts';
 import { ensureFolder } from '../core/util/safe-files.ts';
 import { formatFileSize, isFile, locateCustomBuild, readFileSafely, tryStat } from '../core/util/safe-read.ts';
 import { readConfigFile, resolveConfigFolder } from '../programs/common/files.ts';
+import { derivesFromFiles } from './declarations.ts';
 import { deriveLab } from './derive/derive.ts';
 import { BUNDLED_LABS_FOLDER, getImportFolder, getLabFolders, listLabNames } from './discovery.ts';
 import { isBalancerConfig } from './import/formats.ts';
@@ -131,7 +132,7 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   if (!content.ok) return fail([{ file: displayPath, message: `the lab file ${content.error}` }]);
   const source = parseLabSource(displayPath, content.value.bytes);
   if (!source.ok) return source;
-  const readFile = createFileReader(folder, rootDir);
+  const createReader = () => createFileReader(folder, rootDir);
   const overrides: LabOverrides = {
     ...options,
     findBuild: (path, kind) => locateCustomBuild(resolvePath(folder, path), kind, rootDir),
@@ -139,9 +140,11 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
   const locate = (name: string) => locateConfig(resolvePath(folder, name), file, rootDir);
   const locateInput = (name: string, configs: readonly string[]) =>
     locateInputFile(resolvePath(folder, name), file, [rootDir, ...configs.map(resolveConfigFolder)]);
-  const derived = deriveLab(source.value, readFile, overrides, { locate, locateInput, allowOutside: !rootDir });
-  if (derived) return derived.ok ? ok({ ...derived.value, source: source.value, folder }) : derived;
-  const lab = resolveLab(source.value, readFile, overrides);
+  if (derivesFromFiles(source.value)) {
+    const derived = deriveLab(source.value, overrides, { locate, locateInput, createReader, allowOutside: !rootDir });
+    return derived.ok ? ok({ ...derived.value, source: source.value, folder }) : derived;
+  }
+  const lab = resolveLab(source.value, createReader(), overrides);
   return lab.ok ? ok({ lab: lab.value, remarks: [], source: source.value, folder }) : lab;
 }
 

@@ -270,38 +270,31 @@ export class LabSource {
   keysBeforeError: ReadonlySet<string> = new Set();
   /** Present only if the file has duplicate keys. */
   shadowed: ShadowedValues | undefined;
-  // `withValue` inherits these, which is not possible with #fields.
-  private readonly counter = new LineCounter();
-  private readonly text: string;
-  private readonly aliasTargets = new Map<Alias, Node>();
-  private secrets: SourceSecrets | undefined;
+  readonly #counter = new LineCounter();
+  readonly #text: string;
+  readonly #aliasTargets = new Map<Alias, Node>();
+  #secrets: SourceSecrets | undefined;
 
   constructor(file: string, text: string) {
     this.file = file;
     this.diagnostics = new DiagnosticCollector(file);
     this.lines = text.split(/\r?\n/);
     this.document = parseDocument(text, {
-      lineCounter: this.counter,
+      lineCounter: this.#counter,
       merge: true,
       prettyErrors: false,
       logLevel: 'error',
     });
-    this.text = text;
-  }
-
-  /** Returns a view of the file with another value. Errors in what the file lacks are located at the nearest ancestor. */
-  withValue(value: unknown): LabSource {
-    // Keys without a value would count as present.
-    return Object.assign(Object.create(this), { value: JSON.parse(JSON.stringify(value)) });
+    this.#text = text;
   }
 
   getOffset({ line, column }: SourceLocation): number {
-    return (this.counter.lineStarts[line - 1] ?? 0) + column - 1;
+    return (this.#counter.lineStarts[line - 1] ?? 0) + column - 1;
   }
 
   /** Creates a diagnostic at the key or value of `path`, or at the nearest ancestor that exists. */
   createDiagnostic(path: YamlPath, message: string, anchor: Anchor = 'value', related?: RelatedPath): Diagnostic {
-    const getLine = (other: YamlPath) => this.counter.linePos(this.findRange(other, 'key')[0]).line;
+    const getLine = (other: YamlPath) => this.#counter.linePos(this.findRange(other, 'key')[0]).line;
     const other = related && { message: related.message, line: getLine(related.path) };
     return this.createRangeDiagnostic(this.findRange(path, anchor), message, other);
   }
@@ -319,7 +312,7 @@ export class LabSource {
       const target = anchors.get(name);
       if (!target) report(alias, `alias "*${name}" has no preceding anchor; add "&${name}" to the value it refers to`);
       else if (!sizes.has(target)) report(alias, `"*${name}" is inside the value that it refers to`);
-      else this.aliasTargets.set(alias, target);
+      else this.#aliasTargets.set(alias, target);
       return (target && sizes.get(target)) ?? 1;
     };
     const visitPair = ({ key, value }: Pair): number => {
@@ -349,16 +342,16 @@ export class LabSource {
   }
 
   createRangeDiagnostic([start, end]: Range, message: string, related?: Diagnostic['related']): Diagnostic {
-    const from = this.counter.linePos(start);
-    const to = this.counter.linePos(end);
+    const from = this.#counter.linePos(start);
+    const to = this.#counter.linePos(end);
     const line = Math.max(1, from.line);
     const column = Math.max(1, from.col);
-    this.secrets ??= findSourceSecrets(this.text, this.document);
-    const source = this.secrets.maskedLines[line - 1] ?? '';
+    this.#secrets ??= findSourceSecrets(this.#text, this.document);
+    const source = this.#secrets.maskedLines[line - 1] ?? '';
     const length = to.line === from.line ? to.col - from.col : source.length - column + 1;
     const location: SourceLocation = { line, column, length: Math.max(1, length) };
     const diagnostic = { file: this.file, message, location, source, ...(related ? { related } : {}) };
-    return redactDiagnostic(diagnostic, this.secrets.redactor);
+    return redactDiagnostic(diagnostic, this.#secrets.redactor);
   }
 
   private findRange(path: YamlPath, anchor: Anchor): Range {
@@ -366,7 +359,7 @@ export class LabSource {
     let range: Range =
       isNode(node) && node.range ? [node.range[0], Math.min(node.range[1], node.range[0] + 1)] : [0, 0];
     for (const [i, key] of path.entries()) {
-      if (isAlias(node)) node = this.aliasTargets.get(node);
+      if (isAlias(node)) node = this.#aliasTargets.get(node);
       const pair = isMap(node)
         ? node.items.findLast((p) => isScalar(p.key) && String(p.key.value) === String(key))
         : undefined;

@@ -6,6 +6,7 @@ interface ZodDefinition {
   readonly type: string;
   readonly shape?: Readonly<Record<string, z.ZodType>>;
   readonly innerType?: z.ZodType;
+  readonly in?: z.ZodType;
   readonly keyType?: z.ZodType;
   readonly valueType?: z.ZodType;
   readonly element?: z.ZodType;
@@ -127,6 +128,8 @@ function arbitraryOfType(schema: z.ZodType): fc.Arbitrary<unknown> {
       return fc.oneof(fc.integer({ min: 0, max: 200 }), fc.integer(), fc.double());
     case 'string':
       return arbitraryString;
+    case 'pipe':
+      return arbitraryOfType(def.in as z.ZodType);
     case 'never': // A key that the object does not allow.
       return arbitraryValue;
     default:

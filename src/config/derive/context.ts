@@ -7,22 +7,10 @@ import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
 import { stripDeviceAlias } from '../../programs/common/statements.ts';
 import type { Ruleset } from '../../programs/netfilter/read.ts';
+import type { DeclaredLab, Entries } from '../declarations.ts';
 import type { Cluster, ProxyFiles } from '../import/cluster.ts';
+import type { RawEntry } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
-
-/** An entry of a lab file, with the values that a user would write. */
-export type Entry = Readonly<Record<string, unknown>>;
-
-/** Lists the entries of a section that has not been validated yet. */
-export function toEntries(section: unknown): readonly (readonly [string, Entry])[] {
-  return isMapping(section)
-    ? Object.entries(section).flatMap(([name, entry]) => (isMapping(entry) ? [[name, entry] as const] : []))
-    : [];
-}
-
-export function isMapping(value: unknown): value is Entry {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** A port to which a virtual service or a proxy forwards. */
 export interface NextHop {
@@ -34,14 +22,15 @@ export interface NextHop {
   readonly isTransparent: boolean;
 }
 
-/** A service, VRRP instance or SNAT rule of the directors' files, as an entry of a lab file. */
-export interface DerivedEntry {
-  readonly section: 'services' | 'vrrp' | 'snat';
+/** A service, VRRP instance or SNAT rule of the directors' files. */
+export interface DerivedEntry<Section extends keyof Entries = keyof Entries> {
+  readonly section: Section;
   readonly name: string;
   /** What `untested` calls it. */
   readonly subject: string;
   readonly location?: ConfigLocation;
-  readonly value: Entry;
+  /** Absent if too little is known to describe it. */
+  readonly value?: RawEntry<Section>;
   /** Why the lab cannot test it. */
   readonly obstacle?: string | undefined;
   /** The nodes to which a proxy sends the service's requests. */
@@ -87,7 +76,8 @@ export interface DerivedProxy extends ProxyObservation {
 /** What the entries, stand-ins and steps of a lab are derived from. */
 export interface DeriveContext {
   readonly cluster: Cluster;
-  /** The lab file. */
+  /** The lab file, with a node for each server that only the directors' files name. */
+  readonly file: DeclaredLab;
   readonly source: LabSource;
   /** The nodes as the lab file describes them. */
   readonly nodes: readonly LabNode[];

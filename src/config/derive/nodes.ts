@@ -22,7 +22,8 @@ import { type DirectorConfig, listVips, type VirtualServerConfig } from '../../p
 import type { LoadedConfigFile } from '../../programs/keepalived/preprocessor.ts';
 import type { ImportedDirector } from '../import/cluster.ts';
 import { toServedProtocol } from '../resolve/app.ts';
-import { type DeriveContext, type Entry, toEntries } from './context.ts';
+import type { RawNode } from '../schema/lab.ts';
+import type { DeriveContext } from './context.ts';
 import { formatAccountCommand } from './proxies.ts';
 import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips } from './services.ts';
 
@@ -30,9 +31,9 @@ import { inferServiceApp, listExpectedPages, listHealthCheckPorts, listUsedLips 
  * Returns a node whose web and mail servers are the responder. nginx stays where it is the user's, and on a director
  * without other servers, whose scripts usually track it.
  */
-export function withResponder(node: LabNode, probePorts: readonly number[], { source }: DeriveContext): LabNode {
+export function withResponder(node: LabNode, probePorts: readonly number[], { file }: DeriveContext): LabNode {
   // The user's own steps know the built-in web server under that name.
-  const isNamed = /\bnginx\b/.test(JSON.stringify((source.value as Entry)['scenario'] ?? ''));
+  const isNamed = /\bnginx\b/.test(JSON.stringify(file.scenario ?? ''));
   const keepsNginx =
     Object.keys(node.files).some((path) => path.startsWith('/etc/nginx/')) ||
     (node.kind === 'director' && (isNamed || probePorts.length + node.serve.length > 0));
@@ -101,11 +102,10 @@ export function withBalancerFiles(node: LabNode, director: ImportedDirector, con
     preparation: listPreparation(config, context.notes),
   };
   // keepalived watches the interface of every instance, where the director can notice a cut link at all.
-  const { carrier = config.instances.length > 0 && node.ports !== 'virtio' } =
-    new Map(toEntries((context.source.value as Entry)['nodes'])).get(node.name) ?? {};
+  const { carrier = config.instances.length > 0 && node.ports !== 'virtio' } = context.file.nodes[node.name] ?? {};
   return {
     ...extendNode(node, extension),
-    carrier: carrier === true,
+    carrier,
     keepalived: node.keepalived ?? toFile(main),
     allowsConfigErrors: true,
   };
@@ -190,34 +190,33 @@ export function listBfdDependencies(lab: Lab, { cluster, notes }: DeriveContext)
   );
 }
 
-/** Returns the lab file's keys that a director's files determine. `services` are those that the lab tests. */
+/** Returns a director with the keys that its files determine. `services` are those that the lab tests. */
 export function deriveDirectorKeys(
   director: ImportedDirector,
   services: readonly VirtualServerConfig[],
-  declared: Entry,
+  declared: RawNode,
   context: DeriveContext,
-): Entry {
+): RawNode {
   const { name, config } = director;
   const node = getNode(context, name);
   const usesDpvs = context.cluster.directors.some((d) => d.config.driver);
   const portNames = node.interfaces.flatMap(({ name: device, segment }) => {
     const port = config.ports.get(device);
-    return port === undefined || port === parseKniName(device) ? [] : [[segment, port]];
+    return port === undefined || port === parseKniName(device) ? [] : [[segment, port] as const];
   });
   const lips = listUsedLips(director, services, context);
   const addsUoa =
-    usesDpvs && services.some((s) => s.protocol === 'udp' && modes[s.mode].needsLips) && !declared['dpvs_conf'];
-  if (addsUoa && !declared['uoa'])
+    usesDpvs && services.some((s) => s.protocol === 'udp' && modes[s.mode].needsLips) && !declared.dpvs_conf;
+  if (addsUoa && !declared.uoa)
     context.notes.assume(
       undefined,
       "dpvs.conf has DPVS's default `uoa_mode opp`, which real servers without the UOA module reject; set `uoa` or `dpvs_conf` on the directors if yours differs",
     );
-  return {
+  const defaults: Pick<RawNode, 'port_names' | 'ports' | 'uoa'> = {
     port_names: portNames[0] && Object.fromEntries(portNames),
     // With packet sockets, the kernel would have the fixed address too, and reset the translated connections.
     ports: config.instances[0] && config.snat.some(({ to }) => hasAddress(node, to.text)) ? 'virtio' : undefined,
     uoa: addsUoa ? 'opp' : undefined,
-    ...declared,
-    lips: lips[0] && lips,
   };
+  return Object.assign(defaults, declared, { lips: lips[0] ? [...lips] : undefined });
 }

@@ -4,6 +4,7 @@ import { posix } from 'node:path';
 import { formatHostCommand, listFileCommands } from '../../cluster/proxy-supplies.ts';
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { extendNode, SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
+import type { App } from '../../core/model/keywords.ts';
 import {
   findNodeByAddress,
   findRoute,
@@ -42,9 +43,9 @@ import { toUserFile } from '../../programs/common/config-folder.ts';
 import { toDisplayPath } from '../../programs/common/notes.ts';
 import { listBoundAddresses } from '../import/anycast.ts';
 import { withNames } from '../import/cluster.ts';
+import type { RawEntry } from '../schema/lab.ts';
 import { hasUserServer } from './backends.ts';
-import type { DerivedProxy, NextHop } from './context.ts';
-import { type DeriveContext, type DerivedEntry, type Entry, toEntries } from './context.ts';
+import type { DeriveContext, DerivedEntry, DerivedProxy, NextHop } from './context.ts';
 import { listAnycastVips } from './routing.ts';
 import { findStage, isShadowed, listReachedBackends, listRealServerHops } from './stages.ts';
 
@@ -52,17 +53,16 @@ import { findStage, isShadowed, listReachedBackends, listRealServerHops } from '
 function listProxyAddresses({
   cluster,
   nodes,
-  source,
-}: Pick<DeriveContext, 'cluster' | 'nodes' | 'source'>): readonly Address[] {
-  const file = source.value as Entry;
-  const routed = listAnycastVips({ cluster, nodes, source }).map(({ text }) => text);
+  file,
+}: Pick<DeriveContext, 'cluster' | 'nodes' | 'file'>): readonly Address[] {
+  const routed = listAnycastVips({ cluster, nodes, file }).map(({ text }) => text);
   const floating = [
     ...cluster.vips.map(({ address }) => address.text),
     ...routed,
-    ...toEntries(file['vrrp']).flatMap(([, { addresses }]) =>
-      Array.isArray(addresses) ? addresses.map((text) => String(text).replace(/\/.*/, '')) : [],
+    ...Object.values(file.vrrp ?? {}).flatMap(({ addresses = [] }) =>
+      addresses.map((text) => text.replace(/\/.*/, '')),
     ),
-    ...toEntries(file['services']).flatMap(([, { vip }]) => (typeof vip === 'string' ? vip : [])),
+    ...Object.values(file.services ?? {}).flatMap(({ vip }) => vip ?? []),
   ];
   const isReachable = (address: string) =>
     nodes.some((n) => n.kind === 'client' && (findSubnetLink(n, address) ?? findRoute(n, address)));
@@ -90,7 +90,7 @@ function toHop(
 
 /** Lists the proxies of a lab, each with its observation if there is one. */
 export function listProxies(
-  context: Pick<DeriveContext, 'cluster' | 'nodes' | 'source'>,
+  context: Pick<DeriveContext, 'cluster' | 'nodes' | 'file'>,
   observations: readonly ProxyObservation[] = [],
 ): readonly DerivedProxy[] {
   const clientVips = listProxyAddresses(context).map(({ text }) => text);
@@ -181,7 +181,7 @@ function buildPortExpectation(
   own: readonly ObservedBackend[],
   path: string,
   { backends }: DerivedProxy,
-): Entry | undefined {
+): RawEntry<'services'>['response'] {
   const servers = own.flatMap((backend) => backend.servers.filter(({ isInner }) => !isInner));
   const [first] = servers;
   const hasSibling = backends.some((b) => b.servers.some((s) => s.host === first?.host && s.port !== first.port));
@@ -223,7 +223,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
   const reachesStandIns = backends.length > 0 && !supplied[0] && protocol === 'tcp';
   const areAllUsed = preferred.length === backends.length && backends.length <= MAX_REQUIRED_SERVERS;
   const isSticky = own.some((backend) => backend.isSticky);
-  const scheme = route.usesTls ? 'https' : 'http';
+  const scheme: App = route.usesTls ? 'https' : 'http';
   const fullRequest = { ...request, ...(route.sendsProxyHeader && { proxy_protocol: true }) };
   const tcpApp = hint?.isTransparent && supplied[0] ? undefined : scheme;
   return {
@@ -242,7 +242,7 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
         hint?.isOneWay || (areAllUsed && reachesStandIns && !backends.includes(proxy.node) && !isSticky)
           ? backends
           : undefined,
-    },
+    } satisfies RawEntry<'services'>,
     backends: isLocal ? [] : backends,
     hops,
     preferred,
@@ -324,7 +324,7 @@ function listAlternateServers(routes: readonly RouteEntry[]): readonly string[] 
 }
 
 /** Derives a service for each route of each listener, on each address at which clients may reach it. */
-export function deriveProxyServices(context: DeriveContext): readonly DerivedEntry[] {
+export function deriveProxyServices(context: DeriveContext): readonly DerivedEntry<'services'>[] {
   const entries = context.proxies.flatMap((proxy) =>
     proxy.listeners.flatMap((listener) => describeListener(listener, proxy, context)),
   );

@@ -21,18 +21,18 @@ import { toUserFile } from '../../programs/common/config-folder.ts';
 import { formatConfigLocation, toDisplayPath } from '../../programs/common/notes.ts';
 import { DEFAULT_VIP, findRoutingObstacle, listRoutedVips } from '../import/anycast.ts';
 import { type ImportedDirector, listServers } from '../import/cluster.ts';
-import type { DeriveContext, DerivedEntry, Entry } from './context.ts';
+import type { DeriveContext, DerivedEntry } from './context.ts';
 
-type TopologyContext = Pick<DeriveContext, 'cluster' | 'nodes' | 'source'>;
+type TopologyContext = Pick<DeriveContext, 'cluster' | 'nodes' | 'file'>;
 
 /** Returns whether the lab file leaves everything but the topology to the files, as that of an import does. */
-function isImported({ source }: TopologyContext): boolean {
-  return (source.value as Entry)['from_files'] === true;
+function isImported({ file }: TopologyContext): boolean {
+  return file.from_files === true;
 }
 
 /** Lists the VIPs of the directors' files to which a routing protocol or a switch's route leads in this lab. */
-export function listAnycastVips({ cluster, nodes, source }: TopologyContext): readonly Address[] {
-  const { vrrp, bgp, ospf } = source.value as Entry;
+export function listAnycastVips({ cluster, nodes, file }: TopologyContext): readonly Address[] {
+  const { vrrp, bgp, ospf } = file;
   const isAnnounced = !!(bgp ?? ospf) || cluster.directors.some(({ routing }) => routing);
   const hasRoute = ({ text }: Address) =>
     nodes.some((node) => node.kind === 'switch' && findRoute(node, text)?.gateways);
@@ -54,7 +54,7 @@ export function findVipDoubts(context: TopologyContext): readonly Doubt[] {
 const STAND_IN_PORT = 80;
 
 /** Derives a service on each announced address of directors that have nothing else to serve. */
-export function deriveAnycastProbes(context: DeriveContext): readonly DerivedEntry[] {
+export function deriveAnycastProbes(context: DeriveContext): readonly DerivedEntry<'services'>[] {
   const vips = listAnycastVips(context);
   if (vips[0])
     context.notes.replace(

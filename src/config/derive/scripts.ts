@@ -9,7 +9,7 @@ import {
   SAFE_NAME,
   SAFE_PATH,
 } from '../../cluster/stand-ins.ts';
-import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import type { LabNode, UserFile } from '../../core/model/node.ts';
 import type { Doubt, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import { groupBy } from '../../core/util/lists.ts';
@@ -33,7 +33,7 @@ import {
 } from '../../programs/keepalived/script-format.ts';
 import type { Cluster, ImportedDirector, ProxyFiles } from '../import/cluster.ts';
 import { isBalancerConfig } from '../import/formats.ts';
-import type { DeriveContext, Entry, ScriptPlan } from './context.ts';
+import type { DeriveContext, ScriptPlan } from './context.ts';
 
 /** Programs in the node image that a configuration may call. A Docker test verifies this list. */
 export const NODE_IMAGE_PROGRAMS =
@@ -349,18 +349,14 @@ const MAX_IDLE_PROCESSES = 8;
 function adaptProgramPath(
   { path, statement: { location } }: ReferencedProgram,
   node: LabNode,
-  { notes, source }: DeriveContext,
+  { notes, file }: DeriveContext,
 ): readonly string[] {
   const [folder] = /^\/s?bin(?=\/)/.exec(path) ?? [];
   if (folder) {
     const problem = `keepalived 2.3.3 does not run ${path} as root where ${folder} is a symlink, as on Debian; write /usr${path}`;
     notes.remark(location, problem);
     // Whoever has chosen a version wants to see what it does.
-    if (
-      node.builds?.[KEEPALIVED] ??
-      resolveProgramOverride(KEEPALIVED, (source.value as Entry)['builds'] as CustomBuilds)
-    )
-      return [];
+    if (node.builds?.[KEEPALIVED] ?? resolveProgramOverride(KEEPALIVED, file.builds)) return [];
     notes.assume(location, `your keepalived is not 2.3.3, or ${folder} is a real folder: ${problem}`);
     return [
       `[ ! -L ${folder} ] || { rm ${folder} && mkdir ${folder} && ln -s /usr/bin/* ${folder} && ln -sf /usr/sbin/* ${folder}; }`,

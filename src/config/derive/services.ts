@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import type { App, ServedProtocol } from '../../core/model/keywords.ts';
+import type { App, DnsType, Protocol, Scheduler, ServedProtocol } from '../../core/model/keywords.ts';
 import {
   findNodeByAddress,
   findSubnetLink,
@@ -17,8 +17,6 @@ import { type Address, formatEndpoint, formatSubnet, isLoopback, subnetContains 
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { toUserFile } from '../../programs/common/config-folder.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
-import { formatLabDuration } from '../../programs/common/statements.ts';
-import { DPVS_OPTION_KEYS } from '../../programs/drivers/driver.ts';
 import { formatTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import type {
   CheckerConfig,
@@ -32,12 +30,13 @@ import { type Cluster, describeVirtualServer, type ImportedDirector } from '../i
 import { checksServicePort, findInstanceObstacle, findServiceObstacle } from '../import/obstacles.ts';
 import { getCoveringSubnet, inferSnatRules, isInRange } from '../import/snat.ts';
 import { listLinkSubnets } from '../resolve/links.ts';
-import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment } from './context.ts';
+import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
+import { type DeriveContext, type DerivedEntry, findDeviceSegment } from './context.ts';
 import { listRealServerHops } from './stages.ts';
 
-export function deriveVirtualServices(context: DeriveContext): readonly DerivedEntry[] {
+export function deriveVirtualServices(context: DeriveContext): readonly DerivedEntry<'services'>[] {
   const { cluster } = context;
-  const services = cluster.services.map((service): DerivedEntry => {
+  const services = cluster.services.map((service): DerivedEntry<'services'> => {
     const { name, vip, port, protocol, mark, location } = service;
     const subject = formatTableEntryKey(
       mark === undefined
@@ -46,25 +45,26 @@ export function deriveVirtualServices(context: DeriveContext): readonly DerivedE
     );
     const blocker = findServiceObstacle(service, cluster);
     const obstacle = blocker?.text ?? listExpectedPages(service, context).find(({ problem }) => problem)?.problem;
-    const value = { vip: vip.text, port, protocol, ...(!obstacle && buildService(service, context)) };
+    // `validateEntries` rejects a protocol, scheduler or record type that a lab does not have.
+    const endpoint = { vip: vip.text, port, protocol: protocol as Protocol };
     return {
       section: 'services',
       name,
       subject,
       location: blocker?.location ?? location,
       obstacle,
-      value,
+      value: obstacle ? endpoint : { ...endpoint, ...buildService(service, context) },
       hops: listRealServerHops(context, service),
     };
   });
   const obstacle = 'no service of the lab file has this `mark`, so its packets are unknown';
   for (const mark of new Set(cluster.directors.flatMap(({ config }) => config.marks)))
-    services.push({ section: 'services', name: `mark${mark}`, subject: `fwm ${mark}`, obstacle, value: {} });
+    services.push({ section: 'services', name: `mark${mark}`, subject: `fwm ${mark}`, obstacle });
   return services;
 }
 
-function buildService(service: VirtualServerConfig, context: DeriveContext): Entry {
-  const { mark, mode, scheduler, persistence, realServers, location } = service;
+function buildService(service: VirtualServerConfig, context: DeriveContext): Omit<RawService, 'vip' | 'port'> {
+  const { mark, mode, scheduler, persistence, realServers, location, dpvs } = service;
   const app = inferServiceApp(service);
   if (app === 'syslog')
     context.notes.assume(
@@ -73,32 +73,36 @@ function buildService(service: VirtualServerConfig, context: DeriveContext): Ent
     );
   if (service.ops && service.protocol !== 'udp')
     context.notes.remark(location, `ops of ${describeVirtualServer(service)} has no effect: it applies only to UDP`);
-  const time = persistence && formatLabDuration(persistence.timeoutMs);
   const tunnel = getCommonTunnel(service);
   const lips = listServiceLips(service, context.cluster);
-  const { establishedTimeoutMs, ...options } = service.dpvs;
   return {
     mark,
     mode,
-    scheduler,
+    scheduler: scheduler as Scheduler,
     app,
     hash: service.hashesPort && /^[sm]h$/.test(scheduler) ? 'port' : undefined,
     fallback: (service.fallsBack && /^[sm]h$/.test(scheduler)) || undefined,
-    persistence: persistence?.mask === undefined ? time : { time, mask: persistence.mask },
+    persistence:
+      persistence?.mask === undefined
+        ? persistence?.timeoutMs
+        : { time: persistence.timeoutMs, mask: persistence.mask },
     tunnel: typeof tunnel === 'object' ? tunnel : undefined,
     ops: (service.ops && service.protocol === 'udp') || undefined,
     reals: Object.fromEntries(realServers.map((server) => buildRealServer(server, service, context))),
     ...buildHealthSettings(service, context),
     lips: modes[mode].needsLips && lips[0] ? lips : undefined,
-    ...Object.fromEntries(
-      Object.entries(options).map(([option, value]) => [DPVS_OPTION_KEYS[option as keyof typeof options], value]),
-    ),
-    established_timeout: establishedTimeoutMs && formatLabDuration(establishedTimeoutMs),
+    synproxy: dpvs.synproxy,
+    proxy_protocol: dpvs.proxyProtocol,
+    allow: dpvs.allow?.slice(),
+    deny: dpvs.deny?.slice(),
+    established_timeout: dpvs.establishedTimeoutMs,
+    expire_quiescent: dpvs.expiresQuiescent,
+    passive_health: dpvs.passiveHealth,
   };
 }
 
 /** Returns the LIPs that the directors' files give a service, or none if one of them gives it none. */
-function listServiceLips(service: VirtualServerConfig, { directors }: Cluster): readonly string[] {
+function listServiceLips(service: VirtualServerConfig, { directors }: Cluster): string[] {
   const families = service.realServers.map(({ address }) => address.family);
   const lists = directors.map(({ config }) =>
     config.services
@@ -133,11 +137,11 @@ function buildRealServer(realServer: RealServerConfig, service: VirtualServerCon
   const sharesNode = service.realServers.some(
     (r) => r !== realServer && findNodeByAddress(context, r.address.text) === node,
   );
-  const options = {
+  const options: Omit<Exclude<RawService['reals'][string], number>, 'weight'> = {
     mode: mode === service.mode ? undefined : mode,
     port: sharesNode || port === service.port ? undefined : port,
     address: node && getNodeAddresses(node).length > 1 ? address.text : undefined,
-    limit: limit?.lower === undefined ? limit?.upper : limit,
+    limit: limit?.lower === undefined ? limit?.upper : { upper: limit.upper, lower: limit.lower },
   };
   const name = node?.name ?? 'unknown';
   const hasOptions = Object.values(options).some((value) => value !== undefined);
@@ -145,7 +149,10 @@ function buildRealServer(realServer: RealServerConfig, service: VirtualServerCon
 }
 
 /** Returns the health check and the settings that depend on it. */
-function buildHealthSettings(service: VirtualServerConfig, context: DeriveContext): Entry {
+function buildHealthSettings(
+  service: VirtualServerConfig,
+  context: DeriveContext,
+): Pick<RawService, 'health' | 'quorum' | 'alpha' | 'omega' | 'suspend' | 'sorry'> {
   const { quorum, sorry, haSuspendLocation, alpha, omega } = service;
   const health = buildHealth(service, context.notes);
   if (!health) {
@@ -227,7 +234,7 @@ export function listExpectedPages(service: VirtualServerConfig, context: DeriveC
 }
 
 /** Derives the SNAT rules. Their inside and outside nodes are the hosts in their ranges. */
-export function deriveSnatRules(context: DeriveContext): readonly DerivedEntry[] {
+export function deriveSnatRules(context: DeriveContext): readonly DerivedEntry<'snat'>[] {
   const { cluster, nodes, notes } = context;
   const assigned = nodes.flatMap((node) =>
     getLinks(node)
@@ -248,16 +255,16 @@ export function deriveSnatRules(context: DeriveContext): readonly DerivedEntry[]
       port && findDeviceSegment(context, director, getPortDevice(ports, port));
     if (tree[0] && findNodeByAddress(context, to.text))
       notes.assume(location, `${director} always has ${to.text}, with a port pool (sapool)`);
-    const value = {
+    const value: RawEntry<'snat'> = {
       from: formatSubnet(getCoveringSubnet(source)),
       to: to.text,
-      out: findSegment(oif),
+      out: findSegment(oif) ?? '',
       in: findSegment(iif),
       destination: destination && formatSubnet(getCoveringSubnet(destination)),
-      protocols,
+      protocols: protocols as RawEntry<'snat'>['protocols'],
       inside: findNodeByAddress(context, inside.text)?.name,
       outside: findNodeByAddress(context, outside.text)?.name,
-      health: alphaCheck && { misc: alphaCheck.command, interval: formatLabDuration(alphaCheck.intervalMs) },
+      health: alphaCheck && { misc: alphaCheck.command, interval: alphaCheck.intervalMs },
       alpha: alphaCheck && true,
     };
     return { section: 'snat', name, subject: `snat ${name}`, location, value };
@@ -272,7 +279,7 @@ function findProbePort({ services }: Cluster): number {
 }
 
 /** Derives a service on each VIP that a client can reach. A director that is its own real server responds on that port instead. */
-export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly DerivedEntry[] {
+export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly DerivedEntry<'services'>[] {
   const isRouter = nodes.some(({ kind, serve }) => kind === 'client' && serve[0]);
   const targets = cluster.sharedInstances
     .filter((shared) => !findInstanceObstacle(shared))
@@ -286,13 +293,12 @@ export function deriveProbeServices({ cluster, nodes }: DeriveContext): readonly
   return targets.map(({ address, location }, i) => {
     const local = cluster.ownServers.find(({ service }) => service.vip.text === address.text);
     const port = local?.service.port ?? findProbePort(cluster);
-    const [subject, value] = [`tcp ${formatEndpoint(address.text, port)}`, { vip: address.text, port, app: 'http' }];
     return {
       section: 'services',
       name: `vip${i + 1}`,
-      subject,
+      subject: `tcp ${formatEndpoint(address.text, port)}`,
       location,
-      value,
+      value: { vip: address.text, port, app: 'http' },
       probePort: local?.server.port ?? port,
     };
   });
@@ -327,7 +333,7 @@ export function inferServiceApp({ protocol, port, realServers, ops, mode }: Virt
  * Builds a service's `health` value, if it has a check. A lab file supports a single check shared by all real
  * servers. Anything else becomes a custom check with only its timing, and a warning explains why.
  */
-function buildHealth(service: VirtualServerConfig, notes: ImportNotes): object | undefined {
+function buildHealth(service: VirtualServerConfig, notes: ImportNotes): RawHealth | undefined {
   const { realServers } = service;
   const checks = realServers.flatMap((r) => r.checkers);
   if (!checks[0]) return undefined;
@@ -341,7 +347,7 @@ function buildHealth(service: VirtualServerConfig, notes: ImportNotes): object |
   ].find(Boolean);
   if (!reason) return health;
   notes.warn(checks[0].statement.location, `health check: ${reason}; its timing is checked, but not its requests`);
-  const timeout = formatLabDuration(getLongest(checks, 'timeoutMs'));
+  const timeout = getLongest(checks, 'timeoutMs');
   const pages = Math.max(...checks.map((check) => check.pages.length));
   return { custom: pages > 1 ? { timeout, pages } : timeout, ...buildCommonFields(checks, realServers) };
 }
@@ -354,14 +360,14 @@ function getLongest(checks: readonly CheckerConfig[], key: Extract<keyof Checker
 const MIN_DURATION_MS = 10;
 
 /** Builds the fields that all kinds of health check have, without defaults. Of several checks, the slowest counts. */
-function buildCommonFields(checks: readonly CheckerConfig[], servers: readonly RealServerConfig[]): object {
+function buildCommonFields(checks: readonly CheckerConfig[], servers: readonly RealServerConfig[]): RawHealth {
   const [intervalMs, warmupMs] = [getLongest(checks, 'intervalMs'), getLongest(checks, 'warmupMs')];
   const [retry, retryDelayMs] = [Math.max(...checks.map((check) => check.retry)), getLongest(checks, 'retryDelayMs')];
   return {
-    interval: formatLabDuration(intervalMs),
+    interval: intervalMs,
     retry: retry === 1 ? undefined : retry,
-    retry_delay: retryDelayMs === 1000 ? undefined : formatLabDuration(Math.max(MIN_DURATION_MS, retryDelayMs)),
-    warmup: warmupMs <= intervalMs ? undefined : formatLabDuration(warmupMs),
+    retry_delay: retryDelayMs === 1000 ? undefined : Math.max(MIN_DURATION_MS, retryDelayMs),
+    warmup: warmupMs <= intervalMs ? undefined : warmupMs,
     inhibit: servers.every(({ inhibit }) => inhibit) || undefined,
   };
 }
@@ -383,30 +389,37 @@ export function listHealthCheckPorts(service: VirtualServerConfig, realServer: R
   });
 }
 
-function buildChecker(check: CheckerConfig, service: VirtualServerConfig, realServer: RealServerConfig): object {
+function buildChecker(check: CheckerConfig, service: VirtualServerConfig, realServer: RealServerConfig): RawHealth {
   const overTcp = ['tcp', 'http', 'ssl'].includes(check.kind) && service.protocol !== 'tcp';
   // Services with the same mark share one check, which may use the port of any of them.
   const hasExplicitPort = check.port !== undefined && (check.port !== realServer.port || service.mark !== undefined);
   const defaultPort = overTcp ? realServer.port : undefined;
   return {
     ...buildProbe(check, realServer),
-    timeout: ['tcp', 'udp', 'ping'].includes(check.kind) ? undefined : formatLabDuration(check.timeoutMs),
+    timeout: ['tcp', 'udp', 'ping'].includes(check.kind) ? undefined : check.timeoutMs,
     port: hasExplicitPort ? check.port : defaultPort,
     ...buildCommonFields([check], [realServer]),
   };
 }
 
-function buildProbe(check: CheckerConfig, realServer: RealServerConfig): object {
+function buildProbe(check: CheckerConfig, realServer: RealServerConfig): Partial<RawHealth> {
+  const pages = check.pages.map(({ path, host, status, digest }) => ({
+    path,
+    ...(host !== undefined && { host }),
+    ...(status && { status }),
+    ...(digest !== undefined && { digest }),
+  }));
   switch (check.kind) {
     case 'tcp':
     case 'udp':
     case 'ping':
-      return { [check.kind]: formatLabDuration(check.timeoutMs) };
+      return { [check.kind]: check.timeoutMs } satisfies Pick<RawHealth, typeof check.kind>;
     case 'http':
+      return { http: pages };
     case 'ssl':
-      return { [check.kind]: check.pages.map(({ path, host, status, digest }) => ({ path, host, status, digest })) };
+      return { ssl: pages };
     case 'dns':
-      return { dns: { name: check.target, type: check.type } };
+      return { dns: { name: check.target, type: check.type as DnsType } };
     default: {
       const command = check.target
         .split(/(\s+)/)

@@ -6,7 +6,10 @@ import type { Listener, Route } from '../../core/model/proxy.ts';
 import { listensOn } from '../../core/model/proxy.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
-import type { DeriveContext, DerivedEntry, DerivedProxy, Entry, NextHop } from './context.ts';
+import type { RawEntry } from '../schema/lab.ts';
+import type { DeriveContext, DerivedEntry, DerivedProxy, NextHop } from './context.ts';
+
+type DerivedService = DerivedEntry<'services'>;
 
 /** Returns the listener of a proxy that takes a port of a node, and its routes for connections to that address. */
 export function findStage({ proxies }: Pick<DeriveContext, 'proxies'>, { node, address, port, protocol }: NextHop) {
@@ -35,18 +38,22 @@ export function listRealServerHops(
 }
 
 /** Gives each service that leads to another proxy the request of that proxy's first route, and adds a service for each other one. */
-export function addStageRoutes(entries: readonly DerivedEntry[], context: DeriveContext): readonly DerivedEntry[] {
+export function addStageRoutes(entries: readonly DerivedService[], context: DeriveContext): readonly DerivedService[] {
   const expanded = entries.map((entry) => {
     const { hops = [], value } = entry;
     const [hop] = hops;
     const stage = hop && !entry.obstacle ? findStage(context, hop) : undefined;
-    const own = (value['request'] ?? {}) as Entry;
-    const fits = ({ request }: Route) =>
-      Object.entries(request).every(([key, text]) => isDeepStrictEqual(own[key] ?? text, text));
-    const routes = (stage?.routes ?? [])
+    if (!stage || !value) return { entry, added: [], reached: [] };
+    const own = value.request ?? {};
+    const fits = ({ request }: Route) => isDeepStrictEqual({ ...own, ...request }, { ...request, ...own });
+    const routes = stage.routes
       .filter(fits)
       .sort((a, b) => Object.keys(a.request).length - Object.keys(b.request).length);
-    const describe = ({ request, usesTls, sendsProxyHeader }: Route): Entry => ({
+    const describe = ({
+      request,
+      usesTls,
+      sendsProxyHeader,
+    }: Route): Pick<RawEntry<'services'>, 'request' | 'app'> => ({
       // A request tells the lab that the responses are not those of its own servers.
       request: {
         path: '/',
@@ -56,14 +63,14 @@ export function addStageRoutes(entries: readonly DerivedEntry[], context: Derive
       },
       ...(hop?.isTransparent && { app: usesTls ? 'https' : 'http' }),
     });
-    const [first, ...others] = value['protocol'] === 'tcp' ? routes : [];
+    const [first, ...others] = value.protocol === 'tcp' ? routes : [];
     // Only a virtual service knows when its last real server is gone.
-    const isFragile = !entry.backends && !(hops[1] && value['health']);
-    const added = others.map((route, i): DerivedEntry => {
+    const isFragile = !entry.backends && !(hops[1] && value.health);
+    const added = others.map((route, i): DerivedService => {
       const { vip, port, protocol, app } = value;
       return { ...entry, name: `${entry.name}-route${i + 2}`, value: { vip, port, protocol, app, ...describe(route) } };
     });
-    if (stage?.proxy.backends[0])
+    if (stage.proxy.backends[0])
       context.notes.warn(undefined, `the failure of the servers behind ${stage.proxy.config.program}`);
     const tested = routes.slice(0, isFragile ? 1 : undefined);
     return {

@@ -5,18 +5,18 @@ import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
-import { formatLabDuration } from '../../programs/common/statements.ts';
 import type { TrackedItemConfig } from '../../programs/keepalived/config-model.ts';
 import { getTrackedWeight, getTrackerKey } from '../../programs/keepalived/read-vrrp.ts';
 import { findHighestPriorityMember, getInstanceDevice, type SharedVrrpInstance } from '../import/cluster.ts';
 import { findInstanceObstacle } from '../import/obstacles.ts';
-import { type DeriveContext, type DerivedEntry, type Entry, findDeviceSegment, isGuessedLink } from './context.ts';
+import type { RawEntry } from '../schema/lab.ts';
+import { type DeriveContext, type DerivedEntry, findDeviceSegment, isGuessedLink } from './context.ts';
 
 /** RFC 3768 §5.2.2. */
 const DEFAULT_MULTICAST_GROUP = '224.0.0.18';
 
 /** Derives the VRRP instances. Those that a lab cannot model have an obstacle. */
-export function deriveInstances(context: DeriveContext): readonly DerivedEntry[] {
+export function deriveInstances(context: DeriveContext): readonly DerivedEntry<'vrrp'>[] {
   return context.cluster.sharedInstances.map((shared) => {
     const { name, instance } = shared;
     for (const text of describeDerivedBackup(shared, context)) context.notes.assume(instance.location, text);
@@ -44,7 +44,7 @@ export function findLoneInstances({ cluster: { sharedInstances }, accepted }: De
   });
 }
 
-function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): Entry {
+function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): RawEntry<'vrrp'> {
   const { instance, members } = shared;
   const { vips, vmac } = instance;
   const device = getInstanceDevice(instance);
@@ -60,23 +60,24 @@ function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): Entr
   const preferred = findHighestPriorityMember(shared);
   const alwaysPreempts = preferred?.instance.startsAsMaster || preferred?.priority === VRRP_OWNER_PRIORITY;
   const { preempt, preemptDelayMs } = preferred?.instance ?? instance;
-  const formatDelay = (ms: number) => (ms > 0 ? formatLabDuration(ms) : undefined);
-  const ipvlan = members.flatMap((m) => (m.instance.ipvlan === undefined ? [] : [[m.director, m.instance.ipvlan]]));
+  const ipvlan = members.flatMap((m) =>
+    m.instance.ipvlan === undefined ? [] : [[m.director, m.instance.ipvlan] as const],
+  );
   const tracks = instance.tracked.flatMap((item) => buildTrack(item, shared, context) ?? []);
   const addresses = vips.map(({ address, prefix }) => [address.text, prefix] as const);
   return {
-    on,
+    on: on ?? '',
     id: instance.id,
     version: isVersion3 ? 3 : undefined,
-    advert: formatLabDuration(instance.advertIntervalMs),
+    advert: instance.advertIntervalMs,
     password: isVersion3 ? undefined : instance.password,
     priorities: Object.fromEntries(members.map((m) => [m.director, m.priority])),
     addresses: [...new Map(addresses)].map(([text, prefix]) => (prefix === undefined ? text : `${text}/${prefix}`)),
     unicast: instance.peers.length > 0 || undefined,
     group: instance.peers[0] || instance.group === DEFAULT_MULTICAST_GROUP ? undefined : instance.group,
-    preempt: alwaysPreempts ? undefined : preempt && formatDelay(preemptDelayMs),
-    startup: formatDelay(Math.max(...members.map((m) => m.instance.startupDelayMs))),
-    refresh: formatDelay(instance.garpRefreshMs),
+    preempt: alwaysPreempts ? undefined : preempt && (preemptDelayMs || undefined),
+    startup: Math.max(...members.map((m) => m.instance.startupDelayMs)) || undefined,
+    refresh: instance.garpRefreshMs || undefined,
     sync: instance.sync
       ?.replaceAll(/[^A-Za-z0-9_-]/g, '_')
       .replace(/^(?![A-Za-z])/, 'G')
@@ -89,7 +90,13 @@ function buildInstance(shared: SharedVrrpInstance, context: DeriveContext): Entr
   };
 }
 
-function buildTrack(item: TrackedItemConfig, { members }: SharedVrrpInstance, context: DeriveContext) {
+type RawTrack = NonNullable<RawEntry<'vrrp'>['track']>[number];
+
+function buildTrack(
+  item: TrackedItemConfig,
+  { members }: SharedVrrpInstance,
+  context: DeriveContext,
+): RawTrack | undefined {
   const trackers = members[0]?.config.trackers ?? new Map();
   // Weights do not affect an address owner.
   const weight =
@@ -103,7 +110,7 @@ function buildTrack(item: TrackedItemConfig, { members }: SharedVrrpInstance, co
   if (script?.kind !== 'script') return undefined;
   return {
     script: script.target,
-    interval: formatLabDuration(script.intervalMs || 1000),
+    interval: script.intervalMs || 1000,
     rise: script.rise || 1,
     fall: script.fall || 1,
     weight,

@@ -60,7 +60,7 @@ export function resolveApp(raw: RawService, realServers: readonly RealServer[], 
   );
   if (impliedByCheck) return supportsProtocol(impliedByCheck.app) ? impliedByCheck.app : 'http';
   // A DNS server binds both UDP and TCP, so a web server cannot share its port.
-  const sharesDnsPort = Object.values(lab.services ?? {}).some(
+  const sharesDnsPort = Object.values(lab.services).some(
     (s) => s !== raw && s.port === raw.port && isNameServer(s) && sharesServer(s, raw),
   );
   return sharesDnsPort && supportsProtocol('dns') ? 'dns' : 'http';
@@ -104,8 +104,10 @@ function validateTransport(scope: Resolver, { app, protocol }: Pick<Service, 'ap
   return false;
 }
 
+type Endpoint = { readonly vip: string; readonly port?: number | undefined; readonly protocol?: Protocol | undefined };
+
 /** Returns whether two services have the same VIP, port and protocol. */
-export function isSameEndpoint(a: RawEntry<'services'>, b: RawEntry<'services'>): boolean {
+export function isSameEndpoint(a: Endpoint, b: Endpoint): boolean {
   if (a.port !== b.port || (a.protocol ?? 'tcp') !== (b.protocol ?? 'tcp')) return false;
   // Only IPv6 addresses have more than one spelling.
   return a.vip === b.vip || (a.vip.includes(':') && parseAddress(a.vip)?.text === parseAddress(b.vip)?.text);

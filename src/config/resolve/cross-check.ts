@@ -205,11 +205,6 @@ export function validateModel(resolver: Resolver, lab: Lab): void {
       const keys = typeof resolver.raw.scenario?.[step.indexInFile ?? 0]?.fault === 'string' ? [] : ['inject'];
       resolver.reject([...getStepPath(step), 'fault', ...keys], error);
     }
-  validateAccessLists(resolver, lab);
-}
-
-/** Reports an `allow` or `deny` list that shuts out the client which tests the service. */
-export function validateAccessLists(resolver: Resolver, lab: Pick<Lab, 'nodes' | 'services' | 'vrrp'>): void {
   for (const service of lab.services.filter((s) => s.allow || s.deny)) {
     const address = findClientAddress(lab, service)?.address;
     if (address === undefined || isClientAdmitted(service, address)) continue;

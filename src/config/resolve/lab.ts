@@ -3,9 +3,9 @@ import { fail, ok, type Result } from '../../core/errors/result.ts';
 import { withDerivedServices } from '../../core/model/derived-services.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { VirtualService } from '../../core/model/service.ts';
 import { formatSubnet } from '../../core/net/cidr.ts';
-import { durationToMs } from '../../core/net/duration.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import { formatTableEntryKey, getTableEntryKey, parseTableEntryKey } from '../../programs/drivers/table-entry.ts';
 import { matchesLabService, readCustomConfigs } from '../../programs/keepalived/custom-configs.ts';
@@ -14,7 +14,7 @@ import { LabErrors, validateSchema } from '../load.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { LabSource } from '../source.ts';
 import { resolveBlackBoxService, validateNodePorts } from './app.ts';
-import { crossCheck, validateAccessLists, validateModel } from './cross-check.ts';
+import { crossCheck, validateModel } from './cross-check.ts';
 import { resolveSegments } from './links.ts';
 import { resolveBuilds, resolveNode } from './node.ts';
 import { type LabOverrides, type ReferencedFileReader, Resolver } from './resolver.ts';
@@ -22,35 +22,38 @@ import { resolveRouting } from './routing.ts';
 import { applySharedHealthPort, resolveService } from './service.ts';
 import { resolveSnat } from './snat.ts';
 import { resolveSteps } from './step.ts';
-import { addCustomSettings, addSyncGroupContenders, resolveVirtualAddresses, resolveVrrp } from './vrrp.ts';
+import { addCustomSettings, addSyncGroupContenders, resolveVrrp } from './vrrp.ts';
 
 /**
  * Validates a parsed lab file and builds the model. On failure, returns all syntax, schema and semantic errors
- * together. `errors` also has the reasons for which optional entries were rejected.
+ * together.
  */
 export function resolveLab(
   source: LabSource,
   readFile: ReferencedFileReader,
   overrides: LabOverrides = {},
-  errors = new LabErrors(source),
 ): Result<Lab, readonly Diagnostic[]> {
+  const errors = new LabErrors(source);
   // The values that a duplicate key overrides may have errors too.
   const shadowed = source.shadowed && resolveLab(source.shadowed.source, readFile, overrides);
   for (const diagnostic of shadowed?.ok === false ? shadowed.error : [])
     if (source.shadowed?.has(diagnostic)) errors.add(() => diagnostic);
   const raw = validateSchema(errors);
-  if (!raw) return fail(errors.list());
-  const resolver = resolveTopology(raw, errors, readFile, overrides);
+  return raw ? resolveModel(resolveTopology(raw, errors, readFile, overrides)) : fail(errors.list());
+}
+
+/** Builds the model around the nodes of a resolver. */
+export function resolveModel(resolver: Resolver): Result<Lab, readonly Diagnostic[]> {
+  const { raw, errors, options } = resolver;
   resolveSections(resolver);
   const { nodes, services, blackBoxServices, snat, vrrp, ospf, bgp, staticDomains } = resolver.lab;
   const untested = resolveUntested(resolver.at('untested'));
   const builds = resolveBuilds(resolver);
   const scenario = resolveSteps(resolver);
-  if (errors.rejections.size > 0) rejectDependents(resolver);
   if (errors.count > 0) return fail(errors.list());
   const { timeouts } = raw;
   const lab = withDerivedServices<Lab>({
-    name: overrides.name ?? raw.lab,
+    name: options.name ?? raw.lab,
     lab: raw.lab,
     source: raw.source ?? '',
     segments: [...resolver.segments].map(([segment, subnets]) => {
@@ -73,25 +76,21 @@ export function resolveLab(
     ...(raw.lint_ignore && { lintSuppressions: Object.fromEntries(Object.entries(raw.lint_ignore)) }),
     ...(untested.length > 0 && { untestedServices: untested }),
     ...(timeouts && {
-      timeouts: {
-        tcpMs: durationToMs(timeouts.tcp),
-        finMs: durationToMs(timeouts.fin),
-        udpMs: durationToMs(timeouts.udp),
-      },
+      timeouts: { tcpMs: timeouts.tcp, finMs: timeouts.fin, udpMs: timeouts.udp },
     }),
   });
   validateModel(resolver, lab);
   return errors.count > 0 ? fail(errors.list()) : ok({ ...lab, services: inheritDpvsOptions(resolver, lab) });
 }
 
-/** Returns a resolver that has resolved the segments and the nodes. */
+/** Returns a resolver that has resolved the segments and the nodes. `completeNode` adds what `raw` cannot say. */
 export function resolveTopology(
   raw: RawLab,
   errors: LabErrors,
   readFile: ReferencedFileReader,
   overrides: LabOverrides,
+  completeNode = (node: LabNode) => node,
 ) {
-  const { completeNode = (node) => node } = overrides;
   const resolver = new Resolver(raw, errors, readFile, overrides);
   resolveSegments(resolver);
   resolver.nodes.push(...Object.keys(raw.nodes).map((name) => completeNode(resolveNode(resolver, name))));
@@ -115,32 +114,9 @@ function resolveSections(resolver: Resolver): void {
   lab.blackBoxServices = resolveEntries(resolver.at('services'), raw.blackBoxServices, resolveBlackBoxService);
   const instances = resolveEntries(resolver.at('vrrp'), raw.vrrp, resolveVrrp);
   lab.vrrp = addCustomSettings(addSyncGroupContenders(instances), lab.nodes);
-  resolveAddressUsers(resolver);
-}
-
-/** Resolves and checks what needs a director to have its address: SNAT rules, and the routes to each service. */
-function resolveAddressUsers(resolver: Resolver): void {
-  resolver.lab.snat = resolveEntries(resolver.at('snat'), resolver.raw.snat, resolveSnat);
+  lab.snat = resolveEntries(resolver.at('snat'), raw.snat, resolveSnat);
   resolveRouting(resolver);
   crossCheck(resolver);
-}
-
-/**
- * Goes on without the rejected entries, and rejects those that relied on them. Without its service, a VIP must be a free
- * address on a segment. Without its instance, no director has it.
- */
-function rejectDependents(resolver: Resolver): void {
-  const { raw, lab, errors } = resolver;
-  const omitRejected = <T extends { readonly name: string }>(section: string, entries: readonly T[]) =>
-    entries.filter(({ name }) => !errors.rejections.has(`${section}.${name}`));
-  // These will not be corrected, so their absence is no longer a reason to suppress errors.
-  for (const entry of errors.rejections.keys()) errors.dropped.delete(entry);
-  lab.services = omitRejected('services', lab.services);
-  lab.blackBoxServices = omitRejected('services', lab.blackBoxServices);
-  resolveEntries(resolver.at('vrrp'), raw.vrrp, resolveVirtualAddresses);
-  lab.vrrp = omitRejected('vrrp', lab.vrrp);
-  resolveAddressUsers(resolver);
-  validateAccessLists(resolver, lab);
 }
 
 /** Returns whether nothing configures a director: it is manual, and has no script or program either. */
@@ -175,7 +151,7 @@ function inheritDpvsOptions({ raw }: Resolver, lab: Lab): readonly VirtualServic
   const directors = lab.nodes.filter((n) => n.keepalived && n.driver && getDriver(n).keepalivedFork);
   const [config] = directors[0] ? readCustomConfigs({ ...lab, scenario: [] }, '').directors.values() : [];
   return lab.services.map((service) => {
-    const own = raw.services?.[service.name];
+    const own = raw.services[service.name];
     const { synproxy, establishedTimeoutMs, expiresQuiescent } =
       config?.services.find((s) => matchesLabService(s, service))?.dpvs ?? {};
     return {

@@ -49,8 +49,6 @@ export interface LabOverrides {
   readonly proxyObservations?: readonly ProxyObservation[] | undefined;
   /** The name of the running instance. Defaults to the lab name. */
   readonly name?: string | undefined;
-  /** Adds what a node needs besides its entry in the lab file. */
-  readonly completeNode?: (node: LabNode) => LabNode;
   /** The driver for directors that do not specify one. */
   readonly driver?: DriverName | undefined;
   /** The DPVS port backend for directors that do not specify one. */

@@ -26,7 +26,7 @@ import {
 } from '../../core/model/routing-protocols.ts';
 import type { Service } from '../../core/model/service.ts';
 import { getHostPrefix, isInNetwork, parseAddress, parseDestination } from '../../core/net/cidr.ts';
-import { durationToMs } from '../../core/net/duration.ts';
+import { formatLabDuration } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { BfdTimers, RoutingHints, RoutingProtocol } from '../../programs/common/routing-hints.ts';
 import { FRR, FRR_CONF, readOwnFrrConf } from '../../programs/frr/domain.ts';
@@ -40,7 +40,7 @@ type Services = readonly Service[];
 
 /** Resolves the BFD settings of a domain or a route, if any. */
 export function resolveBfd(bfd: RawDomain['bfd']): { readonly bfd?: Bfd } {
-  return bfd ? { bfd: { intervalMs: durationToMs(bfd.interval ?? '300ms'), multiplier: bfd.multiplier ?? 3 } } : {};
+  return bfd ? { bfd: { intervalMs: bfd.interval ?? 300, multiplier: bfd.multiplier ?? 3 } } : {};
 }
 
 /** Returns the address family of a domain's first VIP. Defaults to IPv4. */
@@ -101,14 +101,11 @@ function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>): BgpDom
   const earlier = listEarlierEntries(scope.raw.bgp, name);
   const domain = resolveDomain(scope, name, raw, earlier);
   const { family } = domain;
-  const { as, peer = as, program } = raw;
+  const { as, peer = as, program, hold: holdTimeMs = 180_000 } = raw;
   for (const [other, o] of earlier)
     if (o.as !== as || (o.peer ?? o.as) !== peer)
       scope.reject('as', `domain "${other}" uses different AS numbers; a node must use the same AS in all domains`);
-  const holdTimeMs = durationToMs(raw.hold ?? '180s');
-  const keepaliveMs = raw.keepalive
-    ? durationToMs(raw.keepalive)
-    : Math.max(1000, 1000 * Math.floor(holdTimeMs / 3000));
+  const keepaliveMs = raw.keepalive ?? Math.max(1000, 1000 * Math.floor(holdTimeMs / 3000));
   if (keepaliveMs * 3 > holdTimeMs)
     scope.reject(
       raw.keepalive ? 'keepalive' : 'hold',
@@ -125,24 +122,26 @@ function resolveBgp(scope: Resolver, name: string, raw: RawEntry<'bgp'>): BgpDom
   for (const director of getDirectors({ nodes }))
     if (program && (director.routing || !director.programs?.some((p) => p.name === program)))
       scope.reject('program', `"${director.name}" must have "${program}" in its programs, and no routing file`);
-  const restart = raw.graceful_restart && { restartTimeMs: durationToMs(raw.graceful_restart) };
+  const restart = raw.graceful_restart !== undefined && { restartTimeMs: raw.graceful_restart };
   return { ...domain, as, peer, keepaliveMs, holdTimeMs, ...restart, ...(program && { program }) };
 }
 
 /** Default minimum time between updates of an LSA (RFC 2328, MinLSInterval). */
-const DEFAULT_THROTTLE = '5s';
+const DEFAULT_THROTTLE_MS = 5000;
 
 /** Resolves one entry of the `ospf` section. */
 function resolveOspf(scope: Resolver, name: string, raw: RawEntry<'ospf'>): OspfDomain {
   const earlier = listEarlierEntries(scope.raw.ospf, name);
   const domain = resolveDomain(scope, name, raw, earlier);
-  const throttleMs = durationToMs(raw.throttle ?? DEFAULT_THROTTLE);
-  const [first, { throttle = DEFAULT_THROTTLE } = {}] =
+  const throttleMs = raw.throttle ?? DEFAULT_THROTTLE_MS;
+  const [first, { throttle = DEFAULT_THROTTLE_MS } = {}] =
     earlier.find(([, o]) => getDomainFamily(scope, o) === domain.family) ?? [];
-  if (first && durationToMs(throttle) !== throttleMs)
-    scope.reject('throttle', `domain "${first}" uses ${throttle}; a router must use the same throttle in all domains`);
-  const helloIntervalMs = durationToMs(raw.hello ?? '10s');
-  const deadIntervalMs = durationToMs(raw.dead ?? '40s');
+  if (first && throttle !== throttleMs)
+    scope.reject(
+      'throttle',
+      `domain "${first}" uses ${formatLabDuration(throttle)}; a router must use the same throttle in all domains`,
+    );
+  const { hello: helloIntervalMs = 10_000, dead: deadIntervalMs = 40_000 } = raw;
   if (deadIntervalMs < 2 * helloIntervalMs)
     scope.reject('dead', `the dead interval must be at least two hello intervals (hello ${helloIntervalMs / 1000} s)`);
   const nodes = listDomainNodes(scope, domain);

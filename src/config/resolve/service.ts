@@ -32,15 +32,14 @@ import {
   isLinkLocal,
   parseAddress,
 } from '../../core/net/cidr.ts';
-import { durationToMs } from '../../core/net/duration.ts';
+import { formatLabDuration } from '../../core/net/duration.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getDriversOrDefault } from '../../programs/drivers/index.ts';
-import type { RawEntry, RawService } from '../schema/lab.ts';
+import type { RawEntry, RawHealth, RawService } from '../schema/lab.ts';
 import { LOOPBACK_ADDRESSES } from '../schema/primitives.ts';
 import { isSameEndpoint, resolveApp, resolveExchange, toServedProtocol, validateApp } from './app.ts';
 import { pointToEntry, type Resolver, requireAddress } from './resolver.ts';
 
-type RawHealth = NonNullable<RawService['health']>;
 type RawPage = Exclude<NonNullable<RawHealth['http']>, readonly unknown[]>;
 type RawRealServer = ReturnType<typeof listRawRealServers>[number];
 
@@ -48,7 +47,7 @@ type RawRealServer = ReturnType<typeof listRawRealServers>[number];
 export function resolveService(scope: Resolver, name: string, raw: RawService): VirtualService {
   const vip = requireAddress(raw.vip);
   const { protocol = 'tcp', scheduler = 'rr', mode } = raw;
-  const [twin] = Object.entries(scope.raw.services ?? {}).find(([n, s]) => n < name && isSameEndpoint(raw, s)) ?? [];
+  const [twin] = Object.entries(scope.raw.services).find(([n, s]) => n < name && isSameEndpoint(raw, s)) ?? [];
   if (twin)
     scope.reject('port', `service "${twin}" already uses ${raw.vip} port ${raw.port}`, pointToEntry('services', twin));
   validateVip(scope.at('vip'), raw, vip);
@@ -73,7 +72,7 @@ export function resolveService(scope: Resolver, name: string, raw: RawService): 
   const app = resolveApp(raw, realServers, scope);
   const sorry = resolveSorryServer(scope.at('sorry'), raw, toServedProtocol(app, protocol));
   const bits = getHostPrefix(vip.family);
-  const persistence = typeof raw.persistence === 'string' ? { time: raw.persistence, mask: bits } : raw.persistence;
+  const persistence = typeof raw.persistence === 'number' ? { time: raw.persistence, mask: bits } : raw.persistence;
   if (persistence && persistence.mask > bits)
     scope.reject(['persistence', 'mask'], `an IPv${vip.family} address has ${bits} bits`);
   if (raw.servers) scope.rejectKey('servers', '"servers" applies only to a service without a mode; use reals');
@@ -94,7 +93,7 @@ export function resolveService(scope: Resolver, name: string, raw: RawService): 
     ...resolveMasquerade(scope.at('masquerade'), raw),
     ...resolveHealthMonitoring(raw),
     ...(raw.suspend && { suspends: raw.suspend === 'table' ? raw.suspend : 'checks' }),
-    ...(persistence && { persistence: { timeoutMs: durationToMs(persistence.time), mask: persistence.mask } }),
+    ...(persistence && { persistence: { timeoutMs: persistence.time, mask: persistence.mask } }),
     ...(sorry && { sorry }),
     ...resolveDpvsOptions(scope, raw),
   };
@@ -254,7 +253,7 @@ function resolveDpvsOptions(scope: Resolver, raw: RawService): DpvsServiceOption
     ...(raw.proxy_protocol && { proxyProtocol: raw.proxy_protocol }),
     ...(raw.allow && { allow: resolveList('allow') }),
     ...(raw.deny && { deny: resolveList('deny') }),
-    ...(raw.established_timeout && { establishedTimeoutMs: durationToMs(raw.established_timeout) }),
+    ...(raw.established_timeout && { establishedTimeoutMs: raw.established_timeout }),
     ...(raw.expire_quiescent && { expiresQuiescent: true }),
     ...(raw.passive_health && { passiveHealth: true }),
   };
@@ -287,7 +286,7 @@ function validateOptions(scope: Resolver, name: string, raw: RawService): void {
   if (inline)
     scope.rejectKey(
       ['health', 'timeout'],
-      `${inline.key}: ${inline.timeout} already sets the timeout; specify it only once`,
+      `${inline.key}: ${formatLabDuration(inline.timeoutMs)} already sets the timeout; specify it only once`,
     );
   for (const [kind, reason] of PORTLESS_CHECKS)
     if (health?.port && health[kind]) scope.rejectKey(['health', 'port'], reason);
@@ -354,21 +353,21 @@ export function resolveHealthMonitoring({ health, quorum, alpha, omega }: RawMon
 }
 
 /** Returns the timeout of a kind of check whose value is its timeout. */
-function findInlineTimeout(health: RawHealth): { readonly key: string; readonly timeout: string } | undefined {
+function findInlineTimeout(health: RawHealth): { readonly key: string; readonly timeoutMs: number } | undefined {
   const key = (['tcp', 'udp', 'ping', 'custom'] as const).find((kind) => health[kind]);
   const value = key && health[key];
-  return key && value ? { key, timeout: typeof value === 'object' ? value.timeout : value } : undefined;
+  return key && value ? { key, timeoutMs: typeof value === 'object' ? value.timeout : value } : undefined;
 }
 
 function resolveHealthCheck(raw: RawHealth): HealthCheck {
   return {
     probe: resolveProbe(raw),
-    timeoutMs: durationToMs(findInlineTimeout(raw)?.timeout ?? raw.timeout ?? '3s'),
-    intervalMs: durationToMs(raw.interval),
+    timeoutMs: findInlineTimeout(raw)?.timeoutMs ?? raw.timeout ?? 3000,
+    intervalMs: raw.interval,
     ...(raw.port && { port: raw.port }),
     retry: raw.retry ?? 1,
-    retryDelayMs: durationToMs(raw.retry_delay ?? '1s'),
-    ...(raw.warmup && { warmupMs: durationToMs(raw.warmup) }),
+    retryDelayMs: raw.retry_delay ?? 1000,
+    ...(raw.warmup !== undefined && { warmupMs: raw.warmup }),
     inhibit: raw.inhibit ?? false,
   };
 }
@@ -428,7 +427,7 @@ function resolveMultiPortEntry(scope: Resolver, raw: RawService): MultiPortEntry
 function chooseRequestPorts(scope: Resolver, raw: RawService): readonly number[] {
   const app = getServiceApp({ app: raw.app ?? 'http', protocol: raw.protocol ?? 'tcp' });
   const realServers = scope.nodes.filter((n) => includesRealServerNode(raw.reals, n.name));
-  const others = Object.values(scope.raw.services ?? {}).filter((other) => other !== raw);
+  const others = Object.values(scope.raw.services).filter((other) => other !== raw);
   const isFreeOnVip = (port: number) => !others.some((other) => isSameEndpoint({ ...raw, port }, other));
   const servedPortLists = realServers
     .map((n) => n.serve.filter((s) => s.protocol === app.portKind).map((s) => s.port))
@@ -485,7 +484,7 @@ export function validateFirewallMarks(resolver: Resolver, services: readonly Vir
       if (JSON.stringify(settings[key]) === JSON.stringify(firstSettings[key])) continue;
       const message = `services with mark ${service.entry.mark} share one table entry, but "${first.name}" has ${key === 'reals' ? 'different real servers' : `a different ${key} setting`}; use the same for both`;
       const [path, related] = [['services', service.name], pointToEntry('services', first.name)];
-      if (resolver.raw.services?.[service.name]?.[key] === undefined) resolver.rejectKey(path, message, related);
+      if (resolver.raw.services[service.name]?.[key] === undefined) resolver.rejectKey(path, message, related);
       else resolver.reject([...path, key], message, related);
     }
   }

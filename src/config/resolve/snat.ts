@@ -19,7 +19,7 @@ type RawRule = RawEntry<'snat'>;
 
 /** Resolves one entry of the `snat` section. Returns undefined if no director can apply the rule. */
 export function resolveSnat(scope: Resolver, name: string, raw: RawRule): SnatRule | undefined {
-  if (Object.hasOwn(scope.raw.services ?? {}, name))
+  if (Object.hasOwn(scope.raw.services, name))
     scope.rejectKey(`"${name}" is already the name of a service, so \`contract: ${name}\` would be ambiguous`);
   const { from, destination, protocols = SNAT_PROTOCOLS } = raw;
   const to = requireAddress(raw.to);

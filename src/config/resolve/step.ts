@@ -15,7 +15,6 @@ import {
 import { keepsClients } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import {
-  type AllowedOutage,
   type DamageLimits,
   DEFAULT_LOAD,
   DEFAULT_LOAD_DURATION_MS,
@@ -30,7 +29,7 @@ import {
 } from '../../core/model/step.ts';
 import { masterDownIntervalMs, soleMasterConfirmationMs, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { describeMatchingModes } from '../../core/modes/index.ts';
-import { durationToMs, formatMs } from '../../core/net/duration.ts';
+import { formatMs } from '../../core/net/duration.ts';
 import { formatList } from '../../core/text/format.ts';
 import { isParentLine, normalizeOutputLines, substituteNames, subtractLines } from '../../core/text/output-diff.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
@@ -172,7 +171,7 @@ function resolveIdleStep(scope: Resolver, raw: RawStep<'idle'>): Step {
     scope.rejectKey(
       `service "${selected[0].name}" runs ${selected[0].app} over ${selected[0].protocol}; only HTTP and MySQL connections can be kept idle`,
     );
-  return { kind: 'idle', ...selection, durationMs: durationToMs(raw.for), flow: raw.flow ?? 'survives' };
+  return { kind: 'idle', ...selection, durationMs: raw.for, flow: raw.flow ?? 'survives' };
 }
 
 type RawLoad = Exclude<RawStep<'load'>, string>;
@@ -191,7 +190,7 @@ function resolveLoadStep(scope: Resolver, raw: RawStep<'load'>): Step {
   const { selection, selected } = resolveSelection(scope, options);
   if (selected.length + Object.keys(selection).length === 0 && !scope.isIncomplete('services'))
     scope.reject('the lab has no service to send requests to');
-  const durationMs = options.duration === undefined ? DEFAULT_LOAD_DURATION_MS : durationToMs(options.duration);
+  const durationMs = options.duration ?? DEFAULT_LOAD_DURATION_MS;
   return { kind: 'load', ...selection, load: resolveLoad(scope, selected[0], options, durationMs), durationMs };
 }
 
@@ -205,8 +204,7 @@ function resolvePersistenceStep(scope: Resolver, name: string): Step | undefined
       `a client is guaranteed to move only with scheduler rr, or wrr with equal weights; service "${name}" uses ${scheduler}`,
     );
   const { timeouts: raw } = scope.raw;
-  const toSeconds = (text: string) => durationToMs(text) / 1000;
-  const timeouts = raw && { tcp: toSeconds(raw.tcp), fin: toSeconds(raw.fin), udp: toSeconds(raw.udp) };
+  const timeouts = raw && { tcp: raw.tcp / 1000, fin: raw.fin / 1000, udp: raw.udp / 1000 };
   for (const driver of getDriversOrDefault(scope.lab.nodes)) {
     const lingerMs = driver.connectionLingerMs(service, timeouts ?? driver.defaultTimeouts);
     if (!persistence || lingerMs <= persistence.timeoutMs) continue;
@@ -250,7 +248,7 @@ function resolveFaultStep(scope: Resolver, raw: RawStep<'fault'>): FaultStep | u
   return {
     kind: 'fault',
     faults: [first, ...others],
-    ...(interruption && { interruption: { fault: interruption, afterMs: durationToMs(recovery?.after ?? '0s') } }),
+    ...(interruption && { interruption: { fault: interruption, afterMs: recovery?.after ?? 0 } }),
     ...selection,
     ...(clients && { clients }),
     ...resolveLimits(options),
@@ -298,12 +296,10 @@ function validateStickiness(scope: Resolver, selected: readonly Service[]): void
 }
 
 function resolveLimits({ outage, flow }: Pick<RawOptions, 'outage' | 'flow'>): DamageLimits {
-  const parse = (text: string): AllowedOutage =>
-    text === 'until-healed' || text === 'partial' ? text : durationToMs(text);
-  const limits = flow ? { flow } : {};
-  if (outage === undefined) return limits;
-  if (typeof outage === 'string') return { ...limits, outage: parse(outage) };
-  return { ...limits, outage: Object.fromEntries(Object.entries(outage).map(([name, text]) => [name, parse(text)])) };
+  return {
+    ...(flow && { flow }),
+    ...(outage !== undefined && { outage: typeof outage === 'object' ? { ...outage } : outage }),
+  };
 }
 
 function resolveCutStep(scope: Resolver, raw: RawStep<'cut'>): Step | undefined {
@@ -427,7 +423,7 @@ function resolveExpectation(scope: Resolver, raw: RawExpectation): Expectation |
   for (const [key, owner] of OPTION_OWNERS)
     if (raw[key] !== undefined && raw[owner] === undefined)
       scope.rejectKey(key, `"${key}" applies only to ${owner} and has no effect here`);
-  if (raw.within && raw.run?.within)
+  if (raw.within !== undefined && raw.run?.within !== undefined)
     scope.rejectKey('within', '"within" is already set inside run; specify it only once');
   if (!usesDriver(scope, raw.driver)) return undefined;
   if (raw.master) return resolveMaster(scope, raw, [raw.master].flat());
@@ -455,17 +451,17 @@ function resolveExpectation(scope: Resolver, raw: RawExpectation): Expectation |
     return documentedOutput && { kind: 'output', documentedOutput, ...resolveTiming(raw) };
   }
   if (!raw.run) return undefined;
-  const { on, command, title = `${on}: ${command}`, exit_code: exitCode = 0, matches, within = '0s' } = raw.run;
+  const { on, command, title = `${on}: ${command}`, exit_code: exitCode = 0, matches, within = 0 } = raw.run;
   scope.at('run', 'on').resolveNodeName(on);
   const run = { node: on, command, title, exitCode, ...(matches !== undefined && { outputPattern: matches }) };
-  return { kind: 'run', run, ...resolveTiming(raw, durationToMs(within)) };
+  return { kind: 'run', run, ...resolveTiming(raw, within) };
 }
 
 function resolveTiming(raw: RawExpectation, defaultTimeoutMs = DEFAULT_TIMEOUT_MS) {
   return {
-    timeoutMs: raw.within ? durationToMs(raw.within) : defaultTimeoutMs,
-    intervalMs: durationToMs(raw.interval ?? '50ms'),
-    durationMs: durationToMs(raw.for ?? '0s'),
+    timeoutMs: raw.within ?? defaultTimeoutMs,
+    intervalMs: raw.interval ?? 50,
+    durationMs: raw.for ?? 0,
   };
 }
 

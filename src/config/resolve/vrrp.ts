@@ -19,7 +19,6 @@ import {
   parseSubnet,
   subnetContains,
 } from '../../core/net/cidr.ts';
-import { durationToMs } from '../../core/net/duration.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
 import type { TrackerConfig, VrrpInstanceConfig } from '../../programs/keepalived/config-model.ts';
 import { readCustomConfigs } from '../../programs/keepalived/custom-configs.ts';
@@ -51,7 +50,7 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
   if (raw.version === 2 && family === 6) scope.reject('version', 'VRRP for IPv6 needs version 3 (RFC 5798)');
   if (raw.password && version === 3)
     scope.rejectKey('password', 'VRRP version 3 has no authentication (RFC 5798 §9); remove the password');
-  const advertIntervalMs = durationToMs(raw.advert ?? '1s');
+  const advertIntervalMs = raw.advert ?? 1000;
   if (version === 2 && advertIntervalMs % 1000 !== 0)
     scope.reject('advert', 'VRRP version 2 needs whole seconds; add version: 3 for shorter advert intervals');
   if (version === 3 && advertIntervalMs > MAX_V3_ADVERT_INTERVAL_MS)
@@ -89,10 +88,10 @@ export function resolveVrrp(scope: Resolver, name: string, raw: RawVrrp): VrrpIn
     ...(routed[0] && { routedAddresses: [...new Set(routed.map(({ vip }) => vip))] }),
     unicast: raw.unicast ?? false,
     preempt: raw.preempt !== false,
-    preemptDelayMs: typeof raw.preempt === 'string' ? durationToMs(raw.preempt) : 0,
+    preemptDelayMs: typeof raw.preempt === 'number' ? raw.preempt : 0,
     // The startup delay is a global setting in keepalived.
-    startupDelayMs: Math.max(...instances.map(([, v]) => durationToMs(v.startup ?? '0s'))),
-    garpRefreshMs: durationToMs(raw.refresh ?? '0s'),
+    startupDelayMs: Math.max(...instances.map(([, v]) => v.startup ?? 0)),
+    garpRefreshMs: raw.refresh ?? 0,
     syncDaemon: raw.syncdaemon ?? false,
     track: resolveTracks(scope, raw, members),
     ...(raw.password && { password: raw.password }),
@@ -244,7 +243,7 @@ function findSegmentLink({ segments }: Resolver, node: LabNode, segment: string)
  * Resolves the virtual addresses from service names and literal addresses. A literal that equals a VIP sets that VIP's
  * prefix length.
  */
-export function resolveVirtualAddresses(parent: Resolver, name: string, raw: RawVrrp) {
+function resolveVirtualAddresses(parent: Resolver, name: string, raw: RawVrrp) {
   const services = listServices(parent.lab);
   const prefixes = new Map<string, number>();
   const serviceNames: string[] = [];
@@ -311,8 +310,8 @@ function validateMulticastGroup(scope: Resolver, name: string, { group, unicast 
 
 function resolveTracks(parent: Resolver, { track = [] }: RawVrrp, members: readonly VrrpMember[]): VrrpTrack[] {
   return track.map((raw, i) => {
-    const { script, segment = '', weight = 0, interval = '1s', rise = 1, fall = 1 } = raw;
-    if (script) return { weight, script, intervalMs: durationToMs(interval), rise, fall };
+    const { script, segment = '', weight = 0, interval: intervalMs = 1000, rise = 1, fall = 1 } = raw;
+    if (script) return { weight, script, intervalMs, rise, fall };
     const scope = parent.at('track', i);
     for (const key of ['interval', 'rise', 'fall'] as const)
       if (raw[key]) scope.rejectKey(key, `a segment is watched continuously; \`${key}\` is for scripts only`);

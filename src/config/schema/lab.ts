@@ -175,12 +175,16 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
   description: 'A load-balancer testbed: segments, nodes, services, VRRP, and the scenario to test.',
 });
 
-/** A lab file that matches the schema. Its names and addresses have not been cross-checked yet. */
-type LabFileContent = z.infer<typeof labFileSchema>;
+/** A lab file that matches the schema, with durations in milliseconds. Its names and addresses have not been cross-checked yet. */
+export type LabFileContent = z.infer<typeof labFileSchema>;
 
 /** Returns the lab file's JSON Schema (draft 2020-12), for editors. */
 export function buildJsonSchema(): Record<string, unknown> {
-  return z.toJSONSchema(labFileSchema, { io: 'input' }) as Record<string, unknown>;
+  return z.toJSONSchema(labFileSchema, {
+    io: 'input',
+    // zod drops the examples of whatever contains a duration, because it takes them for parsed values.
+    override: ({ zodSchema, jsonSchema }) => Object.assign(jsonSchema, z.globalRegistry.get(zodSchema)),
+  });
 }
 
 /** Keys that a node can have in addition to its segments. */
@@ -188,6 +192,7 @@ export const NODE_KEYS: readonly string[] = Object.keys(nodeSchema.shape);
 
 /** A service with a forwarding mode. */
 export type RawService = RawEntry<'services'> & { [Key in 'mode' | 'reals']: NonNullable<RawEntry<'services'>[Key]> };
+export type RawHealth = NonNullable<RawService['health']>;
 export type RawNode = LabFileContent['nodes'][string];
 /** An entry of a section with named entries. */
 export type RawEntry<Section extends 'services' | 'snat' | 'vrrp' | 'ospf' | 'bgp'> = NonNullable<
@@ -196,17 +201,6 @@ export type RawEntry<Section extends 'services' | 'snat' | 'vrrp' | 'ospf' | 'bg
 
 /** A lab file whose `services` are only those with a forwarding mode. */
 export type RawLab = Omit<LabFileContent, 'services'> & {
-  readonly services?: Record<string, RawService>;
+  readonly services: Record<string, RawService>;
   readonly blackBoxServices: Record<string, RawEntry<'services'>>;
 };
-
-/** Separates the services that have a mode and real servers from the others. */
-export function splitServices({ services, ...lab }: LabFileContent): RawLab {
-  const entries = Object.entries(services ?? {});
-  const virtual = entries.filter((entry): entry is [string, RawService] => !!entry[1].mode && !!entry[1].reals);
-  return {
-    ...lab,
-    ...(services && { services: Object.fromEntries(virtual) }),
-    blackBoxServices: Object.fromEntries(entries.filter(([, { mode, reals }]) => !mode || !reals)),
-  };
-}

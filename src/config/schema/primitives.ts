@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { BUNDLED_BUILD } from '../../core/model/keywords.ts';
 import { parseAddress, parseSubnet } from '../../core/net/cidr.ts';
-import { durationToMs, parseDuration } from '../../core/net/duration.ts';
+import { parseDuration } from '../../core/net/duration.ts';
 import { describeBuildValues } from '../../programs/builds.ts';
 import { mapBuilds } from '../../programs/index.ts';
 import type { ProgramBuilds } from '../../programs/program.ts';
@@ -91,15 +91,19 @@ export const describeDurationRange = (min: string, max: string, unit?: string) =
   `a duration such as ${unit === undefined ? '500ms, 3s or 1.5s' : '3s or 1m'}, from ${min} to ${max}${unit === undefined ? '' : `, in steps of ${unit}`}`;
 
 /**
- * A duration from `min` to `max`, both in lab file notation. Pass `unit` if the consuming program accepts only
- * multiples of it.
+ * A duration from `min` to `max`, both in lab file notation, which it parses into milliseconds. Pass `unit` if the
+ * consuming program accepts only multiples of it.
  */
 export function durationSchema(description: string, min: string, max: string, unit?: string) {
-  const [minMs, maxMs, stepMs] = [durationToMs(min), durationToMs(max), durationToMs(unit ?? '1ms')];
-  return stringSchema(describeDurationRange(min, max, unit), description, (v) => {
-    const ms = parseDuration(v);
-    return ms !== undefined && ms >= minMs && ms <= maxMs && ms % stepMs === 0;
-  });
+  // No range has -1, so other text gets the same message as a duration that is too long.
+  const toMs = (text: string) => parseDuration(text) ?? -1;
+  const [minMs, maxMs, stepMs] = [toMs(min), toMs(max), toMs(unit ?? '1ms')];
+  const expected = describeDurationRange(min, max, unit);
+  const isInRange = (ms: number) => ms >= minMs && ms <= maxMs && ms % stepMs === 0;
+  const limits = z
+    .number(expecting(expected))
+    .refine(isInRange, { ...expecting(expected), params: { isDuration: true } });
+  return z.string(expecting(expected)).transform(toMs).pipe(limits).describe(`${description}: ${expected}`);
 }
 /** A timeout or an interval of something that is polled. */
 export const timerSchema = (description: string) => durationSchema(description, '10ms', '60m');

@@ -12,9 +12,9 @@ export function formatMs(ms: number): string {
   return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(2)} s`;
 }
 
-/** Converts a duration that has passed schema validation to milliseconds. */
-export function durationToMs(text: string): number {
-  return parseDuration(text) ?? 0;
+/** Formats milliseconds as a lab file has them: `3s`, `1500ms`. */
+export function formatLabDuration(ms: number): string {
+  return ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`;
 }
 
 /** Like `formatMs`, but with enough digits for the latencies in a lab: `0.42 ms`. */

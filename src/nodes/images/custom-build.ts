@@ -13,7 +13,7 @@ export function getBuildVariable(name: string): string {
  * lab file, and an empty variable selects the bundled program. Returns undefined if there is no override.
  * @returns The value, and an `origin` that starts a sentence which the value completes: "the lab file specifies".
  */
-export function resolveProgramOverride(program: string, builds: CustomBuilds = {}) {
+export function resolveProgramOverride(program: string, builds: Partial<CustomBuilds> = {}) {
   const variable = getBuildVariable(program);
   const value = process.env[variable] ?? builds[program];
   if (value === undefined || process.env[variable] === '') return undefined;

@@ -130,11 +130,6 @@ export function flattenTree(tree: Block): Block {
   return tree.flatMap((statement) => [statement, ...flattenTree(statement.block ?? [])]);
 }
 
-/** Formats a duration for a lab file, such as `2s` or `500ms`. */
-export function formatLabDuration(ms: number): string {
-  return ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`;
-}
-
 /** Converts an alias such as eth0:1 to its device name. */
 export function stripDeviceAlias(name: string): string {
   return name.replace(/:.*$/, '');

@@ -5,7 +5,7 @@ import { getForwardingMode, getPreferredMasters, getVrrpMember } from '../../../
 import type { VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
-import { formatMs } from '../../../core/net/duration.ts';
+import { formatLabDuration, formatMs } from '../../../core/net/duration.ts';
 import { formatList } from '../../../core/text/format.ts';
 import { uniqueBy } from '../../../core/util/lists.ts';
 import {
@@ -13,7 +13,6 @@ import {
   findLastStatement,
   findStatements,
   flattenTree,
-  formatLabDuration,
   hasNoBreakSpace,
   listChildren,
   mentionsKeyword,

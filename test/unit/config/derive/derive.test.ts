@@ -70,12 +70,28 @@ describe('a value in the lab file', () => {
     [declareService('scheduler: lc'), /^services\.web\.scheduler is lc in the lab file, but wrr in .*a\.conf:\d+$/],
     [declareService('reals: { rs1: 5 }'), /^services\.web\.reals\.rs1 is 5 in the lab file, but 2 in/],
     ['vrrp:\n  FRONT: { priorities: { lb2: 90 } }', /lb2 is 90 in the lab file, but 100 in/],
+    [
+      declareService('health: { interval: 0.5m }'),
+      /^services\.web\.health\.interval is 0.5m in the lab file, but 1s in/,
+    ],
     ['vrrp:\n  FRONT: { password: other }', /^vrrp\.FRONT\.password differs$/],
   ])('fails files.match if they have another: %j', (text, actual) => {
     const { lab } = importFixture(FILES, append(text));
     expect(lab.findings).toMatchObject([{ actual: expect.stringMatching(actual) }]);
     expect(listVerdicts(lab)).toEqual([expect.stringMatching(/^failed files\.match /)]);
   });
+
+  it.each([
+    [declareService('scheduler: wlr'), /lab\.yaml:\d+:\d+ expected one of rr, .*not "wlr"/],
+    [declareService('health: { interval: 1000 }'), /lab\.yaml:\d+:\d+ expected a duration .*, not 1000\n/],
+    [
+      declareService('persistence: { mask: 24 }'),
+      /"services\.web\.persistence" is missing "time": expected a duration/,
+    ],
+    ['vrrp:\n  OTHER: { id: 7 }', /"vrrp\.OTHER" is missing "on"/],
+  ])('is an error if it is invalid, or the files do not complete it: %j', (text, message) =>
+    expect(tryImportFixture(FILES, append(text))).toMatch(message),
+  );
 
   it('names the service', () =>
     expect(importFixture(FILES, append(declareService('mode: dr'))).lab.services).toMatchObject([{ name: 'web' }]));
@@ -93,6 +109,13 @@ describe('an entry that the resolver rejects', () => {
       expect.stringMatching(/^instance FRONT: /),
     ]);
     expect(lab.services).toMatchObject([{ vip: '10.40.0.101' }]);
+  });
+
+  it('is named at its line, with the value that exceeds a limit', () => {
+    const { lab } = importFixture({ 'k.conf': SERVICE + renderVirtualServer('delay_loop 5000', '10.40.0.101') });
+    expect(listReasons(lab)).toEqual([
+      expect.stringMatching(/k\.conf:\d+: expected a duration .* to 60m, not "5000s"/),
+    ]);
   });
 
   it('leaves the others to kernel LVS if it alone needed DPVS', () => {

@@ -1,0 +1,177 @@
+// What no lab file can say: stand-ins, scripts, findings, timers, caveats and the default scenario.
+
+import { basename, resolve } from 'node:path';
+import { listNodePrograms } from '../../cluster/faults/enumerate.ts';
+import { describeSupply, withSupplies } from '../../cluster/stand-ins.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, listServices } from '../../core/model/lookup.ts';
+import type { Caveats, FileFinding, ProxyTimers } from '../../core/model/user-files.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../programs/common/notes.ts';
+import { includesAddress } from '../../programs/keepalived/config-model.ts';
+import { getImportFolder } from '../discovery.ts';
+import { findUnsuppliedServers } from './backends.ts';
+import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
+import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
+import { withMailServers } from './mail.ts';
+import { listBfdDependencies, withBfdPeers } from './nodes.ts';
+import { findUnreachedBackends } from './proxies.ts';
+import { findVipDoubts, reviewRouting } from './routing.ts';
+import { withDependencySteps, withDerivedScenario } from './scenario.ts';
+import { findStandInDoubts, getStandInPath } from './scripts.ts';
+import { findLinkDoubts, findLoneInstances } from './vrrp.ts';
+
+/** Per kind. More would bury the verdict. */
+const MAX_CAVEATS = 30;
+
+function findMissingIncludes({ notes, accepted }: DeriveContext): readonly FileFinding[] {
+  return notes.missingIncludes.flatMap(({ at, pattern, message }): FileFinding | [] => {
+    const subject = `include ${pattern}`;
+    const actual = `${formatConfigLocation(at)}: ${message}, or add \`untested: ["${subject}"]\` to the lab file`;
+    return accepted.includes(subject) ? [] : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+  });
+}
+
+export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: DeriveContext): Lab {
+  const { cluster, notes, accepted, source, plans } = context;
+  const collect = <K extends 'scripts' | 'supplies' | 'dependencies' | 'findings'>(key: K) =>
+    [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
+  const local = planLocalServers(context);
+  const untestable = entries.flatMap(({ subject, obstacle, location }): FileFinding | [] => {
+    if (obstacle === undefined || accepted.includes(subject) || local.subjects.includes(subject)) return [];
+    const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(obstacle)}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
+    return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+  });
+  const idle = context.proxies.find(({ listeners }) => !listeners.some(({ routes }) => routes[0]))?.config;
+  if (idle) {
+    const actual = `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`;
+    untestable.push({ id: 'files.tested', subject: idle.program, verdict: 'inconclusive', actual });
+  }
+  const mismatches = entries.flatMap(({ subject, mismatch }): FileFinding | [] =>
+    mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
+  );
+  const findings = [
+    ...[...mismatches, ...findUnsuppliedServers(context), ...findUnreachedBackends(entries, context)].map(
+      (finding) => ({
+        ...finding,
+        actual: notes.redact(finding.actual),
+      }),
+    ),
+    ...collect('findings'),
+    ...findLoneInstances(context),
+    ...findUnloadableRules(context),
+    ...findMissingIncludes(context),
+    ...reviewRouting(resolved, context),
+    ...untestable,
+  ];
+  const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
+  const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key]));
+  const supplies = collect('supplies').filter(
+    (s) =>
+      s.kind !== 'process' || getDirectors(resolved).some((node) => !listNodePrograms(resolved, node).includes(s.name)),
+  );
+  for (const supply of supplies) notes.replace(undefined, describeSupply(supply));
+  const scripts = collect('scripts');
+  const lab: Lab = {
+    ...withMailServers(withBfdPeers(withSupplies(resolved, supplies), context), context),
+    vrrp: resolved.vrrp.map((vrrp) =>
+      local.delayMs > 0 ? { ...vrrp, trackerDelayMs: Math.max(vrrp.trackerDelayMs ?? 0, local.delayMs) } : vrrp,
+    ),
+    ...(resolved.blackBoxServices && {
+      blackBoxServices: resolved.blackBoxServices.map((service) => {
+        const { reachesStandIns, backends, alternateServers } = entries.find((e) => e.name === service.name) ?? {};
+        return {
+          ...service,
+          ...(reachesStandIns && { reachesStandIns }),
+          ...(backends && { backends }),
+          ...(alternateServers && { alternateServers }),
+        };
+      }),
+    }),
+    findings: uniqueBy(findings, ({ id, subject }) => `${id} ${subject}`),
+    ...(scripts[0] && { scripts }),
+    ...(timers[0] && {
+      proxyTimers: {
+        removalMs: getLongestMs('removalMs'),
+        timeoutMs: getLongestMs('timeoutMs'),
+        recoveryMs: getLongestMs('recoveryMs'),
+      },
+    }),
+  };
+  const backends = new Map(
+    entries.flatMap(({ name, backends: nodes }) =>
+      nodes?.[0] && listServices(lab).some((s) => s.name === name) ? [[name, nodes]] : [],
+    ),
+  );
+  const standIns = new Map([...plans].map(([name, plan]) => [name, plan.standIns]));
+  const tested = context.file.scenario
+    ? lab
+    : withDependencySteps(withDerivedScenario({ ...context, lab, backends, standIns }), [
+        ...collect('dependencies'),
+        ...local.dependencies,
+        ...listBfdDependencies(lab, context),
+      ]);
+  // The user has never seen a lab file that was imported on the fly.
+  const isGenerated = resolve(source.file).startsWith(getImportFolder());
+  const guesses = source.lines.flatMap((line, i) => {
+    const [, text] = /# guess: (.*)/.exec(line) ?? [];
+    return text === undefined ? [] : `${isGenerated ? '' : `${basename(source.file)}:${i + 1} `}${text}`;
+  });
+  // Each director's file would repeat what is true of all.
+  const warnings = uniqueBy(notes.getWarnings(), ({ text }) => text);
+  const listCaveats = (kind: keyof Caveats, first: readonly string[] = []) => {
+    const own = warnings.filter((note) => note.kind === kind);
+    const texts = [...(tested.caveats?.[kind] ?? []), ...first, ...own.map(formatImportWarning)];
+    return texts.length > MAX_CAVEATS
+      ? [...texts.slice(0, MAX_CAVEATS), `and ${texts.length - MAX_CAVEATS} more`]
+      : texts;
+  };
+  const acceptedTexts = accepted.flatMap((subject) =>
+    /^firewall$|^(script|instance|snat|backend) /.test(subject) ? `${subject}: the lab file lists it as untested` : [],
+  );
+  const doubts = [
+    ...findFirewallDoubts(tested, context),
+    ...findLinkDoubts(tested, context),
+    ...findStandInDoubts(tested, context),
+    ...findVipDoubts(context),
+  ];
+  return {
+    ...tested,
+    ...(doubts[0] && { doubts }),
+    caveats: {
+      assumed: listCaveats('assumed', guesses),
+      replaced: listCaveats('replaced'),
+      untested: listCaveats('untested', acceptedTexts),
+    },
+  };
+}
+
+/** A director that is its own real server tracks that server with its health check, and its `notify_down` script moves the VIP. */
+function planLocalServers({ cluster, notes, plans }: DeriveContext) {
+  const servers = cluster.ownServers.map((local) => ({
+    ...local,
+    isMissing: plans.get(local.director)?.standIns.includes(getStandInPath(local.program) ?? ''),
+  }));
+  for (const { server, isMissing, program } of servers) {
+    notes.replace(
+      server.statement.location,
+      `the program on port ${server.port}, by nginx; this real server is assumed to be the director itself`,
+    );
+    if (isMissing)
+      notes.warn(server.statement.location, `the failure of the program on port ${server.port}: ${program} is missing`);
+  }
+  const tracked = servers.filter(({ isMissing }) => !isMissing);
+  const checkers = tracked.flatMap(({ server }) => server.checkers);
+  return {
+    subjects: servers.map(({ service: { protocol, vip, port } }) => `${protocol} ${formatEndpoint(vip.text, port)}`),
+    delayMs: Math.max(0, ...checkers.map((c) => c.intervalMs + c.retry * c.retryDelayMs + c.timeoutMs)),
+    dependencies: tracked.map(({ service }) => ({
+      fault: 'disable:NODE/nginx',
+      instances: cluster.sharedInstances
+        .filter((s) => includesAddress(s.instance.vips, service.vip))
+        .map((s) => s.name),
+    })),
+  };
+}

@@ -1,0 +1,154 @@
+// Reads the files that the nodes of a lab file name.
+
+import type { Diagnostic } from '../../core/errors/diagnostic.ts';
+import type { Result } from '../../core/errors/result.ts';
+import { getDirectors, getLinks, getNode, type Link } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
+import { tryReadConfigText } from '../../programs/common/files.ts';
+import type { ImportNotes } from '../../programs/common/notes.ts';
+import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
+import { detectProgram, PROXY_PROGRAMS } from '../../programs/index.ts';
+import { readIpvsadmRules } from '../../programs/ipvs/read-rules.ts';
+import { preprocessConfig } from '../../programs/keepalived/preprocessor.ts';
+import { createEmptyConfig, readDirectorConfig } from '../../programs/keepalived/read-director.ts';
+import { readRulesets } from '../../programs/netfilter/read.ts';
+import { readRoutingFiles } from '../import/anycast.ts';
+import { buildCluster, type DirectorSource, readPeer, readProxy } from '../import/cluster.ts';
+import { derivePeerConfigs } from '../import/derive-peers.ts';
+import type { MachineFacts } from '../import/facts.ts';
+import { listKeys } from '../load.ts';
+import { listLinkSubnets } from '../resolve/links.ts';
+import { type ReferencedFileReader, requireAddress } from '../resolve/resolver.ts';
+import { listRoutingKeys } from '../resolve/routing.ts';
+import type { YamlPath } from '../source.ts';
+import { type DeriveContext, isGuessedLink } from './context.ts';
+
+/** How a lab may read the configuration files that it names. */
+export interface FileAccess {
+  /** Returns the absolute path of a file, or why the lab may not read it. */
+  readonly locate: (name: string) => Result<string, string>;
+  /** The same for a file of any kind, which may also be next to one of these configuration files. */
+  readonly locateInput: (name: string, configs: readonly string[]) => Result<string, string>;
+  /** Creates a reader for the other files, which counts their total size. */
+  readonly createReader: () => ReferencedFileReader;
+  readonly allowOutside: boolean;
+}
+
+function toMachineFacts(name: string, links: readonly Link[]): MachineFacts {
+  const addresses = links.flatMap((link) => listLinkSubnets(link).map((subnet) => ({ ...subnet, dev: link.name })));
+  return { name, addresses, routes: [], onLink: [], marks: [], firewall: [] };
+}
+
+/** Leaves out the files of other programs, which a wildcard must not include. */
+function selectInputs(inputs: readonly string[], program: string): readonly string[] {
+  const detect = (file: string) => detectProgram(tryReadConfigText(file, { allowOutside: true }) ?? '');
+  return inputs.filter((file) => (detect(file)?.name ?? program) === program);
+}
+
+/** Reads the files of every director. Errors in the lab file go to `errors`, and those in the files to `notes`. */
+export function readDirectors(
+  { source, file, nodes }: Pick<DeriveContext, 'source' | 'file' | 'nodes'>,
+  access: FileAccess,
+  notes: ImportNotes,
+) {
+  const errors: Diagnostic[] = [];
+  const { allowOutside } = access;
+  const configs = Object.values(file.nodes)
+    .flatMap((node) => [node.keepalived, node.ipvsadm, node.haproxy, node.nginx, listRoutingKeys(node)[0]?.name].flat())
+    .flatMap((name) => (name === undefined ? [] : access.locate(name)))
+    .flatMap((path) => (path.ok ? path.value : []));
+  const locateFiles = (key: YamlPath, names: string | readonly string[] = [], locate = access.locate) =>
+    [names].flat().flatMap((name) => {
+      const path = locate(name);
+      if (!path.ok) errors.push(source.createDiagnostic(key, `the file "${name}" ${path.error}`));
+      return path.ok ? path.value : [];
+    });
+  const locateKey = (node: string, key: string) => locateFiles(['nodes', node, key], file.nodes[node]?.[key]);
+  const inputs = locateFiles(['inputs'], file.inputs, (name) => access.locateInput(name, configs));
+  const marks = Object.values(file.services ?? {}).flatMap(({ mark, vip, port, protocol = 'tcp' }) =>
+    mark && vip ? { mark, vip: requireAddress(vip), port, protocol } : [],
+  );
+  // The first of a node's keys is the proxy that its trackers watch.
+  const readProxies = ({ name, environment = [] }: LabNode) =>
+    listKeys(source.value, ['nodes', name])
+      .flatMap((key) => PROXY_PROGRAMS.filter((program) => program.name === key))
+      .flatMap((program) => {
+        const options = { allowOutside, inputs: selectInputs(inputs, program.name), environment };
+        return readProxy(program, locateKey(name, program.name), options, notes) ?? [];
+      });
+  const proxies = new Map(nodes.map((node) => [node.name, readProxies(node)]));
+  const stages = nodes.flatMap(({ name, kind }) =>
+    (proxies.get(file.nodes[name]?.backup_of ?? name) ?? [])
+      .slice(kind === 'director' ? 1 : 0)
+      .map((proxy) => ({ proxy, hosts: [name] })),
+  );
+  const readOwn = ({ name, configId, environment = [] }: LabNode): DirectorSource => {
+    const locate = (key: string) => locateKey(name, key);
+    const [[keepalived], [rules]] = [locate('keepalived'), locate('ipvsadm')];
+    const conf = keepalived
+      ? preprocessConfig(
+          keepalived,
+          { allowOutside, inputs: selectInputs(inputs, 'keepalived'), host: configId ?? name, environment },
+          notes,
+        )
+      : undefined;
+    const text = rules && (tryReadConfigText(rules, access) ?? '');
+    const config =
+      (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
+      (rules ? readIpvsadmRules(rules, text ?? '', marks, notes) : createEmptyConfig(''));
+    const proxy = proxies.get(name)?.[0];
+    const [routing] = listRoutingKeys(file.nodes[name]).flatMap(({ program }) =>
+      locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),
+    );
+    const [dpvsConf] = locate('dpvs_conf');
+    const driver = dpvsConf ? CUSTOM_BUILD_DRIVER : config.driver;
+    return { conf, config: { ...config, host: name, driver }, proxy, routing, dpvsConf, configId, environment };
+  };
+  const directors = getDirectors({ nodes });
+  const own = new Map(
+    directors.filter(({ name }) => !file.nodes[name]?.backup_of).map((node) => [node.name, readOwn(node)]),
+  );
+  const sources = directors.flatMap((node) => {
+    const originalName = file.nodes[node.name]?.backup_of;
+    const original = own.get(originalName ?? node.name);
+    if (originalName === undefined) return original ?? [];
+    if (!original?.conf) {
+      const message = `expected a director that has \`keepalived\`, not "${originalName}"`;
+      errors.push(source.createDiagnostic(['nodes', node.name, 'backup_of'], message));
+      return [];
+    }
+    const peers = directors.filter(({ name }) => file.nodes[name]?.backup_of === originalName);
+    const pairAddresses = (peer: LabNode) =>
+      new Map(
+        getNode({ nodes }, originalName).interfaces.flatMap(({ segment, addresses }) =>
+          addresses.flatMap(({ address }, i) => {
+            const other = peer.interfaces.find((link) => link.segment === segment)?.addresses[i];
+            return other ? [[address, other.address] as const] : [];
+          }),
+        ),
+      );
+    const machines = nodes
+      .map((other) => toMachineFacts(other.name, getLinks(other)))
+      .sort((a, b) => Number(b.name === originalName) - Number(a.name === originalName));
+    const texts = derivePeerConfigs(original.config, machines, peers.map(pairAddresses));
+    return readPeer(original, texts[peers.indexOf(node)] ?? '', { host: node.name, marks });
+  });
+  // A real server at 127.0.0.1 must not get a guessed address: the other directors know it under its real one.
+  const facts = nodes.map(({ name, interfaces, devices }) =>
+    toMachineFacts(name, [...interfaces.filter(({ segment }) => !isGuessedLink(source, name, segment)), ...devices]),
+  );
+  const readFirewall = (name: string) =>
+    [file.nodes[name]?.firewall ?? file.nodes[file.nodes[name]?.backup_of ?? '']?.firewall ?? []]
+      .flat()
+      .flatMap((given) => {
+        const key = ['nodes', name, 'firewall'];
+        return locateFiles(key, given).flatMap((path) => {
+          const rulesets = readRulesets(tryReadConfigText(path, access) ?? '');
+          if (!rulesets[0]) errors.push(source.createDiagnostic(key, `the file "${given}" has no firewall rules`));
+          return rulesets.map((rules) => ({ ...rules, file: path }));
+        });
+      });
+  const firewalls = new Map(nodes.map(({ name }) => [name, readFirewall(name)]));
+  const hasErrors = errors.length + notes.diagnostics.count > 0;
+  return { errors, inputs, firewalls, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes, stages) };
+}
