@@ -1,9 +1,13 @@
 // A node costs far more than a process, so a large lab runs most of its stand-in servers on one node.
 
 import type { Lab } from '../core/model/lab.ts';
-import { getAddressFamily } from '../core/model/lookup.ts';
+import { getAddressFamily, getForwardingMode } from '../core/model/lookup.ts';
 import type { LabNode } from '../core/model/node.ts';
+import type { VirtualService } from '../core/model/service.ts';
+import { modes } from '../core/modes/index.ts';
 import { groupBy } from '../core/util/lists.ts';
+import { httpApp } from '../nodes/apps/http.ts';
+import { getAppServer, getServiceApp } from '../nodes/apps/index.ts';
 
 /** Up to this many servers of one kind keep their own nodes. */
 const MAX_SEPARATE_SERVERS = 8;
@@ -22,18 +26,21 @@ const PLAIN_KEYS: ReadonlySet<string> = new Set<keyof LabNode>([
   'pageTexts',
 ]);
 
+/** Groups the servers that only a responder stands in for by the path of their packets. Leaves out small groups. */
+export function groupAlikeServers(nodes: readonly LabNode[]): readonly (readonly [LabNode, ...LabNode[]])[] {
+  const groups = groupBy(nodes.filter(isPlainServer), getNetworkKey);
+  return [...groups.values()].filter((group) => group.length > MAX_SEPARATE_SERVERS);
+}
+
 /**
- * Returns a lab in which the proxies' backends share a node, if there are many that only a responder stands in for, and
- * that no step names. Each keeps its addresses, its name in responses, and a process of that name.
+ * Returns a lab in which alike servers share a node, if no step names them. Each keeps its addresses, its name in
+ * responses, and a process of that name.
  */
 export function withServerPools(lab: Lab): Lab {
   const { nodes, caveats, scenario, services, snat, vrrp, ospf, bgp, staticDomains, scripts } = lab;
-  const users = [scenario, services, snat, vrrp, ospf, bgp, staticDomains, scripts];
+  const users = [scenario, services.filter(needsSeparateServers), snat, vrrp, ospf, bgp, staticDomains, scripts];
   const named = new Set(JSON.stringify(users).match(/[\w-]+/g));
-  const candidates = nodes.filter((node) => isPlainServer(node) && !named.has(node.name));
-  const groups = [...groupBy(candidates, getNetworkKey).values()].filter(
-    (group) => group.length > MAX_SEPARATE_SERVERS,
-  );
+  const groups = groupAlikeServers(nodes.filter(({ name }) => !named.has(name)));
   if (!groups[0]) return lab;
   const pooled = new Set(groups.flat());
   const pools = groups.map(createPool);
@@ -48,12 +55,26 @@ export function withServerPools(lab: Lab): Lab {
   };
 }
 
+/**
+ * In DR and TUN mode, real servers listen on the same address, so only their nodes tell them apart. A check script is
+ * observed by stopping the servers that it contacts.
+ */
+function needsSeparateServers(service: VirtualService): boolean {
+  return (
+    service.sorry !== undefined ||
+    ['misc', 'custom'].includes(service.health?.probe.kind ?? '') ||
+    getAppServer(getServiceApp(service)) !== httpApp ||
+    service.realServers.some((r) => modes[getForwardingMode(service, r)].forwardingPath.target === 'vip')
+  );
+}
+
 function isPlainServer(node: LabNode): boolean {
   const isEmpty = (value: unknown) => !value || (typeof value === 'object' && Object.keys(value).length === 0);
   return (
     node.kind === 'realserver' &&
     node.interfaces.length === 1 &&
-    node.standIns?.every(({ port, mailbox }) => port && !mailbox) === true &&
+    (node.standIns ?? node.responder) !== undefined &&
+    (node.standIns ?? []).every(({ port, mailbox }) => port && !mailbox) &&
     (node.pages ?? []).every(({ content }) => typeof content === 'string') &&
     Object.entries(node).every(([key, value]) => PLAIN_KEYS.has(key) || isEmpty(value))
   );

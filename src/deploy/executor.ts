@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { getErrorMessage } from '../core/errors/failure.ts';
 import { ObservationError } from '../core/errors/observation-error.ts';
 import type { Lab } from '../core/model/lab.ts';
+import { getHostName } from '../core/model/lookup.ts';
 import type { Clock } from '../core/util/clock.ts';
 import {
   CommandLimitError,
@@ -103,7 +104,7 @@ export class LabExecutor {
   }
 
   getContainerId(node: string): string {
-    const container = this.running.nodes.get(node);
+    const container = this.running.nodes.get(node) ?? this.running.nodes.get(getHostName(this.lab, node));
     if (!container) throw new ObservationError(`node "${node}" of lab "${this.running.name}" has no container`);
     return container.id;
   }

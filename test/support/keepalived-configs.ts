@@ -25,6 +25,17 @@ ${servers.map((server) => `  real_server ${server} 80 {\n    ${check}\n  }\n`).j
 `;
 }
 
+/** Renders a pair with NAT services on the ports from 8000. Service N has the servers N and N + 1, from 10.41.0.21. */
+export function renderManyServices(count: number): Readonly<Record<string, string>> {
+  const services = Array.from({ length: count }, (_, i) =>
+    renderVirtualServer('lb_kind NAT', '10.40.0.100', [`10.41.0.${21 + i}`, `10.41.0.${22 + i}`]).replace(
+      ' 80 ',
+      ` ${8000 + i} `,
+    ),
+  );
+  return renderRouterPair(`vrrp_sync_group G {\n  group {\n    FRONT\n    INSIDE\n  }\n}\n${services.join('')}`);
+}
+
 /** Renders a director whose only real server is its own database. /opt/down.sh runs when that fails. */
 export function renderDatabaseDirector(priority: number, address: string, instanceLines = ''): string {
   const service = renderVirtualServer('', '10.40.0.100', [address]).replaceAll(' 80 ', ' 3306 ');

@@ -14,7 +14,7 @@ import {
   serverDefinitions,
   serversByProtocol,
 } from '../../nodes/apps/index.ts';
-import { buildSeparateResponders, responderServer } from '../../nodes/apps/responder.ts';
+import { buildPooledResponder, buildSeparateResponders, responderServer } from '../../nodes/apps/responder.ts';
 import {
   FORWARDING_SYSCTLS,
   mergeNodeConfigs,
@@ -68,6 +68,10 @@ export function withServerImages(baseImage: Image, lab: Lab, node: LabNode): Ima
 
 /** Configures the servers for a node's services and its `serve` list. */
 export function buildServersConfig(lab: Lab, node: LabNode): NodeConfig {
+  if (node.pooledServers)
+    return mergeNodeConfigs(
+      node.pooledServers.map((server) => buildPooledResponder(server, getListeners(lab, server))),
+    );
   const listeners = getListeners(lab, node);
   const backsService = (server: ServerDefinition) => listeners.some((l) => l.server === server && l.addresses[0]);
   const buildConfig = (server: ServerDefinition) => {

@@ -72,7 +72,7 @@ export function describeMacOwner(lab: Pick<Lab, 'nodes' | 'vrrp'>, mac: string):
 /** Finds the node that has an address. Also matches MAC-derived link-local addresses, which IPv6 uses as next hops. */
 export function findNodeByAddress(lab: Pick<Lab, 'nodes'>, address: string): LabNode | undefined {
   const isLinkLocal = address.startsWith('fe80:');
-  return lab.nodes.find(
+  return listUnpooledNodes(lab).find(
     (n) =>
       hasAddress(n, address) ||
       (isLinkLocal && getLinks(n).some((l) => l.mac !== '' && macToLinkLocal(l.mac) === address)),
@@ -211,9 +211,14 @@ export function getByName<T extends { readonly name: string }>(items: readonly T
   return requireDefined(item, `${kind} ${name}`);
 }
 
-/** Returns a node by name. The resolver has already verified that it exists. */
+/** Returns a node or a pooled server by name. The resolver has already verified that it exists. */
 export function getNode(lab: Pick<Lab, 'nodes'>, name: string): LabNode {
-  return getByName(lab.nodes, 'node', name);
+  return lab.nodes.find((node) => node.name === name) ?? getByName(listUnpooledNodes(lab), 'node', name);
+}
+
+/** Returns the name of the node on which a node's programs run: its pool, or else itself. */
+export function getHostName({ nodes }: Pick<Lab, 'nodes'>, name: string): string {
+  return nodes.find(({ pooledServers }) => pooledServers?.some((server) => server.name === name))?.name ?? name;
 }
 
 /**

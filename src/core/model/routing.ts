@@ -8,6 +8,7 @@ import {
   getNodeAddresses,
   getServiceClients,
   hasAddress,
+  listUnpooledNodes,
 } from './lookup.ts';
 import type { LabNode } from './node.ts';
 import type { Service } from './service.ts';
@@ -62,7 +63,7 @@ export function findReturnPathDirectors(
   realServer: string,
 ): readonly string[] {
   const [client] = getServiceClients(lab, service);
-  const node = lab.nodes.find((n) => n.name === realServer);
+  const node = listUnpooledNodes(lab).find((n) => n.name === realServer);
   const source = client && getClientSourceAddress(client, service);
   return source === undefined || !node ? [] : findDirectorsOnPath(lab, node, source);
 }

@@ -4,7 +4,7 @@ import { getNodeAddresses } from '../../core/model/lookup.ts';
 import type { LabNode, Page, StandIn } from '../../core/model/node.ts';
 import { groupBy } from '../../core/util/lists.ts';
 import { mergeNodeConfigs, type NodeConfig, renderLines } from '../base/node-config.ts';
-import type { ServerDefinition } from './app.ts';
+import type { ServerDefinition, ServerPort } from './app.ts';
 
 export const RESPONDER = 'responder';
 
@@ -29,17 +29,19 @@ export const responderServer: ServerDefinition = {
   },
 };
 
-/** Configures the pooled servers, and the stand-ins that have a program of their own. Those that start last wait for the programs in `after`. */
+/** Configures the stand-ins that have a program of their own. Those that start last wait for the programs in `after`. */
 export function buildSeparateResponders(node: LabNode, after: readonly string[]): NodeConfig {
   const groups = [...groupBy(node.standIns ?? [], ({ program }) => program)];
-  const pooled = (node.pooledServers ?? []).map((server) => {
-    const bind = (standIn: StandIn) => getNodeAddresses(server).map((address) => ({ ...standIn, address }) as StandIn);
-    return buildProcess(server, server.name, (server.standIns ?? []).flatMap(bind), []);
-  });
-  return mergeNodeConfigs([
-    ...groups.map(([name, own]) => (name ? buildProcess(node, name, own, own[0].startsLast ? after : []) : {})),
-    ...pooled,
-  ]);
+  return mergeNodeConfigs(
+    groups.map(([name, own]) => (name ? buildProcess(node, name, own, own[0].startsLast ? after : []) : {})),
+  );
+}
+
+/** Configures the process of a server in a pool. `ports` are those of its virtual services. */
+export function buildPooledResponder(server: LabNode, ports: readonly ServerPort[]): Partial<NodeConfig> {
+  const bind = (standIn: StandIn) => getNodeAddresses(server).map((address) => ({ ...standIn, address }) as StandIn);
+  const standIns = [...(server.standIns ?? []), ...ports.map(({ port }) => ({ port }))];
+  return buildProcess(server, server.name, standIns.flatMap(bind), []);
 }
 
 function buildProcess(node: LabNode, name: string, standIns: readonly StandIn[], after: readonly string[]) {

@@ -1,7 +1,8 @@
 // Follows connections through a capture, from node to node. The checks, the diagnosis and the report all read these hops.
 
 import type { Lab } from '../../core/model/lab.ts';
-import { getAdvertFamily, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
+import { getAdvertFamily, getNodeAddresses, getNodeMacs, getVirtualMacs } from '../../core/model/lookup.ts';
+import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet, SctpPacket, TcpPacket, UdpPacket } from '../../core/net/packet.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
@@ -35,17 +36,44 @@ export const TRACE_WINDOW_US = 900_000;
 /** How long a packet may be in flight. */
 export const MAX_TRANSIT_US = 100_000;
 
-/** Attributes frames to nodes by MAC address. A virtual MAC belongs to whoever was master at its first frame. */
+const ownersByLab = new WeakMap<Lab, ReadonlyMap<string, string>>();
+
+/** Returns the names of the nodes by `MAC`, and of the pooled servers by `MAC ADDRESS`. */
+function getOwners(lab: Lab): ReadonlyMap<string, string> {
+  const listEntries = (node: LabNode, mac: string): [string, string][] => [
+    [mac, node.name],
+    ...(node.pooledServers ?? []).flatMap((server) =>
+      getNodeAddresses(server).map((address): [string, string] => [`${mac} ${address}`, server.name]),
+    ),
+  ];
+  const owners =
+    ownersByLab.get(lab) ??
+    new Map(lab.nodes.flatMap((node) => getNodeMacs(node).flatMap((mac) => listEntries(node, mac))));
+  ownersByLab.set(lab, owners);
+  return owners;
+}
+
+/**
+ * Attributes frames to nodes by MAC address, and to the servers of a pool by IP address too. A virtual MAC belongs to
+ * whoever was master at its first frame.
+ */
 export function toHops<P extends Packet>(capture: Capture, frames: readonly P[]): Hop<P>[] {
-  const nodes = new Map(capture.lab.nodes.flatMap((node) => getNodeMacs(node).map((mac) => [mac, node.name])));
+  const owners = getOwners(capture.lab);
+  const hasPool = capture.lab.nodes.some(({ pooledServers }) => pooledServers);
   const others = new Map<string, string>();
-  const findOwner = (frame: Packet, mac: string) => nodes.get(mac) ?? findOtherOwner(frame, mac);
+  const findOwner = (frame: Packet, mac: string, side: 'src' | 'dst') =>
+    (hasPool && 'src' in frame && owners.get(`${mac} ${frame[side]}`)) ||
+    (owners.get(mac) ?? findOtherOwner(frame, mac));
   const findOtherOwner = (frame: Packet, mac: string) => {
     const key = `${mac} ${frame.segment}`;
     if (!others.has(key)) others.set(key, findMaster(capture, frame, mac) ?? mac);
     return others.get(key) ?? mac;
   };
-  return frames.map((frame) => ({ frame, from: findOwner(frame, frame.srcMac), to: findOwner(frame, frame.dstMac) }));
+  return frames.map((frame) => ({
+    frame,
+    from: findOwner(frame, frame.srcMac, 'src'),
+    to: findOwner(frame, frame.dstMac, 'dst'),
+  }));
 }
 
 /** Returns the sender of the latest advert of a virtual MAC's instance, or else the instance's first member. */

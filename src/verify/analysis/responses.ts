@@ -92,7 +92,7 @@ export function describeUnexpectedResponse(
 
 function isExpectedServer(recording: Recording, service: Service, name: string, timeUs: number): boolean {
   const { lab } = recording;
-  const node = lab.nodes.find((n) => n.name === name);
+  const node = listUnpooledNodes(lab).find((n) => n.name === name);
   if (isVirtualService(service))
     return !node
       ? !!service.hasCustomServers

@@ -3,9 +3,9 @@ import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-co
 import { withServerPools } from '../../../../src/cluster/server-pools.ts';
 import { withSupplies } from '../../../../src/cluster/stand-ins.ts';
 import type { Lab } from '../../../../src/core/model/lab.ts';
-import { findNodeByAddress, getNode } from '../../../../src/core/model/lookup.ts';
+import { findNodeByAddress, getHostName, getNode } from '../../../../src/core/model/lookup.ts';
 import { findFaultStep, importFixture } from '../../../support/import-fixtures.ts';
-import { renderInstance } from '../../../support/keepalived-configs.ts';
+import { renderInstance, renderManyServices } from '../../../support/keepalived-configs.ts';
 
 const renderService = (vip: string, port: number, check: string) =>
   `virtual_server ${vip} ${port} {\nlb_kind DR\nprotocol TCP\nreal_server 10.40.0.21 ${port} {\n${check}\n}\n}\n`;
@@ -113,6 +113,14 @@ describe('many backend servers', () => {
     expect(listServers(lab).map(({ name }) => name)).toEqual(['rs1', 'rs2', 'rs3', 'rs13', 'rs4']);
     const { programs } = buildNodeConfig(lab, getNode(lab, 'rs4'));
     expect([Object.keys(programs).length, programs['rs9']?.command.slice(3)]).toEqual([9, ['rs9', '80@10.40.0.29']]);
-    expect(findNodeByAddress(lab, '10.40.0.29')?.name).toBe('rs4');
+    expect([findNodeByAddress(lab, '10.40.0.29')?.name, getHostName(lab, 'rs9')]).toEqual(['rs9', 'rs4']);
+  });
+
+  it.each([
+    ['NAT', 5],
+    ['DR', 14],
+  ])('in %s mode have %i nodes', (mode, count) => {
+    const text = renderManyServices(13)['a.conf']?.replaceAll('lb_kind NAT', `lb_kind ${mode}`) ?? '';
+    expect(listServers(withServerPools(importFixture({ 'a.conf': text }).lab))).toHaveLength(count);
   });
 });
