@@ -67,7 +67,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...untestable,
   ];
   const timers = cluster.directors.flatMap(({ proxy }) => proxy?.timers ?? []);
-  const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key]));
+  const getLongestMs = (key: keyof ProxyTimers) => Math.max(...timers.map((t) => t[key] ?? t.removalMs));
   const supplies = collect('supplies').filter(
     (s) =>
       s.kind !== 'process' || getDirectors(resolved).some((node) => !listNodePrograms(resolved, node).includes(s.name)),
@@ -97,6 +97,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
         removalMs: getLongestMs('removalMs'),
         timeoutMs: getLongestMs('timeoutMs'),
         recoveryMs: getLongestMs('recoveryMs'),
+        firstFailureMs: getLongestMs('firstFailureMs'),
       },
     }),
   };

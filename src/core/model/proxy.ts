@@ -104,6 +104,8 @@ export interface ServerState {
   readonly port: number | undefined;
   /** `pending` until its first health check has a result, and `unchecked` without one. */
   readonly health: 'up' | 'down' | 'pending' | 'unchecked' | 'disabled';
+  /** Set while it is still up, although its last health check has failed. */
+  readonly isFailing?: boolean;
   /** The result of its last health check. */
   readonly detail: string;
 }

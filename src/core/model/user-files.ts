@@ -69,6 +69,8 @@ export interface ProxyTimers {
   readonly removalMs: number;
   readonly timeoutMs: number;
   readonly recoveryMs: number;
+  /** Until a server has failed its first check, if the proxy reports that. */
+  readonly firstFailureMs?: number;
 }
 
 /** How a lab differs from the system that it stands for. Every verdict ends with this. */

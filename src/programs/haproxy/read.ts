@@ -116,14 +116,16 @@ function readTimers(backends: readonly Section[]): ProxyTimers {
     const readMs = (keyword: string, defaultMs = 0) => parseProxyDurationMs(getValue(options, keyword), 1) ?? defaultMs;
     const intervalMs = Math.max(readMs('inter', 2000), readMs('fastinter'), readMs('downinter'));
     const [fall, rise] = [Number(getValue(options, 'fall') ?? 3), Number(getValue(options, 'rise') ?? 2)];
-    return { downMs: fall * intervalMs, upMs: rise * intervalMs + readMs('slowstart') };
+    return { intervalMs, downMs: fall * intervalMs, upMs: rise * intervalMs + readMs('slowstart') };
   });
   const checkTimeoutsMs = findLines(backends, /^timeout check /).flatMap(
     (words) => parseProxyDurationMs(words[2], 1) ?? [],
   );
   const removalMs = Math.max(0, ...delays.map(({ downMs }) => downMs));
   const recoveryMs = Math.max(0, ...delays.map(({ upMs }) => upMs));
-  return { removalMs, timeoutMs: 2 * removalMs + Math.max(0, ...checkTimeoutsMs), recoveryMs };
+  const checkTimeoutMs = Math.max(0, ...checkTimeoutsMs);
+  const firstFailureMs = Math.min(removalMs, 2 * Math.max(0, ...delays.map((d) => d.intervalMs)) + checkTimeoutMs);
+  return { removalMs, timeoutMs: 2 * removalMs + checkTimeoutMs, recoveryMs, firstFailureMs };
 }
 
 /** Reads HAProxy's files, in the order in which it gets them with `-f`. */

@@ -27,6 +27,7 @@ export function parseHaproxyState(output: string): readonly ServerState[] {
       address: port === undefined ? undefined : host,
       port: port || undefined,
       health: parseHealth(get('status'), get('check_status')),
+      ...(/^UP \d/.test(get('status')) && { isFailing: true }),
       detail: [get('check_desc'), get('last_chk')].filter(Boolean).join(': '),
     };
   });

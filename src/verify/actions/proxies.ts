@@ -5,11 +5,13 @@ import { ignoreObservationError } from '../../core/errors/observation-error.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { ServerState, UserProxy } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { getProxyProgram } from '../../programs/index.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import type { Phase } from '../prediction/phases.ts';
+import { WATCH_MS } from '../prediction/transitions.ts';
 
 const POLL_INTERVAL_MS = 500;
 
@@ -41,19 +43,37 @@ export function waitForProxyServers(testbed: Testbed): Promise<void> {
   );
 }
 
+function disturbs(fault: Fault, { node, program }: UserProxy): boolean {
+  return fault.node === node && (!isNodeResponsive(fault) || (fault.program === program && fault.kind !== 'reload'));
+}
+
+/**
+ * Waits until each server that has begun to fail its health check is down, or passes again, on the proxies that still
+ * run. If there was one, it gives the probes time to show the effect.
+ */
+export async function waitForFailingServers(testbed: Testbed, faults: readonly Fault[]): Promise<void> {
+  const { proxies = [], proxyTimers: { timeoutMs = 0 } = {} } = testbed.lab;
+  const reporting = proxies.filter((proxy) => !faults.some((fault) => disturbs(fault, proxy)));
+  let hasFailed = false;
+  const isPending = ({ isFailing = false }: ServerState) => {
+    hasFailed ||= isFailing;
+    return isFailing;
+  };
+  await waitForStates(testbed, reporting, isPending, timeoutMs);
+  if (hasFailed) await testbed.sleep(WATCH_MS);
+}
+
 /** Waits until the proxies have noticed that a server was stopped or killed, or that it is back. */
 export function waitForServerState(testbed: Testbed, { lab, fault, heals, active }: Phase): Promise<void> {
   const { proxies = [], proxyTimers: { removalMs = 0, recoveryMs = 0, timeoutMs = 0 } = {} } = lab;
   const node = getNode(lab, fault.node);
   const stopsStandIn = node.standIns?.some(({ program = node.responder }) => program === fault.program);
   const isNoticed = fault.kind === 'kill' || (fault.kind === 'stop' && stopsStandIn);
-  const isDisturbed = (proxy: UserProxy) =>
-    active.some(
-      ({ fault: other }) => other.node === proxy.node && (!isNodeResponsive(other) || other.program === proxy.program),
-    );
   const isPending = ({ address = '', health }: ServerState, proxy: UserProxy) =>
     findServerNode(lab, { host: address }, proxy.node) === node &&
     (heals ? health === 'down' || health === 'pending' : health === 'up');
-  const reporting = isNoticed ? proxies.filter((proxy) => !isDisturbed(proxy)) : [];
+  const reporting = isNoticed
+    ? proxies.filter((proxy) => !active.some(({ fault: other }) => disturbs(other, proxy)))
+    : [];
   return waitForStates(testbed, reporting, isPending, heals ? removalMs + recoveryMs : timeoutMs);
 }

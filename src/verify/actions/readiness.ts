@@ -1,6 +1,12 @@
 import { getSilentServerBudget } from '../../cluster/faults/server-effects.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
-import { getNode, getRealServerPorts, getRoutingDomains, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import {
+  getHostName,
+  getNode,
+  getRealServerPorts,
+  getRoutingDomains,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { HealthTimers, VirtualService } from '../../core/model/service.ts';
 import type { SnatRule } from '../../core/model/snat.ts';
@@ -37,6 +43,17 @@ const PROCESS_START_TIMEOUT_MS = 3000;
 const STARTUP_RECOVERY_MS = 5000;
 /** Some results are not logged, such as the success of a DNS_CHECK. */
 const MAX_READ_INTERVAL_MS = 1000;
+const MANY_CHECKERS = 40;
+const MAX_READ_PAUSE_MS = 2000;
+
+/** The latest reading of each director. */
+const checkerReadings = new WeakMap<Testbed, Map<string, DirectorCheckers>>();
+
+/** Returns the least time between two readings of the checkers. With hundreds, a reading costs more than running them all. */
+export function getCheckerReadPauseMs(testbed: Testbed): number {
+  const count = Math.max(0, ...[...(checkerReadings.get(testbed)?.values() ?? [])].map((r) => r.checkers?.length ?? 0));
+  return count > MANY_CHECKERS ? Math.min(10 * count, MAX_READ_PAUSE_MS) : 0;
+}
 
 /** Asks keepalived for its checkers. Unlike the log, this shows every kind, however long ago it last changed state. */
 export async function readCheckerStates(executor: LabExecutor, director: string): Promise<DirectorCheckers> {
@@ -54,12 +71,12 @@ export function maxFirstResultMs(timers: HealthTimers): number {
 /**
  * Waits until all health checkers of these services pass, or one has run out of time, and returns their states. The deadlines
  * come from the timers that keepalived reports, which may differ from the lab file. Without `bail`, a failure does not end
- * the wait for the first results of the others.
+ * the wait for the first results of the others. With `reusesReading`, it begins with the latest reading of each director.
  */
 export async function waitForHealthResults(
   testbed: Testbed,
   services: readonly VirtualService[],
-  { bail = false } = {},
+  { bail = false, reusesReading = false } = {},
 ): Promise<readonly DirectorCheckers[]> {
   const healthChecks = services.flatMap(({ health }) => health ?? []);
   const firstResultMs = healthChecks[0] ? Math.max(...healthChecks.map(maxFirstResultMs)) : PROCESS_START_TIMEOUT_MS;
@@ -68,9 +85,9 @@ export async function waitForHealthResults(
   const getElapsedMs = () => (testbed.recording.nowUs - startUs) / 1000;
   const countLogLines = () =>
     testbed.recording.entries('log').filter(({ text }) => /^keepalived: (?!.*Printing)/.test(text)).length;
-  for (let elapsedMs = 0; ; elapsedMs = getElapsedMs()) {
+  for (let elapsedMs = 0, reuses = reusesReading; ; elapsedMs = getElapsedMs(), reuses = false) {
     const logLines = countLogLines();
-    const states = await readServiceCheckers(testbed, services);
+    const states = await readServiceCheckers(testbed, services, [], reuses);
     const isAnyActive = states.some(({ checkers }) => checkers?.some((c) => c.state !== 'suspended'));
     const deadlinesMs = states.flatMap(({ director, uptimeMs, checkers }) => {
       if (uptimeMs === undefined) return PROCESS_START_TIMEOUT_MS;
@@ -86,6 +103,8 @@ export async function waitForHealthResults(
     const pending = bail ? [] : states.flatMap(({ checkers = [] }) => checkers.filter((c) => c.state === 'pending'));
     const deadlineMs = Math.max(Math.min(...deadlinesMs), ...pending.map((c) => getDeadlineMs(c, undefined)));
     if (deadlinesMs.length === 0 || elapsedMs > deadlineMs) return states;
+    const pauseMs = getCheckerReadPauseMs(testbed);
+    if (pauseMs > 0) await testbed.clock.sleep(pauseMs, testbed.signal);
     const remainingMs = Math.max(0, deadlineMs - getElapsedMs());
     await testbed.waitUntil(() => countLogLines() > logLines, Math.min(MAX_READ_INTERVAL_MS, remainingMs));
   }
@@ -104,12 +123,16 @@ export function readServiceCheckers(
   testbed: Testbed,
   services: readonly VirtualService[],
   excluded: readonly string[] = [],
+  reusesReading = false,
 ): Promise<readonly DirectorCheckers[]> {
   const directors = services.flatMap((s) =>
     getHealthCheckingDirectors(testbed.recording, s).filter((d) => s.health || d.keepalived),
   );
+  const readings = checkerReadings.get(testbed) ?? new Map<string, DirectorCheckers>();
   const read = async (director: string) => {
-    const { checkers, ...state } = await readCheckerStates(testbed, director);
+    const reading = (reusesReading && readings.get(director)) || (await readCheckerStates(testbed, director));
+    checkerReadings.set(testbed, readings.set(director, reading));
+    const { checkers, ...state } = reading;
     if (!checkers) return state;
     await testbed.refresh();
     const table = testbed.recording.table(director);
@@ -135,7 +158,9 @@ export async function waitForServersListening(testbed: Testbed, services: readon
   const listeners = services.flatMap((service) => {
     const server = getServiceApp(service);
     const servers = server.program === undefined ? [] : service.realServers;
-    return servers.flatMap((r) => getRealServerPorts(service, r).map((port) => ({ node: r.node, server, port })));
+    return servers.flatMap((r) =>
+      getRealServerPorts(service, r).map((port) => ({ node: getHostName(testbed.lab, r.node), server, port })),
+    );
   });
   await Promise.all([...groupBy(listeners, ({ node }) => node)].map(([node, own]) => waitForPorts(testbed, node, own)));
 }

@@ -38,8 +38,8 @@ import type { ActionResult, Recording, TimeRange } from '../recording/recording.
 import type { Action } from './action.ts';
 import { createChangeAction, createInjectAction, findVrrpSettleTimeUs } from './faults.ts';
 import { waitForBonds } from './node-state.ts';
-import { waitForServerState } from './proxies.ts';
-import { maxFirstResultMs, readServiceCheckers, waitForRoutes } from './readiness.ts';
+import { waitForFailingServers, waitForServerState } from './proxies.ts';
+import { getCheckerReadPauseMs, maxFirstResultMs, readServiceCheckers, waitForRoutes } from './readiness.ts';
 
 /** Ends the current window of the probes, and begins the next. */
 export async function closeWindow(testbed: Testbed, isUnwatched = false): Promise<void> {
@@ -182,7 +182,7 @@ async function waitForCheckers(testbed: Testbed, services: readonly VirtualServi
     const nowUs = await testbed.sync();
     testbed.requireCapture();
     if (nowUs >= startUs + 1000 * Math.max(0, ...open.map(maxFirstResultMs))) return checkers;
-    await testbed.clock.sleep(CHECKER_POLL_MS, testbed.signal);
+    await testbed.clock.sleep(Math.max(CHECKER_POLL_MS, getCheckerReadPauseMs(testbed)), testbed.signal);
   }
 }
 
@@ -213,6 +213,7 @@ export async function waitForTimerCycle(
     await testbed.sleep(getRemainingMs(checkers));
     checkers = await waitForCheckers(testbed, lab.services, faults);
   } while (getRemainingMs(checkers) > 0);
+  await waitForFailingServers(testbed, faults);
   for (const vrrp of lab.vrrp.filter((v) => v.trackerDelayMs !== undefined)) {
     // A tracker that has just changed a priority takes effect with the next election.
     const eventUs = findTrackerEventUs(testbed.recording, vrrp, sinceUs + 1000 * SCHEDULING_MARGIN_MS) ?? 0;

@@ -234,7 +234,9 @@ export function getTimerCycleMs(
   );
   return Math.max(
     lab.blackBoxServices?.length && getDirectors(lab).some((d) => d.programs)
-      ? (lab.proxyTimers?.removalMs ?? PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy'])
+      ? (lab.proxyTimers?.firstFailureMs ??
+          lab.proxyTimers?.removalMs ??
+          PROXY_CYCLE_MS[hasFailedServer ? 'withFailedServer' : 'healthy'])
       : 0,
     ...[...declared, ...checks].map(({ intervalMs, timeoutMs, pages }) => Math.max(1, pages) * intervalMs + timeoutMs),
     ...lab.vrrp.map(({ trackerDelayMs = 0 }) => trackerDelayMs),

@@ -90,7 +90,7 @@ describe('the hints of haproxy.cfg', () => {
   );
 
   it.each([
-    ['', { removalMs: 6000, recoveryMs: 4000 }],
+    ['', { removalMs: 6000, recoveryMs: 4000, firstFailureMs: 4000 }],
     ['default-server inter 500 fall 2 rise 3 slowstart 1s', { removalMs: 1000, recoveryMs: 2500 }],
   ])('have the timers of %j', (line, timers) =>
     expect(read('haproxy', renderHaproxy('', line)).timers).toMatchObject(timers),
@@ -119,7 +119,15 @@ it.each([
 ])("HAProxy's status %s with the result %j is %s", (status, result, health) => {
   const output = `# pxname,svname,status,check_status,last_chk,addr,\napp,a,${status},${result},"a, b",[fd00::1]:80,\n\n`;
   expect(parseHaproxyState(output)).toEqual([
-    { backend: 'app', name: 'a', address: 'fd00::1', port: 80, health, detail: 'a, b' },
+    {
+      backend: 'app',
+      name: 'a',
+      address: 'fd00::1',
+      port: 80,
+      health,
+      detail: 'a, b',
+      ...(status === 'UP 1/3' && { isFailing: true }),
+    },
   ]);
 });
 
