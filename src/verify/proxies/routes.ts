@@ -15,7 +15,7 @@ import type {
 import { findListenerHints, listensOn, MAX_REQUIRED_SERVERS } from '../../core/model/proxy.ts';
 import { formatServerEndpoint, guessRoutes } from '../../core/model/proxy-servers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import { renderLines } from '../../nodes/base/node-config.ts';
 import { type Rehearsal, readLookups, supplyFiles } from './start.ts';
@@ -71,33 +71,74 @@ function parseCounts(text: string): ReadonlyMap<string, string> {
   return new Map([...text.matchAll(/^([^\s,#>]+),(\d+)$/gm)].map(([, name = '', count = '']) => [name, count]));
 }
 
-/** Sends requests one after the other. The proxy's counters, or else the stand-ins that respond, show their backends. */
+/** Returns the backend of a port that has no other. */
+function findOnlyBackend({ target: { hints } }: Attempt): string | undefined {
+  const [rule, other] = hints.flatMap(({ rules }) => rules);
+  return other ? undefined : rule?.backend;
+}
+
+/** Above this number of requests, starting curl and reading the counters for each would take most of the time. */
+const MAX_SEPARATE_ATTEMPTS = 20;
+/** Keeps curl's arguments far below the limit of execve(2). */
+const ATTEMPTS_PER_CURL = 50;
+
+/** Sends requests. Many that have only one possible backend go together, and again alone if a server of it is missing or extra. */
 async function send(
   rehearsal: Rehearsal,
   backends: readonly ObservedBackend[],
   attempts: readonly Attempt[],
 ): Promise<readonly Outcome[]> {
-  const { executor, lab, node, program } = rehearsal;
-  if (!attempts[0]) return [];
+  const simple = uniqueBy(attempts.filter(findOnlyBackend), findOnlyBackend);
+  const outcomes = new Map<Attempt, Outcome>();
+  const shorten = (attempt: Attempt) => ({ ...attempt, count: Math.ceil(attempt.count / CLIENTS_PER_SERVER) });
+  const together = simple.length > MAX_SEPARATE_ATTEMPTS ? simple.map(shorten) : [];
+  const groups = [
+    ...groupBy(together, (attempt) => Math.floor(together.indexOf(attempt) / ATTEMPTS_PER_CURL)).values(),
+  ];
+  for (const [i, outcome] of (await sendGroups(rehearsal, backends, groups)).entries()) {
+    const attempt = requireDefined(simple[i], 'attempt');
+    const backend = backends.find(({ name }) => name === findOnlyBackend(attempt) && outcome.backends.includes(name));
+    const own = backend?.servers.map((server) => formatServerEndpoint(rehearsal.lab, server)) ?? [];
+    const isComplete = outcome.servers.length >= (attempt.count > 1 ? own.length : 1);
+    if (backend && isComplete && outcome.servers.every((server) => own.includes(server)))
+      outcomes.set(attempt, { ...outcome, backends: [backend.name] });
+  }
+  const others = attempts.flatMap((attempt) => (outcomes.has(attempt) ? [] : [[attempt]]));
+  const separate = [...(await sendGroups(rehearsal, backends, others))];
+  return attempts.map((attempt) => requireDefined(outcomes.get(attempt) ?? separate.shift(), 'outcome'));
+}
+
+/** Runs one curl for each group in turn. The proxy's counters, or else the stand-ins that respond, show the group's backends. */
+async function sendGroups(
+  { executor, lab, node, program }: Rehearsal,
+  backends: readonly ObservedBackend[],
+  groups: readonly (readonly Attempt[])[],
+): Promise<readonly Outcome[]> {
+  if (!groups[0]) return [];
   const command = shellCommand(
     `set +e -f; IFS=$(printf '\\t'); eval "$1"
 while read -r arguments; do echo =; curl $arguments < /dev/null; eval "$1"; done; true`,
     program.state?.countCommand ?? ':',
   );
-  const lines = attempts.map((attempt, i) => listCurlArguments(attempt, attempt.count > 1 ? 0 : i).join('\t'));
+  const lines = groups.map((group, i) =>
+    group.map((attempt, n) => listCurlArguments(attempt, attempt.count > 1 ? 0 : i + n).join('\t')).join('\t--next\t'),
+  );
   const parts = (await executor.run(node, command, Buffer.from(renderLines(lines)))).split(/^=$/m);
-  return attempts.map(({ target: _, count: __, ...route }, i) => {
+  return groups.flatMap((group, i) => {
     const [before = '', output = ''] = parts.slice(i);
-    const responses = [...output.matchAll(/^> (\d+) (.*)$/gm)];
-    const servers = [...new Set(responses.flatMap(([, , server]) => server || []))].sort();
+    const unread = [...output.matchAll(/^> (\d+) (.*)$/gm)];
     const [earlier, later] = [parseCounts(before), parseCounts(output)];
-    const isReached = ({ name, servers: own }: ObservedBackend) =>
-      program.state
-        ? later.get(name) !== earlier.get(name)
-        : own.some((server) => servers.includes(formatServerEndpoint(lab, server)));
-    // The user may have servers for a backend that no stand-in can serve.
-    const reached = backends.filter((backend) => isReached(backend) && (servers[0] ?? backend.obstacle));
-    return { ...route, status: Number(responses[0]?.[1] ?? 0), servers, backends: reached.map(({ name }) => name) };
+    return group.map(({ target: _, count, ...route }) => {
+      const responses = unread.splice(0, count);
+      const servers = [...new Set(responses.flatMap(([, , server]) => server || []))].sort();
+      const isReached = ({ name, servers: own }: ObservedBackend) =>
+        program.state
+          ? later.get(name) !== earlier.get(name)
+          : own.some((server) => servers.includes(formatServerEndpoint(lab, server)));
+      // The user may have servers for a backend that no stand-in can serve.
+      const reached = backends.filter((backend) => isReached(backend) && (servers[0] ?? backend.obstacle));
+      return { ...route, status: Number(responses[0]?.[1] ?? 0), servers, backends: reached.map(({ name }) => name) };
+    });
   });
 }
 
