@@ -58,7 +58,8 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
       : [];
   });
   const ports = [...checked, ...sorry].filter(({ port }) => !hasOwnServer(node, 'tcp', port));
-  const pages = services.flatMap((service) =>
+  const served = services.filter(({ realServers }) => realServers.some(isOwn));
+  const pages = served.flatMap((service) =>
     listExpectedPages(service, context).flatMap(({ node: name, page }) => (name === node.name && page) || []),
   );
   for (const { path } of pages)

@@ -22,14 +22,24 @@ export function formatAddress(value: bigint, family: 4 | 6): string {
   return ipaddr.fromByteArray([...Buffer.from(hex, 'hex')]).toString();
 }
 
+/** A large lab compares the same few hundred addresses with each other. */
+const parsedAddresses = new Map<string, Address>();
+const MAX_PARSED_ADDRESSES = 10_000;
+
 /** Parses an IPv4 or IPv6 address; returns undefined if it is not one. */
 export function parseAddress(text: string): Address | undefined {
+  const known = parsedAddresses.get(text);
+  if (known) return known;
   // isIP is stricter than ipaddr.js, which also accepts inet_aton(3) forms such as 10.1 and 010.0.0.1.
   const family = isIP(text);
   if ((family !== 4 && family !== 6) || text.includes('%')) return undefined;
   // ipaddr.js 2.5 reads ::a.b.c.d as ::ffff:a.b.c.d, which is a different address (RFC 4291, section 2.5.5).
   const address = ipaddr.parse(text.replace(/^::(?=\d+\.)/, '::0:'));
-  return { text: address.toString(), family, value: BigInt(`0x${Buffer.from(address.toByteArray()).toString('hex')}`) };
+  const value = BigInt(`0x${Buffer.from(address.toByteArray()).toString('hex')}`);
+  const parsed = { text: address.toString(), family, value } as const;
+  if (parsedAddresses.size >= MAX_PARSED_ADDRESSES) parsedAddresses.clear();
+  parsedAddresses.set(text, parsed);
+  return parsed;
 }
 
 function hostBits(subnet: Subnet): bigint {

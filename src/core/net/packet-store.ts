@@ -1,7 +1,7 @@
 import type { Packet } from './packet.ts';
 
-/** `control` selects the packets that elect masters and resolve addresses, a tiny part of a capture. */
-export type PacketSelection = 'all' | 'control';
+/** `control` selects the packets that elect masters and resolve addresses, a tiny part of a capture. `vrrp` selects the former. */
+export type PacketSelection = 'all' | 'control' | 'vrrp';
 
 const CONTROL_KINDS: readonly Packet['kind'][] = ['vrrp', 'arp', 'neighbour'];
 
@@ -15,10 +15,11 @@ export class PacketStore {
   }
 
   add(packet: Packet): void {
-    const lists = this.#bySegment.get(packet.segment) ?? { all: [], control: [] };
+    const lists = this.#bySegment.get(packet.segment) ?? { all: [], control: [], vrrp: [] };
     this.#bySegment.set(packet.segment, lists);
     insertByTime(lists.all, packet);
     if (CONTROL_KINDS.includes(packet.kind)) insertByTime(lists.control, packet);
+    if (packet.kind === 'vrrp') insertByTime(lists.vrrp, packet);
     this.#size++;
   }
 
@@ -31,11 +32,11 @@ export class PacketStore {
       .reduce(mergeByTime, []);
   }
 
-  /** Drops older packets from memory. The `control` selection keeps those from `controlBeforeUs` on. */
+  /** Drops older packets from memory. The other selections keep those from `controlBeforeUs` on. */
   discardBefore(beforeUs: number, controlBeforeUs = beforeUs): void {
-    for (const { all, control } of this.#bySegment.values()) {
+    for (const { all, control, vrrp } of this.#bySegment.values()) {
       this.#size -= all.splice(0, findFirstIndexAt(all, beforeUs)).length;
-      control.splice(0, findFirstIndexAt(control, controlBeforeUs));
+      for (const list of [control, vrrp]) list.splice(0, findFirstIndexAt(list, controlBeforeUs));
     }
   }
 }
@@ -49,6 +50,7 @@ function insertByTime(packets: Packet[], packet: Packet): void {
 /** Merges two lists that are sorted by time. */
 function mergeByTime(packets: Packet[], others: Packet[]): Packet[] {
   if (packets.length === 0) return others;
+  if (others.length === 0) return packets;
   const result: Packet[] = [];
   let next = 0;
   for (const packet of packets) {

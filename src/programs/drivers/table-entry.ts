@@ -1,6 +1,7 @@
 import { getAddressFamily, getServicesWithSameMark, splitServiceByMode } from '../../core/model/lookup.ts';
 import type { IpvsTimeouts, RealServer, VirtualService } from '../../core/model/service.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { findModeByMethodName } from './methods.ts';
 
 /** A director's virtual server table, in a driver-independent form. */
@@ -137,12 +138,13 @@ export function findTableEntry(table: ServiceTable, service: VirtualService): Ta
   return findCandidateEntries(table, service)[0];
 }
 
+const entriesByKey = new WeakMap<readonly TableService[], ReadonlyMap<string, readonly TableService[]>>();
+
 /** Returns all entries that might handle a service, most likely first. */
 export function findCandidateEntries(table: ServiceTable, service: VirtualService): readonly TableEntryMatch[] {
-  const key = getTableEntryKey(service);
-  const exact = table.services.filter(
-    (s) => s.address === key.address && formatTableEntryKey(s) === formatTableEntryKey(key),
-  );
+  const byKey = entriesByKey.get(table.services) ?? groupBy(table.services, formatTableEntryKey);
+  entriesByKey.set(table.services, byKey);
+  const exact = byKey.get(formatTableEntryKey(getTableEntryKey(service))) ?? [];
   const isWildcard = (s: TableService) => s.address === service.vip && s.port === 0 && s.protocol === service.protocol;
   const isExact = exact.length > 0 || service.entry !== undefined;
   const entries = isExact ? exact : [...table.services.filter(isWildcard), ...findFwmarkEntries(table, service)];

@@ -20,6 +20,15 @@ export interface CheckerStatus extends HealthTimers {
 
 const CHECKER_HEADING = /^ (\S.*) -> \[(.+)\]:(?:\w+:)?(\d+)\n/;
 
+const fieldPatterns = new Map<string, RegExp>();
+
+/** A dump can have thousands of fields, and compiling a pattern for each would take most of the time. */
+function getFieldPattern(label: string): RegExp {
+  const pattern = fieldPatterns.get(label) ?? new RegExp(`^ +(?:${label}) = ([^,\n]*)`, 'm');
+  fieldPatterns.set(label, pattern);
+  return pattern;
+}
+
 /**
  * Parses the checkers in keepalived_check.data (dump_checker in check/check_api.c). keepalived 2.0, which DPVS uses, has
  * different labels and prints seconds instead of microseconds.
@@ -28,7 +37,7 @@ export function parseCheckerDump(text: string): CheckerStatus[] {
   return text.split(/^(?= ?\S)/m).flatMap((block) => {
     const [, virtualServer, realServer = '', port] = CHECKER_HEADING.exec(block) ?? [];
     if (virtualServer === undefined) return [];
-    const read = (label: string) => new RegExp(`^ +(?:${label}) = ([^,\n]*)`, 'm').exec(block)?.[1] ?? '';
+    const read = (label: string) => getFieldPattern(label).exec(block)?.[1] ?? '';
     const readMs = (label: string) =>
       (Number.parseFloat(read(label)) || 0) * (read(label).endsWith('us') ? 0.001 : 1000);
     return {

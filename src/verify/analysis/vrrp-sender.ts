@@ -81,7 +81,7 @@ export function findLatestAdverts(vrrp: VrrpInstance, packets: readonly Packet[]
 
 /** Returns an instance's adverts since `startUs`, including resignations. */
 export function readAdverts(recording: Recording, vrrp: VrrpInstance, startUs: number): readonly VrrpPacket[] {
-  return recording.packets({ startUs }, 'control').filter((p) => isAdvertForInstance(vrrp, p));
+  return recording.packets({ startUs }, 'vrrp').filter((p) => isAdvertForInstance(vrrp, p));
 }
 
 /** Returns the adverts that any of these directors sent for an instance, including resignations. */

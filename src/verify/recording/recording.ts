@@ -145,7 +145,7 @@ export class Recording {
     selection?: PacketSelection,
   ): readonly Packet[] {
     const lastUs = Math.min(endUs, this.nowUs);
-    const phase = selection === 'control' ? undefined : this.entries('phase').at(-1);
+    const phase = (selection ?? 'all') === 'all' ? this.entries('phase').at(-1) : undefined;
     const firstUs = Math.max(startUs, this.captureStartUs, phase ? phase.timeUs - packetHistoryUs(this.lab) : 0);
     const gap = this.entries('gap').find((g) => g.startUs < lastUs && g.timeUs > firstUs);
     if (gap) throw new CaptureGapError(`${gap.count} packets are missing from the capture of ${gap.segment}`);
