@@ -5,6 +5,7 @@ import {
   renderDatabaseDirector,
   renderDmzRouterPair,
   renderInstance,
+  renderManyServices,
   renderPair,
   renderRouterPair,
   renderScript,
@@ -53,6 +54,14 @@ const MANY_BACKENDS = `defaults\n  timeout connect 1s\n  timeout client 1m\n  ti
     return `listen l${i}\n  bind :${8000 + i}\n  ${check}\n${servers.join('')}`;
   })
   .join('')}`;
+
+/** Just enough services for the contracts to be sampled. */
+const MANY_SERVICES = renderManyServices(21);
+const MANY_LISTENERS = Array.from({ length: 20 }, (_, i) => i).reduce(
+  (text, i) =>
+    `${text}listen l${i}\n  bind :${8000 + i}\n  server a 10.40.0.${21 + i}:80 check\n  server b 10.40.0.${22 + i}:80 check\n`,
+  HAPROXY_CFG,
+);
 
 /** With this prefix length, the master sends its health checks from the VIP. */
 const renderIpv6Pair = (mode: string) =>
@@ -148,6 +157,11 @@ const WORKING: readonly Case[] = [
     /responder on rs1 is stopped[\s\S]*the nodes of \d+ servers that no step names/,
   ],
   [
+    'many-services',
+    MANY_SERVICES,
+    /pass nat\.source tcp8010[\s\S]*the nodes of 18 servers that no step names[\s\S]*20 of 21 services at the start/,
+  ],
+  [
     'database',
     {
       'a.conf': renderDatabaseDirector(100, '10.40.0.11', 'nopreempt'),
@@ -230,6 +244,20 @@ const BROKEN: readonly Case[] = [
     { 'a.cfg': MAIN_HAPROXY_CFG, 'b.cfg': MAIN_HAPROXY_CFG.replace('  server', '  http-request deny\n  server') },
     /FAIL service\.responds/,
   ],
+  [
+    'many-services-backup',
+    { ...MANY_SERVICES, 'b.conf': MANY_SERVICES['b.conf']?.replace('10.41.0.31 80', '10.41.0.35 80') ?? '' },
+    /FAIL (files\.match|table\.servers) .*8009/,
+  ],
+  [
+    'many-listeners-backup',
+    {
+      ...renderTrackingPair('/usr/bin/pidof haproxy'),
+      'a.cfg': MANY_LISTENERS,
+      'b.cfg': MANY_LISTENERS.replace('b 10.40.0.31', 'b 10.40.0.35'),
+    },
+    /FAIL \S+ port8009[\s\S]*rs\d+, which is not one of its servers/,
+  ],
   ['ids', { 'a.conf': renderInstance(150), 'b.conf': renderInstance(100, 'virtual_router_id 41') }, /FAIL vrrp\.id/],
   [
     'weight',
@@ -302,8 +330,8 @@ const BROKEN: readonly Case[] = [
   ],
 ];
 
-/** A sample of the stand-ins, two that need a particular kernel, and one whose recording is too large. */
-const LIVE = ['namespace-lvs', 'script', 'sudo', 'single', 'twos', 'strict', 'mixed-checks'];
+/** A sample of the stand-ins, two that need a particular kernel, and two whose recordings are too large. */
+const LIVE = ['namespace-lvs', 'script', 'sudo', 'single', 'twos', 'strict', 'mixed-checks', 'many-services'];
 
 function toVariant([name, files, expected]: Case, expectedCode: number): Variant {
   return {

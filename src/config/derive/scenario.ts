@@ -45,6 +45,8 @@ import { checksApplication } from './services.ts';
 
 /** Stopping a server takes two cycles of its health check, so large clusters get a sample. */
 const MAX_STOPPED_SERVERS = 4;
+/** With more servers than this, their health checks make every step expensive, so the sample is halved. */
+const VERY_MANY_SERVERS = 50;
 
 const TIMING = { intervalMs: 50, durationMs: 0 };
 
@@ -234,10 +236,8 @@ function runsStandIn(command: string, standIns: readonly string[] = []): boolean
 function sampleServers<T extends { readonly node: string }>(servers: readonly T[], notes: ImportNotes): readonly T[] {
   const distinct = uniqueBy(servers, ({ node }) => node);
   // The last server of a list is the likeliest to differ from the others.
-  const sample =
-    distinct.length > MAX_STOPPED_SERVERS
-      ? [...distinct.slice(0, MAX_STOPPED_SERVERS - 1), ...distinct.slice(-1)]
-      : distinct;
+  const size = distinct.length > VERY_MANY_SERVERS ? MAX_STOPPED_SERVERS / 2 : MAX_STOPPED_SERVERS;
+  const sample = distinct.length > size ? [...distinct.slice(0, size - 1), ...distinct.slice(-1)] : distinct;
   if (sample.length < distinct.length)
     notes.warn(
       undefined,

@@ -18,15 +18,18 @@ import { formatCurlCommand, sendBatch } from './requests.ts';
 /** Enough for a proxy to use a server with 2% of the weight, with a probability of 98%. */
 const BASELINE_REQUESTS = 200;
 
-/** Records how a service with custom servers responds, unless that is known or no request succeeds. */
-export async function recordBaseline(testbed: Testbed, service: Service): Promise<void> {
+/**
+ * Records how a service with custom servers responds, unless that is known or no request succeeds.
+ * @param standInCount How many requests each client sends if the servers are stand-ins, whose content does not vary.
+ */
+export async function recordBaseline(testbed: Testbed, service: Service, standInCount: number): Promise<void> {
   if (!service.hasCustomServers || findBaseline(testbed.recording, service)) return;
   const { lab } = testbed;
+  const { backends, reachesStandIns } = service as BlackBoxService;
   const batches: RequestBatch[] = [];
   for (const { name: client } of listExpectedClients(lab, service))
-    batches.push(await sendBatch(testbed, service, { client }));
+    batches.push(await sendBatch(testbed, service, { client, ...(reachesStandIns && { count: standInCount }) }));
   const responders = batches.flatMap((batch) => getRespondingServers(batch.requests));
-  const { backends } = service as BlackBoxService;
   const hasUnusedServer = listUnpooledNodes(lab).some(
     (n) =>
       (backends?.includes(n.name) ?? true) &&

@@ -286,11 +286,11 @@ function canHaveHealthChecks(lab: Lab, service: VirtualService): boolean {
 }
 
 /** Checks that the health checks pass. Until each has run, a working service may be about to lose its real servers. */
-export function planHealthResults(lab: Lab, service: VirtualService): readonly Stage[] {
+export function planHealthResults(lab: Lab, service: VirtualService, reusesReading = false): readonly Stage[] {
   if (!canHaveHealthChecks(lab, service)) return [];
   const action: Action<readonly DirectorCheckers[]> = {
     name: `health checkers ${service.name}`,
-    run: (testbed) => waitForHealthResults(testbed, [service], { bail: true }),
+    run: (testbed) => waitForHealthResults(testbed, [service], { bail: true, reusesReading }),
   };
   const expected = 'every health check has run, and its latest result is a success';
   const stage = planCheck(action, { id: 'health.result', subject: service.name, expected }, (result, recording) =>

@@ -27,6 +27,8 @@ interface MonitorOptions {
   readonly withCounters?: boolean;
   /** How long a refresh waits before the state counts as unreadable. */
   readonly timeoutMs?: number;
+  /** The least time between two readings that nobody has asked for. */
+  readonly minIntervalMs?: number;
 }
 
 /** Creates the collectors for the directors' tables and for the routers' routes to VIPs. */
@@ -85,7 +87,7 @@ function createMonitor(
   node: string,
   command: readonly string[],
   parse: ReadingParser,
-  { withCounters, timeoutMs }: MonitorOptions = {},
+  { withCounters, timeoutMs, minIntervalMs = 0 }: MonitorOptions = {},
 ) {
   let refresh = async (_inFull: boolean) => {};
   let write = (_text: string) => {};
@@ -138,6 +140,7 @@ function createMonitor(
       if (!(await recorder.waitForCollector(isDone, timeoutMs))) markUnreadable();
       else if (recorder.clock.isVirtual) currentAtMs = recorder.clock.nowMs();
     };
+    if (minIntervalMs > 0) write(`${minIntervalMs}\n`);
     await refresh(true);
   };
   return {
@@ -146,7 +149,7 @@ function createMonitor(
     isPrompt: true,
     /** Waits for a new reading. `inFull` includes the details that DPVS only lists once per second. */
     refresh: (inFull: boolean) => refresh(inFull),
-    setMinInterval: (intervalMs: number) => write(`${Math.round(intervalMs)}\n`),
+    setMinInterval: (intervalMs: number) => write(`${Math.round(Math.max(intervalMs, minIntervalMs))}\n`),
   };
 }
 

@@ -112,6 +112,10 @@ export class Probes {
     for (const { name } of directors) this.#changedDirectors.add(name);
   }
 
+  get hasChangedTables(): boolean {
+    return this.#changedDirectors.size > 0;
+  }
+
   get isPaused(): boolean {
     return this.#pausedSinceUs !== undefined;
   }

@@ -5,6 +5,7 @@ import type { RunningLab } from '../../deploy/lab-state.ts';
 import type { BalancerAdmin } from '../../programs/drivers/driver.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
+import { getTableIntervalMs } from '../prediction/probe-series.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Evidence } from '../results/evidence.ts';
@@ -44,14 +45,21 @@ export class Testbed extends Recorder {
   readonly #heartbeats = (this.clock.isVirtual ? [] : this.lab.nodes).map(({ name }) =>
     createHeartbeatCollector(this, name),
   );
-  readonly #monitors = createMonitors(this);
-  #refreshesMonitors = true;
+  readonly #monitors = createMonitors(this, { minIntervalMs: getTableIntervalMs(this.lab) });
+  #followsContract = false;
 
   constructor(engine: Engine, running: RunningLab, signal: AbortSignal, options: TestbedOptions) {
     super(engine, running, signal, options);
     this.evidence = options.evidence;
     this.emit = options.emit;
     this.bootTimeoutMs = options.bootTimeoutMs;
+  }
+
+  /** Requests leave the tables as they were, so between those of many services the monitors' own polling is enough. */
+  get #refreshesMonitors(): boolean {
+    const { lab, probes, recording } = this;
+    if (lab.services.length <= MANY_SERVICES || probes.hasChangedTables) return true;
+    return !this.#followsContract && !(probes.isPaused && recording.stepAt()?.kind === 'fault');
   }
 
   /** Like `sync`, but also brings tables and routes up to date. Set `afterAction` if a command may have changed them. */
@@ -109,10 +117,7 @@ export class Testbed extends Recorder {
   }
 
   override async beginStep(step: number): Promise<void> {
-    const { services, scenario } = this.lab;
-    // A contract leaves the tables as it found them, so the monitors' own polling is enough for the next one.
-    this.#refreshesMonitors =
-      services.length <= MANY_SERVICES || [step - 1, step].some((i) => scenario[i]?.kind !== 'contract');
+    this.#followsContract = [step - 1, step].every((i) => this.lab.scenario[i]?.kind === 'contract');
     await this.sync();
     await this.watchNodes();
     await super.beginStep(step);

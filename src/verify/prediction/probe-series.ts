@@ -1,10 +1,11 @@
+import { groupAlikeServers } from '../../cluster/server-pools.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
-import { getDirectors, listServices } from '../../core/model/lookup.ts';
+import { getAnyService, getDirectors, listServices, listUnpooledNodes } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { MAX_HELD_CONNECTIONS } from '../../core/model/scheduling.ts';
-import { type BlackBoxService, isVirtualService, type Service } from '../../core/model/service.ts';
-import { type Fault, isSelected, type Step } from '../../core/model/step.ts';
+import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
+import { type Fault, isSelected, listStepFaults, type Step } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
@@ -12,11 +13,15 @@ import { maxConnectionLingerMs } from '../../programs/drivers/index.ts';
 import { minRequestIntervalMs } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
+import type { Phase } from './phases.ts';
 
 /** Time between requests to a service while no transition is pending. */
 const BACKGROUND_INTERVAL_MS = 100;
 /** With more services than this, they share that rate, and fault steps test only one of each shape in full. */
 const MANY_SERVICES = 8;
+/** With more than this, a derived scenario samples its contracts too, and leaves most states to the probe. */
+const VERY_MANY_SERVICES = 20;
+const MAX_TABLE_INTERVAL_MS = 500;
 /** How far apart the requests to one of many services may be, unless all together would exceed the full rate. */
 const MAX_SHARED_INTERVAL_MS = 2000;
 
@@ -59,8 +64,8 @@ export function isSameSeries(a: ProbeSeries, b: ProbeSeries): boolean {
 }
 
 /**
- * Returns the time between a series' requests. Of the `urgent` ones, each client probes the first at full rate, and
- * shares that rate among the others. The series that are not urgent get the background rate.
+ * Returns the time between a series' requests. Of the `urgent` ones, each client probes the first at full rate, unless
+ * there are very many, and shares that rate among the others. The series that are not urgent get the background rate.
  */
 export function getProbeIntervalMs(
   all: readonly ProbeSeries[],
@@ -71,7 +76,8 @@ export function getProbeIntervalMs(
   const index = own.findIndex((other) => isSameSeries(other, series));
   const { probeIntervalMs = PROBE_INTERVAL_MS } = getServiceApp(series.service);
   const minMs = Math.max(probeIntervalMs, minRequestIntervalMs(series.service));
-  if (index >= 0) return Math.max(minMs, index === 0 ? 0 : PROBE_INTERVAL_MS * (own.length - 1));
+  const firstMs = own.length > VERY_MANY_SERVICES ? BACKGROUND_INTERVAL_MS : 0;
+  if (index >= 0) return Math.max(minMs, index === 0 ? firstMs : PROBE_INTERVAL_MS * (own.length - 1));
   return Math.max(minMs, getBackgroundIntervalMs(all, series.client));
 }
 
@@ -81,16 +87,42 @@ function getBackgroundIntervalMs(all: readonly ProbeSeries[], client: string): n
   return Math.max(PROBE_INTERVAL_MS * count, Math.min(BACKGROUND_INTERVAL_MS * sharers, MAX_SHARED_INTERVAL_MS));
 }
 
-/** Returns what decides the path of a service's packets, and how a fault affects them. `pools` has the node of each pooled server. */
-function getShape(service: Service, pools: ReadonlyMap<string, string>): string {
-  const { vip, protocol, app } = service;
-  if (!isVirtualService(service)) {
-    const { name, servers, backends = servers } = service as BlackBoxService;
-    return JSON.stringify([vip, protocol, app, backends?.map((server) => pools.get(server) ?? server) ?? name]);
-  }
-  const { mode, scheduler, persistence, health, realServers } = service;
-  const servers = realServers.map((r) => [r.node, r.mode]);
-  return JSON.stringify([vip, protocol, app, mode, scheduler, persistence, health?.probe.kind, servers]);
+const kindsByLab = new WeakMap<Lab, ReadonlyMap<string, string>>();
+
+/** Returns the first of its kind for each of many alike servers, by name. */
+function getServerKinds(lab: Lab): ReadonlyMap<string, string> {
+  const kinds =
+    kindsByLab.get(lab) ??
+    new Map(groupAlikeServers(listUnpooledNodes(lab)).flatMap((group) => group.map((n) => [n.name, group[0].name])));
+  kindsByLab.set(lab, kinds);
+  return kinds;
+}
+
+function listServerNames(service: Service): readonly string[] | undefined {
+  const { servers, backends = servers } = service as BlackBoxService;
+  return isVirtualService(service) ? service.realServers.map(({ node }) => node) : backends;
+}
+
+/** Returns what decides the path of a service's packets, and how faults of these nodes affect them. */
+function getShape(lab: Lab, service: Service, faulty: readonly string[]): string {
+  const { name, vip, protocol, app } = service;
+  const servers = listServerNames(service)?.map((server, i) => {
+    const kind = !faulty.includes(server) && getServerKinds(lab).get(server);
+    return [kind ? `like ${kind}` : server, getRealServers(service)[i]?.mode].join();
+  });
+  const common = [vip, protocol, app, servers ? [...new Set(servers)] : name];
+  if (!isVirtualService(service)) return JSON.stringify(common);
+  const { mode, scheduler, persistence, health } = service;
+  if (!isLarge(lab)) return JSON.stringify([...common, mode, scheduler, persistence, health?.probe.kind]);
+  // A contract has checks for every setting. A fault step times the health checks of each service that it affects.
+  const settings = { ...service, name: '', port: 0, realServers: [], health: !faulty[0] && health?.probe.kind };
+  return JSON.stringify([...common, settings, service.realServers.some(({ limit }) => limit)]);
+}
+
+/** Returns the services that have the shape of an earlier one. */
+function listRepeatedShapes(lab: Lab, services: readonly Service[], faulty: readonly string[] = []): readonly string[] {
+  const firsts = new Set(uniqueBy(services, (service) => getShape(lab, service, faulty)));
+  return services.flatMap((service) => (firsts.has(service) ? [] : service.name));
 }
 
 /**
@@ -100,25 +132,72 @@ function getShape(service: Service, pools: ReadonlyMap<string, string>): string 
 export function listSampledServices(lab: Lab, step: Step): readonly string[] {
   const services = listServices(lab);
   if (step.kind !== 'fault' || (step.flow ?? step.failback?.flow) || services.length <= MANY_SERVICES) return [];
-  const pools = new Map(
-    lab.nodes.flatMap((node) => node.pooledServers?.map(({ name }) => [name, node.name] as const) ?? []),
-  );
-  const tested = new Set(uniqueBy(services, (service) => getShape(service, pools)));
-  return services.filter((s) => !tested.has(s) && !step.services?.includes(s.name)).map(({ name }) => name);
+  const faulty = listStepFaults(step).map(({ node }) => node);
+  return listRepeatedShapes(lab, services, faulty).filter((name) => !step.services?.includes(name));
 }
+
+function isLarge(lab: Lab): boolean {
+  return lab.hasDerivedScenario === true && listServices(lab).length > VERY_MANY_SERVICES;
+}
+
+/** Returns the least time between two readings of a director's table, or 0 if they cost little. */
+export function getTableIntervalMs(lab: Lab): number {
+  return isLarge(lab) ? Math.min(2 * lab.services.length, MAX_TABLE_INTERVAL_MS) : 0;
+}
+
+/** Returns the names of those among these services that a large lab only samples while it is healthy. */
+export function listSampledAtStart(lab: Lab, services: readonly Service[]): readonly string[] {
+  return isLarge(lab) ? listRepeatedShapes(lab, services) : [];
+}
+
+const sampledContractsByLab = new WeakMap<Lab, readonly string[]>();
+
+/** Returns the names of the services of a large lab whose contract follows that of another with the same shape. */
+export function listSampledContracts(lab: Lab): readonly string[] {
+  const listContracts = () => lab.scenario.flatMap((s) => (s.kind === 'contract' ? getAnyService(lab, s.service) : []));
+  const sampled = sampledContractsByLab.get(lab) ?? listSampledAtStart(lab, listContracts());
+  sampledContractsByLab.set(lab, sampled);
+  return sampled;
+}
+
+/**
+ * Returns the names of the sampled services that only the probe requests after a phase, because neither their servers nor
+ * their director can be new. A recovery brings back a director that has served before.
+ */
+export function listProbedOnlyServices(lab: Lab, { step, fault, heals }: Phase): readonly string[] {
+  const mayChangeDirector = !heals && (!getServerKinds(lab).has(fault.node) || step.during[0]);
+  if (!isLarge(lab) || mayChangeDirector) return [];
+  const sampled = listSampledServices(lab, step);
+  return listProbeSeries(lab, step).flatMap(({ service }) =>
+    sampled.includes(service.name) && listServerNames(service)?.includes(fault.node) === false ? service.name : [],
+  );
+}
+
+const gapsByLab = new WeakMap<Lab, readonly string[]>();
 
 /** Describes what a test can miss because a lab has many services. */
 export function describeSamplingGaps(lab: Lab): readonly string[] {
+  const known = gapsByLab.get(lab);
+  if (known) return known;
   const all = listProbeSeries(lab);
+  const contracts = listSampledAtStart(lab, listServices(lab)).length;
   const gapMs = Math.max(0, ...uniqueBy(all, (s) => s.client).map((s) => getBackgroundIntervalMs(all, s.client)));
   const sampled = new Set(lab.scenario.flatMap((step) => listSampledServices(lab, step))).size;
   const total = listServices(lab).length;
-  return [
+  const gaps = [
     gapMs > BACKGROUND_INTERVAL_MS &&
       `outages of a single service that are shorter than ${formatMs(gapMs)}: ${total} services share the probe`,
+    getTableIntervalMs(lab) > 0 && `changes of a table that last less than ${formatMs(getTableIntervalMs(lab))}`,
     sampled > 0 &&
-      `curl, other client addresses, full-size packets and held connections for ${sampled} of ${total} services during faults: each gets a few requests, and has the VIP, protocol and servers of one that is tested in full`,
+      `curl, other client addresses, full-size packets and held connections for ${sampled} of ${total} services during faults: each gets a few requests, and has the VIP, protocol and kind of servers of one that is tested in full`,
+    contracts > 0 &&
+      `curl, full-size packets and the traffic of schedulers, table entries and health checks for ${contracts} of ${total} services at the start: each gets a few requests, which must reach all its servers`,
+    sampled > 0 &&
+      isLarge(lab) &&
+      'the packet path of those services, and whether they use all their servers, after a recovery and while a server of another service is down: only the probe requests them then',
   ].flatMap((text) => text || []);
+  gapsByLab.set(lab, gaps);
+  return gaps;
 }
 
 /** A client and a service. The service is absent if the lab declares none, and they are only discovered in a test. */

@@ -6,7 +6,7 @@ import {
   getServiceVrrpInstances,
   splitServiceByMode,
 } from '../../core/model/lookup.ts';
-import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
+import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import type { StepOf } from '../../core/model/step.ts';
 import { modes } from '../../core/modes/index.ts';
 import { sendToEveryPort, sendToMissedServers } from '../actions/reach-servers.ts';
@@ -30,8 +30,9 @@ import { planRoutingChecks } from '../checks/redundancy/routes.ts';
 import { planPortAffinityChecks } from '../checks/scheduling/persistence.ts';
 import { buildRoundRobinChecks, planSchedulerChecks } from '../checks/scheduling/scheduler.ts';
 import { tableTimeoutMs } from '../prediction/budget.ts';
+import { listSampledContracts } from '../prediction/probe-series.ts';
 import { createHealthyState } from '../prediction/state.ts';
-import { planSteadyState, type ServiceTraffic } from './steady-state.ts';
+import { planSampledService, planSteadyState, type ServiceTraffic } from './steady-state.ts';
 import type { StepHandler } from './step-handler.ts';
 
 /** These checks explain why a service does not respond, so that must not block them. */
@@ -43,6 +44,7 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     `${service} ${isVirtualService(getAnyService(lab, service)) ? 'forwards traffic' : 'responds'} correctly`,
   plan: (lab, step) => {
     const service = getAnyService(lab, step.service);
+    if (listSampledContracts(lab).includes(service.name)) return planSampledContract(lab, service);
     const vrrpChecks = getServiceVrrpInstances(lab, service).flatMap((vrrp) => buildVrrpChecks(lab, vrrp));
     const configuration = { checks: buildConfigurationChecks(lab, service.name) };
     const state = createHealthyState(lab);
@@ -70,6 +72,19 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     ];
   },
 };
+
+/** Leaves out what an earlier contract has shown for the whole lab, and for the service's shape. */
+function planSampledContract(lab: Lab, service: Service): readonly Stage[] {
+  const requests = planSampledService(lab, service);
+  if (!isVirtualService(service)) return requests;
+  const checks = buildTableChecks(lab, service, tableTimeoutMs(service.health)).filter(
+    ({ id }) => id !== 'table.services',
+  );
+  return [
+    ...planHealthResults(lab, service, true),
+    ...withPrerequisites<Stage>(getHealthPrerequisites(lab, service), [{ checks }, ...requests]),
+  ];
+}
 
 function planDetails(lab: Lab, service: VirtualService, { send, batches, traffic, responds }: ServiceTraffic) {
   const sendAgain: typeof send.run = async (testbed) => {

@@ -60,7 +60,12 @@ import type { Damage } from '../prediction/damage.ts';
 import { predictDamage } from '../prediction/damage.ts';
 import type { Phase } from '../prediction/phases.ts';
 import { getAddedLatencyMs, listPhases } from '../prediction/phases.ts';
-import { isSameSeries, listProbeSeries, listSampledServices } from '../prediction/probe-series.ts';
+import {
+  isSameSeries,
+  listProbedOnlyServices,
+  listProbeSeries,
+  listSampledServices,
+} from '../prediction/probe-series.ts';
 import type { State } from '../prediction/state.ts';
 import { createHealthyState, predictState } from '../prediction/state.ts';
 import {
@@ -188,6 +193,8 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     actions: [createProbeStartAction(lab, plan), ...planChange(phase), ...sessions],
     checks: [...(heals ? [] : [buildEffectCheck(phase)]), ...withPrerequisites([effect], buildTransitionChecks(phase))],
   };
+  const probedOnly = listProbedOnlyServices(lab, phase);
+  const requested = listServices(lab).filter(({ name }) => !probedOnly.includes(name));
   const consequences: readonly Stage[] = [
     ...phase.expectations.map((expectation, i) => planExpectation(lab, expectation, `${phase.key} ${i + 1}`)),
     {
@@ -210,7 +217,7 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     ...reload.after,
     { checks: restartsDirector && state.isAsDeclared ? buildRestartedTableChecks(lab) : [] },
     ...withProbesPaused(affinity.map(({ after }) => after)),
-    ...planSteadyState(lab, listServices(lab), state, {
+    ...planSteadyState(lab, requested, state, {
       requires: (service) => (heals ? [] : listOutageKeys([plan], (d) => d.service.name === service.name)),
     }),
     planWindowEnd(

@@ -29,7 +29,7 @@ import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/routes.ts';
 import { listFaultNodes } from '../prediction/phases.ts';
 import { isSameSeries } from '../prediction/probe-series.ts';
-import type { State } from '../prediction/state.ts';
+import { createHealthyState, type State } from '../prediction/state.ts';
 import type { Recording } from '../recording/recording.ts';
 
 /** Adds checks of its own to those of a virtual service: before the requests that change the table, and after them. */
@@ -119,19 +119,26 @@ function countSampleRequests(service: Service): number {
   return Math.min(2 * Math.max(serverCount, 2), REQUESTS_PER_BATCH);
 }
 
+/** Checks a service of the healthy lab with a few requests. Its addresses and instances must have been checked before. */
+export function planSampledService(lab: Lab, service: Service): readonly Stage[] {
+  const clients = listExpectedClients(lab, service).map(({ name }) => name);
+  const state = { ...createHealthyState(lab), sampledServices: [service.name] };
+  return withProbesPaused(planServiceChecks(lab, service, clients, state));
+}
+
 function planServiceChecks(
   lab: Lab,
   service: Service,
   clients: readonly string[],
   state: State,
-  extend: ServiceExtension | undefined,
+  extend?: ServiceExtension,
 ): readonly Stage[] {
   const isSampled = state.sampledServices.includes(service.name);
   const count = limitRequestCount(service, isSampled ? countSampleRequests(service) : REQUESTS_PER_BATCH);
   const send: Action<readonly RequestBatch[]> = {
     name: 'send requests',
     run: async (testbed) => {
-      if (state.faults.length === 0) await recordBaseline(testbed, service);
+      if (state.faults.length === 0) await recordBaseline(testbed, service, count);
       // curl is slow to start, so it only judges responses that can come from another director or server than before.
       return sendToEveryPort(testbed, service, { count, usesCurl: !state.isRecovered && !isSampled });
     },

@@ -33,7 +33,7 @@ import { withProbesPaused } from '../checks/check.ts';
 import { getHealthPrerequisites, planHealthResults } from '../checks/health.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { maxFailureDetectionMs } from '../prediction/budget.ts';
-import { explainUnprobedService, listProbeSeries } from '../prediction/probe-series.ts';
+import { explainUnprobedService, listProbeSeries, listSampledAtStart } from '../prediction/probe-series.ts';
 import { createHealthyState } from '../prediction/state.ts';
 import { listExpectedTransitions } from '../prediction/transitions.ts';
 import type { ProbeSample } from '../recording/entries.ts';
@@ -253,18 +253,18 @@ function getStepRules(lab: Lab, step: Step, index: number): WindowRules {
 function listUncheckedServices(lab: Lab, index: number): readonly Service[] {
   const earlier = lab.scenario.slice(0, index);
   if (earlier.some((step) => !isContract(step) && !(lab.startsUnconfigured && step.kind === 'check'))) return [];
-  return listServices(lab).filter(
-    (service) => !earlier.some((step) => step.kind === 'contract' && step.service === service.name),
-  );
+  const checked = new Set(earlier.map((step) => step.kind === 'contract' && step.service));
+  return listServices(lab).filter(({ name }) => !checked.has(name));
 }
 
 /** Checks services that have no contract. Their health checks come first, as in one. */
 function planFirstSteadyState(lab: Lab, services: readonly Service[], isDeclared: boolean): readonly Stage[] {
   const virtual = isDeclared ? services.filter(isVirtualService) : [];
   const requires = (service: Service) => (isVirtualService(service) ? getHealthPrerequisites(lab, service) : []);
+  const sampledServices = listSampledAtStart(lab, services);
   return [
-    ...virtual.flatMap((s) => planHealthResults(lab, s)),
-    ...planSteadyState(lab, services, createHealthyState(lab, isDeclared), { requires }),
+    ...virtual.flatMap((s) => planHealthResults(lab, s, sampledServices.includes(s.name))),
+    ...planSteadyState(lab, services, { ...createHealthyState(lab, isDeclared), sampledServices }, { requires }),
   ];
 }
 

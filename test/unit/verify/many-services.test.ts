@@ -1,13 +1,23 @@
 import { describe, expect, it } from 'vitest';
+import { buildNodeConfig } from '../../../src/cluster/provision/build-node-config.ts';
+import { withServerPools } from '../../../src/cluster/server-pools.ts';
+import type { Lab } from '../../../src/core/model/lab.ts';
+import { getNode } from '../../../src/core/model/lookup.ts';
+import type { Step } from '../../../src/core/model/step.ts';
 import { maxUnknownRecoveryMs } from '../../../src/verify/actions/outage.ts';
+import { toHops } from '../../../src/verify/analysis/hops.ts';
 import {
   describeSamplingGaps,
   getProbeIntervalMs,
   listProbeSeries,
   listSampledServices,
 } from '../../../src/verify/prediction/probe-series.ts';
+import { declareStepChecks } from '../../../src/verify/steps/plan.ts';
+import { importFixture } from '../../support/import-fixtures.ts';
+import { renderManyServices } from '../../support/keepalived-configs.ts';
 import { labFromYaml } from '../../support/lab-fixtures.ts';
 import { getPhases, listPhaseChecks } from '../../support/phases.ts';
+import { buildRecording, tcpPacket } from '../../support/recording.ts';
 
 /** Builds a lab whose services differ only in their port, except that the last has another server. */
 function createLab(count: number, stepKey = '') {
@@ -62,6 +72,56 @@ describe('a lab with many services', () => {
       ['s0', 's8'],
     ]);
     expect(describeSamplingGaps(lab)[1]).toContain('7 of 9 services during faults');
+  });
+});
+
+describe('a derived scenario with very many services', () => {
+  const importLab = (count = 21) => withServerPools(importFixture(renderManyServices(count)).lab);
+  const listSubjects = (lab: Lab, id: string, matches: (step: Step) => boolean) =>
+    lab.scenario
+      .filter(matches)
+      .flatMap((step) => declareStepChecks(lab, step).flatMap((check) => (check.id === id ? check.subject : [])));
+  const isContract = ({ kind }: Step) => kind === 'contract';
+  const injects = (text: string) => (step: Step) => step.kind === 'fault' && step.faults[0].text === text;
+
+  it('checks the table, the health checks and the servers of every service at the start', () => {
+    const lab = importLab();
+    for (const id of ['table.servers', 'table.weight', 'health.result', 'service.servers', 'nat.source'])
+      expect(listSubjects(lab, id, isContract)).toEqual(lab.services.map(({ name }) => name));
+  });
+
+  it('has one full contract of each shape, and says so', () => {
+    const lab = importLab();
+    expect(listSubjects(lab, 'service.integrity', isContract)).toEqual(['tcp8000']);
+    expect(describeSamplingGaps(lab).join()).toMatch(/20 of 21 services at the start.*only the probe/);
+    expect(listSubjects(importLab(20), 'service.integrity', isContract)).toHaveLength(20);
+  });
+
+  it('has a full contract for the first of the steps that are selected', () => {
+    const lab = importLab();
+    const selected = { ...lab, scenario: lab.scenario.slice(5) };
+    expect(listSubjects(selected, 'service.integrity', isContract)).toEqual(['tcp8005']);
+  });
+
+  it('requests every service on the backup, and one of each shape after the failback', () => {
+    const lab = importLab();
+    const all = lab.services.map(({ name }) => name);
+    expect(listSubjects(lab, 'service.servers', injects('kill:lb1'))).toEqual([...all, 'tcp8000']);
+    expect(listSubjects(lab, 'return.outage', injects('kill:lb1'))).toEqual(all);
+  });
+
+  it('requests the services of a server that fails and recovers', () => {
+    const own = ['tcp8000', 'tcp8001', 'tcp8002'];
+    expect(listSubjects(importLab(), 'service.servers', injects('stop:rs3/responder'))).toEqual([...own, ...own]);
+  });
+
+  it('gives each pooled real server a process, and the frames with its address', () => {
+    const lab = importLab();
+    const pool = getNode(lab, 'rs4');
+    expect(buildNodeConfig(lab, pool).programs['rs9']?.command.slice(3)).toEqual(['rs9', '80@10.41.0.29']);
+    const mac = pool.interfaces[0]?.mac ?? '';
+    const frames = [tcpPacket(0, { srcMac: mac, src: '10.41.0.29', dstMac: mac, dst: '10.41.0.30' })];
+    expect(toHops(buildRecording(lab), frames)).toMatchObject([{ from: 'rs9', to: 'rs10' }]);
   });
 });
 
