@@ -97,17 +97,27 @@ export async function signalProgram(
 async function describeOtherListeners(executor: LabExecutor, fault: Fault, pids: readonly string[]) {
   const { programs, standIns } = getNode(executor.lab, fault.node);
   const ready = programs?.find(({ name }) => name === fault.program)?.ready ?? [];
+  // A proxy can have hundreds of ports, so each command runs only once.
+  const tables = new Map<string, string>();
+  let isHiddenOwnerOther: boolean | undefined;
   for (const condition of ready) {
     const [, protocol, port = ''] = /^(tcp|udp):(\d+)$/.exec(condition) ?? [];
     // A stand-in may have the same port of another address.
     if (protocol === undefined || standIns?.some((standIn) => standIn.port === Number(port))) continue;
-    const sockets = await executor.run(fault.node, ['ss', '-Hlnp', `--${protocol}`, 'sport', '=', `:${port}`]);
+    const table = tables.get(protocol) ?? (await executor.run(fault.node, ['ss', '-Hlnp', `--${protocol}`]));
+    tables.set(protocol, table);
+    // The peer of a listening socket has no port.
+    const sockets = table
+      .split('\n')
+      .filter((line) => `${line} `.includes(`:${port} `))
+      .join('\n');
     const owners = [...sockets.matchAll(/\("(.*?)",pid=(\d+)/g)];
     const [, name, pid] = owners.find(([, , owner = '']) => !pids.includes(owner)) ?? [];
     // Without CAP_SYS_PTRACE, ss cannot name another user's process. That may be one of the program's own.
     const readExecutables = shellCommand('for pid; do readlink /proc/$pid/exe; done', ...pids);
-    const isHiddenOwnerOther = async () => (await executor.tryRun(fault.node, readExecutables)).code === 0;
-    if (pid !== undefined || (owners.length === 0 && sockets.trim() !== '' && (await isHiddenOwnerOther())))
+    const isHidden = owners.length === 0 && sockets !== '';
+    if (isHidden) isHiddenOwnerOther ??= (await executor.tryRun(fault.node, readExecutables)).code === 0;
+    if (pid !== undefined || (isHidden && isHiddenOwnerOther))
       return `${pid === undefined ? 'another process' : `${name} (process ${pid})`} still listens on ${condition}, and is not part of ${describeFaultTarget(fault)}; keep the program's command in the foreground`;
   }
   return undefined;
