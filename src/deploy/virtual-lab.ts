@@ -68,6 +68,7 @@ export function withSharedKernel(lab: Lab): Lab {
     ...node,
     kernel: HOST_KERNEL,
     ...(!['auto', HOST_KERNEL].includes(node.kernel) && { replacedKernel: node.kernel }),
+    ...(node.pooledServers && { pooledServers: node.pooledServers.map(share) }),
   });
   return { ...lab, nodes: lab.nodes.map(share) };
 }

@@ -4,8 +4,11 @@ import { withServerPools } from '../../../src/cluster/server-pools.ts';
 import type { Lab } from '../../../src/core/model/lab.ts';
 import { getNode } from '../../../src/core/model/lookup.ts';
 import type { Step } from '../../../src/core/model/step.ts';
+import { withSharedKernel } from '../../../src/deploy/virtual-lab.ts';
 import { maxUnknownRecoveryMs } from '../../../src/verify/actions/outage.ts';
+import { waitForFailingServers } from '../../../src/verify/actions/proxies.ts';
 import { toHops } from '../../../src/verify/analysis/hops.ts';
+import type { Testbed } from '../../../src/verify/collect/testbed.ts';
 import {
   describeSamplingGaps,
   getProbeIntervalMs,
@@ -76,7 +79,7 @@ describe('a lab with many services', () => {
 });
 
 describe('a derived scenario with very many services', () => {
-  const importLab = (count = 21) => withServerPools(importFixture(renderManyServices(count)).lab);
+  const importLab = (count = 21) => withSharedKernel(withServerPools(importFixture(renderManyServices(count)).lab));
   const listSubjects = (lab: Lab, id: string, matches: (step: Step) => boolean) =>
     lab.scenario
       .filter(matches)
@@ -151,4 +154,23 @@ vrrp: { VI: { on: lan, id: 1, priorities: { lb1: 100, lb2: 90 }, addresses: [10.
     }));
     expect(getPhases({ ...lab, nodes }, fault).map(maxUnknownRecoveryMs)).toEqual(expectedMs);
   });
+});
+
+it.each([
+  [['UP', 'UP 2/3'], 1, 0],
+  [['UP 2/3', 'UP 1/3', 'DOWN', 'DOWN'], 3, 3000],
+])('with the statuses %j, HAProxy is asked %i times, and then watched for %i ms', async (statuses, count, watchMs) => {
+  const seen = { count: 0, watchMs: 0 };
+  const testbed = {
+    lab: { proxies: [{ node: 'lb1', program: 'haproxy' }] },
+    tryRun: async () => ({ stdout: `# status,addr,\n${statuses[seen.count++]},10.40.0.21:80,\n` }),
+    poll: async (isDone: () => Promise<boolean>) => {
+      while (!(await isDone()));
+    },
+    sleep: async (ms: number) => {
+      seen.watchMs += ms;
+    },
+  };
+  await waitForFailingServers(testbed as unknown as Testbed, []);
+  expect(seen).toEqual({ count, watchMs });
 });
