@@ -87,6 +87,34 @@ const CASES: readonly Case[] = [
     output: /backend office.*found no request/s,
   },
   {
+    title: 'a rule that ends in an error is inconclusive, although another reaches its backend',
+    files: {
+      'site.conf': `upstream app { server 10.40.0.21; }\n${[
+        'server_name a.test; location / { proxy_pass http://app; }',
+        'server_name b.test; location / { rewrite ^ /loop last; proxy_pass http://app; }',
+      ]
+        .map((lines) => `server { ${lines} }\n`)
+        .join('')}`,
+    },
+    code: 3,
+    output: /backend app.*GET b\.test:80\/ gets status 500/s,
+  },
+  {
+    title: 'a port may close every connection, and the client is on the allow list',
+    files: {
+      'site.conf':
+        'server { listen 80; return 444; }\nserver { listen 81; allow 172.20.0.0/16; deny all; location / { proxy_pass http://10.40.0.21; } }\n',
+    },
+    code: 0,
+    output: /port 80: it closes every connection/,
+  },
+  {
+    title: 'the client is in a network that HAProxy does not reject',
+    files: haproxy(listen('acl office src 192.168.7.0/24\n  tcp-request connection reject if !office')),
+    code: 0,
+    output: /PASSED/,
+  },
+  {
     title: 'a backend is inconclusive if its stand-in fails the health check',
     files: haproxy(listen('option httpchk\n  http-check expect string-lf %[srv_id]-ok')),
     steps: 'is reloaded',

@@ -81,7 +81,8 @@ export function selectTestTargets(
   const candidates = targets.map((target) => ({ target, ...resolveTarget(target) }));
   const matching = candidates
     .filter(({ name }) => !failed || failed.some((run) => run.lab === name))
-    .filter(({ lab }) => !grep || !lab || grepLab(lab, grep));
+    // Running the user's proxies and scripts adds steps, so a single such lab is matched after that.
+    .filter(({ lab }) => !grep || !lab || grepLab(lab, grep) || (!targets[1] && (lab.proxies ?? lab.scripts)));
   if (grep && matching.length === 0 && candidates.length > 0)
     throw createNoMatchFailure(grep.source, candidates.length);
   if (!shard) return { targets: matching.map(({ target }) => target) };

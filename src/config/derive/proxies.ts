@@ -18,12 +18,20 @@ import type { LabNode } from '../../core/model/node.ts';
 import type {
   BackendServer,
   Listener,
+  MissedRule,
   ObservedBackend,
   ProxyObservation,
   Route,
   UserProxy,
 } from '../../core/model/proxy.ts';
-import { findListenerHints, isSocket, isWildcard, listensOn, MAX_REQUIRED_SERVERS } from '../../core/model/proxy.ts';
+import {
+  findListenerHints,
+  isAnswered,
+  isSocket,
+  isWildcard,
+  listensOn,
+  MAX_REQUIRED_SERVERS,
+} from '../../core/model/proxy.ts';
 import {
   findServerNode,
   formatServerEndpoint,
@@ -154,25 +162,40 @@ export function toUserProxy(proxy: DerivedProxy, context: DeriveContext, isObser
   return { node, program, hints, setup: { programs, preparation } };
 }
 
-/** Finds the backends to which no service of the lab leads. */
+/** Describes what a request got instead of its backend, such as `GET shop.example.org:80/api gets status 502`. */
+function describeMissedRule({ vip, request, status }: MissedRule, port: number): string {
+  const { method = 'GET', host = vip, path = '/' } = request;
+  return `${method} ${formatEndpoint(host, port)}${path} gets ${status > 0 ? `status ${status}` : 'no response'}`;
+}
+
+/**
+ * Finds the backends to which no service of the lab leads, and those to which one of the rules leads only in an error.
+ * A rule whose request gets another response, such as a redirect, is only noted.
+ */
 export function findUnreachedBackends(
   entries: readonly DerivedEntry[],
   context: DeriveContext,
 ): readonly FileFinding[] {
-  const { proxies, accepted } = context;
-  const unreached = proxies.flatMap((proxy) => {
+  return context.proxies.flatMap((proxy) => {
     const reached = listReachedBackends(proxy, entries, context);
-    return proxy.backends.filter(({ name }) => !reached.includes(name));
-  });
-  return unreached.flatMap(({ name, obstacle, servers }): FileFinding | [] => {
-    const subject = `backend ${name}`;
-    const reason =
-      obstacle ??
-      (servers[0]
-        ? 'the lab found no request to a VIP that gets a response from it'
-        : 'it has no server with a fixed address');
-    const actual = `${reason}; declare a service whose \`request\` leads to it, and add \`untested: ["${subject}"]\` to the lab file`;
-    return accepted.includes(subject) ? [] : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+    const misses = proxy.listeners.flatMap(({ port, missedRules = [] }) =>
+      missedRules.map((rule) => ({ ...rule, text: describeMissedRule(rule, port) })),
+    );
+    for (const { backend, text } of misses.filter((miss) => isAnswered(miss) && reached.includes(miss.backend)))
+      context.notes.warn(undefined, `a rule for backend ${backend}: ${text} without passing through it`);
+    return proxy.backends.flatMap(({ name, obstacle, servers }): FileFinding | [] => {
+      const subject = `backend ${name}`;
+      const miss = misses.find((one) => one.backend === name && !(reached.includes(name) && isAnswered(one)));
+      if (context.accepted.includes(subject) || (reached.includes(name) && !miss)) return [];
+      const reason = [
+        obstacle,
+        !servers[0] && 'it has no server with a fixed address',
+        reached.includes(name) && `one of its rules does not work: ${miss?.text} on ${proxy.node}`,
+        `the lab found no request to a VIP that gets a response from it${miss ? ` (${miss.text})` : ''}`,
+      ].find(Boolean);
+      const actual = `${reason}; declare a service whose \`request\` leads to it, and add \`untested: ["${subject}"]\` to the lab file`;
+      return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+    });
   });
 }
 
@@ -275,6 +298,10 @@ function describeListener(
     rules.some((rule) => proxy.backends.some(({ name }) => name === rule.backend)),
   );
   const vip = vips.find(isFree);
+  if (listener.protocol === 'tcp' && hint && hints.every(({ rules }) => !rules[0])) {
+    context.notes.warn(hint.location, `port ${port}: it closes every connection`);
+    return [];
+  }
   const describe = (at: string, obstacle: string | undefined) => {
     const route = {
       vip: at,
@@ -427,7 +454,8 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   const link = proxyProcess && program === context.proxies[0]?.program && `/usr/local/sbin/${proxyProcess}`;
   const peer = assignPeers(context).find((one) => one.node.name === node.name && SAFE_NAME.test(one.name));
   if (config.peers[0] && !peer) notes.warn(undefined, `the peers of ${program}: ${node.name} has the address of none`);
-  const command = [link ? config.command.replace(/^\S+/, link) : config.command, peer?.option ?? []].flat().join(' ');
+  const withPeer = (command: string) => (peer ? `${command} ${peer.option}` : command);
+  const command = withPeer(link ? config.command.replace(/^\S+/, link) : config.command);
   const replaced = Object.keys(proxy.files).filter((path) => proxy.files[path] !== 'folder');
   if (replaced[0]) notes.replace(undefined, `${formatList(replaced)}, by test certificates and empty files`);
   const [first = proxy] = listCounterparts(context, context.proxies, proxy);
@@ -463,7 +491,10 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
     ...extendNode(node, {
       packages: config.packages,
       files: Object.fromEntries(files),
-      programs: [...helpers, { name: program, command, ready, check, configPaths: [...config.files.keys()] }],
+      programs: [
+        ...helpers,
+        { name: program, command, ready, check: withPeer(check), configPaths: [...config.files.keys()] },
+      ],
       preparation: [
         ...(link ? [`ln -sf /usr/sbin/${program} ${link}`] : []),
         ...accounts.flatMap(({ user, group }) => formatAccountCommand(user, group)),

@@ -6,7 +6,9 @@ import {
   getHostPrefix,
   parseAddress,
   parseDestination,
+  parseSubnet,
   subnetContains,
+  toNetwork,
 } from '../../core/net/cidr.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
@@ -30,6 +32,7 @@ import { describeKeywordVersions } from '../../programs/keepalived/versions.ts';
 import { readRulesets } from '../../programs/netfilter/read.ts';
 import type { Program } from '../../programs/program.ts';
 import { addRoutingFiles, DEFAULT_VIP, listDirectors, readMainRoutingFiles, separateRoutedVips } from './anycast.ts';
+import type { ProxyFiles } from './cluster.ts';
 import {
   buildCluster,
   type Cluster,
@@ -320,10 +323,20 @@ function addProxies(directors: readonly DirectorSource[], request: ProgramReques
     const bound = [...proxy.listeners.map(({ address }) => address), ...proxy.peers.slice(0, 1).map(({ host }) => host)]
       .flatMap((text) => parseAddress(text) ?? [])
       .filter((address) => !describeSpecialAddress(address));
-    const addresses = bound[0] ? bound : [parseAddress(DEFAULT_VIP) ?? []].flat();
+    const addresses = bound[0] ? bound : [chooseProxyAddress(proxy) ?? parseAddress(DEFAULT_VIP) ?? []].flat();
     const staticAddresses = addresses.map((address) => toPortAddress(address, 'eth0', { file: first, line: 1 }));
     return { ...source, proxy, environment, config: { ...source.config, staticAddresses } };
   });
+}
+
+/** Returns a free address for a proxy that listens on any, such that the client next to it is on its allow list. */
+function chooseProxyAddress({ allowedClients, backends }: ProxyFiles): Address | undefined {
+  const servers = backends.flatMap((backend) => backend.servers.map(({ host }) => host));
+  return allowedClients
+    .flatMap((text) => parseSubnet(text) ?? [])
+    .filter(({ address, prefix }) => prefix > 0 && prefix <= guessSubnet(address).prefix && address.family === 4)
+    .flatMap((subnet) => [10n, 11n, 12n].map((id) => toAddress(toNetwork(subnet).address.value + id, subnet.address)))
+    .find((address) => !describeSpecialAddress(address) && !servers.includes(address.text));
 }
 
 function readSources(request: ProgramRequest, marks: readonly FirewallMark[], notes: ImportNotes): DirectorSource[] {

@@ -36,6 +36,7 @@ export interface ListenerHint extends Listener {
   readonly isStatusPage: boolean;
   /** Set if it passes no reply on to the client. */
   readonly isOneWay?: boolean;
+  /** Empty if it closes every connection on purpose, or if the lab does not speak its protocol. */
   readonly rules: readonly RouteHint[];
 }
 
@@ -122,6 +123,13 @@ export interface Route {
   readonly servers: readonly string[];
 }
 
+/** A request that was meant to follow a rule to a backend, and did not. */
+export interface MissedRule extends Pick<Route, 'vip' | 'request'> {
+  readonly backend: string;
+  /** 0 without a response. */
+  readonly status: number;
+}
+
 /** What the lab puts at a path at which a proxy has found nothing. `pem` has certificates, a key, a CRL and DH parameters. */
 export type MissingFileKind = 'folder' | 'empty' | 'pem' | 'pem-list' | 'module';
 
@@ -131,7 +139,7 @@ export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
   readonly files: Readonly<Record<string, MissingFileKind>>;
   /** The names that it looks up, other than those of the lab's nodes. */
   readonly names: readonly string[];
-  readonly listeners: readonly (Listener & { readonly routes: readonly Route[] })[];
+  readonly listeners: readonly ObservedListener[];
   readonly backends: readonly ObservedBackend[];
 }
 
@@ -140,6 +148,11 @@ export interface ProxyRejection {
   readonly kind: 'failed' | 'environment';
   readonly message: string;
   readonly hint: string;
+}
+
+export interface ObservedListener extends Listener {
+  readonly routes: readonly Route[];
+  readonly missedRules?: readonly MissedRule[];
 }
 
 export interface ObservedServer extends BackendServer {
@@ -180,6 +193,11 @@ export function findListenerHints(
     samePort.filter((hint) => listensOn(hint, address)),
   ];
   return lists.find((list) => list[0]) ?? samePort;
+}
+
+/** Returns whether a proxy has served a request, rather than failed or closed the connection. */
+export function isAnswered({ status }: Pick<MissedRule, 'status'>): boolean {
+  return status > 0 && status < 500;
 }
 
 export function isSocket({ host }: Pick<BackendServer, 'host'>): boolean {

@@ -27,6 +27,8 @@ export interface ProxyConfig extends ProxyHints {
   readonly nameServers: readonly Endpoint[];
   /** The instances of the proxy that share their state. `option` makes a process the one with that `host`. */
   readonly peers: readonly { readonly name: string; readonly host: string; readonly option: string }[];
+  /** The addresses and networks to which it restricts some requests. */
+  readonly allowedClients: readonly string[];
   readonly timers: ProxyTimers;
   /** Where the proxy reads its files otherwise than their author may expect. */
   readonly remarks: readonly { readonly location: ConfigLocation; readonly text: string }[];

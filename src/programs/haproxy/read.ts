@@ -7,7 +7,7 @@ import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
 import { type ProxyConfig, parseProxyDurationMs, splitEndpoint, TLS_PORTS } from '../common/proxy-config.ts';
 import { findStatements } from '../common/statements.ts';
 import { readHealthCheck } from './checks.ts';
-import { type ListReader, listMentionedRequests, readRules } from './routes.ts';
+import { type ListReader, listAllowedClients, listMentionedRequests, readRules } from './routes.ts';
 import { findLines, getValue, listServers, parseSections, type Section, tokenizeLine } from './sections.ts';
 
 const FOLDER = '/etc/haproxy';
@@ -199,6 +199,7 @@ export function readHaproxyConfig(
       .filter((s) => listServers(s)[0] ?? lacksServers(s))
       .map((s) => readBackend(s, listClientPorts(s.name))),
     requests: sections.flatMap((section) => listMentionedRequests(section, readList)),
+    allowedClients: sections.flatMap((section) => listAllowedClients(section, readList)),
     timers: readTimers(pools),
     remarks: pools.flatMap(({ own, inherited }) => readHealthCheck(own, inherited).remark ?? []),
   };

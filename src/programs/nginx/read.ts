@@ -185,6 +185,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
       .flatMap(({ tokens }) => tokens.slice(1).filter((word) => !word.includes('=')))
       .map(splitEndpoint),
     peers: [],
+    allowedClients: findStatements(all, 'allow').flatMap(({ tokens }) => tokens.slice(1)),
     internalPorts: [],
     listeners: listeners.map((listener) => ({
       ...listener,

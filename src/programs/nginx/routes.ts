@@ -3,7 +3,7 @@
 import type { Backend, BackendServer, RouteHint, RouteRequest } from '../../core/model/proxy.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { combineRequests, guessHostRequests, guessPathRequests, splitEndpoint } from '../common/proxy-config.ts';
-import { type Block, findStatements, flattenTree } from '../common/statements.ts';
+import { type Block, findStatements, flattenTree, isKeywordEnabled, readStringArg } from '../common/statements.ts';
 
 const PASS_DIRECTIVES = ['proxy_pass', 'fastcgi_pass', 'grpc_pass', 'uwsgi_pass', 'scgi_pass'];
 
@@ -112,12 +112,19 @@ function readBlockRules(
   return [...own, ...nested];
 }
 
-/** Reads the rules of a `server` block. Without any, it responds itself. */
+/** Returns whether a `server` block has the non-standard status 444 for every request, or refuses every TLS handshake. */
+function closesConnections(server: Block): boolean {
+  const [location, other] = findStatements(server, 'location');
+  const scopes = [server, ...(location && !other ? [location.block ?? []] : [])];
+  return isKeywordEnabled(server, 'ssl_reject_handshake') || scopes.some((s) => readStringArg(s, 'return') === '444');
+}
+
+/** Reads the rules of a `server` block. Without any, it responds itself, unless it closes its connections. */
 export function readRules(server: Block, context: Block, protocol: BackendServer['protocol']): readonly NginxRule[] {
   const names = findStatements(server, 'server_name').flatMap(({ tokens }) => tokens.slice(1));
   const hosts = combineRequests(names.flatMap((name) => guessHostRequests(findSample(name))).slice(0, 2));
   const rules = readBlockRules([server, context], hosts, protocol);
-  return rules[0] ? rules : [{ backend: undefined, requests: hosts }];
+  return rules[0] || closesConnections(server) ? rules : [{ backend: undefined, requests: hosts }];
 }
 
 /** Guesses a request for every `location` and `if`. One may be rewritten to another, or send a subrequest. */

@@ -26,7 +26,7 @@ import type {
   ServerState,
   UserProxy,
 } from '../../core/model/proxy.ts';
-import { findListenerHints, isSocket, listensOn, listUnreachedBackends } from '../../core/model/proxy.ts';
+import { findListenerHints, isAnswered, isSocket, listensOn, listUnreachedBackends } from '../../core/model/proxy.ts';
 import {
   findServerNode,
   formatServerEndpoint,
@@ -125,7 +125,9 @@ async function observeProxy(
   });
   if (!result.ok) return fail(await explainRejection(engine, lab, subject, options, result.error));
   // Any other result may be due to the machine.
-  if (!listUnreachedBackends(result.value)[0] && !result.value.backends.some(({ obstacle }) => obstacle))
+  const { listeners, backends } = result.value;
+  const hasFailedRequest = listeners.some(({ missedRules = [] }) => !missedRules.every(isAnswered));
+  if (!hasFailedRequest && !listUnreachedBackends(result.value)[0] && !backends.some(({ obstacle }) => obstacle))
     OBSERVATIONS.write(key, result.value);
   return result;
 }

@@ -6,13 +6,14 @@ import { requireDefined } from '../../core/model/lookup.ts';
 import type {
   Listener,
   ListenerHint,
+  MissedRule,
   ObservedBackend,
   ProxyObservation,
   Route,
   RouteHint,
   RouteRequest,
 } from '../../core/model/proxy.ts';
-import { findListenerHints, listensOn, MAX_REQUIRED_SERVERS } from '../../core/model/proxy.ts';
+import { findListenerHints, isAnswered, listensOn, MAX_REQUIRED_SERVERS } from '../../core/model/proxy.ts';
 import { formatServerEndpoint, guessRoutes } from '../../core/model/proxy-servers.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
@@ -28,6 +29,13 @@ interface Target {
   /** The addresses from which to send. */
   readonly sources: readonly string[];
   readonly routes: Route[];
+  readonly missedRules: MissedRule[];
+}
+
+interface Rule extends RouteHint {
+  readonly target: Target;
+  /** What its requests have got instead of the backend. A response that is no error takes precedence. */
+  miss?: Outcome;
 }
 
 interface Attempt extends Omit<Route, 'backends' | 'servers'> {
@@ -167,10 +175,6 @@ const MAX_GUESSES = 400;
 const GUESSES_PER_BATCH = 25;
 const CLIENTS_PER_SERVER = 8;
 
-function isAnswered({ status }: Outcome): boolean {
-  return status > 0 && status < 500;
-}
-
 class RouteSearch {
   readonly #rehearsal: Rehearsal;
   readonly #backends: readonly ObservedBackend[];
@@ -189,11 +193,16 @@ class RouteSearch {
       const own = target.hints[0]
         ? target.hints.flatMap((hint) => hint.rules)
         : [{ backend: undefined, requests: [{}] }];
-      return own.map((rule) => ({ target, ...rule }));
+      return own.map((rule): Rule => ({ target, ...rule }));
     });
-    const missed = await this.#followRules(rules);
-    if (await this.#supplyRequestedFiles(missed)) await this.#followRules(missed);
+    let missed = await this.#followRules(rules);
+    if (await this.#supplyRequestedFiles(missed)) missed = await this.#followRules(missed);
+    const unreached = this.#listUnreached();
     await this.#guess();
+    const guessed = unreached.filter((name) => !this.#listUnreached().includes(name));
+    for (const { target, backend = '', miss } of missed)
+      if (miss && this.#hasBackend(backend) && !guessed.includes(backend))
+        target.missedRules.push({ vip: miss.vip, request: miss.request, status: miss.status, backend });
     for (const [target, outcome] of this.#fallbacks)
       if (!target.routes[0] || isDeepStrictEqual(outcome.request, {})) this.#add(target, outcome);
     await this.#findAllServers();
@@ -203,14 +212,17 @@ class RouteSearch {
     if (!routes.some(({ request }) => isDeepStrictEqual(request, route.request))) routes.push(route);
   }
 
+  #hasBackend(name: string | undefined): boolean {
+    return this.#backends.some((backend) => backend.name === name);
+  }
+
   #listUnreached(): readonly string[] {
     const reached = this.#targets.flatMap(({ routes }) => routes.flatMap(({ backends }) => backends));
     return this.#backends.map(({ name }) => name).filter((name) => !reached.includes(name));
   }
 
   /** Tries the requests of each rule until one does what the rule says. Returns the rules that none did. */
-  async #followRules<R extends RouteHint & { readonly target: Target }>(rules: readonly R[]): Promise<readonly R[]> {
-    const isKnown = ({ backend }: R) => this.#backends.some(({ name }) => name === backend);
+  async #followRules(rules: readonly Rule[]): Promise<readonly Rule[]> {
     const open = new Map(
       rules.map((rule) => [rule, rule.requests.flatMap((request) => listAttempts(rule.target, request))]),
     );
@@ -226,10 +238,13 @@ class RouteSearch {
       );
       for (const [i, outcome] of outcomes.entries()) {
         const { rule } = requireDefined(tried[i], 'attempt');
-        if (isKnown(rule) ? outcome.backends.includes(rule.backend ?? '') : isAnswered(outcome)) {
+        if (this.#hasBackend(rule.backend) ? outcome.backends.includes(rule.backend ?? '') : isAnswered(outcome)) {
           this.#add(rule.target, outcome);
           open.delete(rule);
-        } else if (isAnswered(outcome) && !this.#fallbacks.has(rule.target)) this.#fallbacks.set(rule.target, outcome);
+          continue;
+        }
+        if (!rule.miss || (isAnswered(outcome) && !isAnswered(rule.miss))) rule.miss = outcome;
+        if (isAnswered(outcome) && !this.#fallbacks.has(rule.target)) this.#fallbacks.set(rule.target, outcome);
       }
     }
   }
@@ -313,15 +328,15 @@ export async function findRoutes(
           hints: findListenerHints(hints, { ...listener, address: vip }),
           sources: getSources(vip),
           routes: [],
+          missedRules: [],
         }),
       ),
   );
   await new RouteSearch(rehearsal, backends, targets).run();
-  return listeners.map((listener) => ({
-    ...listener,
-    routes:
-      listener.protocol === 'udp'
-        ? guessRoutes(lab, hints, listener)
-        : targets.flatMap((target) => (target.listener === listener ? target.routes : [])),
-  }));
+  return listeners.map((listener) => {
+    const own = targets.filter((target) => target.listener === listener);
+    return listener.protocol === 'udp'
+      ? { ...listener, routes: guessRoutes(lab, hints, listener) }
+      : { ...listener, routes: own.flatMap((t) => t.routes), missedRules: own.flatMap((t) => t.missedRules) };
+  });
 }

@@ -131,7 +131,7 @@ export function skipsAbsentDrivers({ all, bundled, strict, matrix, driver }: Tes
 export async function resolveLabToTest(session: CommandSession, target: TestTarget, reportedName?: string) {
   const { grep } = target;
   const found = await findLab(session, target.argument, { ...target, printWarnings: true });
-  const lab = grep ? grepLab(found.lab, grep, reportedName) : found.lab;
+  const lab = grep && !found.lab.proxyRejection ? grepLab(found.lab, grep, reportedName) : found.lab;
   if (!lab) throw createNoMatchFailure(grep?.source ?? '', 1);
   return { ...found, lab };
 }
