@@ -100,6 +100,12 @@ const CASES: readonly Case[] = [
     output: /backend app.*GET b\.test:80\/ gets status 500/s,
   },
   {
+    title: 'a rule fails if it reads the request in TCP mode without waiting for it',
+    files: haproxy(`${listen('use_backend api if { path_beg /api }')}backend api\n  server a 10.40.0.31:80`, 'tcp'),
+    code: 1,
+    output: /FAIL (proxy\.rule backend api.*inspect-delay|service\.responds port80)/s,
+  },
+  {
     title: 'a port may close every connection, and the client is on the allow list',
     files: {
       'site.conf':

@@ -186,7 +186,13 @@ export function findUnreachedBackends(
     return proxy.backends.flatMap(({ name, obstacle, servers }): FileFinding | [] => {
       const subject = `backend ${name}`;
       const miss = misses.find((one) => one.backend === name && !(reached.includes(name) && isAnswered(one)));
-      if (context.accepted.includes(subject) || (reached.includes(name) && !miss)) return [];
+      const flawed = misses.find((one) => one.backend === name && one.flaw);
+      if (context.accepted.includes(subject)) return [];
+      if (flawed && !obstacle) {
+        const actual = `on ${proxy.node}, ${flawed.text} without passing through it: ${flawed.flaw}`;
+        return { id: 'proxy.rule', subject, verdict: 'failed', actual };
+      }
+      if (reached.includes(name) && !miss) return [];
       const reason = [
         obstacle,
         !servers[0] && 'it has no server with a fixed address',

@@ -22,6 +22,8 @@ export interface RouteHint {
   readonly backend: string | undefined;
   /** Requests that may match the rule, the likeliest first. */
   readonly requests: readonly RouteRequest[];
+  /** A mistake in the files that explains it if none of them does, with its fix. */
+  readonly flaw?: string | undefined;
 }
 
 export interface ListenerHint extends Listener {
@@ -124,7 +126,7 @@ export interface Route {
 }
 
 /** A request that was meant to follow a rule to a backend, and did not. */
-export interface MissedRule extends Pick<Route, 'vip' | 'request'> {
+export interface MissedRule extends Pick<Route, 'vip' | 'request'>, Pick<RouteHint, 'flaw'> {
   readonly backend: string;
   /** 0 without a response. */
   readonly status: number;

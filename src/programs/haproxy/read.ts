@@ -8,7 +8,7 @@ import { type ProxyConfig, parseProxyDurationMs, splitEndpoint, TLS_PORTS } from
 import { findStatements } from '../common/statements.ts';
 import { readHealthCheck } from './checks.ts';
 import { type ListReader, listAllowedClients, listMentionedRequests, readRules } from './routes.ts';
-import { findLines, getValue, listServers, parseSections, type Section, tokenizeLine } from './sections.ts';
+import { findLines, getValue, isHttpMode, listServers, parseSections, type Section, tokenizeLine } from './sections.ts';
 
 const FOLDER = '/etc/haproxy';
 
@@ -50,7 +50,7 @@ function readBackend(section: Section, clientPorts: readonly number[]): Backend 
 
 function readListeners(section: Section, backends: readonly string[], readList: ListReader): readonly ListenerHint[] {
   const has = (pattern: RegExp) => findLines(section, pattern).length > 0;
-  const isTransparent = findLines(section, /^mode /).at(-1)?.[1] !== 'http';
+  const isTransparent = !isHttpMode(section);
   const rules = readRules(section, backends, readList);
   // A statistics page in `defaults` is on every port, also on one whose backend is missing.
   const lines = /stat|monitor|health|admin/i.test(section.name) ? section : { ...section, inherited: [] };

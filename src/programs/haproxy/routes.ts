@@ -3,7 +3,7 @@
 import type { RouteHint, RouteRequest } from '../../core/model/proxy.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { combineRequests, guessHostRequests, guessPathRequests } from '../common/proxy-config.ts';
-import { findLines, getValue, type Section, tokenizeLine } from './sections.ts';
+import { findLines, getValue, isHttpMode, type Section, tokenizeLine } from './sections.ts';
 
 /** Returns the words of each line of a map or a list of patterns. */
 export type ListReader = (path: string) => readonly (readonly string[])[];
@@ -65,11 +65,26 @@ function readDynamicRules(expression: string, backends: readonly string[], readL
   }));
 }
 
+/** Matches the criteria that read what a client has sent (§7.3.5, §7.3.6). */
+const CONTENT_CRITERION = /^(req[._]|hdr|path|url|base|method|payload)/;
+
+/** Without a delay, a TCP frontend chooses the backend when it accepts the connection (§4.2, tcp-request inspect-delay). */
+function findFlaw(section: Section, condition: readonly string[]): string | undefined {
+  const criteria = findLines(section, /^acl /).flatMap(([, name = '', criterion = '']) =>
+    condition.includes(name) ? criterion : [],
+  );
+  const inline = condition.filter((_, i) => condition[i - 1] === '{');
+  const waits = isHttpMode(section) || findLines(section, /^tcp-request inspect-delay /)[0];
+  return waits || ![...criteria, ...inline].some((criterion) => CONTENT_CRITERION.test(criterion))
+    ? undefined
+    : `${section.kind} ${section.name} is in TCP mode and does not wait for the data that the rule reads; add \`mode http\`, or \`tcp-request inspect-delay\` and a \`tcp-request content accept\` rule`;
+}
+
 /** Reads the rules of a frontend. The last is for a request that meets no condition. */
 export function readRules(section: Section, backends: readonly string[], readList: ListReader): readonly RouteHint[] {
   const rules = findLines(section, /^use_backend /).flatMap(([, backend = '', keyword, ...condition]) => {
     const requests = keyword === 'if' ? guessConditionRequests(section, condition, readList) : [{}];
-    if (!backend.includes('%[')) return { backend, requests };
+    if (!backend.includes('%[')) return { backend, requests, flaw: findFlaw(section, condition) };
     return readDynamicRules(backend, backends, readList).map((rule) => ({
       ...rule,
       requests: combineRequests(requests, rule.requests),

@@ -71,6 +71,10 @@ export function findLines(sections: Section | readonly Section[], pattern: RegEx
   return statements.map(({ tokens }) => tokens).filter((words) => pattern.test(words.join(' ')));
 }
 
+export function isHttpMode(section: Section): boolean {
+  return findLines(section, /^mode /).at(-1)?.[1] === 'http';
+}
+
 /** Lists the servers of a section. Their options follow those of the `default-server` lines above them, unless `no-` cancels one. */
 export function listServers(section: Section) {
   const defaults: string[] = [];

@@ -200,9 +200,9 @@ class RouteSearch {
     const unreached = this.#listUnreached();
     await this.#guess();
     const guessed = unreached.filter((name) => !this.#listUnreached().includes(name));
-    for (const { target, backend = '', miss } of missed)
-      if (miss && this.#hasBackend(backend) && !guessed.includes(backend))
-        target.missedRules.push({ vip: miss.vip, request: miss.request, status: miss.status, backend });
+    for (const { target, backend = '', flaw, miss } of missed)
+      if (miss && this.#hasBackend(backend) && (flaw ?? !guessed.includes(backend)))
+        target.missedRules.push({ vip: miss.vip, request: miss.request, status: miss.status, backend, flaw });
     for (const [target, outcome] of this.#fallbacks)
       if (!target.routes[0] || isDeepStrictEqual(outcome.request, {})) this.#add(target, outcome);
     await this.#findAllServers();
