@@ -168,6 +168,12 @@ function describeMissedRule({ vip, request, status }: MissedRule, port: number):
   return `${method} ${formatEndpoint(host, port)}${path} gets ${status > 0 ? `status ${status}` : 'no response'}`;
 }
 
+function isBehindLoopback(backend: string, { hints }: DerivedProxy): boolean {
+  const listeners = hints.listeners.filter(({ rules }) => rules.some((rule) => rule.backend === backend));
+  const addresses = listeners.map(({ address }) => parseAddress(address));
+  return addresses.length > 0 && addresses.every((address) => address && isLoopback(address));
+}
+
 /**
  * Finds the backends to which no service of the lab leads, and those to which one of the rules leads only in an error.
  * A rule whose request gets another response, such as a redirect, is only noted.
@@ -196,6 +202,7 @@ export function findUnreachedBackends(
       const reason = [
         obstacle,
         !servers[0] && 'it has no server with a fixed address',
+        isBehindLoopback(name, proxy) && 'only a listener on a loopback address leads to it, which no client can reach',
         reached.includes(name) && `one of its rules does not work: ${miss?.text} on ${proxy.node}`,
         `the lab found no request to a VIP that gets a response from it${miss ? ` (${miss.text})` : ''}`,
       ].find(Boolean);

@@ -1,8 +1,9 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode } from '../../core/model/lookup.ts';
+import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { isInNetwork } from '../../core/net/cidr.ts';
+import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
 import type { TrackedItemConfig } from '../../programs/keepalived/config-model.ts';
@@ -20,7 +21,7 @@ export function deriveInstances(context: DeriveContext): readonly DerivedEntry<'
   return context.cluster.sharedInstances.map((shared) => {
     const { name, instance } = shared;
     for (const text of describeDerivedBackup(shared, context)) context.notes.assume(instance.location, text);
-    const obstacle = findInstanceObstacle(shared);
+    const obstacle = findInstanceObstacle(shared) ?? describeAbsentPeers(shared, context);
     return {
       section: 'vrrp',
       name,
@@ -32,12 +33,24 @@ export function deriveInstances(context: DeriveContext): readonly DerivedEntry<'
   });
 }
 
+/** An instance whose unicast peers are all missing sends no adverts, because nothing replies to its ARP requests. */
+function describeAbsentPeers({ instance, members }: SharedVrrpInstance, context: DeriveContext): string | undefined {
+  const peers = instance.peers.map(({ address }) => address.text);
+  if (members[1] || !peers[0] || peers.some((peer) => findNodeByAddress(context, peer))) return undefined;
+  return `no director has the address of its peer ${formatList(peers)}; give that machine's files too`;
+}
+
 /** Finds the instances that one director of a cluster has alone. No fault is needed to show that they cannot fail over. */
-export function findLoneInstances({ cluster: { sharedInstances }, accepted }: DeriveContext): readonly FileFinding[] {
+export function findLoneInstances(context: DeriveContext): readonly FileFinding[] {
+  const { cluster, accepted } = context;
+  const { sharedInstances } = cluster;
   const hasPeers = (director: string | undefined) =>
     sharedInstances.some(({ members }) => members[1] && members.some((m) => m.director === director));
-  return sharedInstances.flatMap(({ name, instance, members: [member, other] }): FileFinding | [] => {
+  return sharedInstances.flatMap((shared): FileFinding | [] => {
+    const { name, instance, members } = shared;
+    const [member, other] = members;
     const subject = `instance ${name}`;
+    if (describeAbsentPeers(shared, context)) return [];
     if (other || !instance.vips[0] || !hasPeers(member?.director) || accepted.includes(subject)) return [];
     const actual = `only ${member?.director} has it, so ${instance.vips[0].address.text} cannot fail over; if that is intended, add \`untested: ["${subject}"]\` to the lab file`;
     return { id: 'files.match', subject, verdict: 'failed', actual };

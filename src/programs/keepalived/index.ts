@@ -2,15 +2,19 @@ import type { DirectorProgram } from '../program.ts';
 import { KEEPALIVED_BUILDS } from './builds.ts';
 
 /** The other programs end an `include` with a semicolon. */
-function hasOnlyIncludes(text: string): boolean {
+const INCLUDE = /^\s*(@\S+\s+)?include[rmwba]?\s+[^;]+$/;
+
+/** Returns whether a file leaves its instances and services to those that it includes. */
+function includesOthers(text: string): boolean {
   const lines = text.split('\n').filter((line) => !/^\s*([#!$]|$)/.test(line));
-  return lines.length > 0 && lines.every((line) => /^\s*(@\S+\s+)?include[rmwba]?\s+[^;]+$/.test(line));
+  const others = lines.filter((line) => !INCLUDE.test(line));
+  return others.length < lines.length && (!others[0] || /^\s*(vrrp|static|virtual|bfd|track)_\w+\b/.test(others[0]));
 }
 
 export const keepalived: DirectorProgram = {
   name: 'keepalived',
   role: 'director',
   fileName: 'keepalived.conf',
-  recognizes: (text) => /^[^#!\n]*\b(vrrp_instance|virtual_server|global_defs)\b/m.test(text) || hasOnlyIncludes(text),
+  recognizes: (text) => /^[^#!\n]*\b(vrrp_instance|virtual_server|global_defs)\b/m.test(text) || includesOthers(text),
   builds: KEEPALIVED_BUILDS,
 };

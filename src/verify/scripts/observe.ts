@@ -2,6 +2,7 @@
 // runs them again, and then takes each dependency away on its own.
 
 import { readFileSync } from 'node:fs';
+import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { listNodePrograms, parseFaultOrThrow } from '../../cluster/faults/enumerate.ts';
@@ -299,7 +300,9 @@ function compareRuns(before: ScriptRun, after: ScriptRun, { port }: Pick<Effect,
     return 'none';
   const wasSuccessful = (argv: readonly string[]) =>
     before.commands.some((c) => c.exitCode === 0 && isDeepStrictEqual(c.argv, argv));
-  const hasNoticed = port || after.commands.some(({ argv, exitCode }) => exitCode && wasSuccessful(argv));
+  // cat(1) tests nothing. A script reads its state with it, and may have none yet.
+  const tests = after.commands.filter(({ argv: [program = ''] }) => basename(program) !== 'cat');
+  const hasNoticed = port || tests.some(({ argv, exitCode }) => exitCode && wasSuccessful(argv));
   return hasNoticed ? 'ignored' : 'none';
 }
 
