@@ -106,6 +106,48 @@ const CASES: readonly Case[] = [
     output: /FAIL (proxy\.rule backend api.*inspect-delay|service\.responds port80)/s,
   },
   {
+    title: 'a map fails if it names no backend',
+    files: {
+      ...haproxy(`${listen('use_backend %[req.hdr(host),host_only,map(/etc/haproxy/hosts.map)]')}`),
+      'hosts.map': 'a.test web\nb.test webb\n',
+    },
+    code: 1,
+    output: /FAIL proxy\.rule backend webb.*did you mean "web"/s,
+  },
+  {
+    title: 'a redirect to the same URL is inconclusive',
+    files: haproxy(listen('bind :443 ssl crt /etc/site.pem\n  redirect scheme https if { ssl_fc }')),
+    code: 3,
+    output: /:443\/ gets a redirect to itself/,
+  },
+  {
+    title: 'nginx takes several files, and passes requests to its own socket',
+    files: {
+      'nginx.conf':
+        'events {}\nhttp { include conf.d/*.conf; }\nstream { upstream inner { server unix:/run/inner.sock; } server { listen 80; proxy_pass inner; } }\n',
+      'site.conf': 'server { listen unix:/run/inner.sock; location / { proxy_pass http://10.40.0.21; } }\n',
+    },
+    code: 0,
+    output: /site\.conf: nginx on lb1/,
+  },
+  {
+    title: 'a name that resembles an upstream is inconclusive',
+    files: {
+      'site.conf':
+        'upstream orders { server 10.40.0.21; }\nserver { location / { proxy_pass http://orders; } location /v2 { proxy_pass http://ordres; } }\n',
+    },
+    code: 3,
+    output: /backend ordres.*typo for "orders"/s,
+  },
+  {
+    title: 'the servers of a template come from an SRV record',
+    files: haproxy(
+      'resolvers dns\n  nameserver a 127.0.0.1:8600\nDEFAULTS\nlisten web\n  bind :80\n  server-template web 2 _web._tcp.service.test resolvers dns init-addr none check',
+    ),
+    code: 0,
+    output: /PASSED/,
+  },
+  {
     title: 'a port may close every connection, and the client is on the allow list',
     files: {
       'site.conf':

@@ -11,10 +11,7 @@ import { toDisplayPath } from '../../programs/common/notes.ts';
 import { changesTraffic, IPSET_COMMAND, listRuleHints, type RuleHint } from '../../programs/netfilter/read.ts';
 import { type DeriveContext, type Firewall, isGuessedLink } from './context.ts';
 
-/**
- * Lists the rulesets that a node loads. Those that only mark packets are left to the lab's own marking, which works in
- * virtual time too.
- */
+/** Lists the rulesets that a node loads. Those that only accept packets would needlessly rule out virtual time. */
 function listLoadedRules(node: string, { firewalls, accepted }: DeriveContext): readonly Firewall[] {
   const own = (firewalls.get(node) ?? []).filter(({ command }) => command && !accepted.includes('firewall'));
   return own.some(changesTraffic) ? own : [];

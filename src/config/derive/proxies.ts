@@ -163,9 +163,10 @@ export function toUserProxy(proxy: DerivedProxy, context: DeriveContext, isObser
 }
 
 /** Describes what a request got instead of its backend, such as `GET shop.example.org:80/api gets status 502`. */
-function describeMissedRule({ vip, request, status }: MissedRule, port: number): string {
+function describeMissedRule({ vip, request, status, isLoop }: MissedRule, port: number): string {
   const { method = 'GET', host = vip, path = '/' } = request;
-  return `${method} ${formatEndpoint(host, port)}${path} gets ${status > 0 ? `status ${status}` : 'no response'}`;
+  const response = status > 0 ? `status ${status}` : 'no response';
+  return `${method} ${formatEndpoint(host, port)}${path} gets ${isLoop ? 'a redirect to itself' : response}`;
 }
 
 function isBehindLoopback(backend: string, { hints }: DerivedProxy): boolean {
@@ -189,7 +190,10 @@ export function findUnreachedBackends(
     );
     for (const { backend, text } of misses.filter((miss) => isAnswered(miss) && reached.includes(miss.backend)))
       context.notes.warn(undefined, `a rule for backend ${backend}: ${text} without passing through it`);
-    return proxy.backends.flatMap(({ name, obstacle, servers }): FileFinding | [] => {
+    const absent = misses.flatMap(({ backend: name }) =>
+      proxy.backends.some((backend) => backend.name === name) ? [] : { name, obstacle: undefined, servers: [] },
+    );
+    return [...proxy.backends, ...absent].flatMap(({ name, obstacle, servers }): FileFinding | [] => {
       const subject = `backend ${name}`;
       const miss = misses.find((one) => one.backend === name && !(reached.includes(name) && isAnswered(one)));
       const flawed = misses.find((one) => one.backend === name && one.flaw);

@@ -256,7 +256,11 @@ export const nodeSchema = mappingSchema('a node: { kind: ..., SEGMENT: ADDRESS }
     'a path',
     "Your haproxy.cfg, and any further files for `-f`. Debian's HAProxy runs them unchanged",
   ).optional(),
-  nginx: pathSchema("Your nginx.conf, or a file of its conf.d. Debian's nginx runs it unchanged").optional(),
+  nginx: oneOrMore(
+    pathSchema('A file'),
+    'a path',
+    "Your nginx.conf, files of its conf.d, or both. Debian's nginx runs them unchanged",
+  ).optional(),
   backup_of: nodeNameSchema(
     "The director whose files this one uses. Its keepalived.conf gets this node's addresses and a lower priority",
   ).optional(),

@@ -70,6 +70,8 @@ export interface Backend {
   readonly responses?: CheckResponses;
   /** Set if clients stay with the server that took over, after their own is back. */
   readonly isSticky?: boolean;
+  /** Why the lab's stand-ins cannot serve it. */
+  readonly obstacle?: string | undefined;
 }
 
 export interface ProxyHints {
@@ -130,6 +132,8 @@ export interface MissedRule extends Pick<Route, 'vip' | 'request'>, Pick<RouteHi
   readonly backend: string;
   /** 0 without a response. */
   readonly status: number;
+  /** Set if it was redirected to its own URL. */
+  readonly isLoop?: boolean;
 }
 
 /** What the lab puts at a path at which a proxy has found nothing. `pem` has certificates, a key, a CRL and DH parameters. */
@@ -166,8 +170,6 @@ export interface ObservedServer extends BackendServer {
 
 export interface ObservedBackend extends Omit<Backend, 'servers'> {
   readonly servers: readonly ObservedServer[];
-  /** Why the lab's stand-ins cannot serve it. */
-  readonly obstacle?: string | undefined;
 }
 
 /** More servers than this are not all required to respond: 32 clients may miss one. */
@@ -197,9 +199,9 @@ export function findListenerHints(
   return lists.find((list) => list[0]) ?? samePort;
 }
 
-/** Returns whether a proxy has served a request, rather than failed or closed the connection. */
-export function isAnswered({ status }: Pick<MissedRule, 'status'>): boolean {
-  return status > 0 && status < 500;
+/** Returns whether a proxy has served a request, rather than failed, looped or closed the connection. */
+export function isAnswered({ status, isLoop }: Pick<MissedRule, 'status' | 'isLoop'>): boolean {
+  return status > 0 && status < 500 && !isLoop;
 }
 
 export function isSocket({ host }: Pick<BackendServer, 'host'>): boolean {

@@ -2,6 +2,7 @@
 
 import type { RouteHint, RouteRequest } from '../../core/model/proxy.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
+import { didYouMean } from '../../core/text/suggest.ts';
 import { combineRequests, guessHostRequests, guessPathRequests } from '../common/proxy-config.ts';
 import { findLines, getValue, isHttpMode, type Section, tokenizeLine } from './sections.ts';
 
@@ -59,10 +60,17 @@ function readDynamicRules(expression: string, backends: readonly string[], readL
     .filter((name) => name.startsWith(prefix) && name.endsWith(suffix))
     .map((name) => name.slice(prefix.length, name.length - suffix.length))
     .map((value) => [value, value]);
-  return (map === undefined ? spelled : readList(map)).map(([pattern = '', value = '']) => ({
-    backend: prefix + value + suffix,
-    requests: guessRequests(sample, method, pattern),
-  }));
+  // Further converters may turn a value into another name.
+  const isFinal = /,map\w*\([^)]*\)$/.test(sample) && !/%\[/.test(prefix + suffix);
+  return (map === undefined ? spelled : readList(map)).map(([pattern = '', value = '']) => {
+    const backend = prefix + value + suffix;
+    const flaw = `${map} names it, but there is no such backend${didYouMean(backend, backends)}`;
+    return {
+      backend,
+      requests: guessRequests(sample, method, pattern),
+      flaw: isFinal && !backends.includes(backend) ? flaw : undefined,
+    };
+  });
 }
 
 /** Matches the criteria that read what a client has sent (§7.3.5, §7.3.6). */

@@ -103,9 +103,9 @@ export function listRuleHints({ text }: Ruleset): readonly RuleHint[] {
   });
 }
 
-/** Returns whether a ruleset does more than accept packets and mark them. */
+/** Returns whether a ruleset does more than accept packets. */
 export function changesTraffic({ text }: Ruleset): boolean {
   const actions =
-    /\b(?:DROP|REJECT|[SD]NAT|MASQUERADE|REDIRECT|NETMAP|TPROXY|NOTRACK|CT|TCPMSS|SYNPROXY|NFQUEUE|CONNMARK|drop|reject|[sd]nat|masquerade|redirect|tproxy|notrack|synproxy|queue|flow|maxseg)\b/;
+    /\b(?:DROP|REJECT|[SD]NAT|MASQUERADE|REDIRECT|NETMAP|TPROXY|NOTRACK|CT|TCPMSS|SYNPROXY|NFQUEUE|CONNMARK|MARK|mark|drop|reject|[sd]nat|masquerade|redirect|tproxy|notrack|synproxy|queue|flow|maxseg)\b/;
   return actions.test(text.replaceAll(/#.*/g, ''));
 }

@@ -197,8 +197,8 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
         [...named, ...upstreams.filter((u) => !named.some(({ name }) => name === u.name))],
         ({ name }) => name,
       ),
-    ].map(([name, uses]) => ({
-      name,
+    ].map(([, uses]) => ({
+      ...uses[0],
       servers: uniqueBy(
         uses.flatMap(({ servers }) => servers),
         (server) => JSON.stringify(server),

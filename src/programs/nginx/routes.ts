@@ -2,6 +2,7 @@
 
 import type { Backend, BackendServer, RouteHint, RouteRequest } from '../../core/model/proxy.ts';
 import { findMatchingText } from '../../core/text/patterns.ts';
+import { findClosestMatch } from '../../core/text/suggest.ts';
 import { combineRequests, guessHostRequests, guessPathRequests, splitEndpoint } from '../common/proxy-config.ts';
 import { type Block, findStatements, flattenTree, isKeywordEnabled, readStringArg } from '../common/statements.ts';
 
@@ -23,7 +24,11 @@ function readServer(endpoint: string, defaultPort: number, protocol: BackendServ
 export function readBackend(target: string, context: Block, protocol: BackendServer['protocol']): Backend {
   const [, scheme = '', name = ''] =
     /^(?:(\w+):\/\/)?(unix:[^:]*|[^/$]*(?:\$(?!(?:request_)?uri|is_args|\d)[^/]*)?)/.exec(target) ?? [];
-  const { block: upstream } = findStatements(context, 'upstream').find(({ tokens }) => tokens[1] === name) ?? {};
+  const upstreams = findStatements(context, 'upstream');
+  const { block: upstream } = upstreams.find(({ tokens }) => tokens[1] === name) ?? {};
+  const names = upstream || !/^[\w-]+$/.test(name) ? [] : upstreams.map(({ tokens }) => tokens[1] ?? '');
+  const similar = findClosestMatch(name, names);
+  if (similar) return { name, servers: [], obstacle: `it is no upstream, and may be a typo for "${similar}"` };
   const endpoints = upstream ? findStatements(upstream, 'server').map(({ tokens }) => tokens[1] ?? '') : [name];
   const defaultPort = scheme.endsWith('s') && !upstream ? 443 : 80;
   return { name, servers: endpoints.flatMap((endpoint) => readServer(endpoint, defaultPort, protocol)) };

@@ -44,12 +44,17 @@ interface Attempt extends Omit<Route, 'backends' | 'servers'> {
   readonly count: number;
 }
 
-interface Outcome extends Route {
-  /** 0 without a response. */
-  readonly status: number;
-}
+type Outcome = Route & Pick<MissedRule, 'status' | 'isLoop'>;
 
 const TIMEOUT_SECONDS = 3;
+
+const RESPONSE_FORMAT = '> %{http_code} %header{x-server-address}\\n< %{url} %{redirect_url} %header{set-cookie}\\n';
+
+/** @param redirect The URL of a request, the location in its response, and the cookie that may end a loop. */
+function isRedirectLoop(redirect: string): boolean {
+  const [url = '', location = '', cookie] = redirect.split(' ');
+  return !cookie && URL.canParse(url) && URL.canParse(location) && new URL(url).href === new URL(location).href;
+}
 
 /** The first client is the lab's own. The others keep a burst of guesses below any rate limit. */
 function listCurlArguments({ target, vip, request, usesTls, sendsProxyHeader, count }: Attempt, firstClient: number) {
@@ -58,7 +63,7 @@ function listCurlArguments({ target, vip, request, usesTls, sendsProxyHeader, co
   const { host, path = '/', method, headers = {} } = request;
   const transfer = [
     ...['-sgk', '--path-as-is', '--http1.1', '-A', 'lvslab', '-m', String(TIMEOUT_SECONDS), '-o', '/dev/null'],
-    ...['-H', 'Connection: close', '-w', '> %{http_code} %header{x-server-address}\\n'],
+    ...['-H', 'Connection: close', '-w', RESPONSE_FORMAT],
     ...(usesTls ? ['--cert', AUTHORITY.certificate, '--key', AUTHORITY.key] : []),
     ...(sendsProxyHeader ? ['--haproxy-protocol'] : []),
     ...(method ? ['-X', method] : []),
@@ -134,7 +139,7 @@ while read -r arguments; do echo =; curl $arguments < /dev/null; eval "$1"; done
   const parts = (await executor.run(node, command, Buffer.from(renderLines(lines)))).split(/^=$/m);
   return groups.flatMap((group, i) => {
     const [before = '', output = ''] = parts.slice(i);
-    const unread = [...output.matchAll(/^> (\d+) (.*)$/gm)];
+    const unread = [...output.matchAll(/^> (\d+) (.*)\n< (.*)$/gm)];
     const [earlier, later] = [parseCounts(before), parseCounts(output)];
     return group.map(({ target: _, count, ...route }) => {
       const responses = unread.splice(0, count);
@@ -145,7 +150,9 @@ while read -r arguments; do echo =; curl $arguments < /dev/null; eval "$1"; done
           : own.some((server) => servers.includes(formatServerEndpoint(lab, server)));
       // The user may have servers for a backend that no stand-in can serve.
       const reached = backends.filter((backend) => isReached(backend) && (servers[0] ?? backend.obstacle));
-      return { ...route, status: Number(responses[0]?.[1] ?? 0), servers, backends: reached.map(({ name }) => name) };
+      const [, status = 0, , redirect = ''] = responses[0] ?? [];
+      const isLoop = isRedirectLoop(redirect);
+      return { ...route, status: Number(status), isLoop, servers, backends: reached.map(({ name }) => name) };
     });
   });
 }
@@ -201,19 +208,25 @@ class RouteSearch {
     await this.#guess();
     const guessed = unreached.filter((name) => !this.#listUnreached().includes(name));
     for (const { target, backend = '', flaw, miss } of missed)
-      if (miss && this.#hasBackend(backend) && (flaw ?? !guessed.includes(backend)))
-        target.missedRules.push({ vip: miss.vip, request: miss.request, status: miss.status, backend, flaw });
+      if (miss && (flaw ?? (this.#hasBackend(backend) && !guessed.includes(backend))))
+        target.missedRules.push({ ...miss, backend, flaw });
     for (const [target, outcome] of this.#fallbacks)
       if (!target.routes[0] || isDeepStrictEqual(outcome.request, {})) this.#add(target, outcome);
     await this.#findAllServers();
   }
 
-  #add({ routes }: Target, { status: _, ...route }: Outcome): void {
+  #add({ routes }: Target, { status: _, isLoop: __, ...route }: Outcome): void {
     if (!routes.some(({ request }) => isDeepStrictEqual(request, route.request))) routes.push(route);
   }
 
   #hasBackend(name: string | undefined): boolean {
     return this.#backends.some((backend) => backend.name === name);
+  }
+
+  /** Without counters, only a response shows that a request has passed through the proxy's own listeners. */
+  #isInvisible(name: string): boolean {
+    const { servers = [] } = this.#backends.find((backend) => backend.name === name) ?? {};
+    return !this.#rehearsal.program.state && servers.length > 0 && servers.every(({ isInner }) => isInner);
   }
 
   #listUnreached(): readonly string[] {
@@ -236,9 +249,12 @@ class RouteSearch {
         this.#backends,
         tried.map(({ attempt }) => attempt),
       );
-      for (const [i, outcome] of outcomes.entries()) {
+      for (const [i, seen] of outcomes.entries()) {
         const { rule } = requireDefined(tried[i], 'attempt');
-        if (this.#hasBackend(rule.backend) ? outcome.backends.includes(rule.backend ?? '') : isAnswered(outcome)) {
+        const { backend = '', flaw } = rule;
+        const isImplied = isAnswered(seen) && this.#isInvisible(backend);
+        const outcome = isImplied ? { ...seen, backends: [backend, ...seen.backends] } : seen;
+        if (this.#hasBackend(backend) || flaw ? outcome.backends.includes(backend) : isAnswered(outcome)) {
           this.#add(rule.target, outcome);
           open.delete(rule);
           continue;
