@@ -425,6 +425,9 @@ function listHostCommands(proxy: DerivedProxy, context: DeriveContext): readonly
   );
 }
 
+/** With dnsmasq's default of 0, HAProxy sends no requests (findings/haproxy-srv-weights-are-scaled-down.sh). */
+const SRV_WEIGHT = 256;
+
 /** Returns name servers that know the lab's host names, at the addresses that a proxy asks. It runs on the proxy's node. */
 function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContext): NodeExtension['programs'] {
   const endpoints = config.nameServers.flatMap(({ host, port = 53 }) => {
@@ -451,7 +454,7 @@ function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContex
         `--port=${port}`,
       ],
       ...addresses.map((address) => `--listen-address=${address}`),
-      ...uniqueBy(services, ({ host }) => host).map(({ host, port: target }) => `--srv-host=${host},${host},${target}`),
+      ...uniqueBy(services, ({ host }) => host).map(({ host, port: target }) => `--srv-host=${host},${host},${target},0,${SRV_WEIGHT}`),
     ];
     const assignments = addresses.map((address) => `ip address replace ${address} dev lo scope host\n`);
     return {

@@ -149,11 +149,18 @@ function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: 
   const { sessions = [] } = domain;
   const generated = getSessions(lab, node, domain)
     .filter(({ peer }) => !sessions.some(({ director }) => director === peer.name))
-    .map(({ neighbour, peer }) => ({ domain, neighbour, as: getLocalAs(peer, domain), options: [] }));
+    .map(({ neighbour, peer }) => ({
+      domain,
+      neighbour,
+      as: getLocalAs(peer, domain),
+      options: [],
+      isExternal: false,
+    }));
   const matched = sessions
     .filter(({ router }) => router === node.name)
     .map(({ directorAddress, routerAddress, directorAs, routerAs, via, isMultihop, password, ttlSecurityHops }) => {
-      const needsHops = (via ?? isMultihop) && !ttlSecurityHops && directorAs !== routerAs;
+      const isExternal = directorAs !== routerAs;
+      const needsHops = (via ?? isMultihop) && !ttlSecurityHops && isExternal;
       const options = [
         `update-source ${routerAddress}`,
         ...(routerAs === localAs ? [] : [`local-as ${routerAs} no-prepend replace-as`]),
@@ -162,7 +169,7 @@ function listBgpNeighbours(lab: Lab, node: LabNode, domain: BgpDomain, localAs: 
         ...(ttlSecurityHops && via ? ['disable-connected-check'] : []),
         ...(password ? [`password ${password}`] : []),
       ];
-      return { domain, neighbour: directorAddress, as: directorAs, options };
+      return { domain, neighbour: directorAddress, as: directorAs, options, isExternal };
     });
   return uniqueBy([...generated, ...matched], ({ neighbour }) => neighbour);
 }
@@ -217,6 +224,8 @@ export function renderBgpConf(lab: Lab, node: LabNode, announcements: readonly V
         ` ${block}`,
         ...statements.map((a) => `  ${a.line}`),
         ...own.map((s) => `  neighbor ${s.neighbour} activate`),
+        // A router that stands for another AS too must accept its own in the path.
+        ...own.flatMap((s) => (s.isExternal && s.as === localAs ? `  neighbor ${s.neighbour} allowas-in` : [])),
         ...mapped.map((s) => `  neighbor ${s.neighbour} route-map ${s.domain.name} out`),
         `  maximum-paths ${MAX_ECMP_PATHS}`,
         `  maximum-paths ibgp ${MAX_ECMP_PATHS}`,
