@@ -74,7 +74,11 @@ export function readDirectors(
       .flatMap((key) => PROXY_PROGRAMS.filter((program) => program.name === key))
       .flatMap((program) => {
         const options = { allowOutside, inputs: selectInputs(inputs, program.name), environment };
-        return readProxy(program, locateKey(name, program.name), options, notes) ?? [];
+        const paths = locateKey(name, program.name);
+        const proxy = readProxy(program, paths, options, notes);
+        for (const path of paths.filter((one) => proxy && !proxy.sources.includes(one)))
+          notes.addFileError(path, `${program.name} on ${name} does not load this file; include it, or leave it out`);
+        return proxy ?? [];
       });
   const proxies = new Map(nodes.map((node) => [node.name, readProxies(node)]));
   const stages = nodes.flatMap(({ name, kind }) =>

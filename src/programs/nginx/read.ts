@@ -54,10 +54,9 @@ function readListeners({ tokens: [kind], block: outer = [], location }: ConfigSt
   return findStatements(outer, 'server').flatMap(({ block = [] }) => {
     const settings = [...outer, ...block];
     const listens = findStatements(block, 'listen');
-    return (listens[0] ? listens : [defaultListen]).flatMap(({ tokens, location }) => {
+    return (listens[0] ? listens : [defaultListen]).map(({ tokens, location }) => {
       const [, endpoint = '', ...options] = tokens;
       const { host, port = 80, lastPort } = splitEndpoint(/^[\d-]+$/.test(endpoint) ? `:${endpoint}` : endpoint);
-      if (endpoint.startsWith('unix:')) return [];
       const protocol = options.includes('udp') || options.includes('quic') ? 'udp' : 'tcp';
       const isTransparent = kind === 'stream';
       const forwardsTls =
@@ -164,6 +163,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
   const [, user, group] = findLastStatement(root, 'user')?.tokens ?? [];
   const contexts = findStatements(root, 'http', 'stream');
   const listeners = contexts.flatMap(readListeners);
+  const isInner = ({ address }: ListenerHint) => address.startsWith('unix:');
   const upstreams = contexts.flatMap(({ block = [] }) =>
     findStatements(block, 'upstream').map(({ tokens: [, name = ''] }) => readBackend(name, block, 'tcp')),
   );
@@ -187,10 +187,12 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     peers: [],
     allowedClients: findStatements(all, 'allow').flatMap(({ tokens }) => tokens.slice(1)),
     internalPorts: [],
-    listeners: listeners.map((listener) => ({
-      ...listener,
-      rules: listener.rules.map(({ backend, requests }) => ({ backend, requests })),
-    })),
+    listeners: listeners
+      .filter((listener) => !isInner(listener))
+      .map((listener) => ({
+        ...listener,
+        rules: listener.rules.map(({ backend, requests }) => ({ backend, requests })),
+      })),
     // An upstream may serve both TCP and UDP.
     backends: [
       ...groupBy(
@@ -204,7 +206,10 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
         (server) => JSON.stringify(server),
       ),
     })),
-    requests: listMentionedRequests(root),
+    requests: [
+      ...listeners.filter(isInner).flatMap(({ rules }) => rules.flatMap(({ requests }) => requests)),
+      ...listMentionedRequests(root),
+    ],
     // nginx has no active checks. It tries a failed server again after fail_timeout, which counts whole seconds.
     timers: {
       removalMs: 0,
