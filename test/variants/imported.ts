@@ -117,6 +117,14 @@ const WORKING: readonly Case[] = [
     /pass script\.works[\s\S]*haproxy on lb1 is restarted/,
   ],
   [
+    'state-file',
+    {
+      ...renderTrackingPair('/etc/keepalived/check.sh'),
+      'check.sh': '#!/bin/sh\nstate=$(cat /tmp/state)\n[ "$state" = FAULT ] && exit 1\npidof haproxy\n',
+    },
+    /pass script\.works/,
+  ],
+  [
     'arguments',
     {
       ...renderTrackingPair('/etc/keepalived/check.sh'),
@@ -324,14 +332,34 @@ const BROKEN: readonly Case[] = [
     /On lb1, INSIDE has not failed over with FRONT[\s\S]*vrrp_sync_group/,
   ],
   [
+    'overwritten-mark',
+    {
+      'a.conf': renderVirtualServer().replace('10.40.0.100 80', 'fwmark 3'),
+      'rules.conf':
+        '*mangle\n-A PREROUTING -d 10.40.0.100 -p tcp --dport 80 -j MARK --set-mark 3\n-A PREROUTING -p tcp -j MARK --set-mark 32\nCOMMIT\n',
+    },
+    /FAIL service\.responds/,
+  ],
+  [
     'strict',
     renderPair((p) => `global_defs {\n  vrrp_strict\n}\n${renderInstance(p)}`),
     /FAIL service\.\w+ vip1[\s\S]*because of vrrp_strict/,
   ],
 ];
 
-/** A sample of the stand-ins, two that need a particular kernel, and two whose recordings are too large. */
-const LIVE = ['namespace-lvs', 'script', 'sudo', 'single', 'twos', 'strict', 'mixed-checks', 'many-services'];
+/** A sample of the stand-ins, three that need a particular kernel, and two whose recordings are too large. */
+const LIVE = [
+  'namespace-lvs',
+  'script',
+  'sudo',
+  'single',
+  'twos',
+  'strict',
+  'mixed-checks',
+  'many-services',
+  'state-file',
+  'overwritten-mark',
+];
 
 function toVariant([name, files, expected]: Case, expectedCode: number): Variant {
   return {

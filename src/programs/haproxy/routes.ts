@@ -117,15 +117,12 @@ export function listAllowedClients(section: Section, readList: ListReader): read
   const acls = findLines(section, /^acl \S+ src /);
   return findLines(section, /^(use_backend|(tcp|http)-request) .* (if|unless) /).flatMap((words) => {
     const start = words.findIndex((word) => word === 'if' || word === 'unless');
-    const action = words.slice(0, start).join(' ');
+    const [action, condition] = [words.slice(0, start).join(' '), words.slice(start + 1).join(' ')];
+    const terms = [...condition.matchAll(/(! ?)?(?:\{ (.*?) \}|(\S+))/g)];
     const denies = / (deny|reject|silent-drop|tarpit)\b/.test(action);
     // A rule with only this condition would take the requests of the rules below it.
-    const admits = / (accept|allow)$/.test(action) || (words[0] === 'use_backend' && words.length > start + 2);
-    const terms = words
-      .slice(start + 1)
-      .join(' ')
-      .matchAll(/(! ?)?(?:\{ (.*?) \}|(\S+))/g);
-    return [...terms].flatMap(([, not, anonymous, name]) => {
+    const admits = / (accept|allow)$/.test(action) || (words[0] === 'use_backend' && terms.length > 1);
+    return terms.flatMap(([, not, anonymous, name]) => {
       const isRequired = (denies || admits) && denies === (Boolean(not) === (words[start] === 'if'));
       const named = acls.flatMap(([, own, ...acl]) => (own === name ? [acl] : []));
       return (isRequired ? [...named, anonymous?.split(' ') ?? []] : []).flatMap(([sample, ...patterns]) =>

@@ -103,9 +103,10 @@ export function listRuleHints({ text }: Ruleset): readonly RuleHint[] {
   });
 }
 
-/** Returns whether a ruleset does more than accept packets. */
-export function changesTraffic({ text }: Ruleset): boolean {
+/** Returns whether a ruleset does more than accept packets. The lab's own marks stand in for those that it cannot load. */
+export function changesTraffic({ command, text }: Ruleset): boolean {
   const actions =
-    /\b(?:DROP|REJECT|[SD]NAT|MASQUERADE|REDIRECT|NETMAP|TPROXY|NOTRACK|CT|TCPMSS|SYNPROXY|NFQUEUE|CONNMARK|MARK|mark|drop|reject|[sd]nat|masquerade|redirect|tproxy|notrack|synproxy|queue|flow|maxseg)\b/;
-  return actions.test(text.replaceAll(/#.*/g, ''));
+    /\b(?:DROP|REJECT|[SD]NAT|MASQUERADE|REDIRECT|NETMAP|TPROXY|NOTRACK|CT|TCPMSS|SYNPROXY|NFQUEUE|CONNMARK|drop|reject|[sd]nat|masquerade|redirect|tproxy|notrack|synproxy|queue|flow|maxseg)\b/;
+  const rules = text.replaceAll(/#.*/g, '');
+  return actions.test(rules) || (command !== undefined && /\bmark\b/i.test(rules));
 }

@@ -546,3 +546,11 @@ it.each([
   expect(getNode(lab, 'lb1').preparation?.some((command) => command.includes('mkdir /bin')) ?? false).toBe(isAdapted);
   expect(guesses.join().includes('your keepalived is not 2.3.3')).toBe(isAdapted);
 });
+
+it('is inconclusive about an instance whose only peer is a machine without files', () => {
+  const lone = renderInstance(100, 'virtual_router_id 41\nunicast_peer {\n10.40.0.9\n}', 'OTHER', '10.40.0.101/24');
+  const { lab } = importFixture({ 'a.conf': renderInstance(150) + lone, 'b.conf': renderInstance(100) });
+  expect(lab.findings).toMatchObject([
+    { subject: 'instance OTHER', verdict: 'inconclusive', actual: expect.stringContaining('its peer 10.40.0.9') },
+  ]);
+});

@@ -150,6 +150,18 @@ describe('an observation', () => {
     ]);
   });
 
+  it.each([
+    [{ status: 502 }, 'inconclusive'],
+    [{ status: 302, isLoop: true }, 'inconclusive'],
+    [{ status: 200, flaw: 'a mistake' }, 'failed'],
+    [{ status: 403 }, undefined],
+  ])('names a rule whose request got %j, although its backend is reached', (response, verdict) => {
+    const missedRules = [{ vip: route.vip, request: { host: 'shop' }, backend: 'app', ...response }];
+    const { findings = [], caveats } = observe({ listeners: [{ ...listener, missedRules }] });
+    expect(findings[0]?.verdict).toBe(verdict);
+    expect(findings[0]?.actual ?? caveats?.untested?.join()).toContain('GET shop:80/ gets');
+  });
+
   it('gives the node the files and names that were missing, which the verdict lists', () => {
     const lab = observe({ files: { '/etc/ssl/a.pem': 'pem' }, names: ['logs.example.org'] });
     for (const text of [getNode(lab, 'lb1').preparation, lab.caveats?.replaced])
@@ -183,4 +195,26 @@ describe('a later stage', () => {
     expect(roles).toEqual(['haproxy.cfg: HAProxy on lb1', `nginx.conf: nginx on ${nodes}`]);
     expect(lab.blackBoxServices?.[0]).toMatchObject({ port: 80, request: { host: 'shop' } });
   });
+});
+
+it.each([
+  ['acl lan src 172.20.0.0/16\ntcp-request content accept if lan', '172.20.0.10'],
+  ['http-request deny unless { src 127.0.0.0/8 172.21.0.0/16 }', '172.21.0.10'],
+  ['acl lan src 172.22.0.0/24\nhttp-request deny deny_status 404 if { path /a } !lan', '172.22.0.10'],
+  ['http-request deny if { src 172.23.0.0/16 }', '192.0.2.10'],
+  ['use_backend app if { src 172.24.0.0/16 }', '192.0.2.10'],
+])('puts a single proxy with %j at %s, next to its client', (lines, address) => {
+  const { lab } = importFixture({ 'haproxy.cfg': renderHaproxy(lines, '', ':80') });
+  expect(listServices(lab)[0]?.vip).toBe(address);
+});
+
+it.each([
+  ['mode tcp\nuse_backend app if { req.ssl_sni a.test }', true],
+  ['mode tcp\nacl a hdr(host) a.test\nuse_backend app if a', true],
+  ['mode tcp\ntcp-request inspect-delay 1s\nuse_backend app if { req.ssl_sni a.test }', false],
+  ['mode tcp\nuse_backend app if { ssl_fc_sni a.test }', false],
+  ['use_backend app if { hdr(host) a.test }', false],
+])('with %j, suspects a rule of reading the request too early: %s', (lines, isSuspected) => {
+  const [proxy] = importFixture({ 'haproxy.cfg': renderHaproxy(lines) }).lab.proxies ?? [];
+  expect(proxy?.hints?.listeners[0]?.rules[0]?.flaw !== undefined).toBe(isSuspected);
 });

@@ -56,3 +56,11 @@ it.each([
   const { lab } = importFixture({ 'k.conf': CONF, 'rules.v4': renderDump(rule) });
   expect(lab.doubts?.[0]?.text.replace(/^.*?: (.*), and .*/, '$1')).toBe(reason);
 });
+
+it.each([
+  ['-A PREROUTING -d 10.40.0.100 -j MARK --set-mark 3', true],
+  ['-A PREROUTING -j ACCEPT', undefined],
+])('with only the rule %s, loads the file: %s', (rule, isLoaded) => {
+  const { lab } = importFixture({ 'k.conf': CONF, 'rules.v4': `*mangle\n${rule}\nCOMMIT\n` });
+  expect(getNode(lab, 'lb1').hasFirewall).toBe(isLoaded);
+});

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { importFixture, readNodeFile, tryImportFixture } from '../../../support/import-fixtures.ts';
 import { renderVirtualServer } from '../../../support/keepalived-configs.ts';
+import { renderNginx } from '../../../support/proxy-configs.ts';
 
 const renderInstance = (extra = '') => `vrrp_instance A {
   interface eth0
@@ -77,4 +78,18 @@ it('accepts a file without statements', () => {
 
 it('does not take an unknown file for a keepalived.conf', () => {
   expect(tryImportFixture({ 'my.cnf': '[mysqld]\n' })).toMatch(/^my.cnf: this file has no role/);
+});
+
+it('recognizes a keepalived.conf that includes its instances', () => {
+  const files = {
+    'keepalived.conf': 'vrrp_sync_group G {\n  group {\n    A\n  }\n}\ninclude conf.d/*.conf\n',
+    'conf.d/a.conf': renderInstance(),
+  };
+  expect(importFixture(files, { confs: ['keepalived.conf'] }).lab.vrrp).toHaveLength(1);
+});
+
+it('rejects a file of a lab that nginx does not include', () => {
+  const files = { 'nginx.conf': renderNginx(), 'site.conf': 'server { listen 81; }\n' };
+  const edit = (yaml: string) => yaml.replace(/nginx: .*/, 'nginx: [./nginx.conf, ./site.conf]');
+  expect(tryImportFixture(files, { confs: ['nginx.conf'], edit })).toContain('nginx on lb1 does not load this file');
 });

@@ -104,6 +104,13 @@ describe('a routing file', () => {
     expect(listImportedSteps(fixture)).toEqual(['contract', 'kill:lb1']);
   });
 
+  it('lets a router in the AS of a director accept its routes from an external session', () => {
+    const text = `router bgp 64512\n neighbor 10.8.0.1 remote-as 64512\n neighbor fd00:8::1 remote-as 64513\n network ${VIP}/32\n address-family ipv6 unicast\n  network 2001:db8:53::1/128\n  neighbor fd00:8::1 activate\n`;
+    expect(readRouterConf(importFixture({ 'frr.conf': text }).lab).match(/\S+ allowas-in/g)).toEqual([
+      expect.stringContaining('fd00:8::'),
+    ]);
+  });
+
   it('has a router for each neighbour, in the AS that each director expects', () => {
     const render = (n: number) =>
       `${renderBgp(`10.8.0.${2 * n}`).replace('64513', `6500${n}`)} neighbor 10.9.0.1 remote-as 7\n`;
