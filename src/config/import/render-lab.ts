@@ -19,14 +19,9 @@ import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
 import type { RoutedTopology } from './routing.ts';
 import { withRouters } from './routing.ts';
+import { type AddressAssignment, locateAddress } from './segments.ts';
 import type { SnatSide } from './snat.ts';
-import {
-  type AddressAssignment,
-  type InferredServer,
-  type InferredTopology,
-  locateAddress,
-  TopologyBuilder,
-} from './topology.ts';
+import { type InferredServer, type InferredTopology, inferTopology } from './topology.ts';
 
 /** The address family that the directors route between their segments, if they are routers. */
 type RoutedFamily = 4 | 6 | undefined;
@@ -69,7 +64,7 @@ function toMapping(entries: readonly (readonly [string, unknown])[]): object | u
 
 function renderImportedLab(cluster: Cluster, request: ImportRequest, notes: ImportNotes): string {
   const services = cluster.services.filter((service) => !findServiceObstacle(service, cluster));
-  const topology = withRouters(new TopologyBuilder(cluster, services).build(notes), cluster);
+  const topology = withRouters(inferTopology(cluster, services, notes), cluster);
   const referred = new Set<string>();
   const refer = (file: string) => {
     referred.add(resolve(file));

@@ -17,8 +17,9 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { findRoutingObstacle, listRoutedVips, listSessionAddresses } from './anycast.ts';
 import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
+import { type AddressAssignment, locateAddress } from './segments.ts';
 import { findUnusedSubnet, guessSubnet } from './subnets.ts';
-import { type AddressAssignment, type InferredTopology, locateAddress } from './topology.ts';
+import type { InferredTopology } from './topology.ts';
 
 /** What a director's file says about a link to a router. Any part may be unknown. */
 interface Uplink {

@@ -10,7 +10,9 @@ import {
   subnetsOverlap,
   toNetwork,
 } from '../../core/net/cidr.ts';
-import { DEFAULT_PREFIX } from '../../programs/keepalived/config-model.ts';
+import { uniqueBy } from '../../core/util/lists.ts';
+import { type AddressRange, DEFAULT_PREFIX } from '../../programs/keepalived/config-model.ts';
+import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 
 const PREFIX_RANGES = { 4: { min: 8, max: 30 }, 6: { min: 16, max: 126 } } as const;
 
@@ -28,33 +30,34 @@ function listCandidates(address: Address, prefix: number): readonly Subnet[] {
   return [...wider, ...narrower].map((bits) => ({ address, prefix: bits }));
 }
 
-/** What a subnet must leave to the other segments. */
-interface Neighbours {
-  readonly subnets: readonly Subnet[];
-  /** The addresses that are known to be on other links. */
-  readonly addresses?: readonly Address[];
-}
+/** The host ID from which allocation counts down in a large IPv6 subnet. */
+const MAX_IPV6_HOST_ID = 0xfffen;
 
 export class SubnetPlanner {
   readonly #addresses: readonly Address[];
+  readonly #used: Set<string>;
   readonly #countGuests: (subnet: Subnet) => number;
 
   /**
-   * @param addresses All distinct addresses of the files.
+   * @param addresses All addresses of the files.
    * @param countGuests Returns how many nodes may need a free address in a subnet.
    */
   constructor(addresses: readonly Address[], countGuests: (subnet: Subnet) => number) {
-    this.#addresses = addresses;
+    this.#addresses = uniqueBy(addresses, ({ text }) => text);
+    this.#used = new Set(addresses.map(({ text }) => text));
     this.#countGuests = countGuests;
   }
 
-  /** Returns the subnet for an address that is closest to `prefix`, or undefined if the neighbours leave none. */
-  choose(address: Address, prefix: number | undefined, neighbours: Neighbours): Subnet | undefined {
+  /**
+   * Returns the subnet for an address that is closest to `prefix`, or undefined if those that are `taken` leave none.
+   * @param foreign The addresses that are known to be on other links.
+   */
+  choose(address: Address, prefix: number | undefined, taken: readonly Subnet[], foreign: readonly Address[] = []) {
     const candidates = listCandidates(address, prefix ?? DEFAULT_PREFIX[address.family]).filter(
-      (candidate) => !neighbours.subnets.some((other) => subnetsOverlap(other, candidate)),
+      (candidate) => !taken.some((other) => subnetsOverlap(other, candidate)),
     );
     const hasOnlyHosts = (subnet: Subnet) => !this.#addresses.some((one) => describeReservedAddress(subnet, one));
-    const isSeparate = (subnet: Subnet) => !neighbours.addresses?.some((one) => subnetContains(subnet, one));
+    const isSeparate = (subnet: Subnet) => !foreign.some((one) => subnetContains(subnet, one));
     const hasRoom = (subnet: Subnet) =>
       2 ** (getHostPrefix(address.family) - subnet.prefix) - 2 - this.#countGuests(subnet) >=
       this.#addresses.filter((one) => subnetContains(subnet, one)).length;
@@ -75,6 +78,22 @@ export class SubnetPlanner {
     }
     const subnet = find();
     return subnet && toNetwork(subnet);
+  }
+
+  /** Allocates the highest free address in a subnet, and in `range` if given. Returns undefined if there is none. */
+  allocate(subnet: Subnet, range?: AddressRange): Address | undefined {
+    const network = toNetwork(subnet).address;
+    const hostBits = BigInt(getHostPrefix(network.family) - subnet.prefix);
+    const highest = network.value + (network.family === 6 && hostBits > 16n ? MAX_IPV6_HOST_ID : (1n << hostBits) - 2n);
+    const first = range && range.first.value > network.value ? range.first.value : network.value + 1n;
+    const last = range && range.last.value < highest ? range.last.value : highest;
+    for (let value = last; value >= first; value--) {
+      const address = toAddress(value, network);
+      if (this.#used.has(address.text)) continue;
+      this.#used.add(address.text);
+      return address;
+    }
+    return undefined;
   }
 }
 
