@@ -8,7 +8,8 @@ import { getValueAt, isObject, keepOwnValues, type LabErrors, listKeys, parseVal
 import { type LabFileContent, labFileSchema, type RawEntry } from './schema/lab.ts';
 import type { LabSource, YamlPath } from './source.ts';
 
-const entriesSchema = labFileSchema.pick({ services: true, snat: true, vrrp: true });
+const SECTIONS = { services: true, snat: true, vrrp: true } as const;
+const entriesSchema = labFileSchema.pick(SECTIONS).required();
 
 /** The sections that the directors' files fill. */
 export type Entries = z.output<typeof entriesSchema>;
@@ -48,7 +49,7 @@ function toDeclared(schema: z.core.$ZodType): z.core.$ZodType {
 
 /** Validates the source of `errors`. Returns undefined if it has any. */
 export function validateDeclarations(errors: LabErrors): DeclaredLab | undefined {
-  const { shape } = toDeclared(entriesSchema) as z.ZodObject;
+  const { shape } = toDeclared(labFileSchema.pick(SECTIONS)) as z.ZodObject;
   const { data } = parseValue(errors, labFileSchema.extend(shape) as z.ZodType<unknown>);
   return errors.count > 0 ? undefined : (data as DeclaredLab);
 }

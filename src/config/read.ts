@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve as resolvePath } from 'node:path';
-import type { Diagnostic } from '../core/errors/diagnostic.ts';
-import { formatDiagnostic } from '../core/errors/diagnostic.ts';
+import { type Diagnostic, formatDiagnostic } from '../core/errors/diagnostic.ts';
 import { environmentError, usageError } from '../core/errors/failure.ts';
 import { fail, ok, type Result } from '../core/errors/result.ts';
 import type { Lab } from '../core/model/lab.ts';

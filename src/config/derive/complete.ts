@@ -52,13 +52,9 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   const mismatches = entries.flatMap(({ subject, mismatch }): FileFinding | [] =>
     mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
   );
+  const differences = [...mismatches, ...findUnsuppliedServers(context), ...findUnreachedBackends(entries, context)];
   const findings = [
-    ...[...mismatches, ...findUnsuppliedServers(context), ...findUnreachedBackends(entries, context)].map(
-      (finding) => ({
-        ...finding,
-        actual: notes.redact(finding.actual),
-      }),
-    ),
+    ...differences.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findUnloadableRules(context),

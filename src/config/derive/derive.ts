@@ -14,10 +14,10 @@ import { tryReadConfigText } from '../../programs/common/files.ts';
 import { formatConfigLocation, formatImportWarning, ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { flattenTree, hasNoBreakSpace } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
-import { type DeclaredLab, validateDeclarations, validateEntries } from '../declarations.ts';
+import { type DeclaredLab, validateDeclarations } from '../declarations.ts';
 import { type Cluster, findUnusedName, listBackendHosts, listServers } from '../import/cluster.ts';
 import { LabErrors, toRawLab } from '../load.ts';
-import { resolveModel, resolveTopology } from '../resolve/lab.ts';
+import { resolveTopology } from '../resolve/lab.ts';
 import type { LabOverrides, ReferencedFileReader, Resolver } from '../resolve/resolver.ts';
 import { listRoutingKeys } from '../resolve/routing.ts';
 import type { RawNode } from '../schema/lab.ts';
@@ -26,7 +26,7 @@ import { planBackends } from './backends.ts';
 import { completeLab } from './complete.ts';
 import type { DeriveContext, DerivedEntry } from './context.ts';
 import { type FileAccess, readDirectors } from './directors.ts';
-import { buildRawLab, collectEntries, listTestedServices, mergeDeclarations, retryWithoutRejected } from './entries.ts';
+import { mergeDeclarations, resolveWithoutRejected } from './entries.ts';
 import { withFirewall } from './firewall.ts';
 import { withBalancerFiles, withResponder, withServerPorts } from './nodes.ts';
 import { deriveProxyServices, listProxies, toUserProxy, withProxy } from './proxies.ts';
@@ -104,11 +104,8 @@ export function deriveLab(
   if (!original) return fail(schemaErrors.list());
   const declared = previewTopology(source, original, overrides);
   const notes = new ImportNotes();
-  const { cluster, inputs, firewalls, errors } = readDirectors(
-    { source, file: original, nodes: declared.nodes },
-    access,
-    notes,
-  );
+  const given = { source, file: original, nodes: declared.nodes };
+  const { cluster, inputs, firewalls, errors } = readDirectors(given, access, notes);
   if (!cluster) return fail([...errors, ...notes.listErrors()]);
   const added = deriveMissingServers(cluster, declared);
   const file = { ...original, nodes: { ...original.nodes, ...added } };
@@ -127,19 +124,13 @@ export function deriveLab(
   };
   const candidates = mergeDeclarations(deriveEntries(context), context);
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());
-  const { result: valid, ...checked } = retryWithoutRejected(candidates, context, (current, errors) =>
-    validateEntries(errors, collectEntries(file, current, context)),
-  );
-  if (!valid) return fail(checked.errors.list());
   const probePorts = candidates.flatMap(({ probePort }) => probePort ?? []);
   const buildBackend = planBackends(context);
   // The driver, and the nodes' LIPs, ports and pages, depend on the entries that remain.
-  const { result: resolved, entries } = retryWithoutRejected(checked.entries, context, (current, errors) => {
-    const services = listTestedServices(current, context);
+  const { result: resolved, entries } = resolveWithoutRejected(candidates, context, (raw, errors, services) => {
     const completeNode = (node: LabNode) =>
       withFirewall(supplyNode(node, services, probePorts, buildBackend, context), context);
-    const raw = buildRawLab(valid, current, context);
-    return resolveModel(resolveTopology(raw, errors, createReader(context, access), overrides, completeNode));
+    return resolveTopology(raw, errors, createReader(context, access), overrides, completeNode);
   });
   if (!resolved.ok) return resolved;
   if (notes.diagnostics.count > 0) return fail(notes.listErrors());

@@ -89,17 +89,11 @@ export function readDirectors(
   const readOwn = ({ name, configId, environment = [] }: LabNode): DirectorSource => {
     const locate = (key: string) => locateKey(name, key);
     const [[keepalived], [rules]] = [locate('keepalived'), locate('ipvsadm')];
-    const conf = keepalived
-      ? preprocessConfig(
-          keepalived,
-          { allowOutside, inputs: selectInputs(inputs, 'keepalived'), host: configId ?? name, environment },
-          notes,
-        )
-      : undefined;
-    const text = rules && (tryReadConfigText(rules, access) ?? '');
+    const options = { allowOutside, inputs: selectInputs(inputs, 'keepalived'), host: configId ?? name, environment };
+    const conf = keepalived ? preprocessConfig(keepalived, options, notes) : undefined;
     const config =
       (conf && readDirectorConfig(conf, { host: name, marks }, notes)) ??
-      (rules ? readIpvsadmRules(rules, text ?? '', marks, notes) : createEmptyConfig(''));
+      (rules ? readIpvsadmRules(rules, tryReadConfigText(rules, access) ?? '', marks, notes) : createEmptyConfig(''));
     const proxy = proxies.get(name)?.[0];
     const [routing] = listRoutingKeys(file.nodes[name]).flatMap(({ program }) =>
       locate(program.name).map((path) => readRoutingFiles(program, path, { allowOutside, inputs }, notes)),
@@ -141,17 +135,16 @@ export function readDirectors(
   const facts = nodes.map(({ name, interfaces, devices }) =>
     toMachineFacts(name, [...interfaces.filter(({ segment }) => !isGuessedLink(source, name, segment)), ...devices]),
   );
-  const readFirewall = (name: string) =>
-    [file.nodes[name]?.firewall ?? file.nodes[file.nodes[name]?.backup_of ?? '']?.firewall ?? []]
-      .flat()
-      .flatMap((given) => {
-        const key = ['nodes', name, 'firewall'];
-        return locateFiles(key, given).flatMap((path) => {
-          const rulesets = readRulesets(tryReadConfigText(path, access) ?? '');
-          if (!rulesets[0]) errors.push(source.createDiagnostic(key, `the file "${given}" has no firewall rules`));
-          return rulesets.map((rules) => ({ ...rules, file: path }));
-        });
-      });
+  const readFirewall = (name: string) => {
+    const [key, node] = [['nodes', name, 'firewall'], file.nodes[name]];
+    return [node?.firewall ?? file.nodes[node?.backup_of ?? '']?.firewall ?? []].flat().flatMap((given) =>
+      locateFiles(key, given).flatMap((path) => {
+        const rulesets = readRulesets(tryReadConfigText(path, access) ?? '');
+        if (!rulesets[0]) errors.push(source.createDiagnostic(key, `the file "${given}" has no firewall rules`));
+        return rulesets.map((rules) => ({ ...rules, file: path }));
+      }),
+    );
+  };
   const firewalls = new Map(nodes.map(({ name }) => [name, readFirewall(name)]));
   const hasErrors = errors.length + notes.diagnostics.count > 0;
   return { errors, inputs, firewalls, cluster: hasErrors ? undefined : buildCluster(sources, facts, notes, stages) };

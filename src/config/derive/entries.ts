@@ -1,11 +1,12 @@
-// Merges the derived entries with the lab file, and leaves out those that the model cannot hold.
-
+import { fail } from '../../core/errors/result.ts';
 import { formatConfigLocation } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
-import { type DeclaredEntries, type Entries, mergeEntry } from '../declarations.ts';
+import { type DeclaredEntries, type Entries, mergeEntry, validateEntries } from '../declarations.ts';
 import { LabErrors, toRawLab } from '../load.ts';
 import { isSameEndpoint } from '../resolve/app.ts';
+import { resolveModel } from '../resolve/lab.ts';
+import type { Resolver } from '../resolve/resolver.ts';
 import type { RawLab } from '../schema/lab.ts';
 import type { DeriveContext, DerivedEntry } from './context.ts';
 import { deriveDirectorKeys } from './nodes.ts';
@@ -13,10 +14,7 @@ import { deriveDirectorKeys } from './nodes.ts';
 type DeclaredEntry = NonNullable<DeclaredEntries[keyof Entries]>[string];
 
 /** Gives each entry the name and the values of the lab file's entry for the same thing. */
-export function mergeDeclarations(
-  entries: readonly DerivedEntry[],
-  { file, source }: DeriveContext,
-): readonly DerivedEntry[] {
+export function mergeDeclarations(entries: readonly DerivedEntry[], { file, source }: DeriveContext) {
   const used = new Set<object>();
   return entries.map((entry): DerivedEntry => {
     const { section, value, location } = entry;
@@ -45,57 +43,46 @@ function isTested({ obstacle, subject }: DerivedEntry, { accepted }: DeriveConte
   return obstacle === undefined && !accepted.includes(subject);
 }
 
-/** Lists the virtual servers whose entries are tested. Those entries come first, in the same order. */
-export function listTestedServices(
-  entries: readonly DerivedEntry[],
-  context: DeriveContext,
-): readonly VirtualServerConfig[] {
-  return context.cluster.services.filter((_, i) => entries[i] && isTested(entries[i], context));
-}
+/** Resolves the nodes. `services` are the virtual servers that the lab tests. */
+type Prepare = (raw: RawLab, errors: LabErrors, services: readonly VirtualServerConfig[]) => Resolver;
 
 /**
- * Repeats an attempt until it rejects no further entry. Without a service, for example, its instance may have an address
- * that no client can reach. What keepalived accepts but the model does not is not the user's error. It cannot be tested.
- * @returns The entries, of which each rejected one has an obstacle, and the result and errors of the last attempt.
+ * Resolves the lab until no further entry is rejected. What keepalived accepts but the model does not is not the user's
+ * error. It cannot be tested, and neither can the entries that relied on it.
+ * @returns The last result, and the entries, of which each rejected one has an obstacle.
  */
-export function retryWithoutRejected<T>(
-  entries: readonly DerivedEntry[],
-  context: DeriveContext,
-  attempt: (entries: readonly DerivedEntry[], errors: LabErrors) => T,
-): { readonly entries: readonly DerivedEntry[]; readonly result: T; readonly errors: LabErrors } {
+export function resolveWithoutRejected(entries: readonly DerivedEntry[], context: DeriveContext, prepare: Prepare) {
   const getKey = ({ section, name }: DerivedEntry) => `${section}.${name}`;
-  const errors = new LabErrors(
-    context.source,
-    entries.filter((e) => isTested(e, context) && !e.isDeclared).map(getKey),
-  );
-  const result = attempt(entries, errors);
-  if (errors.rejections.size === 0) return { entries, result, errors };
-  const vetted = entries.map((e) => ({ ...e, obstacle: e.obstacle ?? errors.rejections.get(getKey(e)) }));
-  return retryWithoutRejected(vetted, context, attempt);
-}
-
-/** Returns the sections with the entries that are tested, followed by those that only the lab file has. */
-export function collectEntries<T extends DeclaredEntries>(
-  file: T,
-  entries: readonly DerivedEntry[],
-  context: DeriveContext,
-) {
-  const collect = <Section extends keyof Entries>(section: Section) => {
-    const own = entries.filter((entry) => entry.section === section);
-    const others = Object.entries(file[section] ?? {}).filter(([name]) => !own.some((entry) => entry.name === name));
-    const tested = own.filter((entry) => isTested(entry, context)).map(({ name, value }) => [name, value]);
-    return Object.fromEntries([...tested, ...others]) as T[Section];
+  const tested = entries.filter((entry) => isTested(entry, context));
+  const errors = new LabErrors(context.source, tested.filter(({ isDeclared }) => !isDeclared).map(getKey));
+  const collect = (section: keyof Entries) => {
+    const isDerived = (name: string) => entries.some((entry) => entry.section === section && entry.name === name);
+    const own = tested.filter((entry) => entry.section === section).map(({ name, value }) => [name, value]);
+    const others = Object.entries(context.file[section] ?? {}).filter(([name]) => !isDerived(name));
+    return Object.fromEntries([...own, ...others]);
   };
-  return { services: collect('services'), snat: collect('snat'), vrrp: collect('vrrp') };
+  const valid = validateEntries(errors, {
+    services: collect('services'),
+    snat: collect('snat'),
+    vrrp: collect('vrrp'),
+  });
+  // The entries of the virtual servers come first, in the same order.
+  const services = context.cluster.services.filter((_, i) => entries[i] && isTested(entries[i], context));
+  const raw = valid && buildRawLab(valid, entries, services, context);
+  const result = raw ? resolveModel(prepare(raw, errors, services)) : fail(errors.list());
+  if (errors.rejections.size === 0) return { result, entries };
+  const vetted = entries.map((e) => ({ ...e, obstacle: e.obstacle ?? errors.rejections.get(getKey(e)) }));
+  return resolveWithoutRejected(vetted, context, prepare);
 }
 
 /** Returns the resolver's input. Entries that are not tested may still be in the directors' tables. */
-export function buildRawLab(valid: Entries, entries: readonly DerivedEntry[], context: DeriveContext): RawLab {
-  const {
-    file,
-    cluster: { directors },
-  } = context;
-  const services = listTestedServices(entries, context);
+function buildRawLab(
+  valid: Entries,
+  entries: readonly DerivedEntry[],
+  services: readonly VirtualServerConfig[],
+  context: DeriveContext,
+): RawLab {
+  const { directors } = context.cluster;
   const needsDpvs = services.some(
     (s) => Object.keys(s.dpvs).length > 0 || s.realServers.some((r) => r.address.family !== s.vip.family),
   );
@@ -104,24 +91,19 @@ export function buildRawLab(valid: Entries, entries: readonly DerivedEntry[], co
   const timeouts =
     services[0] && !directors.some(({ dpvsConf }) => dpvsConf) ? directors[0]?.config.timeouts : undefined;
   const loadsOwnTable = directors.some(({ conf, config }) => conf ?? config.script);
-  const untested = new Set([
-    ...context.accepted,
-    ...entries.flatMap((entry) =>
-      entry.section === 'services' && !isTested(entry, context) && (loadsOwnTable || entry.backends)
-        ? entry.subject
-        : [],
-    ),
-  ]);
-  const nodes = Object.entries(file.nodes).map(([name, node]) => {
+  const untested = entries
+    .filter((entry) => entry.section === 'services' && !isTested(entry, context) && (loadsOwnTable || entry.backends))
+    .map(({ subject }) => subject);
+  const nodes = Object.entries(context.file.nodes).map(([name, node]) => {
     const director = directors.find((d) => d.name === name && d.config.file !== '');
     return [name, director ? deriveDirectorKeys(director, services, node, context) : node] as const;
   });
   return toRawLab({
     driver: ownDriver ?? (needsDpvs ? CUSTOM_BUILD_DRIVER : undefined),
     timeouts: timeouts && { tcp: timeouts.tcpMs, fin: timeouts.finMs, udp: timeouts.udpMs },
-    ...file,
-    ...collectEntries(valid, entries, context),
+    ...context.file,
+    ...valid,
     nodes: Object.fromEntries(nodes),
-    untested: [...untested],
+    untested: [...new Set([...context.accepted, ...untested])],
   });
 }

@@ -2,8 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { findNodeByAddress } from '../../core/model/lookup.ts';
-import type { Listener, Route } from '../../core/model/proxy.ts';
-import { listensOn } from '../../core/model/proxy.ts';
+import { type Listener, listensOn, type Route } from '../../core/model/proxy.ts';
 import { modes } from '../../core/modes/index.ts';
 import type { VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import type { RawEntry } from '../schema/lab.ts';

@@ -16,8 +16,7 @@ import {
 } from '../../core/net/cidr.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import { createFile } from '../../nodes/base/node-config.ts';
-import type { LocalFile } from '../../programs/common/config-folder.ts';
-import { ConfigFolder } from '../../programs/common/config-folder.ts';
+import { ConfigFolder, type LocalFile } from '../../programs/common/config-folder.ts';
 import type { InputAccess } from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import type { ProxyConfig } from '../../programs/common/proxy-config.ts';

@@ -1,7 +1,6 @@
 import { VRRP_OWNER_PRIORITY } from '../../core/model/vrrp.ts';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../../core/net/cidr.ts';
-import type { ConfigStatement } from '../../programs/common/statements.ts';
-import { flattenTree } from '../../programs/common/statements.ts';
+import { type ConfigStatement, flattenTree } from '../../programs/common/statements.ts';
 import {
   type DirectorConfig,
   findFloatingGateway,

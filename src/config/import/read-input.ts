@@ -11,8 +11,12 @@ import {
   toNetwork,
 } from '../../core/net/cidr.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
-import type { InputAccess } from '../../programs/common/files.ts';
-import { readReferencedFile, resolveConfigFolder, tryReadConfigText } from '../../programs/common/files.ts';
+import {
+  type InputAccess,
+  readReferencedFile,
+  resolveConfigFolder,
+  tryReadConfigText,
+} from '../../programs/common/files.ts';
 import { ImportNotes, toDisplayPath } from '../../programs/common/notes.ts';
 import { CUSTOM_BUILD_DRIVER } from '../../programs/drivers/index.ts';
 import { detectProgram, getProxyProgram } from '../../programs/index.ts';
@@ -47,8 +51,7 @@ import {
 import { derivePeerConfigs } from './derive-peers.ts';
 import { type MachineFacts, parseFirewallMarks, readMachineFacts } from './facts.ts';
 import { describeForeignFormat, describeUnusedFile, detectProxyProgram } from './formats.ts';
-import type { ProxyGroup } from './stages.ts';
-import { placeProxies } from './stages.ts';
+import { type ProxyGroup, placeProxies } from './stages.ts';
 import { guessSubnet } from './subnets.ts';
 
 /** 192.0.2.0 and 2001:db8::, which are reserved for documentation (RFC 5737, RFC 3849). */
@@ -184,14 +187,10 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
   const marks = request.facts === undefined && !firewalls[0] ? assumeFirewallMarks(own) : distinctMarks;
   const sources = readSources(own, marks, notes);
   reportSplitDirector(sources, notes);
-  const { stages, frontFiles } = placeProxies(
-    readProxyGroups(selectFiles('proxy')),
-    sources.map(({ config }) => config),
-  );
-  const proxies = {
-    ...selectFiles('proxy'),
-    files: selectFiles('proxy').files.filter((file) => frontFiles.includes(file)),
-  };
+  const allProxies = selectFiles('proxy');
+  const configs = sources.map(({ config }) => config);
+  const { stages, frontFiles } = placeProxies(readProxyGroups(allProxies), configs);
+  const proxies = { ...allProxies, files: allProxies.files.filter((file) => frontFiles.includes(file)) };
   const routing = readMainRoutingFiles(selectFiles('router'), notes);
   const directors = addProxies(
     listDirectors(
@@ -217,13 +216,9 @@ export function readImportInput(request: ImportRequest, notes: ImportNotes): Clu
 
 /** Gives each director the closest files of firewall rules, and the iptables commands in its script of ipvsadm commands. */
 function addFirewalls(sources: readonly DirectorSource[], files: readonly string[], request: ImportRequest) {
-  const getDistance = (file: string, { config }: DirectorSource) =>
-    relative(dirname(config.file), file).split('../').length;
   return sources.map((source): DirectorSource => {
     const { conf, config } = source;
-    const near = files.filter((file) =>
-      sources.every((other) => getDistance(file, source) <= getDistance(file, other)),
-    );
+    const near = selectNearFiles(files, source, sources);
     const hasOwn =
       !conf && !config.script && config.services[0] && readRulesets(tryReadConfigText(config.file, request) ?? '')[0];
     return { ...source, firewall: hasOwn ? [config.file, ...near] : near };
@@ -300,11 +295,10 @@ function readProxyGroups(request: ProgramRequest): readonly ProxyGroup[] {
  */
 function addProxies(directors: readonly DirectorSource[], request: ProgramRequest, notes: ImportNotes) {
   const getText = (path: string) => tryReadConfigText(path, request) ?? '';
-  const paths = request.files.filter((path) => detectProxyProgram(getText(path)));
-  const [first] = paths;
+  const [first] = request.files;
   if (first === undefined) return directors;
   return directors.map((source, i): DirectorSource => {
-    const near = selectNearFiles(paths, source, directors);
+    const near = selectNearFiles(request.files, source, directors);
     const mains = near.filter((path) => describeProxyFile(path, request).isMain);
     const main = mains[mains.length === directors.length ? i : 0] ?? near[0] ?? '';
     const text =

@@ -13,12 +13,16 @@ import { escapeToSingleLine } from '../../core/text/escape.ts';
 import { ImportNotes, type ImportWarning } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { findLimitViolation } from '../source.ts';
-import type { ProxyFiles } from './cluster.ts';
-import { type Cluster, describeVirtualServer, findHighestPriorityMember, type ImportedDirector } from './cluster.ts';
+import {
+  type Cluster,
+  describeVirtualServer,
+  findHighestPriorityMember,
+  type ImportedDirector,
+  type ProxyFiles,
+} from './cluster.ts';
 import { findServiceObstacle } from './obstacles.ts';
 import { type ImportRequest, readImportInput } from './read-input.ts';
-import type { RoutedTopology } from './routing.ts';
-import { withRouters } from './routing.ts';
+import { type RoutedTopology, withRouters } from './routing.ts';
 import { type AddressAssignment, locateAddress } from './segments.ts';
 import type { SnatSide } from './snat.ts';
 import { type InferredServer, type InferredTopology, inferTopology } from './topology.ts';

@@ -56,15 +56,11 @@ export interface AddressAssignment {
   readonly isAbsentOnMachine?: boolean;
 }
 
-/** Finds the segment that contains an address. */
-export function findInferredSegment(segments: readonly InferredSegment[], address: Address) {
-  return segments.find(({ subnets }) => subnets.some((subnet) => subnetContains(subnet, address)));
-}
-
 /** Returns a known address with its segment and subnet, or nothing if no segment has it. */
 export function locateAddress(segments: readonly InferredSegment[], address: Address): AddressAssignment[] {
-  const segment = findInferredSegment(segments, address);
-  const subnet = segment?.subnets.find((s) => subnetContains(s, address));
+  const contains = (subnet: Subnet) => subnetContains(subnet, address);
+  const segment = segments.find(({ subnets }) => subnets.some(contains));
+  const subnet = segment?.subnets.find(contains);
   return segment && subnet ? [{ segment, subnet, address, isGuessed: false }] : [];
 }
 
@@ -262,11 +258,8 @@ export class Network {
       const family = linkLocalSegments.includes(segment) ? 6 : 4;
       if (segment.subnets.some(({ address }) => family === 4 || address.family === 6)) continue;
       const used = this.segments.flatMap(({ subnets }) => subnets);
-      const subnet = findUnusedSubnet(family, used);
-      segment.subnets.push(subnet);
-      segment.guesses.push(
-        `${formatSubnet(subnet)}: no ${family === 6 ? 'global IPv6 ' : ''}addresses on this segment are known`,
-      );
+      const reason = `no ${family === 6 ? 'global IPv6 ' : ''}addresses on this segment are known`;
+      this.#replaceSubnets(segment, findUnusedSubnet(family, used), reason);
     }
   }
 
@@ -337,12 +330,8 @@ export class Network {
       if (!flat || flat.prefix < MIN_FLAT_PREFIX[server.family] || !subnetContains(flat, server)) continue;
       const subnets = this.segments.flatMap((other) => (other === segment ? [] : other.subnets));
       const subnet = this.planner.choose(server, flat.prefix, subnets);
-      if (subnet && subnet.prefix <= flat.prefix)
-        this.#replaceSubnets(
-          segment,
-          subnet,
-          `one network, because ${server.text} lies between the addresses on this link`,
-        );
+      const reason = `one network, because ${server.text} lies between the addresses on this link`;
+      if (subnet && subnet.prefix <= flat.prefix) this.#replaceSubnets(segment, subnet, reason);
     }
   }
 
@@ -371,7 +360,7 @@ export class Network {
   }
 
   #findSegment(address: Address): InferredSegment | undefined {
-    return findInferredSegment(this.segments, address);
+    return locateAddress(this.segments, address)[0]?.segment;
   }
 
   #findEmptySegment(): InferredSegment | undefined {
@@ -443,7 +432,7 @@ export class Network {
 
   #reportAssumedLink(segment: InferredSegment): void {
     const server = this.servers.find(
-      ({ address, mode }) => requiresSharedLink(modes[mode].forwardingPath) && findInferredSegment([segment], address),
+      ({ address, mode }) => requiresSharedLink(modes[mode].forwardingPath) && this.#findSegment(address) === segment,
     );
     const guess = `the directors have another interface, on the link of ${server?.address.text}; DR does not work if a router is in between`;
     if (server) segment.guesses.push(guess);

@@ -17,14 +17,7 @@ import { TUNNEL_DEVICE } from '../../programs/common/statements.ts';
 import { includesAddress, type VirtualServerConfig } from '../../programs/keepalived/config-model.ts';
 import { toAddress } from '../../programs/keepalived/read-endpoints.ts';
 import { type Cluster, findUnusedName, type ImportedDirector } from './cluster.ts';
-import {
-  type AddressAssignment,
-  findInferredSegment,
-  type InferredSegment,
-  isTunnelled,
-  Network,
-  needsGateway,
-} from './segments.ts';
+import { type AddressAssignment, type InferredSegment, isTunnelled, Network, needsGateway } from './segments.ts';
 import { inferSnatRules } from './snat.ts';
 import { CLIENT_SUBNETS, findUnusedSubnet, guessSubnet } from './subnets.ts';
 
@@ -32,7 +25,7 @@ import { CLIENT_SUBNETS, findUnusedSubnet, guessSubnet } from './subnets.ts';
 function nameSegments(segments: readonly InferredSegment[], vips: readonly Address[]): void {
   const unnamed = segments.filter(({ name }) => name === '');
   for (const segment of unnamed) {
-    const side = vips.some((vip) => findInferredSegment([segment], vip)) ? 'front' : 'back';
+    const side = vips.some((vip) => segment.subnets.some((subnet) => subnetContains(subnet, vip))) ? 'front' : 'back';
     const kind = segment.devices.size === 0 ? 'far' : side;
     const name = unnamed.length === 1 ? 'lan' : kind;
     // A segment cannot have the name of a device on another one.
@@ -42,7 +35,8 @@ function nameSegments(segments: readonly InferredSegment[], vips: readonly Addre
 }
 
 /** Adds the segment of a client that is behind the router, and returns the addresses of both on it. */
-function addClientSegment({ segments, services, planner, routedAddresses, floatingRoutes }: Network) {
+function addClientSegment(net: Network) {
+  const { segments, services, planner, routedAddresses, floatingRoutes } = net;
   const routed = [...routedAddresses, ...floatingRoutes.map(({ vip }) => vip)];
   const families = [...new Set([...services.map((s) => s.vip), ...routed].map(({ family }) => family))].sort();
   const denied = services.flatMap(({ dpvs }) => dpvs.deny ?? []);
@@ -56,7 +50,7 @@ function addClientSegment({ segments, services, planner, routedAddresses, floati
     const allowed = services
       .flatMap(({ dpvs }) => dpvs.allow ?? [])
       .flatMap((entry) => parseAddress(entry.includes('/') ? getHostRange(entry).last : entry) ?? [])
-      .find((address) => address.family === family && !findInferredSegment(segments, address));
+      .find((address) => address.family === family && !net.locate([address])[0]);
     const known = segments.flatMap((seg) => seg.subnets);
     const candidates = CLIENT_SUBNETS[family].toSorted((a, b) => countDenied(a) - countDenied(b));
     const subnet =

@@ -10,8 +10,9 @@ import { readFileText } from '../../nodes/base/node-config.ts';
 import { createLineDiagnostic, toDisplayPath } from '../../programs/common/notes.ts';
 import { findLastStatement, flattenTree } from '../../programs/common/statements.ts';
 import { matchesLabService, readCustomConfigs } from '../../programs/keepalived/custom-configs.ts';
+import { getValueAt } from '../load.ts';
 import type { LabFile } from '../read.ts';
-import type { LabSource, YamlPath } from '../source.ts';
+import type { YamlPath } from '../source.ts';
 import { getVrrpElections } from './elections.ts';
 import {
   forwardsInKernel,
@@ -65,7 +66,8 @@ export function lintLab({
   const subject = { lab, configs, virtualServers, elections: getVrrpElections(lab, configs), rejectedKeywords };
   const redactor = collectLabSecrets(lab);
   const describe = ([own, message]: LocatedMessage): readonly [Diagnostic, readonly string[]] => {
-    const location = ('path' in own && !declaresEntry(source, own.path) && locateInConfigs(subject, own.path)) || own;
+    const isDerived = 'path' in own && getValueAt(source?.value, own.path.slice(0, 2)) === undefined;
+    const location = (isDerived && locateInConfigs(subject, own.path)) || own;
     if ('path' in location)
       return source
         ? [source.createDiagnostic(location.path, message, location.anchor), source.lines]
@@ -108,11 +110,6 @@ function* runRule(rule: LintRule, subject: LintSubject): Iterable<LocatedMessage
     for (const server of config?.services ?? []) yield* locate(rule.checkVirtualServer?.({ ...server, node }, subject));
   }
   yield* locate(rule.checkLab?.(subject));
-}
-
-/** Returns whether the lab file has the service, instance or node that a path leads into. */
-function declaresEntry(source: LabSource | undefined, [section = '', name = '']: YamlPath): boolean {
-  return (source?.value as Record<string, Record<string, unknown> | undefined>)?.[section]?.[name] !== undefined;
 }
 
 /** The keywords of a virtual_server that the keys of a service are derived from. */

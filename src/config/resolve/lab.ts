@@ -75,9 +75,7 @@ export function resolveModel(resolver: Resolver): Result<Lab, readonly Diagnosti
     ...(builds && { builds }),
     ...(raw.lint_ignore && { lintSuppressions: Object.fromEntries(Object.entries(raw.lint_ignore)) }),
     ...(untested.length > 0 && { untestedServices: untested }),
-    ...(timeouts && {
-      timeouts: { tcpMs: timeouts.tcp, finMs: timeouts.fin, udpMs: timeouts.udp },
-    }),
+    ...(timeouts && { timeouts: { tcpMs: timeouts.tcp, finMs: timeouts.fin, udpMs: timeouts.udp } }),
   });
   validateModel(resolver, lab);
   return errors.count > 0 ? fail(errors.list()) : ok({ ...lab, services: inheritDpvsOptions(resolver, lab) });

@@ -14,10 +14,10 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { findAddressOwners } from '../../core/model/routing.ts';
-import type { BgpSession } from '../../core/model/routing-protocols.ts';
 import {
   type Bfd,
   type BgpDomain,
+  type BgpSession,
   type DomainBase,
   isBgp,
   type OspfDomain,

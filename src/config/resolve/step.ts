@@ -296,10 +296,7 @@ function validateStickiness(scope: Resolver, selected: readonly Service[]): void
 }
 
 function resolveLimits({ outage, flow }: Pick<RawOptions, 'outage' | 'flow'>): DamageLimits {
-  return {
-    ...(flow && { flow }),
-    ...(outage !== undefined && { outage: typeof outage === 'object' ? { ...outage } : outage }),
-  };
+  return { ...(flow && { flow }), ...(outage !== undefined && { outage }) };
 }
 
 function resolveCutStep(scope: Resolver, raw: RawStep<'cut'>): Step | undefined {
@@ -458,11 +455,7 @@ function resolveExpectation(scope: Resolver, raw: RawExpectation): Expectation |
 }
 
 function resolveTiming(raw: RawExpectation, defaultTimeoutMs = DEFAULT_TIMEOUT_MS) {
-  return {
-    timeoutMs: raw.within ?? defaultTimeoutMs,
-    intervalMs: raw.interval ?? 50,
-    durationMs: raw.for ?? 0,
-  };
+  return { timeoutMs: raw.within ?? defaultTimeoutMs, intervalMs: raw.interval ?? 50, durationMs: raw.for ?? 0 };
 }
 
 function resolveWeight(scope: Resolver, raw: RawExpectation, weight: number | 'none'): Expectation | undefined {
