@@ -11,7 +11,7 @@ const DEFINING_FILES =
 const EXCEPTIONS: readonly RegExp[] = [
   /^src\/app\/(cli\/(commands\/[\w.-]+|matrix\.ts)|library\/load-lab\.ts): '(dpvs|qemu)'$/, // command-line options
   /^src\/config\/schema\/service\.ts: 'dr'$/, // an example service
-  /^src\/config\/import\/(read-input|formats)\.ts: '[./]+programs\/ipvs\/$|^src\/config\/derive\/derive\.ts: '[./]+programs\/ipvs\/$/, // ipvsadm rules, for either driver
+  /^src\/config\/import\/(read-input|formats)\.ts: '[./]+programs\/ipvs\/$|^src\/config\/derive\/directors\.ts: '[./]+programs\/ipvs\/$/, // ipvsadm rules, for either driver
   /^src\/programs\/netfilter\/read\.ts: 'nat'$/, // a table of iptables
   /^src\/nodes\/base\/node-config\.ts: 'tun'$/, // a kernel module
 ];
