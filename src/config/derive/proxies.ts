@@ -454,7 +454,9 @@ function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContex
         `--port=${port}`,
       ],
       ...addresses.map((address) => `--listen-address=${address}`),
-      ...uniqueBy(services, ({ host }) => host).map(({ host, port: target }) => `--srv-host=${host},${host},${target},0,${SRV_WEIGHT}`),
+      ...uniqueBy(services, ({ host }) => host).map(
+        ({ host, port: target }) => `--srv-host=${host},${host},${target},0,${SRV_WEIGHT}`,
+      ),
     ];
     const assignments = addresses.map((address) => `ip address replace ${address} dev lo scope host\n`);
     return {

@@ -156,7 +156,7 @@ export interface ProxyRejection {
   readonly hint: string;
 }
 
-export interface ObservedListener extends Listener {
+interface ObservedListener extends Listener {
   readonly routes: readonly Route[];
   readonly missedRules?: readonly MissedRule[];
 }
