@@ -96,8 +96,8 @@ export interface RoutingProgram extends ProgramBase {
   readonly role: 'router';
   /** Where a node has the main file. */
   readonly path: string;
-  /** The Debian packages that the node image lacks. */
-  readonly packages: readonly string[];
+  /** Present if the node image lacks it. */
+  addToImage?(parent: Image, hints: RoutingHints): Image;
   /** The process that speaks every protocol. FRR, which also runs the lab's own routers, has one for each. */
   readonly process?: string;
   /** Prints its sessions. */
@@ -105,7 +105,7 @@ export interface RoutingProgram extends ProgramBase {
   /** Reads a main file. It skips what it does not know, and never fails. */
   read(text: string, include: IncludeReader): RoutingHints;
   /** Returns the files of a node that runs it, the commands that validate them, and the programs to start. */
-  configure(lab: Lab, node: LabNode, file: UserFile): Partial<NodeConfig>;
+  configure(lab: Lab, node: LabNode, file: UserFile, hints: RoutingHints): Partial<NodeConfig>;
 }
 
 /** A packet filter, whose rules any node can load. */

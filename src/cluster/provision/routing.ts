@@ -21,6 +21,7 @@ import {
   type NodeConfig,
   readFileText,
 } from '../../nodes/base/node-config.ts';
+import { type Image, insertBelowCustomFiles } from '../../nodes/images/images.ts';
 import { compileGlob } from '../../programs/common/files.ts';
 import type { RoutingHints } from '../../programs/common/routing-hints.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
@@ -45,8 +46,16 @@ export function readRoutingHints(node: LabNode): RoutingHints | undefined {
   return hints;
 }
 
+/** Adds a node's routing daemon to its image, unless every image has it. */
+export function withRoutingDaemon(image: Image, node: LabNode): Image {
+  const hints = readRoutingHints(node);
+  const addToImage = node.routing && getRoutingProgram(node.routing.program).addToImage;
+  return hints && addToImage ? insertBelowCustomFiles(image, (parent) => addToImage(parent, hints)) : image;
+}
+
 export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
   const { routing, name } = node;
+  const hints = readRoutingHints(node);
   const isRouter = getRoutingDomains(lab).some(({ routers }) => routers.includes(name));
   const source = node.driver ? getDriver(node).announces : 'addresses';
   const generated = !routing && runsFrr(lab, node) ? buildFrrConfig(lab, node, source) : {};
@@ -57,7 +66,7 @@ export function buildRoutingConfig(lab: Lab, node: LabNode): NodeConfig {
     return via && router === name && !routing ? `route replace ${directorAddress} via ${via}` : [];
   });
   return mergeNodeConfigs([
-    routing ? getRoutingProgram(routing.program).configure(lab, node, routing.file) : generated,
+    routing && hints ? getRoutingProgram(routing.program).configure(lab, node, routing.file, hints) : generated,
     {
       ip: [
         ...loopbacks,

@@ -75,8 +75,8 @@ export function withRoutingFiles(node: LabNode, { routing }: ImportedDirector, c
   if (!routing) return node;
   const files = Object.fromEntries([...routing.included].map(([path, file]) => [path, toUserFile(file)]));
   if (!isImported(context) || !findRoutingObstacle(context.cluster.directors)) return extendNode(node, { files });
-  const { routing: _, packages = [], ...rest } = node;
-  return extendNode(rest, { files, packages: packages.filter((name) => !routing.program.packages.includes(name)) });
+  const { routing: _, ...rest } = node;
+  return extendNode(rest, { files });
 }
 
 /** Behind ECMP, a NAT reply finds the director of its connection only if that has replaced the client's address. */
@@ -129,6 +129,8 @@ export function reviewRouting(lab: Lab, context: DeriveContext): readonly FileFi
     ...new Set(routed.flatMap(({ vip, domain }) => (isStatic(domain) === isAnnounced ? [] : vip))),
   ];
   const [announced, unannounced] = [listVips(true), listVips(false)];
+  if (first.hints.version)
+    notes.assume(undefined, `the directors run ${title} ${first.hints.version}, because their files have its syntax`);
   const { device, isRoute } = first.hints.source;
   const assumed = announced.filter(
     (vip) => !first.hints.addresses.some(({ address }) => address.startsWith(`${vip}/`)),

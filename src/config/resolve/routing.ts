@@ -249,20 +249,19 @@ function atRoutingFile({ raw, root }: Resolver, node: string): Resolver {
   return root.at('nodes', node, ...(key === undefined ? ['files', FRR_CONF] : [key]));
 }
 
-/** Reads a node's routing file, and adds the packages of its daemon. */
+/** Reads a node's routing file. */
 export function resolveRoutingFile(resolver: Resolver, node: LabNode, raw: RawNode): Partial<LabNode> {
   const copied = listRoutingKeys({ [FRR]: raw.files?.[FRR_CONF] });
   const [own, other] = [...listRoutingKeys(raw), ...copied];
   const scope = atRoutingFile(resolver, node.name);
   const file = scope.readUserFile(own?.name);
   if (!own || !file) return {};
-  const { name: program, title = program, packages } = own.program;
+  const { name: program, title = program } = own.program;
   if (other) scope.reject(`"${node.name}" has the routing file ${other.name} too; remove one of the two`);
   if (!['director', 'switch'].includes(node.kind))
     scope.reject(`${title} runs on directors and switches; "${node.name}" is a ${node.kind}`);
   if (node.kind === 'switch' && program !== FRR) scope.reject('lvslab can read the sessions of a switch only from FRR');
-  const all = [...new Set([...(node.packages ?? []), ...packages])].sort();
-  return { routing: { program, file }, ...(all[0] && { packages: all }) };
+  return { routing: { program, file } };
 }
 
 /** Reports what a daemon would accept without any effect in this lab. */

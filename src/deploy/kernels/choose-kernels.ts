@@ -1,6 +1,7 @@
 import { withPackages, withServerImages } from '../../cluster/provision/build-node-config.ts';
 import { needsModules } from '../../cluster/provision/files.ts';
 import { getKernelRequirements, hasKernelRequirements } from '../../cluster/provision/kernel-requirements.ts';
+import { withRoutingDaemon } from '../../cluster/provision/routing.ts';
 import { Failure } from '../../core/errors/failure.ts';
 import { KERNELS, type KernelChoice, type KernelName } from '../../core/model/keywords.ts';
 import type { CustomBuilds, Lab } from '../../core/model/lab.ts';
@@ -193,7 +194,7 @@ export function getNodeImage(lab: Lab, node: LabNode, kernel: KernelName): Image
   const image = getImageWithKernel(kernel, getRequiredDriver(node), lab.builds);
   return PROGRAM_BUILDS.reduce(
     (parent, builds) => withBuild(parent, builds, resolveBuild(builds, lab, node), node),
-    withPackages(withServerImages(image, lab, node), node),
+    withRoutingDaemon(withPackages(withServerImages(image, lab, node), node), node),
   );
 }
 

@@ -22,6 +22,7 @@ interface Protocol extends Statement {
 export function readBirdHints(text: string, include: IncludeReader): RoutingHints {
   const { statements, missing } = parseBirdConf(text, include);
   const all = listProtocols(statements);
+  const version = detectVersion(statements, all);
   const enabled = all.filter(({ block }) => !isEnabled(block, 'disabled'));
   const getBlocks = (kind: string) => enabled.flatMap((protocol) => (protocol.kind === kind ? protocol.block : []));
   const bfd = getBlocks('bfd');
@@ -29,10 +30,9 @@ export function readBirdHints(text: string, include: IncludeReader): RoutingHint
   const ospf = enabled.flatMap((protocol) => (protocol.kind === 'ospf' ? listOspfInterfaces(protocol, bfd) : []));
   const readTerms = ({ block }: Statement, family: 4 | 6) =>
     readExportTerms(
-      select(
-        select(block, `ipv${family}`).flatMap((channel) => channel.block),
-        'export',
-      ).at(-1),
+      select(version === '1' ? block : select(block, `ipv${family}`).flatMap((channel) => channel.block), 'export').at(
+        -1,
+      ),
       statements,
     );
   const speakers = enabled.filter(({ kind }) => kind === 'bgp' || kind === 'ospf');
@@ -59,9 +59,10 @@ export function readBirdHints(text: string, include: IncludeReader): RoutingHint
     !readsAddresses && !own[0] && all.find((p) => /^(static|direct)$/.test(p.kind) && !enabled.includes(p));
   return {
     obstacle:
-      findObstacle(statements, all) ??
+      findObstacle(all.flatMap(({ block }) => block)) ??
       missing ??
       (switched ? { line: switched.line, text: 'this protocol is disabled, and no given file enables it' } : undefined),
+    version,
     unmatched: [],
     routerId,
     addresses: [],
@@ -104,18 +105,20 @@ function listProtocols(statements: readonly Statement[]): readonly Protocol[] {
   });
 }
 
-function findObstacle(statements: readonly Statement[], protocols: readonly Protocol[]): LineRemark | undefined {
-  const routing = protocols.filter(({ kind }) => /^(bgp|static|kernel|direct|ospf)$/.test(kind));
-  const options = routing.flatMap(({ block }) => block);
-  const find = (list: readonly Statement[], pattern: RegExp) => list.find(({ words }) => pattern.test(words.join(' ')));
-  // BIRD 2 has moved the filters into channels, and BGP and static routes need one.
-  const old =
-    find(options, /^(im|ex)port (all|none|filter|where)\b/) ??
-    find(statements, /^listen bgp\b/) ??
-    (find(options, /^ipv[46]\b/) ? undefined : routing.find(({ kind }) => kind === 'bgp' || kind === 'static'));
+function find(statements: readonly Statement[], pattern: RegExp): Statement | undefined {
+  return statements.find(({ words }) => pattern.test(words.join(' ')));
+}
+
+/** Since BIRD 2, filters are in channels, and BGP and static routes need one. BIRD 3 has added threads. */
+function detectVersion(statements: readonly Statement[], protocols: readonly Protocol[]): string | undefined {
+  const options = protocols.flatMap(({ block }) => block);
+  const needsChannel = find(options, /^(im|ex)port /) ?? protocols.find(({ kind }) => /^(bgp|static)$/.test(kind));
+  if (needsChannel && !find(options, /^ipv[46]\b/)) return '1';
+  return find(statements, /^threads?\b/) && '3';
+}
+
+function findObstacle(options: readonly Statement[]): LineRemark | undefined {
   const obstacles = [
-    [old, 'this is the syntax of BIRD 1, but Debian has only BIRD 2 and later'],
-    [find(statements, /^threads?\b/), 'this needs BIRD 3, but the lab runs BIRD 2'],
     [find(options, /^neighbor (range )?fe80:/i), 'labs have no sessions between link-local addresses'],
     [find(options, /^(neighbor|local) .*\bport (?!179\b)/), "the lab's router speaks BGP only on port 179"],
     [find(options, /^vrf "/), 'labs have no VRFs'],

@@ -1,12 +1,21 @@
 import { posix } from 'node:path';
 import { shellCommand } from '../../core/util/shell.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
+import { addDebianVersion, addPackages } from '../../nodes/images/images.ts';
 import type { RoutingProgram } from '../program.ts';
 import { readBirdHints } from './hints.ts';
 import { BIRD_CONF } from './parser.ts';
 
 /** The socket on which birdc expects BIRD. */
 const CONTROL_SOCKET = '/run/bird/bird.ctl';
+
+const BIRD_1 = {
+  program: 'bird',
+  version: '1.6',
+  release: 'bookworm',
+  packages: ['bird'],
+  files: ['/usr/sbin/bird*'],
+};
 
 export const bird: RoutingProgram = {
   name: 'bird',
@@ -16,19 +25,27 @@ export const bird: RoutingProgram = {
   recognizes: (text) =>
     /^\s*(router id [^\n;]+;|(protocol|template) (bgp|ospf|device|kernel|direct|static)\b[\w\s'-]*\{)/m.test(text),
   path: BIRD_CONF,
-  packages: ['bird2'],
+  addToImage: (parent, { version = '2' }) =>
+    version === '1' ? addDebianVersion(parent, BIRD_1) : addPackages(parent, [`bird${version}`]),
   process: 'bird',
   inspectCommand: ['birdc', 'show', 'protocols'],
   read: readBirdHints,
-  configure(_lab, _node, file) {
+  configure(_lab, _node, file, { version, neighbours }) {
+    // BIRD 1 has one program for each address family.
+    const daemon = version === '1' && neighbours.some(({ address }) => address.includes(':')) ? 'bird6' : 'bird';
     // BIRD opens its log files as it parses the configuration.
     const logs = [...readFileText(file).matchAll(/^\s*(?:log|mrtdump)\s+"(\/(?!dev\/)[\w./-]+)"/gm)];
     const folders = logs.map(([, path = '']) => [posix.join(posix.dirname(path), '.keep'), '']);
-    const command = shellCommand('mkdir -p "$1"; exec bird -f -c "$2"', posix.dirname(CONTROL_SOCKET), BIRD_CONF);
+    const command = shellCommand(
+      'mkdir -p "$(dirname "$2")"; exec "$1" -f -s "$2" -c "$3"',
+      daemon,
+      CONTROL_SOCKET,
+      BIRD_CONF,
+    );
     return {
       capabilities: ['NET_BIND_SERVICE'],
       files: { ...Object.fromEntries(folders), [BIRD_CONF]: file },
-      checks: [{ program: 'BIRD', file: BIRD_CONF, command: ['bird', '-p', '-c', BIRD_CONF] }],
+      checks: [{ program: 'BIRD', file: BIRD_CONF, command: [daemon, '-p', '-c', BIRD_CONF] }],
       programs: { bird: { command, ready: [CONTROL_SOCKET], after: [], configPaths: [BIRD_CONF] } },
     };
   },

@@ -73,6 +73,8 @@ export interface RoutingHints {
   readonly obstacle: LineRemark | undefined;
   /** The keywords that need a counterpart on the neighbour, which a generated configuration lacks. */
   readonly unmatched: readonly (LineRemark & { readonly protocol: RoutingProtocol })[];
+  /** The major version whose syntax the file has, unless that is the usual one. */
+  readonly version?: string | undefined;
   readonly routerId: string | undefined;
   /** The addresses that the daemon assigns itself, in CIDR notation. */
   readonly addresses: readonly { readonly device: string; readonly address: string }[];

@@ -11,7 +11,6 @@ export const frr: RoutingProgram = {
   fileName: 'frr.conf',
   recognizes: (text) => /^(frr (version|defaults)|router (bgp|ospf6?))\b/m.test(text),
   path: FRR_CONF,
-  packages: [],
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],
   read: readFrrHints,
   configure: (lab, node) => buildFrrConfig(lab, node, 'addresses'),

@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest';
 import { buildNodeConfig } from '../../../../src/cluster/provision/build-node-config.ts';
+import { withRoutingDaemon } from '../../../../src/cluster/provision/routing.ts';
 import { getNode, getNodeAddresses, listServices } from '../../../../src/core/model/lookup.ts';
 import { listNextHops } from '../../../../src/core/model/routing-protocols.ts';
+import { NODE_IMAGE } from '../../../../src/nodes/images/images.ts';
 import { readBirdHints } from '../../../../src/programs/bird/hints.ts';
 import { importFixture } from '../../../support/import-fixtures.ts';
 
@@ -22,7 +24,7 @@ it('runs BIRD in place of FRR, with its included files', () => {
   const director = getNode(lab, 'lb1');
   const { programs, ip } = buildNodeConfig(lab, director);
   expect(lab.bgp).toMatchObject([{ program: 'bird', holdTimeMs: 9000, sessions: [{ password: 'hunter2' }] }]);
-  expect([getNodeAddresses(director), director.packages]).toEqual([['10.8.0.11'], ['bird2']]);
+  expect(getNodeAddresses(director)).toEqual(['10.8.0.11']);
   expect(Object.keys(director.files)).toContain('/etc/bird/vips.conf');
   expect(Object.keys(programs)).not.toContain('bgpd');
   expect(ip).toContain('addr replace 192.0.2.53/32 dev dummy0');
@@ -69,11 +71,20 @@ protocol bfd { interface "*" { interval 200 ms; }; }`;
 });
 
 it.each([
-  ['protocol bgp {\n local as 1;\n neighbor 10.8.0.1 as 2;\n export all;\n}', /bird.conf:4: .*syntax of BIRD 1/],
   [render('all', 'include "missing.conf";'), /bird.conf:4: it includes \/etc\/bird\/missing.conf/],
   [render().replace('ipv4; interface', 'disabled; $&'), /bird.conf:3: this protocol is disabled/],
 ])('is inconclusive, and tests the rest, if it cannot run file %#', (conf, actual) => {
   const { lab } = importFixture({ 'bird.conf': conf });
   expect(lab.findings).toMatchObject([{ verdict: 'inconclusive', actual: expect.stringMatching(actual) }]);
   expect([getNode(lab, 'lb1').routing, listServices(lab).length]).toEqual([undefined, 1]);
+});
+
+it.each([
+  ['bird', 'protocol bgp {\n local as 1;\n neighbor 10.8.0.1 as 2;\n export all;\n}'],
+  ['bird2', render()],
+  ['bird2', render('all', 'protocol kernel { export all; }')],
+  ['bird3', render('all', 'threads 2;')],
+])('installs the package %s for the syntax of file %#', (name, conf) => {
+  const image = withRoutingDaemon(NODE_IMAGE, getNode(importFixture({ 'bird.conf': conf }).lab, 'lb1'));
+  expect((image.source ?? image).arguments).toMatchObject({ PACKAGES: name });
 });
