@@ -22,11 +22,15 @@ async function waitForStates(
   timeoutMs: number,
 ): Promise<void> {
   if (!proxies[0]) return;
+  const reporting = new Set<UserProxy>();
   const isSettled = async (proxy: UserProxy) => {
     const { state } = getProxyProgram(proxy.program);
-    const output =
-      state && (await testbed.tryRun(proxy.node, userShellCommand(state.command)).catch(ignoreObservationError));
-    return !state?.parse(output?.stdout ?? '').some((server) => server.address && isPending(server, proxy));
+    if (!state) return true;
+    const output = await testbed.tryRun(proxy.node, userShellCommand(state.command)).catch(ignoreObservationError);
+    // A proxy that has never reported may be stopped on purpose, as on a backup.
+    if (!output?.stdout) return !reporting.has(proxy);
+    reporting.add(proxy);
+    return !state.parse(output.stdout).some((server) => server.address && isPending(server, proxy));
   };
   const areSettled = async () => (await Promise.all(proxies.map(isSettled))).every(Boolean);
   await testbed.poll(areSettled, timeoutMs + SCHEDULING_MARGIN_MS, POLL_INTERVAL_MS);
@@ -55,8 +59,8 @@ export async function waitForFailingServers(testbed: Testbed, faults: readonly F
   const { proxies = [], proxyTimers: { timeoutMs = 0 } = {} } = testbed.lab;
   const reporting = proxies.filter((proxy) => !faults.some((fault) => disturbs(fault, proxy)));
   let hasFailed = false;
-  const isPending = ({ isFailing = false }: ServerState) => {
-    hasFailed ||= isFailing;
+  const isPending = ({ isFailing = false, health }: ServerState) => {
+    hasFailed ||= isFailing || health === 'down';
     return isFailing;
   };
   await waitForStates(testbed, reporting, isPending, timeoutMs);

@@ -14,7 +14,7 @@ import { Probes } from './probes.ts';
 import { Recorder, type RecorderOptions } from './recorder.ts';
 
 /** Above this number of services, reading the whole table for each one would dominate the run time. */
-const MANY_SERVICES = 20;
+const MAX_SEPARATE_TABLE_READS = 20;
 
 const MAX_WATCHED_SLEEP_MS = 30_000;
 /** How often each probe and monitor looks at a lab during a longer wait, but at least once in `WATCH_MS`. */
@@ -58,7 +58,7 @@ export class Testbed extends Recorder {
   /** Requests leave the tables as they were, so between those of many services the monitors' own polling is enough. */
   get #refreshesMonitors(): boolean {
     const { lab, probes, recording } = this;
-    if (lab.services.length <= MANY_SERVICES || probes.hasChangedTables) return true;
+    if (lab.services.length <= MAX_SEPARATE_TABLE_READS || probes.hasChangedTables) return true;
     return !this.#followsContract && !(probes.isPaused && recording.stepAt()?.kind === 'fault');
   }
 

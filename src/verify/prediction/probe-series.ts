@@ -116,7 +116,9 @@ function getShape(lab: Lab, service: Service, faulty: readonly string[]): string
   if (!isLarge(lab)) return JSON.stringify([...common, mode, scheduler, persistence, health?.probe.kind]);
   // A contract has checks for every setting. A fault step times the health checks of each service that it affects.
   const settings = { ...service, name: '', port: 0, realServers: [], health: !faulty[0] && health?.probe.kind };
-  return JSON.stringify([...common, settings, service.realServers.some(({ limit }) => limit)]);
+  const weights = service.realServers.map(({ weight }) => weight);
+  const balance = [weights.length > 1, new Set(weights).size > 1, weights.includes(0)];
+  return JSON.stringify([...common, settings, balance, service.realServers.some(({ limit }) => limit)]);
 }
 
 /** Returns the services that have the shape of an earlier one. */
@@ -191,10 +193,10 @@ export function describeSamplingGaps(lab: Lab): readonly string[] {
     sampled > 0 &&
       `curl, other client addresses, full-size packets and held connections for ${sampled} of ${total} services during faults: each gets a few requests, and has the VIP, protocol and kind of servers of one that is tested in full`,
     contracts > 0 &&
-      `curl, full-size packets and the traffic of schedulers, table entries and health checks for ${contracts} of ${total} services at the start: each gets a few requests, which must reach all its servers`,
+      `curl, full-size packets, retransmissions and the traffic of schedulers, service options and health checks for ${contracts} of ${total} services at the start: each gets a few requests, which must reach all its servers`,
     sampled > 0 &&
       isLarge(lab) &&
-      'the packet path of those services, and whether they use all their servers, after a recovery and while a server of another service is down: only the probe requests them then',
+      'the packet path of the sampled services, and whether they use all their servers, after a recovery and while a server of another service is down: only the probe requests them then',
   ].flatMap((text) => text || []);
   gapsByLab.set(lab, gaps);
   return gaps;
