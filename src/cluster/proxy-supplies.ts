@@ -13,7 +13,7 @@ const FILE_COMMANDS: Readonly<Record<MissingFileKind, (path: string) => string>>
   empty: (path) => `: > ${path}`,
   pem: (path) => `cp ${PEM_FILE} ${path}`,
   'pem-list': (path) => `echo ${PEM_FILE} > ${path}`,
-  module: (path) => `ln -s "$(find /usr/lib -name ${posix.basename(path)} ! -type l | head -n 1)" ${path}`,
+  packaged: (path) => `find /usr/lib /etc /opt -name ${posix.basename(path)} -xtype f -exec ln -s {} ${path} ';' -quit`,
 };
 
 function formatPemCommand({ listeners, requests }: ProxyHints): string {

@@ -35,9 +35,11 @@ const PACKAGES_BY_PROGRAM: ReadonlyMap<string, string> = new Map(
   Object.entries({
     bc: 'bc',
     dig: 'bind9-dnsutils',
+    host: 'bind9-host',
     jq: 'jq',
     lsof: 'lsof',
     ncat: 'ncat',
+    nmap: 'nmap',
     nslookup: 'bind9-dnsutils',
     python: 'python-is-python3',
     python3: 'python3',

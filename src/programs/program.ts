@@ -76,8 +76,8 @@ export interface ProxyProgram extends ProgramBase {
   read(files: readonly LocalFile[], folder: ConfigFolder, environment: readonly string[]): ProxyConfig;
   /** Matches the lines of its output that say why it does not start. */
   readonly errorPattern: RegExp;
-  /** Matches such a line if the statement is one that an older version had. */
-  readonly obsoletePattern: RegExp;
+  /** Matches such a line if the statement is one that an older version or another distribution has. */
+  readonly otherBuildPattern: RegExp;
   /** A shell command that succeeds once it serves. */
   readonly readyCommand: string;
   /** Present if it checks its servers, and reports on them. */

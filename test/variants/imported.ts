@@ -85,6 +85,22 @@ const WORKING: readonly Case[] = [
     /pass bgp\.nexthops 192\.0\.2\.53/,
   ],
   [
+    'bird1',
+    {
+      'bird.conf':
+        'protocol device {}\nprotocol direct {}\nprotocol bgp {\n local as 64512;\n neighbor 10.41.0.1 as 64513;\n export where net = 192.0.2.53/32;\n}\n',
+    },
+    /pass bgp\.nexthops 192\.0\.2\.53[\s\S]*the directors run BIRD 1/,
+  ],
+  [
+    'computed-rules',
+    {
+      'rules.conf':
+        '#!/bin/bash\nIPVSADM=$(which ipvsadm)\nadd() {\n  $IPVSADM -at 10.40.0.100:80 \\\n    -r 10.40.0.$1\n}\ncase $1 in\nstart)\n  $IPVSADM -At 10.40.0.100:80 -s rr\n  for ((i = 21; i < 24; i++)); do add $i; done ;;\nstop) $IPVSADM -C ;;\nesac\n',
+    },
+    /rs3 ×/,
+  ],
+  [
     'anycast',
     { 'a.conf': renderAnycast(), 'b.conf': renderAnycast() },
     /pass bgp\.spread[\s\S]*pass failover\.nexthops/,
@@ -297,6 +313,11 @@ const BROKEN: readonly Case[] = [
   ],
   ['pipe', renderTrackingPair('/usr/bin/netstat -ltn | grep :5432'), /FAIL (script\.works|expect\.master)/],
   [
+    'shell-syntax',
+    renderTrackingPair('/usr/bin/[ -e /etc/keepalived/down ] && exit 1 || exit 0'),
+    /FAIL script\.works[\s\S]*it succeeds in a shell/,
+  ],
+  [
     'late-script',
     renderPair((p) => renderInstance(p, TRACK_SCRIPT) + renderScript('/usr/bin/pidof nginx')),
     /FAIL configuration\.clean[\s\S]*track script alive not found/,
@@ -347,8 +368,11 @@ const BROKEN: readonly Case[] = [
   ],
 ];
 
-/** A sample of the stand-ins, three that need a particular kernel, and two whose recordings are too large. */
+/** Three that test what precedes a recording, a sample of the stand-ins, three that need a particular kernel, and two whose recordings are too large. */
 const LIVE = [
+  'bird1',
+  'computed-rules',
+  'shell-syntax',
   'namespace-lvs',
   'script',
   'sudo',

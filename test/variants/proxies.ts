@@ -236,6 +236,65 @@ const CASES: readonly Case[] = [
     output: /HAProxy on rs1 and rs2/,
   },
   {
+    title: 'the health checks of a proxy behind LVS are no errors on its segment',
+    files: { 'a.conf': renderVirtualServer(), ...haproxy(listen('', 'check inter 20ms').replaceAll('.0.2', '.0.3')) },
+    code: 0,
+    output: /PASSED/,
+  },
+  {
+    title: 'a stand-in does not hide a typo between two stages',
+    files: haproxy(
+      `${listen('use_backend loop if { path_beg /shop }')}backend loop\n  server a 127.0.0.1:8018\nfrontend inner\n  bind 127.0.0.1:8081\n  default_backend web`,
+    ),
+    code: 3,
+    output: /connects to port 8018 on lb1, and nothing connects to the proxy's own port 8081/,
+  },
+  {
+    title: 'the client names a certificate for strict-sni, and a health port needs no backend',
+    files: {
+      ...haproxy(
+        `global\n  chroot /var/lib/haproxy\n${listen('bind :443 ssl crt-list /etc/haproxy/sites strict-sni')}listen health\n  mode tcp\n  bind :81`,
+      ),
+      sites: '/etc/wild.pem [alpn http/1.1] *.example.org\n',
+      haproxy: 'ENABLED=1\n',
+    },
+    code: 0,
+    output: /port443 responds/,
+  },
+  {
+    title: 'nginx in another folder runs Lua and sends subrequests',
+    files: {
+      'site.conf':
+        'server {\n  include /opt/nginx/conf/proxy_params;\n  location / { auth_request /auth; access_by_lua_block { ngx.ctx.a = 1 } proxy_pass http://10.40.0.21; }\n  location = /auth { internal; proxy_pass http://10.40.0.22; }\n}\n',
+    },
+    code: 0,
+    output: /the failure of backend 10\.40\.0\.22/,
+  },
+  {
+    title: 'a virtual host without a backend redirects to itself',
+    files: {
+      'site.conf':
+        'server { location / { proxy_pass http://10.40.0.21; } }\nserver { server_name www.example.org; return 301 http://www.example.org$request_uri; }\n',
+    },
+    code: 3,
+    output: /www\.example\.org:80\/ gets a redirect to itself/,
+  },
+  {
+    title: 'a directive of another distribution of nginx is no error in the file',
+    files: {
+      'site.conf':
+        'upstream a { server 10.40.0.21; check interval=1000; }\nserver { location / { proxy_pass http://a; } }\n',
+    },
+    code: 3,
+    output: /a build that Debian does not have/,
+  },
+  {
+    title: 'DNS queries need a reply from nginx',
+    files: renderUdp('listen 53 udp; proxy_responses 0;'),
+    code: 1,
+    output: /FAIL service\.\w+ port53udp/,
+  },
+  {
     title: 'a proxy behind LVS fails if it does not listen on the VIP',
     files: { 'a.conf': renderVirtualServer(), ...haproxy(BEHIND_LVS.replace('bind :80', 'bind 127.0.0.1:80')) },
     code: 1,

@@ -1,5 +1,6 @@
 // Which servers exist behind the proxies: those that the first director's files name. A typo in a backup's then fails.
 
+import { basename } from 'node:path';
 import { buildBackendStandIns, listServerPorts, listServerUses } from '../../cluster/backend-stand-ins.ts';
 import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { hasOwnServer } from '../../core/model/derived-services.ts';
@@ -87,6 +88,37 @@ export function findUnsuppliedServers(context: DeriveContext): readonly FileFind
       const advice = `if that server exists, add \`serve: [${port}/${server.protocol}]\` to ${node.name} in the lab file`;
       const actual = `${proxy.node} uses it and ${first.node} does not, so the lab has no server there${isSocket(server) ? '' : `; ${advice}`}`;
       return { id: 'files.match', subject: `server ${endpoint}`, verdict: 'failed', actual };
+    });
+  });
+}
+
+/**
+ * Finds the local listeners of a proxy to which nothing connects, while a stand-in serves a local address. That address may
+ * be a typo for the listener, which the stand-in would hide.
+ */
+export function findBypassedListeners(context: DeriveContext): readonly FileFinding[] {
+  const isLocal = ({ host }: Pick<BackendServer, 'host'>) => /^(\/|127\.|::1$|localhost$)/.test(host);
+  // A server's socket is relative to the chroot.
+  const getKey = (end: Pick<BackendServer, 'host' | 'port'>) =>
+    isSocket(end) ? basename(end.host) : `port ${end.port}`;
+  return context.proxies.flatMap(({ node, config, backends }) => {
+    const neighbours = context.proxies.filter((proxy) => proxy.node === node);
+    const used = neighbours.flatMap((proxy) =>
+      proxy.backends.flatMap(({ servers }) => servers.filter(isLocal).map(getKey)),
+    );
+    const idle = [
+      ...config.sockets.map((host) => ({ host, port: 0 })),
+      ...config.listeners.flatMap(({ address: host, port, rules, isStatusPage }) =>
+        !isStatusPage && rules.some(({ backend }) => backend) ? { host, port } : [],
+      ),
+    ].filter((end) => isLocal(end) && !used.includes(getKey(end)));
+    return backends.flatMap(({ name, servers }): FileFinding | [] => {
+      const server = servers.find((one) => isLocal(one) && !one.isInner);
+      const listener = server && idle.find((end) => isSocket(end) === isSocket(server));
+      const subject = `backend ${name}`;
+      if (!server || !listener || context.accepted.includes(subject)) return [];
+      const actual = `it connects to ${getKey(server)} on ${node}, and nothing connects to the proxy's own ${getKey(listener)}; if that is no typo, add \`untested: ["${subject}"]\` to the lab file`;
+      return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
     });
   });
 }

@@ -12,12 +12,12 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { getImportFolder } from '../discovery.ts';
-import { findUnsuppliedServers } from './backends.ts';
+import { findBypassedListeners, findUnsuppliedServers } from './backends.ts';
 import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
 import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
-import { findUnreachedBackends } from './proxies.ts';
+import { reviewBackends } from './proxies.ts';
 import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath } from './scripts.ts';
@@ -26,12 +26,17 @@ import { findLinkDoubts, findLoneInstances } from './vrrp.ts';
 /** Per kind. More would bury the verdict. */
 const MAX_CAVEATS = 30;
 
-function findMissingIncludes({ notes, accepted }: DeriveContext): readonly FileFinding[] {
-  return notes.missingIncludes.flatMap(({ at, pattern, message }): FileFinding | [] => {
-    const subject = `include ${pattern}`;
-    const actual = `${formatConfigLocation(at)}: ${message}, or add \`untested: ["${subject}"]\` to the lab file`;
-    return accepted.includes(subject) ? [] : { id: 'files.tested', subject, verdict: 'inconclusive', actual };
-  });
+/** Finds the entries that the lab cannot test and the statements that it cannot read, unless the lab file accepts that. */
+function findUntestable(entries: readonly DerivedEntry[], { notes, accepted }: DeriveContext): FileFinding[] {
+  const blocked = entries.flatMap(({ subject, obstacle: text, location }) =>
+    text === undefined ? [] : { subject, text, location },
+  );
+  return uniqueBy([...notes.omissions, ...blocked], ({ subject }) => subject)
+    .filter(({ subject }) => !accepted.includes(subject))
+    .map(({ subject, text, location }) => {
+      const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(text)}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
+      return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
+    });
 }
 
 export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], context: DeriveContext): Lab {
@@ -39,11 +44,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   const collect = <K extends 'scripts' | 'supplies' | 'dependencies' | 'findings'>(key: K) =>
     [...plans.values()].flatMap((plan): readonly ScriptPlan[K][number][] => plan[key]);
   const local = planLocalServers(context);
-  const untestable = entries.flatMap(({ subject, obstacle, location }): FileFinding | [] => {
-    if (obstacle === undefined || accepted.includes(subject) || local.subjects.includes(subject)) return [];
-    const actual = `${location ? `${formatConfigLocation(location)}: ` : ''}${notes.redact(obstacle)}; to test the rest, add \`untested: ["${subject}"]\` to the lab file`;
-    return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
-  });
+  const untestable = findUntestable(entries, context).filter(({ subject }) => !local.subjects.includes(subject));
   const idle = context.proxies.find(({ listeners }) => !listeners.some(({ routes }) => routes[0]))?.config;
   if (idle) {
     const actual = `${formatList(idle.sources.map(toDisplayPath))} has no listener that serves clients; give its other files too`;
@@ -52,13 +53,17 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   const mismatches = entries.flatMap(({ subject, mismatch }): FileFinding | [] =>
     mismatch ? { id: 'files.match', subject, verdict: 'failed', actual: mismatch } : [],
   );
-  const differences = [...mismatches, ...findUnsuppliedServers(context), ...findUnreachedBackends(entries, context)];
+  const differences = [
+    ...mismatches,
+    ...findUnsuppliedServers(context),
+    ...reviewBackends(entries, context),
+    ...findBypassedListeners(context),
+  ];
   const findings = [
     ...differences.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findUnloadableRules(context),
-    ...findMissingIncludes(context),
     ...reviewRouting(resolved, context),
     ...untestable,
   ];

@@ -58,6 +58,9 @@ export function withServerPorts(node: LabNode, services: readonly VirtualServerC
   });
   const ports = [...checked, ...sorry].filter(({ port }) => !hasOwnServer(node, 'tcp', port));
   const served = services.filter(({ realServers }) => realServers.some(isOwn));
+  const repliesDirectly = served.some(({ mode }) => modes[mode].forwardingPath.replySender === 'real-server');
+  if (repliesDirectly && node.kind === 'realserver' && !node.manual)
+    context.notes.assume(undefined, 'the real servers in DR or TUN mode have the VIP, and do not answer ARP for it');
   const pages = served.flatMap((service) =>
     listExpectedPages(service, context).flatMap(({ node: name, page }) => (name === node.name && page) || []),
   );

@@ -179,10 +179,7 @@ function isBehindLoopback(backend: string, { hints }: DerivedProxy): boolean {
  * Finds the backends to which no service of the lab leads, and those to which one of the rules leads only in an error.
  * A rule whose request gets another response, such as a redirect, is only noted.
  */
-export function findUnreachedBackends(
-  entries: readonly DerivedEntry[],
-  context: DeriveContext,
-): readonly FileFinding[] {
+export function reviewBackends(entries: readonly DerivedEntry[], context: DeriveContext): readonly FileFinding[] {
   return context.proxies.flatMap((proxy) => {
     const reached = listReachedBackends(proxy, entries, context);
     const misses = proxy.listeners.flatMap(({ port, missedRules = [] }) =>
@@ -203,12 +200,22 @@ export function findUnreachedBackends(
         return { id: 'proxy.rule', subject, verdict: 'failed', actual };
       }
       if (reached.includes(name) && !miss) return [];
+      if (proxy.backends.some((backend) => backend.name === name && backend.isIndirect)) {
+        context.notes.warn(
+          undefined,
+          `the failure of ${subject}: it gets requests, but clients do not see its responses`,
+        );
+        return [];
+      }
+      const isNamed = proxy.hints.listeners.some(({ rules }) => rules.some(({ backend }) => backend === name));
+      const detail = miss?.text ?? (isNamed ? '' : 'no rule seems to name it');
       const reason = [
         obstacle,
+        miss?.isLoop && miss.text,
         !servers[0] && 'it has no server with a fixed address',
         isBehindLoopback(name, proxy) && 'only a listener on a loopback address leads to it, which no client can reach',
         reached.includes(name) && `one of its rules does not work: ${miss?.text} on ${proxy.node}`,
-        `the lab found no request to a VIP that gets a response from it${miss ? ` (${miss.text})` : ''}`,
+        `the lab found no request to a VIP that gets a response from it${detail ? ` (${detail})` : ''}`,
       ].find(Boolean);
       const actual = `${reason}; declare a service whose \`request\` leads to it, and add \`untested: ["${subject}"]\` to the lab file`;
       return { id: 'files.tested', subject, verdict: 'inconclusive', actual };
@@ -484,6 +491,7 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
   const own = Object.keys(proxy.files).filter((path) => !first.files[path]);
   if (own[0]) notes.assume(undefined, `${node.name} has ${formatList(own)}, which ${first.node} does not use`);
   for (const { location, text } of config.remarks) notes.remark(location, text);
+  for (const text of config.assumptions ?? []) notes.assume(undefined, text);
   const foreign = [...listeners, ...hints.listeners]
     .flatMap((listener) => (isWildcard(listener) ? [] : (parseAddress(listener.address) ?? [])))
     .filter((address) => !isLoopback(address) && !hasAddress(node, address.text));

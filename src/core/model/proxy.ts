@@ -70,6 +70,8 @@ export interface Backend {
   readonly responses?: CheckResponses;
   /** Set if clients stay with the server that took over, after their own is back. */
   readonly isSticky?: boolean;
+  /** Set if the files send subrequests to it. */
+  readonly getsSubrequests?: boolean;
   /** Why the lab's stand-ins cannot serve it. */
   readonly obstacle?: string | undefined;
 }
@@ -136,8 +138,11 @@ export interface MissedRule extends Pick<Route, 'vip' | 'request'>, Pick<RouteHi
   readonly isLoop?: boolean;
 }
 
-/** What the lab puts at a path at which a proxy has found nothing. `pem` has certificates, a key, a CRL and DH parameters. */
-export type MissingFileKind = 'folder' | 'empty' | 'pem' | 'pem-list' | 'module';
+/**
+ * What the lab puts at a path at which a proxy has found nothing. `pem` has certificates, a key, a CRL and DH parameters, and
+ * `packaged` is the file of that name from Debian's packages, if they have one.
+ */
+export type MissingFileKind = 'folder' | 'empty' | 'pem' | 'pem-list' | 'packaged';
 
 /** What running a proxy has shown. */
 export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
@@ -170,6 +175,8 @@ export interface ObservedServer extends BackendServer {
 
 export interface ObservedBackend extends Omit<Backend, 'servers'> {
   readonly servers: readonly ObservedServer[];
+  /** Set if the proxy connects to it without passing its response on, as for nginx's `auth_request`. */
+  readonly isIndirect?: boolean;
 }
 
 /** More servers than this are not all required to respond: 32 clients may miss one. */
@@ -211,5 +218,5 @@ export function isSocket({ host }: Pick<BackendServer, 'host'>): boolean {
 /** Lists the backends through which no route passes. */
 export function listUnreachedBackends({ listeners, backends }: ProxyObservation): readonly ObservedBackend[] {
   const reached = listeners.flatMap(({ routes }) => routes.flatMap((route) => route.backends));
-  return backends.filter(({ name }) => !reached.includes(name));
+  return backends.filter(({ name, isIndirect }) => !isIndirect && !reached.includes(name));
 }

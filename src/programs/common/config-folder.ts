@@ -1,10 +1,10 @@
-import { basename, dirname, join, posix, resolve } from 'node:path';
+import { basename, dirname, posix, resolve } from 'node:path';
 import { ok, type Result } from '../../core/errors/result.ts';
 import type { UserFile } from '../../core/model/node.ts';
 import type { FileContent } from '../../core/util/safe-read.ts';
 import { tryStat } from '../../core/util/safe-read.ts';
 import type { InputAccess } from './files.ts';
-import { expandGlob, findInputs, readReferencedFile, resolveConfigFolder } from './files.ts';
+import { expandGlob, findInputs, listPlaces, readReferencedFile, resolveConfigFolder } from './files.ts';
 import { toDisplayPath } from './notes.ts';
 
 /** A file on this machine. */
@@ -28,14 +28,14 @@ export class ConfigFolder {
     return result.ok ? ok({ ...result.value, path: resolve(path) }) : result;
   }
 
-  /** Finds the user's copy of a director's file: under its full path, or ever shorter ends of it, down to its name. */
+  /** Finds the user's copy of a director's file. */
   find(path: string): LocalFile | undefined {
-    return this.#readAll([...this.#listPlaces(path), ...findInputs(path, this.#folder, this.#access)])[0];
+    return this.#readAll([...listPlaces(path, this.#folder), ...findInputs(path, this.#folder, this.#access)])[0];
   }
 
   /** Like `find`, for a path whose last part may have wildcards. The keys are the paths on the director. */
   findAll(pattern: string): ReadonlyMap<string, LocalFile> {
-    const matches = this.#listPlaces(pattern).flatMap(expandGlob);
+    const matches = listPlaces(pattern, this.#folder).flatMap(expandGlob);
     // A wildcard alone would match every given file.
     const given = findInputs(pattern, this.#folder, this.#access).filter(
       (file) => basename(pattern) !== '*' || basename(dirname(file)) === basename(dirname(pattern)),
@@ -48,16 +48,9 @@ export class ConfigFolder {
 
   /** Returns why a file that is there cannot be read, such as a link that leads out of the folder. */
   explainUnreadable(path: string): string | undefined {
-    const place = this.#listPlaces(path).find((candidate) => tryStat(candidate)?.isFile());
+    const place = listPlaces(path, this.#folder).find((candidate) => tryStat(candidate)?.isFile());
     const result = place === undefined ? undefined : this.read(place);
     return result?.ok === false ? `${toDisplayPath(place ?? '')} ${result.error}` : undefined;
-  }
-
-  #listPlaces(path: string): readonly string[] {
-    const parts = posix.normalize(path).split('/').filter(Boolean);
-    // A wildcard alone would match the configuration's own folder.
-    const count = parts.length - Number(path.includes('*'));
-    return parts.slice(0, count).map((_, i) => join(this.#folder, ...parts.slice(i)));
   }
 
   #readAll(paths: readonly string[]): readonly LocalFile[] {

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, posix, relative, resolve } from 'node:path';
 import type { Result } from '../../core/errors/result.ts';
 import { fail } from '../../core/errors/result.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
@@ -57,6 +57,14 @@ export function readReferencedFile(path: string, folder: string, { allowOutside,
   const result = readConfigFile(path, allowOutside || inputs?.includes(resolve(path)) ? undefined : folder);
   const isOutside = !result.ok && result.error.startsWith('is outside the lab');
   return isOutside ? fail('is outside the configuration folder; use --allow-outside to permit this') : result;
+}
+
+/** Lists where a folder may have a director's file: under its full path, or ever shorter ends of it, down to its name. */
+export function listPlaces(path: string, folder: string): readonly string[] {
+  const parts = posix.normalize(path).split('/').filter(Boolean);
+  // A wildcard alone would match the configuration's own folder.
+  const count = parts.length - Number(path.includes('*'));
+  return parts.slice(0, count).map((_, i) => join(folder, ...parts.slice(i)));
 }
 
 /**

@@ -1,4 +1,4 @@
-import { relative } from 'node:path';
+import { basename, relative } from 'node:path';
 import { type Diagnostic, DiagnosticCollector, redactDiagnostic } from '../../core/errors/diagnostic.ts';
 import { Redactor } from '../../core/text/secrets.ts';
 
@@ -46,8 +46,8 @@ export class ImportNotes {
   readonly diagnostics = new DiagnosticCollector('import');
   /** Keywords that keepalived does not accept. */
   readonly rejectedKeywords: { reason: KeywordRejection; at: ConfigLocation; message: string }[] = [];
-  /** The files that an `include` names without a wildcard, and that are not there. */
-  readonly missingIncludes: { at: ConfigLocation; pattern: string; message: string }[] = [];
+  /** The statements that the lab cannot read, each with its name for `untested`. */
+  readonly omissions: { location: ConfigLocation; text: string; subject: string }[] = [];
   /** The text of every file that was read, by path. */
   readonly inputs = new Map<string, string>();
   readonly #warnings = new Map<string, ImportWarning>();
@@ -70,6 +70,12 @@ export class ImportNotes {
   /** Records something that the lab does not test. */
   warn(location: ConfigLocation | undefined, text: string): void {
     this.#add({ kind: 'untested', location, text });
+  }
+
+  /** Records a service, server, instance or file that is missing from the lab, which therefore cannot pass. */
+  omit(location: ConfigLocation, text: string, subject = `line ${basename(location.file)}:${location.line}`): void {
+    this.warn(location, text);
+    this.omissions.push({ location, text, subject });
   }
 
   /** Records something that a stand-in replaces. */

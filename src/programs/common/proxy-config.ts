@@ -29,6 +29,10 @@ export interface ProxyConfig extends ProxyHints {
   readonly peers: readonly { readonly name: string; readonly host: string; readonly option: string }[];
   /** The addresses and networks to which it restricts some requests. */
   readonly allowedClients: readonly string[];
+  /** The paths of the Unix sockets on which it accepts requests. */
+  readonly sockets: readonly string[];
+  /** What the reader has assumed about the user's machines. */
+  readonly assumptions?: readonly string[];
   readonly timers: ProxyTimers;
   /** Where the proxy reads its files otherwise than their author may expect. */
   readonly remarks: readonly { readonly location: ConfigLocation; readonly text: string }[];

@@ -20,7 +20,7 @@ export const haproxy: ProxyProgram = {
   isMainFile: (text) => /^\s*global\s*(#.*)?$/m.test(text),
   read: readHaproxyConfig,
   errorPattern: /^\[ALERT\](?!.*(Fatal errors found|Error\(s\) found|Failed to load worker|Exiting))/,
-  obsoletePattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,
+  otherBuildPattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,
   readyCommand: `${formatQuery('show version')} | grep -q .`,
   state: {
     command: formatQuery('show stat -1 4 -1'),

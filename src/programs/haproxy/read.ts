@@ -1,10 +1,17 @@
 // Reads hints from HAProxy's files. Section numbers refer to its configuration manual for 3.0.
 
 import { basename, posix } from 'node:path';
-import type { Backend, BackendServer, ListenerHint } from '../../core/model/proxy.ts';
+import type { Backend, BackendServer, ListenerHint, RouteHint } from '../../core/model/proxy.ts';
 import type { ProxyTimers } from '../../core/model/user-files.ts';
 import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
-import { type ProxyConfig, parseProxyDurationMs, splitEndpoint, TLS_PORTS } from '../common/proxy-config.ts';
+import {
+  combineRequests,
+  guessHostRequests,
+  type ProxyConfig,
+  parseProxyDurationMs,
+  splitEndpoint,
+  TLS_PORTS,
+} from '../common/proxy-config.ts';
 import { findStatements } from '../common/statements.ts';
 import { readHealthCheck } from './checks.ts';
 import { type ListReader, listAllowedClients, listMentionedRequests, readRules } from './routes.ts';
@@ -48,13 +55,22 @@ function readBackend(section: Section, clientPorts: readonly number[]): Backend 
   return { name: section.name, servers, responses, isSticky: findLines(section, /^stick (on|match) /).length > 0 };
 }
 
+/** With `strict-sni`, a client must name a certificate: by a filter of the `crt-list`, or the lab's own (§5.1). */
+function withServerNames(rules: readonly RouteHint[], bind: readonly string[], readList: ListReader) {
+  const filters = readList(getValue(bind, 'crt-list') ?? '').flatMap((words) => words.slice(1).slice(-1));
+  const hosts = [...filters.slice(0, 2), 'lvslab'].flatMap((name) => guessHostRequests(name));
+  return rules.map((rule) => ({ ...rule, requests: combineRequests(hosts, rule.requests) }));
+}
+
 function readListeners(section: Section, backends: readonly string[], readList: ListReader): readonly ListenerHint[] {
   const has = (pattern: RegExp) => findLines(section, pattern).length > 0;
   const isTransparent = !isHttpMode(section);
   const rules = readRules(section, backends, readList);
   // A statistics page in `defaults` is on every port, also on one whose backend is missing.
-  const lines = /stat|monitor|health|admin/i.test(section.name) ? section : { ...section, inherited: [] };
+  const hasStatusName = /stat|monitor|health|admin/i.test(section.name);
+  const lines = hasStatusName ? section : { ...section, inherited: [] };
   const isStatusPage =
+    (hasStatusName && isTransparent && !rules.some(({ backend }) => backend)) ||
     findLines(lines, /^(stats |monitor-uri |http-request (use-service|return) |mode health)/).length > 0;
   return findStatements(section.own, 'bind').flatMap(({ tokens: words, location }) =>
     (words[1] ?? '').split(',').flatMap((endpoint): ListenerHint | [] => {
@@ -71,11 +87,14 @@ function readListeners(section: Section, backends: readonly string[], readList: 
         expectsProxyHeader: words.includes('accept-proxy') || has(/^tcp-request connection expect-proxy layer4$/),
         isTransparent,
         isStatusPage,
-        rules,
+        rules: words.includes('strict-sni') ? withServerNames(rules, words, readList) : rules,
       };
     }),
   );
 }
+
+/** These name folders, or what HAProxy creates. A file of the user's with the same name, such as `haproxy`, is another one. */
+const NO_INPUT_KEYWORD = /^(chroot|pidfile|stats|log|[\w-]+-base)$/;
 
 /** Finds the user's copies of the files and folders that some lines name. A relative certificate is in `crt-base` or `ca-base`. */
 function findNamedFiles(
@@ -89,7 +108,7 @@ function findNamedFiles(
     if (/^(ca|ca-verify|crl)-file$/.test(previous)) return posix.resolve(getBase('ca-base'), word);
     return word.match(/(?<=^|[(,])\/[\w.@+-]+(\/[\w.@+-]+)+/g) ?? [];
   };
-  for (const words of lines)
+  for (const words of lines.filter(([keyword = '']) => !NO_INPUT_KEYWORD.test(keyword)))
     for (const [i, word] of words.entries())
       for (const path of [getPaths(word, words[i - 1])].flat().filter((one) => !found.has(one))) {
         const file = folder.find(path);
@@ -200,6 +219,9 @@ export function readHaproxyConfig(
       .map((s) => readBackend(s, listClientPorts(s.name))),
     requests: sections.flatMap((section) => listMentionedRequests(section, readList)),
     allowedClients: sections.flatMap((section) => listAllowedClients(section, readList)),
+    sockets: findLines(select('frontend', 'listen'), /^bind (unix@)?\//).map(
+      ([, path = '']) => parseEndpoint(path).host,
+    ),
     timers: readTimers(pools),
     remarks: pools.flatMap(({ own, inherited }) => readHealthCheck(own, inherited).remark ?? []),
   };

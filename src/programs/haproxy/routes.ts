@@ -95,6 +95,8 @@ export function readRules(section: Section, backends: readonly string[], readLis
     if (!backend.includes('%[')) return { backend, requests, flaw: findFlaw(section, condition) };
     return readDynamicRules(backend, backends, readList).map((rule) => ({
       ...rule,
+      // A conditional rule that extends the name may be meant for only some entries of its map.
+      flaw: keyword && !/^%\[.*\]$/.test(backend) ? undefined : rule.flaw,
       requests: combineRequests(requests, rule.requests),
     }));
   });

@@ -30,12 +30,7 @@ import {
   toPrefixLength,
 } from '../keepalived/read-service.ts';
 
-/** One command of a script or transcript. */
-interface ScriptLine {
-  /** The line number, starting at 1. */
-  readonly line: number;
-  readonly text: string;
-}
+import { hasStopBranch, type ScriptLine, TRACES } from './trace.ts';
 
 /** An assignment of a literal, which has spaces only if it is quoted. */
 const ASSIGNMENT = /^(?:export\s+|local\s+)?([A-Za-z_]\w*)=(?:"([^"$`]*)"|'([^']*)'|([^"'\s$`]*))$/;
@@ -335,7 +330,7 @@ function readDpipCommands(commands: readonly Rule[]) {
 }
 
 /** The arguments of an ipvsadm command, in a script or in `ipvsadm-save` output. */
-const COMMAND = /^(?:\S*ipvsadm\s+)?(-.*)$/;
+const COMMAND = /^(?:\S*ipvsadm\s+|"?\$\S*ipv\S*\s+)?(-.*)$/i;
 /** ipvsadm(8) defaults to direct routing (-g). */
 const DEFAULT_MODE = requireDefined(findModeByMethodName('-g'), 'mode of ipvsadm -g');
 const SERVICE_OPTIONS = [
@@ -365,8 +360,8 @@ interface TableEntry {
 /** The DPVS options that name a LIP, a denied client and an allowed one. */
 const LIST_OPTIONS = ['laddr', 'blklst', 'whtlst'] as const;
 
-function parseRules(file: string, text: string): readonly Rule[] {
-  return normalizeRuleLines(text).flatMap(({ line, text: command }) => {
+function parseRules(file: string, lines: readonly ScriptLine[]): readonly Rule[] {
+  return lines.flatMap(({ line, text: command }) => {
     const code = stripConfigComment(command).trim();
     const { tokens } = tokenizeConfigLine(COMMAND.exec(code)?.[1] ?? '');
     const options = parseRuleOptions(tokens.flatMap((t) => ('word' in t ? t.word : [])));
@@ -378,9 +373,28 @@ function parseRules(file: string, text: string): readonly Rule[] {
   });
 }
 
+/** Returns whether only a shell can tell which rules a script has, and none has run it yet. */
+export function needsTrace(text: string): boolean {
+  const isComputed = (rule: Rule) => isAddition(rule) && /[$`]/.test(rule.text);
+  return containsIpvsadmRules(text) && parseRules('', normalizeRuleLines(text)).some(isComputed) && !TRACES.read(text);
+}
+
+/** Returns the commands that a script was seen to run, or else those that its text suggests. */
+function readRules(file: string, text: string, notes: ImportNotes): readonly Rule[] {
+  const written = parseRules(file, normalizeRuleLines(text));
+  const trace = TRACES.read(text);
+  if (!trace) return written;
+  // bash may report any line of a command that has several.
+  const starts = [...new Set(splitCommands(text).map(({ line }) => line))];
+  const reached = new Set(trace.map(({ line }) => starts.findLast((start) => start <= line)));
+  for (const rule of written.filter((one) => isAddition(one) && !reached.has(one.location.line)))
+    if (!isRepeated(rule, written)) notes.omit(rule.location, `${rule.text}: the script does not get here in the lab`);
+  return parseRules(file, trace);
+}
+
 /** Distinguishes ipvsadm rules from a keepalived.conf. */
 export function containsIpvsadmRules(text: string): boolean {
-  const rules = parseRules('', text.split('\n', 200).join('\n'));
+  const rules = parseRules('', normalizeRuleLines(text.split('\n', 200).join('\n')));
   return (
     rules.some((rule) => rule.service) &&
     !rules.some((r) => /^(virtual_server|vrrp_instance|global_defs)\b/.test(r.text))
@@ -397,7 +411,7 @@ export function readIpvsadmRules(
   marks: readonly FirewallMark[],
   notes: ImportNotes,
 ): DirectorConfig {
-  const rules = parseRules(file, text);
+  const rules = readRules(file, text, notes);
   const needsDpvs = rules.some((rule) => usesDpvsOption(rule.options) || parseDpipCommand(rule.text));
   // A transcript runs without its prompts and output. The output of ipvsadm-save has no commands.
   const commands = rules.filter((rule) => /^(\S*\/)?(ipvsadm|dpip) /.test(rule.text));
@@ -405,13 +419,15 @@ export function readIpvsadmRules(
   const isRun = Boolean(script);
   const table = new Map<string, TableEntry>();
   // An init script removes the table again in its `stop` branch.
-  const hasStopBranch = /^\s*(function\s+)?["']?\w*stop\w*["']?\s*[(){|]/m.test(text);
+  const isInitScript = hasStopBranch(text);
   for (const rule of rules) {
     const usageError = findUsageError(rule.options);
     if (usageError !== undefined) notes.addError(rule.location, usageError);
     const error =
-      hasStopBranch && isDeletion(rule) ? 'deletions in an init script are ignored' : applyRule(table, rule, needsDpvs);
-    if (error !== undefined) notes.warn(rule.location, `${rule.text}: ${error}`);
+      isInitScript && isDeletion(rule) ? 'deletions in an init script are ignored' : applyRule(table, rule, needsDpvs);
+    if (error === undefined) continue;
+    if (isAddition(rule) && !isRepeated(rule, rules)) notes.omit(rule.location, `${rule.text}: ${error}`);
+    else notes.warn(rule.location, `${rule.text}: ${error}`);
   }
   const [first, ...more] = rules.filter((rule) => !rule.service && !isDeletion(rule) && !isRun);
   const subject = more[0] ? ` and ${pluralize(more.length, 'more line')}: they do` : ': it does';
@@ -481,6 +497,15 @@ function readDpvsOptions({ rule: { options, service, location }, lists }: TableE
 /** Unlike that of kernel LVS, DPVS's `ipvsadm -E` keeps the options that it does not name, except for two. */
 function mergeDpvsEdit({ options: { 'conn-timeout': _, 'proxy-protocol': __, ...kept } }: Rule, edit: Rule): Rule {
   return { ...edit, options: { ...kept, ...edit.options } };
+}
+
+function isAddition({ options }: Rule): boolean {
+  return Object.keys(options).some((name) => /^(add|edit)-/.test(name));
+}
+
+/** An init script often has the same commands in its `start` and `restart` branches. */
+function isRepeated(rule: Rule, rules: readonly Rule[]): boolean {
+  return rules.find(({ text }) => text === rule.text) !== rule;
 }
 
 function isDeletion({ options }: Rule): boolean {
@@ -560,7 +585,7 @@ function readServices(
     const markReason = explainUnresolvedMark(marks, Number(service?.target));
     const reason =
       service?.protocol === 'mark' ? markReason : 'expected a numeric -t ADDRESS:PORT (use ipvsadm-save -n)';
-    notes.warn(location, `${rule.text} was not imported: ${reason}`);
+    notes.omit(location, `${rule.text} was not imported: ${reason}`);
   }
   if (options.pe !== undefined)
     notes.warn(location, '--pe was not imported: the lab identifies connections by address');

@@ -6,6 +6,7 @@ import {
   compileGlob,
   expandGlob,
   findInputs,
+  listPlaces,
   readReferencedFile,
   resolveConfigFolder,
   WILDCARD,
@@ -37,8 +38,11 @@ export function createDiskFileSource(main: string, access: InputAccess): ConfigF
   const folder = resolveConfigFolder(main);
   const toLocalPath = (path: string) =>
     path.startsWith(`${KEEPALIVED_CONF_DIR}/`) ? resolve(folder, path.slice(KEEPALIVED_CONF_DIR.length + 1)) : path;
+  // keepalived may be installed elsewhere, as in /usr/local/etc.
+  const listCopies = (path: string) => (toLocalPath(path) === path ? listPlaces(path, folder).map(expandGlob) : []);
   const findLocalPaths = (path: string) =>
-    [expandGlob(toLocalPath(path)), findInputs(path, folder, access)].find((paths) => paths[0]) ?? [];
+    [expandGlob(toLocalPath(path)), findInputs(path, folder, access), ...listCopies(path)].find((paths) => paths[0]) ??
+    [];
   return {
     find: (path) =>
       findLocalPaths(path).map((localPath) => ({
@@ -49,7 +53,8 @@ export function createDiskFileSource(main: string, access: InputAccess): ConfigF
       const result = readReferencedFile(localPath, folder, access);
       return result.ok ? ok(result.value.bytes) : result;
     },
-    describeMissing: (path) => `file not found at ${toDisplayPath(toLocalPath(path))}; copy it there to import it`,
+    describeMissing: (path) =>
+      `file not found at ${toDisplayPath(toLocalPath(path))}; copy it there, or give it as an argument`,
   };
 }
 

@@ -267,9 +267,9 @@ class Preprocessor {
     const absolutePattern = isAbsolute(pattern) ? pattern : join(dirname(originalPath), pattern);
     const matches = this.#files.find(absolutePattern);
     if (!matches[0]) {
-      const message = this.#files.describeMissing(absolutePattern);
-      this.#notes.warn(location, `include ${pattern}: ${message}`);
-      if (!WILDCARD.test(pattern)) this.#notes.missingIncludes.push({ at: location, pattern, message });
+      const text = `include ${pattern}: ${this.#files.describeMissing(absolutePattern)}`;
+      if (WILDCARD.test(pattern)) this.#notes.warn(location, text);
+      else this.#notes.omit(location, text, `include ${pattern}`);
     }
     const chain = [...includeChain, location];
     for (const file of matches) {

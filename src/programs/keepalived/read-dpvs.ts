@@ -108,7 +108,7 @@ export function toSnatConfig(
   if (source && oif && to && others.length === 0 && !hasPorts)
     return [{ location, protocol, source, destination, iif: getField('iif') || undefined, oif, to }];
   const needs = 'a lab needs a src-range without ports, an oif and exactly one address';
-  notes.warn(location, `this SNAT service was not imported: ${needs}`);
+  notes.omit(location, `this SNAT service was not imported: ${needs}`);
   return [];
 }
 

@@ -69,7 +69,7 @@ export function readEndpoints(statement: ConfigStatement, { tree, marks, notes }
   if (first === 'match') return []; // see readDpvsNetwork
   const group = findStatements(tree, 'virtual_server_group').findLast((g) => (g.tokens[1] ?? '') === name);
   if (first === 'group' && !group)
-    notes.warn(location, `virtual_server_group "${name}" is not defined; the service was not imported`);
+    notes.omit(location, `virtual_server_group "${name}" is not defined; the service was not imported`);
   const protocol = readStringArg(block, 'protocol')?.toLowerCase();
   const entries = first === 'group' ? (group?.block ?? []) : [{ tokens: tokens.slice(1), location }];
   return entries.flatMap((entry) => {
@@ -77,9 +77,17 @@ export function readEndpoints(statement: ConfigStatement, { tree, marks, notes }
     const [mark, port] = [Number(entry.tokens[1]), findServerPort(block) ?? DEFAULT_MARKED_PORT];
     const endpoints = listMarkedEndpoints(marks, mark, { port, protocol });
     const allPorts = marks.find((m) => m.mark === mark && m.port === undefined);
-    const warn = (text: string) => notes.warn(entry.location, `fwmark ${mark} ${text}`);
-    if (endpoints.length === 0) warn(`was not imported: ${explainUnresolvedMark(marks, mark)}`);
-    else if (allPorts) warn(`covers all ports of ${allPorts.vip.text}; the lab uses only port ${port}`);
+    if (endpoints.length === 0)
+      notes.omit(
+        entry.location,
+        `fwmark ${mark} was not imported: ${explainUnresolvedMark(marks, mark)}`,
+        `fwm ${mark}`,
+      );
+    else if (allPorts)
+      notes.warn(
+        entry.location,
+        `fwmark ${mark} covers all ports of ${allPorts.vip.text}; the lab uses only port ${port}`,
+      );
     return endpoints;
   });
 }
@@ -98,9 +106,9 @@ function parseEndpoints({ tokens, location }: ConfigStatement, protocol: string,
   const addresses = range ? expandAddressRange(range) : [];
   const limit = describeImportLimit(IMPORT_LIMITS.range, 'addresses in one range');
   if (!/^\d+$/.test(port) || Number(port) > 65535)
-    notes.warn(location, `"${port}" is not a port; the service was not imported`);
-  else if (!range) notes.warn(location, `"${text}" is not an address; the service was not imported`);
-  else if (!addresses[0]) notes.warn(location, `range ${text} was not imported: ${limit}`);
+    notes.omit(location, `"${port}" is not a port; the service was not imported`);
+  else if (!range) notes.omit(location, `"${text}" is not an address; the service was not imported`);
+  else if (!addresses[0]) notes.omit(location, `range ${text} was not imported: ${limit}`);
   else return addresses.map((vip) => ({ vip, port: Number(port), mark: undefined, protocol }));
   return [];
 }

@@ -64,7 +64,7 @@ export function readVirtualServers(scope: ServiceScope): readonly VirtualServerC
     notes.addError(firstOverLimit.location, describeImportLimit(IMPORT_LIMITS.realServers, 'real servers'));
   const [first] = services.slice(IMPORT_LIMITS.services);
   const limit = describeImportLimit(IMPORT_LIMITS.services, 'services');
-  if (first) notes.warn(first.location, `this service and the following ones were not imported: ${limit}`);
+  if (first) notes.omit(first.location, `this service and the following ones were not imported: ${limit}`);
   return services.slice(0, IMPORT_LIMITS.services);
 }
 

@@ -134,7 +134,7 @@ export function readVrrpInstance(statement: ConfigStatement, globals: VrrpGlobal
   reportUnsupportedKeywords('vrrp_instance', block, notes);
   const id = readNumberArg(block, notes, 'virtual_router_id');
   if (id === undefined) {
-    notes.warn(location, `instance "${name}" was not imported: it has no virtual_router_id`);
+    notes.omit(location, `instance "${name}" was not imported: it has no virtual_router_id`);
     return undefined;
   }
   const advertised = readAdvertisedAddresses(block, notes);

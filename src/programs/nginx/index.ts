@@ -11,6 +11,8 @@ export const nginx: ProxyProgram = {
   isMainFile,
   read: readNginxConfig,
   errorPattern: /\[emerg\]/,
-  obsoletePattern: /unknown directive "(ssl|spdy_\w+|limit_zone)"|invalid parameter "spdy"/,
+  // Removed directives, then those of Tengine, NGINX Plus, OpenResty and modules that Debian does not package.
+  otherBuildPattern:
+    /unknown directive "(ssl|spdy_\w+|limit_zone|check(_\w+)?|(session_)?sticky|health_check|status_zone|least_time|consistent_hash|(req_status|vhost_traffic_status|upsync|dyups|pagespeed|passenger|modsecurity)\w*)"|invalid parameter "(spdy|slow_start=\w+)"|module '[\w.]+' not found|dlopen\(\)/,
   readyCommand: "pgrep -f '^nginx: worker' > /dev/null",
 };

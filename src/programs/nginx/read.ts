@@ -1,10 +1,13 @@
 // Reads hints from an nginx.conf and the files that it includes.
 
-import { basename, posix } from 'node:path';
+import { basename, dirname, posix } from 'node:path';
+import { distance } from 'fastest-levenshtein';
 import type { ListenerHint } from '../../core/model/proxy.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
 import { NGINX_CONF } from '../../nodes/apps/http.ts';
 import type { ConfigFolder, LocalFile } from '../common/config-folder.ts';
+import { compileGlob } from '../common/files.ts';
+import { toDisplayPath } from '../common/notes.ts';
 import { type ProxyConfig, parseProxyDurationMs, splitEndpoint, TLS_PORTS } from '../common/proxy-config.ts';
 import {
   type Block,
@@ -29,6 +32,8 @@ http {
 }
 `;
 
+const LUA_DIRECTIVE = /^lua_|_by_lua/;
+
 /** Debian's packages of the modules that other builds have built in, each with the start of its directives. */
 const MODULES: readonly (readonly [name: string, directive: RegExp])[] = [
   ['stream', /^stream$/],
@@ -37,17 +42,25 @@ const MODULES: readonly (readonly [name: string, directive: RegExp])[] = [
   ['http-brotli-filter', /^brotli$/],
   ['http-brotli-static', /^brotli_static$/],
   ['http-cache-purge', /_cache_purge$/],
+  ['http-dav-ext', /^dav_ext_/],
   ['http-echo', /^echo/],
   ['http-fancyindex', /^fancyindex/],
   ['http-geoip', /^geoip_/],
+  ['http-geoip2', /^geoip2$/],
   ['http-headers-more-filter', /^more_(set|clear)_/],
   ['http-image-filter', /^image_filter/],
+  ['http-js', /^js_/],
+  ['http-ndk', LUA_DIRECTIVE],
+  ['http-lua', LUA_DIRECTIVE],
   ['http-subs-filter', /^subs_filter/],
   ['http-upstream-fair', /^fair$/],
 ];
 
 /** The directives that name a file, which is looked up relative to the main one. */
 const FILE_DIRECTIVE = /_(certificate|certificate_key|dhparam|crl|file|key)$/;
+
+/** The clients of DNS, NTP and RADIUS wait for a reply, whatever `proxy_responses` says. */
+const REPLYING_PORTS = [53, 123, 1812, 1813];
 
 function readListeners({ tokens: [kind], block: outer = [], location }: ConfigStatement) {
   const defaultListen = { tokens: ['listen', '80'], location };
@@ -72,7 +85,8 @@ function readListeners({ tokens: [kind], block: outer = [], location }: ConfigSt
         expectsProxyHeader: options.includes('proxy_protocol'),
         isTransparent,
         isStatusPage: findLastStatement(flattenTree(block), 'stub_status') !== undefined,
-        isOneWay: protocol === 'udp' && readStringArg(settings, 'proxy_responses') === '0',
+        isOneWay:
+          protocol === 'udp' && !REPLYING_PORTS.includes(port) && readStringArg(settings, 'proxy_responses') === '0',
         rules: options.includes('quic') ? [] : readRules(block, outer, protocol),
       };
       return listener;
@@ -93,6 +107,12 @@ export function isMainFile(text: string): boolean {
   return /^\s*events\s*\{/m.test(text);
 }
 
+/** Returns whether a file is in the folder that a pattern means, so that only a typo keeps nginx from including it. */
+function isNearMiss({ path }: LocalFile, pattern: string): boolean {
+  const [own = '', wanted = ''] = [path, pattern].map((one) => basename(dirname(one)));
+  return own === wanted ? !compileGlob(basename(pattern))?.test(basename(path)) : distance(own, wanted) === 1;
+}
+
 /** Parses the main file and its includes. A given file that none of them finds goes into the first folder that `http` includes. */
 function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
   const own = given.find(({ bytes }) => isMainFile(bytes.toString()));
@@ -105,13 +125,19 @@ function parseFiles(given: readonly LocalFile[], folder: ConfigFolder) {
       const path = posix.resolve(FOLDER, pattern);
       const fitting =
         /\*(\.conf)?$/.test(path) && !/modules/.test(path)
-          ? loose.filter((file) => !isUsed(file) && isStreamFile(file) === /stream|tcp/.test(path))
+          ? loose.filter(
+              (file) =>
+                !isUsed(file) && isStreamFile(file) === /stream|tcp/.test(path) && !(own && isNearMiss(file, path)),
+            )
           : [];
       const placed = fitting.map(
         (file) => [`${posix.dirname(path)}/${basename(file.path, '.conf')}.conf`, file] as const,
       );
       // Of the files next to a fragment, only those that it includes by name are known to belong to it.
-      const found = own || !path.includes('*') ? folder.findAll(path) : [];
+      const found =
+        own || !path.includes('*')
+          ? [...folder.findAll(path)].filter(([, file]) => !path.includes('*') || !isNearMiss(file, path))
+          : [];
       return [...found, ...placed].flatMap(([to, file]) => {
         const isNew = !files.has(to) && file.path !== own?.path;
         if (isNew) files.set(to, file);
@@ -154,7 +180,8 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
   );
   const loaded = findStatements(root, 'load_module').map(({ tokens }) => basename(tokens[1] ?? ''));
   const loadsAll = /^[^#\n]*modules-enabled/m.test(readText(files.get(NGINX_CONF)));
-  const toLibrary = (name: string) => `ngx_${name.replaceAll('-', '_')}_module.so`;
+  const toLibrary = (name: string) =>
+    name === 'http-ndk' ? 'ndk_http_module.so' : `ngx_${name.replaceAll('-', '_')}_module.so`;
   const loads = modules
     .map(toLibrary)
     .flatMap((name) => (loadsAll || loaded.includes(name) ? [] : `load_module modules/${name};`));
@@ -187,6 +214,16 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     peers: [],
     allowedClients: findStatements(all, 'allow').flatMap(({ tokens }) => tokens.slice(1)),
     internalPorts: [],
+    sockets: listeners.filter(isInner).map(({ address }) => address.slice('unix:'.length)),
+    assumptions: [...files]
+      .slice(1)
+      .flatMap(([path, file]) =>
+        typeof file !== 'string' &&
+        given.some((one) => one.path === file.path) &&
+        !file.path.endsWith(path.slice(FOLDER.length))
+          ? `${toDisplayPath(file.path)} is installed as ${path}`
+          : [],
+      ),
     listeners: listeners
       .filter((listener) => !isInner(listener))
       .map((listener) => ({

@@ -4,7 +4,14 @@ import type { Backend, BackendServer, RouteHint, RouteRequest } from '../../core
 import { findMatchingText } from '../../core/text/patterns.ts';
 import { findClosestMatch } from '../../core/text/suggest.ts';
 import { combineRequests, guessHostRequests, guessPathRequests, splitEndpoint } from '../common/proxy-config.ts';
-import { type Block, findStatements, flattenTree, isKeywordEnabled, readStringArg } from '../common/statements.ts';
+import {
+  type Block,
+  findStatements,
+  flattenTree,
+  isKeywordEnabled,
+  listChildren,
+  readStringArg,
+} from '../common/statements.ts';
 
 const PASS_DIRECTIVES = ['proxy_pass', 'fastcgi_pass', 'grpc_pass', 'uwsgi_pass', 'scgi_pass'];
 
@@ -26,7 +33,9 @@ export function readBackend(target: string, context: Block, protocol: BackendSer
     /^(?:(\w+):\/\/)?(unix:[^:]*|[^/$]*(?:\$(?!(?:request_)?uri|is_args|\d)[^/]*)?)/.exec(target) ?? [];
   const upstreams = findStatements(context, 'upstream');
   const { block: upstream } = upstreams.find(({ tokens }) => tokens[1] === name) ?? {};
-  const names = upstream || !/^[\w-]+$/.test(name) ? [] : upstreams.map(({ tokens }) => tokens[1] ?? '');
+  const hosts = listChildren(context, 'upstream').map(({ tokens }) => splitEndpoint(tokens[1] ?? '').host);
+  const isKnown = upstream || hosts.includes(name) || !/^[\w-]+$/.test(name);
+  const names = isKnown ? [] : upstreams.map(({ tokens }) => tokens[1] ?? '');
   const similar = findClosestMatch(name, names);
   if (similar) return { name, servers: [], obstacle: `it is no upstream, and may be a typo for "${similar}"` };
   const endpoints = upstream ? findStatements(upstream, 'server').map(({ tokens }) => tokens[1] ?? '') : [name];
@@ -108,7 +117,8 @@ function readBlockRules(
   const own = findStatements(block, ...PASS_DIRECTIVES)
     .flatMap(({ tokens: [, target = ''] }) => expandTarget(target, scopes))
     .map((pass) => {
-      const target = readBackend(pass.target, scopes.at(-1) ?? [], protocol);
+      const backend = readBackend(pass.target, scopes.at(-1) ?? [], protocol);
+      const target = findStatements(block, 'internal')[0] ? { ...backend, getsSubrequests: true } : backend;
       return { target, backend: target.name, requests: combineRequests(requests, pass.requests) };
     });
   const nested = findStatements(block, 'location', 'if').flatMap(({ tokens, block: inner = [] }) =>
@@ -120,7 +130,7 @@ function readBlockRules(
 /** Returns whether a `server` block has the non-standard status 444 for every request, or refuses every TLS handshake. */
 function closesConnections(server: Block): boolean {
   const [location, other] = findStatements(server, 'location');
-  const scopes = [server, ...(location && !other ? [location.block ?? []] : [])];
+  const scopes = [server, ...(location?.tokens[1] === '/' && !other ? [location.block ?? []] : [])];
   return isKeywordEnabled(server, 'ssl_reject_handshake') || scopes.some((s) => readStringArg(s, 'return') === '444');
 }
 

@@ -51,7 +51,7 @@ import { getProgramTitle, getProxyProgram } from '../../programs/index.ts';
 import type { Engine } from '../../runtime/engine/engine.ts';
 import { parseListeners } from '../actions/discover-services.ts';
 import { findRoutes } from './routes.ts';
-import { type Rehearsal, restartProxy, startProxy, traceCommand } from './start.ts';
+import { listConnections, type Rehearsal, restartProxy, startProxy, traceCommand } from './start.ts';
 
 const OBSERVATIONS = new DiskCache<ProxyObservation>('proxies');
 
@@ -237,14 +237,25 @@ async function inspect(rehearsal: Rehearsal, otherSockets: readonly Listener[]):
   const sources = new Map(hints.vips.map((vip) => [vip, listClientAddresses(lab, vip)]));
   await startServers(rehearsal, declared, sockets, [...sources].flat(2));
   const backends = await verifyServers(rehearsal, declared);
-  return {
+  return withIndirectBackends(rehearsal, {
     node,
     program: rehearsal.program.name,
     listeners: await findRoutes(rehearsal, listeners, backends, (vip) => sources.get(vip) ?? []),
     backends,
     files,
     names,
-  };
+  });
+}
+
+/** Marks the backends that no response has named, and to which the proxy has sent subrequests. */
+async function withIndirectBackends(rehearsal: Rehearsal, observation: ProxyObservation): Promise<ProxyObservation> {
+  const candidates = listUnreachedBackends(observation).filter(({ getsSubrequests }) => getsSubrequests);
+  const connections = candidates[0] ? await listConnections(rehearsal) : [];
+  const isConnected = (server: ObservedServer) => connections.includes(formatServerEndpoint(rehearsal.lab, server));
+  const backends = observation.backends.map((backend) =>
+    candidates.includes(backend) && backend.servers.some(isConnected) ? { ...backend, isIndirect: true } : backend,
+  );
+  return { ...observation, backends };
 }
 
 /** Lists the address of the lab's client, and those that it takes in order to act as many. */
@@ -386,7 +397,7 @@ async function explainRejection(
   }: Pick<ProxyObservation, 'files'> & { readonly errors: readonly string[]; readonly release: string | undefined },
 ): Promise<ProxyRejection> {
   const { node: name, hints } = subject;
-  const { builds, obsoletePattern, name: program } = getProxyProgram(subject.program);
+  const { builds, otherBuildPattern, name: program } = getProxyProgram(subject.program);
   const node = getNode(lab, name);
   const version = getNodeVersion(builds, lab, node);
   const toUserPaths = (line: string) => line.replace(/\/[\w./@+-]+/g, (path) => hints.sources[path] ?? path);
@@ -414,8 +425,12 @@ async function explainRejection(
     return { kind: isChosen ? 'failed' : 'environment', message, hint };
   }
   const rejected = `no other version (${others.join(', ')}) accepts it`;
-  if (errors.some((error) => obsoletePattern.test(error)))
-    return { kind: 'environment', message, hint: `it is for an older ${builds.title} than a lab can run: ${rejected}` };
+  if (errors.some((error) => otherBuildPattern.test(error)))
+    return {
+      kind: 'environment',
+      message,
+      hint: `it is for an older ${builds.title}, or a build that Debian does not have: ${rejected}`,
+    };
   // A proxy accepts an empty error page, so that stand-in is suspected only if an error names it.
   const standIns = Object.keys(files).filter(
     (path) =>

@@ -207,9 +207,12 @@ class RouteSearch {
     const unreached = this.#listUnreached();
     await this.#guess();
     const guessed = unreached.filter((name) => !this.#listUnreached().includes(name));
-    for (const { target, backend = '', flaw, miss } of missed)
-      if (miss && (flaw ?? (this.#hasBackend(backend) && !guessed.includes(backend))))
-        target.missedRules.push({ ...miss, backend, flaw });
+    for (const { target, backend = '', flaw, miss } of missed) {
+      // A guess that reaches the backend shows that the hint was wrong, but does not excuse a loop.
+      const isOpen = this.#hasBackend(backend) && !guessed.includes(backend);
+      if (miss && (flaw || isOpen || miss.isLoop))
+        target.missedRules.push({ ...miss, backend: backend || (miss.request.host ?? target.vip), flaw });
+    }
     for (const [target, outcome] of this.#fallbacks)
       if (!target.routes[0] || isDeepStrictEqual(outcome.request, {})) this.#add(target, outcome);
     await this.#findAllServers();
@@ -252,7 +255,7 @@ class RouteSearch {
       for (const [i, seen] of outcomes.entries()) {
         const { rule } = requireDefined(tried[i], 'attempt');
         const { backend = '', flaw } = rule;
-        const isImplied = isAnswered(seen) && this.#isInvisible(backend);
+        const isImplied = isAnswered(seen) && seen.status < 300 && this.#isInvisible(backend);
         const outcome = isImplied ? { ...seen, backends: [backend, ...seen.backends] } : seen;
         if (this.#hasBackend(backend) || flaw ? outcome.backends.includes(backend) : isAnswered(outcome)) {
           this.#add(rule.target, outcome);

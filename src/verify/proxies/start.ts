@@ -6,6 +6,7 @@ import { SAFE_NAME, SAFE_PATH } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { MissingFileKind, ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
+import { formatEndpoint } from '../../core/net/cidr.ts';
 import { shellCommand } from '../../core/util/shell.ts';
 import type { LabExecutor } from '../../deploy/executor.ts';
 import { readFileText, renderLines } from '../../nodes/base/node-config.ts';
@@ -29,7 +30,7 @@ const OUTPUT = '/run/proxy-output';
 
 /** Returns a command that stays idle when the node boots, and runs the proxy when it is started again. */
 export function traceCommand(command: string): string {
-  const options = `-D -f --seccomp-bpf -qq -s 300 -o ${TRACE} -e status=successful,failed -e trace=%file,bind,sendmmsg,sendto`;
+  const options = `-D -f --seccomp-bpf -qq -s 300 -o ${TRACE} -e status=successful,failed -e trace=%file,bind,connect,sendmmsg,sendto`;
   return `[ -e ${OUTPUT} ] || exec sleep infinity\nexec strace ${options} ${command} > ${OUTPUT} 2>&1`;
 }
 
@@ -83,6 +84,7 @@ export function parseLookups(trace: string): Lookups {
   for (const line of trace.split('\n')) {
     const [, call = '', text = ''] = /^\d+ +(\w+)\(.*?"((?:\\.|[^"\\])*)"/.exec(line) ?? [];
     const path = posix.resolve('/', decodeString(text));
+    if (call === 'connect') continue;
     if (call.startsWith('send')) names.add(readQuestion(decodeString(text)));
     else if (/^(chdir|chroot)$/.test(call)) folders.add(path);
     else if (/^(bind|mkdir)/.test(call) || line.includes('O_CREAT')) folders.add(posix.dirname(path));
@@ -102,6 +104,14 @@ export async function readLookups({ executor, node }: Rehearsal): Promise<Lookup
   return parseLookups(await executor.run(node, command));
 }
 
+/** Lists what the proxy has connected to since it was started, each as `ADDRESS:PORT` or the path of a socket. */
+export async function listConnections({ executor, node }: Rehearsal): Promise<readonly string[]> {
+  const output = await executor.run(node, shellCommand(`sed -n 's/.* connect([0-9]*, //p' "$1" | sort -u`, TRACE));
+  return [...output.matchAll(/(?:_port=htons\((\d+)\).*?|sun_path=)"([^"]+)"/g)].map(([, port, address = '']) =>
+    port ? formatEndpoint(address, Number(port)) : address,
+  );
+}
+
 /** Puts stand-ins in the node, in place of any earlier ones at these paths. */
 export async function supplyFiles(rehearsal: Rehearsal, files: ProxyObservation['files']): Promise<void> {
   const replaced = Object.keys(files).filter((path) => rehearsal.files[path]);
@@ -112,7 +122,7 @@ export async function supplyFiles(rehearsal: Rehearsal, files: ProxyObservation[
 
 /** Lists the stand-ins to try for a file, the likeliest first. Only the proxy knows what it should contain. */
 function listKinds(path: string): readonly MissingFileKind[] {
-  if (path.endsWith('.so')) return ['module'];
+  if (/\.so$|\/(mime\.types|fastcgi\.conf|(fastcgi|uwsgi|scgi|proxy)_params)$/.test(path)) return ['packaged'];
   return /\.(pem|crt|cer|key|crl)$/.test(path) ? ['pem', 'pem-list'] : ['empty', 'pem', 'pem-list'];
 }
 

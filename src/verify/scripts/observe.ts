@@ -191,12 +191,16 @@ async function findSyntaxError({ executor, lab }: Rehearsal, { node }: UserScrip
   return undefined;
 }
 
-/** Tries a failing command without the words that only a shell would understand. */
+/** Tries a failing command without the words that only a shell would understand, and then in a shell. */
 async function findStrayOperator({ executor }: Rehearsal, script: UserScript) {
-  const index = script.argv.findIndex((word) => /^(\|\|?|&&|;|[\d&]?[<>]\S*)$/.test(word));
-  if (index < 1 || !(await traceScript(executor, { ...script, argv: script.argv.slice(0, index) })).succeeded)
-    return undefined;
-  return `keepalived runs it without a shell, so it gets \`${script.argv.slice(index).join(' ')}\` as arguments and fails; it succeeds without them`;
+  const { argv } = script;
+  const index = argv.findIndex((word) => /^(\|\|?|&&|;|([\d&]?[<>]|\$\(|`)\S*)$/.test(word));
+  if (index < 1) return undefined;
+  const attempts = { 'without them': argv.slice(0, index), 'in a shell': ['bash', '-c', argv.join(' ')] };
+  for (const [how, other] of Object.entries(attempts))
+    if ((await traceScript(executor, { ...script, argv: other })).succeeded)
+      return `keepalived runs it without a shell, so it gets \`${argv.slice(index).join(' ')}\` as arguments and fails; it succeeds ${how}`;
+  return undefined;
 }
 
 /** A proxy that started before its backends uses them only after its health checks have passed. */

@@ -21,6 +21,7 @@ import { loadLab } from '../../library/load-lab.ts';
 import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { tryWriteHtmlReport, withReportFolder } from '../report-folder.ts';
 import { withSession } from '../session.ts';
+import { traceRuleScripts } from '../trace-rules.ts';
 import { importSingleLab } from './import.ts';
 import { getRunSettings } from './test-options.ts';
 
@@ -45,6 +46,7 @@ export const exploreCommand = defineCommand({
   },
   examples: ['lab explore fnat-keepalived --no-pairs', 'lab explore ./lab.yaml --budget 10m --report out'],
   async run({ lab: args }, options) {
+    await traceRuleScripts(args);
     const argument = importSingleLab(args, options);
     const loaded = loadLab(argument, options);
     const seed = options.seed ?? createSeed();

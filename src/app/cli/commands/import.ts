@@ -24,6 +24,7 @@ import { print, printError } from '../../../report/terminal/print.ts';
 import { createInvalidLabFailure } from '../../library/load-lab.ts';
 import { commonFlags, defineCommand, flag, positional } from '../define-command.ts';
 import { getCurrentLab } from '../select.ts';
+import { traceRuleScripts } from '../trace-rules.ts';
 
 /** `lab import`: writes a lab file that refers to existing configuration files, and lists its assumptions. */
 export const importCommand = defineCommand({
@@ -63,6 +64,7 @@ export const importCommand = defineCommand({
     const file = join(dir, 'lab.yaml');
     // A dangling symlink could point outside the folder.
     if (lstatSync(file, { throwIfNoEntry: false })) throw createFileExistsFailure(file);
+    await traceRuleScripts(confs);
     const isNewFolder = !existsSync(dir);
     const { files, warnings } = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
     let loaded: LabFile;
@@ -138,7 +140,7 @@ function readImportedLab(file: string, files: readonly string[], { allowOutside 
     const own = loaded.error.filter((error) => resolve(error.file) !== resolve(file));
     if (own[0]) throw createInvalidLabFailure(own, formatList(files));
     const reasons = loaded.error.map(({ message }) => `\n  ${escapeToSingleLine(message)}`).join('');
-    const message = `lvslab's guess of the network around ${formatList(files)} is invalid, which is no error in your files:${reasons}`;
+    const message = `lvslab's guess of the network around ${formatList(files)} is invalid, which is no error in your files unless they have placeholders:${reasons}`;
     throw environmentError('invalid-guess', message, `correct the guess in ${file}, and test that file`);
   }
   const roles = describeInputRoles(loaded.value, files);

@@ -20,6 +20,7 @@ import { defineCommand, positional } from '../define-command.ts';
 import { isReportFolderFull, withReportFolder } from '../report-folder.ts';
 import { findPreviousFailures, getCurrentLab, listAllLabs, selectTestTargets, type TestTarget } from '../select.ts';
 import { type CommandSession, withSession } from '../session.ts';
+import { traceRuleScripts } from '../trace-rules.ts';
 import { importArguments } from './import.ts';
 import { TestBatch } from './test-batch.ts';
 import { getRepeatPolicy, type TestCommandOptions, testFlags, toFlagName } from './test-options.ts';
@@ -72,6 +73,7 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   }
   if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
   const failed = findPreviousFailures(options);
+  await traceRuleScripts(args);
   let labArguments = importArguments(args, options);
   if (all) labArguments = listAllLabs(options);
   else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [getCurrentLab()];

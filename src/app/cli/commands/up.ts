@@ -12,6 +12,7 @@ import { type LabOptions, loadLab } from '../../library/load-lab.ts';
 import { findEdit, startOrUpdateLab, withRunningOverrides } from '../../library/update-lab.ts';
 import { commonArguments, commonFlags, defineCommand, flag } from '../define-command.ts';
 import { withSession } from '../session.ts';
+import { traceRuleScripts } from '../trace-rules.ts';
 import { importSingleLab } from './import.ts';
 
 /** `lab up`: starts a lab or its missing parts, or applies the changes to its files. */
@@ -31,6 +32,7 @@ export const upCommand = defineCommand({
     'lab up fnat-keepalived --kernel host --recreate',
   ],
   async run({ lab: args }, options) {
+    await traceRuleScripts(args);
     const argument = importSingleLab(args, options);
     const loaded = loadLab(argument, options, { printWarnings: true });
     const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...options });

@@ -2,6 +2,7 @@
 
 import { getSilentServerBudget, pinsClientsToDeadServers } from '../../../cluster/faults/server-effects.ts';
 import { isUnmodifiedNode } from '../../../core/model/customization.ts';
+import { hasOwnServer } from '../../../core/model/derived-services.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   findVrrpInstanceByAddress,
@@ -218,6 +219,7 @@ function* findUnserved(service: VirtualService, { lab, virtualServers }: LintSub
 function listensOn(lab: Lab, { node }: RealServer, port: number): boolean {
   return (
     [...getNode(lab, node).serve, ...(getNode(lab, node).standIns ?? [])].some((s) => s.port === port) ||
+    hasOwnServer(getNode(lab, node), 'tcp', port) ||
     lab.services.some(
       (s) =>
         getServiceApp(s).program !== undefined &&

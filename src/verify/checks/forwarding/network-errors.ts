@@ -4,6 +4,7 @@ import {
   describeMacOwner,
   getInterfaceMtu,
   getLinks,
+  getNode,
   getRequestPorts,
   hasAddress,
 } from '../../../core/model/lookup.ts';
@@ -119,12 +120,21 @@ function findUnexpectedResets(lab: Lab, subject: string, packets: readonly Packe
   return packets.filter(isConnectionPacket).filter((p, i, segments) => {
     if (!isRefusal(p)) return false;
     if (isHealthChecker(p.src, p.srcPort) || (bannerPorts.includes(p.dstPort) && p.srcPort !== p.dstPort)) return false;
+    if (isProxyHealthCheck(lab, p, segments)) return false;
     // An SCTP server aborts the association if the client closes it with data unread.
     if (p.kind === 'sctp') return !isHealthChecker(p.dst, p.dstPort);
     const earlier = segments.slice(0, i).filter((other) => other.kind === 'tcp');
     const history = earlier.filter((other) => getConnectionKey(other) === getConnectionKey(p));
     return !isClosed(history, usesTls);
   });
+}
+
+/** HAProxy ends its health checks with a reset, as keepalived does. That is never on a connection which it has accepted. */
+function isProxyHealthCheck(lab: Lab, reset: TransportPacket, packets: readonly TransportPacket[]): boolean {
+  const sender = lab.proxies?.map(({ node }) => getNode(lab, node)).find((node) => hasAddress(node, reset.src));
+  const isListening = sender?.programs?.some(({ ready }) => ready.includes(`tcp:${reset.srcPort}`));
+  const isIncoming = (p: TransportPacket) => opensFlow(p) && p.dst === reset.src && p.dstPort === reset.srcPort;
+  return sender !== undefined && !isListening && !packets.some(isIncoming);
 }
 
 /**

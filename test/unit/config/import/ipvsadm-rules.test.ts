@@ -54,3 +54,15 @@ it('fails if nothing can be tested, and says why', () =>
   expect(tryImportFixture({ rules: toIpvsadmScript('-At 10.9.0.1:80; -at 10.9.0.1:80 -ir [fd09::11]:80') })).toMatch(
     /nothing to test[\s\S]*a lab has no tunnel between IPv4 and IPv6/,
   ));
+
+it.each([
+  ['-at 10.40.0.100:81 -r 10.40.0.22', 'there is no such service'],
+  ['-at 10.40.0.100:80 -r web2', 'not an IP address'],
+  ['-at 10.40.0.100:80 -r $2', 'is not known'],
+  ['-At www:80', 'was not imported'],
+])('cannot pass without the rule %s', (rule, reason) => {
+  const rules = `ipvsadm -At 10.40.0.100:80\nipvsadm -at 10.40.0.100:80 -r 10.40.0.21\nipvsadm ${rule}\n`;
+  expect(importFixture({ rules }).lab.findings).toMatchObject([
+    { subject: 'line rules:3', verdict: 'inconclusive', actual: expect.stringContaining(reason) },
+  ]);
+});

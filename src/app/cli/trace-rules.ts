@@ -1,0 +1,39 @@
+import { dirname, join, resolve } from 'node:path';
+import { getValueAt, listKeys } from '../../config/load.ts';
+import { parseLabSource } from '../../config/source.ts';
+import { isFile } from '../../core/util/safe-read.ts';
+import { getImageTag, NODE_IMAGE } from '../../nodes/images/images.ts';
+import { tryReadConfigText } from '../../programs/common/files.ts';
+import { needsTrace } from '../../programs/ipvs/read-rules.ts';
+import { buildTraceCommand, parseTrace, TRACES } from '../../programs/ipvs/trace.ts';
+import { UNPRIVILEGED } from '../../runtime/engine/engine.ts';
+import { ensureImages } from '../../runtime/images/ensure-images.ts';
+import { withSession } from './session.ts';
+
+const REQUIREMENTS = { ...UNPRIVILEGED, memoryMb: 128 };
+
+/** Returns the text of an argument, or for a lab those of its directors' `ipvsadm` files. */
+function readTexts(argument: string): readonly string[] {
+  const read = (path: string) => tryReadConfigText(path, { allowOutside: true }) ?? '';
+  const file = isFile(argument) ? argument : join(argument, 'lab.yaml');
+  if (!/\.ya?ml$/.test(file)) return [read(file)];
+  const source = parseLabSource(file, Buffer.from(read(file)));
+  const lab = source.ok ? source.value.value : {};
+  return listKeys(lab, ['nodes'])
+    .map((node) => getValueAt(lab, ['nodes', node, 'ipvsadm']))
+    .flatMap((path) => (typeof path === 'string' ? read(resolve(dirname(file), path)) : []));
+}
+
+/**
+ * Runs each script of ipvsadm commands that only a shell can expand, so that reading it gives its rules.
+ * @throws Failure if there is such a script, and no container engine.
+ */
+export async function traceRuleScripts(args: readonly string[]): Promise<void> {
+  for (const script of (args[0] ? args : ['.']).flatMap(readTexts).filter(needsTrace))
+    await withSession({}, async ({ engine, note }) => {
+      await ensureImages(engine, [NODE_IMAGE], note);
+      const [image, labels] = [getImageTag(NODE_IMAGE), { 'lvslab.probe': 'rules' }];
+      const { code, stdout } = await engine.runOnce(image, buildTraceCommand(script), REQUIREMENTS, labels);
+      if (code === 0) TRACES.write(script, parseTrace(stdout));
+    });
+}

@@ -1,0 +1,44 @@
+// Arrays, functions and computed values hide the rules of a script. bash shows them when it runs the script with `-x`.
+
+import { DiskCache } from '../../core/util/disk-cache.ts';
+import { shellCommand } from '../../core/util/shell.ts';
+
+/** One command of a script or transcript. */
+export interface ScriptLine {
+  /** The line number, starting at 1. */
+  readonly line: number;
+  readonly text: string;
+}
+
+/** The commands that each script has run, by its text. */
+export const TRACES = new DiskCache<readonly ScriptLine[]>('rules');
+
+/** Returns whether a script takes the arguments `start` and `stop`. */
+export function hasStopBranch(script: string): boolean {
+  return /^\s*(function\s+)?["']?\w*stop\w*["']?\s*[(){|]/m.test(script);
+}
+
+/** These would fail in a container without privileges and interfaces, or only take time. */
+const SKIPPED_PROGRAMS = 'ipvsadm dpip ip ifconfig route iptables modprobe sysctl arping service systemctl sudo sleep';
+
+const TIMEOUT_SECONDS = 10;
+
+/** Returns a command for a disposable container. It prints the trace of a script, and fails if that does not end. */
+export function buildTraceCommand(script: string): readonly string[] {
+  return shellCommand(
+    `cd /usr/sbin; for name in ${SKIPPED_PROGRAMS}; do ln -sf /usr/bin/true $name; done
+printf %s "$1" > rules; echo 'PS4="+\\$LINENO "; BASH_XTRACEFD=9; unset BASH_ENV; set -x' > /tmp/options; ulimit -f 4000
+BASH_ENV=/tmp/options timeout -s KILL ${TIMEOUT_SECONDS} bash ./rules $2 9> /tmp/trace > /dev/null 2>&1 || [ $? -lt 128 ]
+cat /tmp/trace`,
+    script,
+    hasStopBranch(script) ? 'start' : '',
+  );
+}
+
+/** Parses the output of that command. Leaves out assignments and the heads of compound commands. */
+export function parseTrace(output: string): readonly ScriptLine[] {
+  return [...output.matchAll(/^\++(\d+) (?!\w+=|for |case )(?:sudo )?(.*)/gm)].map(([, line, text = '']) => ({
+    line: Number(line),
+    text: text.replaceAll("'", ''),
+  }));
+}

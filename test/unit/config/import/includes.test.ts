@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest';
+import { getNode } from '../../../../src/core/model/lookup.ts';
+import { ConfigFolder } from '../../../../src/programs/common/config-folder.ts';
+import { readNginxConfig } from '../../../../src/programs/nginx/read.ts';
+import { importFixture } from '../../../support/import-fixtures.ts';
+import { renderVirtualServer } from '../../../support/keepalived-configs.ts';
+
+it('finds the includes of a keepalived that is installed in another folder', () => {
+  const files = {
+    'keepalived.conf': 'global_defs {\n}\ninclude /usr/local/etc/keepalived/services/*.conf\n',
+    'services/web.conf': renderVirtualServer(),
+  };
+  const { lab } = importFixture(files, { confs: ['keepalived.conf'] });
+  expect(Object.keys(getNode(lab, 'lb1').files)).toEqual(['/usr/local/etc/keepalived/services/web.conf']);
+});
+
+it.each([
+  ['conf.d/*.conf', 'conf.d/api.cnf', false],
+  ['conf.dd/*.conf', 'conf.d/api.conf', false],
+  ['sites-enabled/*', 'sites-available/api', true],
+])('nginx with `include %s` loads %s: %s', (pattern, name, isLoaded) => {
+  const texts = { 'nginx.conf': `events {}\nhttp { include ${pattern}; }`, [name]: 'server { listen 81; }' };
+  const files = Object.entries(texts).map(([path, text]) => ({
+    path: `/site/${path}`,
+    bytes: Buffer.from(text),
+    mode: 0,
+  }));
+  const { sources, assumptions } = readNginxConfig(
+    files,
+    new ConfigFolder('/site/nginx.conf', { allowOutside: false }),
+  );
+  expect([sources.length, assumptions?.length]).toEqual(isLoaded ? [2, 1] : [1, 0]);
+});
