@@ -40,7 +40,9 @@ const EXIT_REPORT = /^(?:its init script|(\S+)) exited with code (\d+)$/;
 export function parseStartProblem(node: LabNode, reason: string, hasCustomKernel: boolean): StartProblem {
   const problem = { node: node.name, detail: reason };
   const [, program, code = ''] = EXIT_REPORT.exec(reason) ?? [];
-  if (program !== undefined) return { ...problem, origin: 'lab', exit: { program, code: Number(code) } };
+  const isStandIn = node.programs?.find(({ name }) => name === program)?.isStandIn;
+  if (program !== undefined)
+    return { ...problem, origin: isStandIn ? 'lvslab' : 'lab', exit: { program, code: Number(code) } };
   const step = USER_STEPS[code];
   if (step) return { ...problem, detail: step.detail, origin: (step.hasInput?.(node) ?? true) ? 'lab' : 'lvslab' };
   // The user's code can end the node's init process or its guest kernel.

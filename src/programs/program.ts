@@ -59,6 +59,13 @@ interface ProgramBase {
 /** A program that runs VRRP or fills a director's table. */
 export interface DirectorProgram extends ProgramBase {
   readonly role: 'director';
+  /** Present if some of its files are scripts that must run in a container before they can be read. */
+  readonly trace?: {
+    isNeeded(text: string): boolean;
+    buildCommand(text: string): readonly string[];
+    /** Caches the output of that command for the reader. */
+    save(text: string, output: string): void;
+  };
 }
 
 /** A program that forwards a director's packets in place of the kernel. Its file has settings, and no services. */

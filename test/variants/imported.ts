@@ -101,6 +101,15 @@ const WORKING: readonly Case[] = [
     /rs3 ×/,
   ],
   [
+    'quorum-script',
+    {
+      ...renderTrackingPair('/opt/check.sh'),
+      'check.sh':
+        '#!/bin/sh\nn=0\nfor i in 1 2 3; do ping -c 1 -W 0.2 10.40.0.$i && n=$((n + 1)); done\n[ $n -ge 2 ]\n',
+    },
+    /fails without 10\.40\.0\.1, 10\.40\.0\.2 and 10\.40\.0\.3/,
+  ],
+  [
     'anycast',
     { 'a.conf': renderAnycast(), 'b.conf': renderAnycast() },
     /pass bgp\.spread[\s\S]*pass failover\.nexthops/,
@@ -368,8 +377,9 @@ const BROKEN: readonly Case[] = [
   ],
 ];
 
-/** Three that test what precedes a recording, a sample of the stand-ins, three that need a particular kernel, and two whose recordings are too large. */
+/** Four that test what precedes a recording, a sample of the stand-ins, three that need a particular kernel, and two whose recordings are too large. */
 const LIVE = [
+  'quorum-script',
   'bird1',
   'computed-rules',
   'shell-syntax',

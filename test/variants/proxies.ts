@@ -52,7 +52,7 @@ const NGINX_SITE = `server {
   ssl_client_certificate /etc/pki/ca.crt;
   ssl_verify_client on;
   access_log /var/log/shop/access.log;
-  resolver 10.40.0.53;
+  resolver 10.40.0.53 [2001:db8::53];
   root /srv/shop;
   location /api/ { set $api api.internal:9000; proxy_pass http://$api; }
   location ~ \\.php$ { try_files $uri =404; include fastcgi_params; fastcgi_pass unix:/run/php/fpm.sock; }
@@ -189,6 +189,12 @@ const CASES: readonly Case[] = [
     output: /HAProxy 3\.0\.\d+ on lb1 rejects.*haproxy\.cfg:9.*--haproxy 2\.6/s,
   },
   {
+    title: 'a file for an older version fails for a defect that it has there',
+    files: haproxy(`${listen('')}  option http-tunnel\nfrontend other\n  bind :81`),
+    code: 1,
+    output: /the lab runs 2\.2 instead.*FAIL service\.responds port81/s,
+  },
+  {
     title: 'a file passes with the version that accepts it',
     files: OLD_SYNTAX,
     flags: ['--haproxy', '2.6'],
@@ -287,6 +293,15 @@ const CASES: readonly Case[] = [
     },
     code: 3,
     output: /a build that Debian does not have/,
+  },
+  {
+    title: 'a rate limit that the clients exceed is no error in the file',
+    files: {
+      'site.conf':
+        'limit_req_zone $binary_remote_addr zone=a:1m rate=1r/s;\nserver { limit_req zone=a; location / { proxy_pass http://10.40.0.21; } }\n',
+    },
+    code: 3,
+    output: /status 503.*raise the rate limit/,
   },
   {
     title: 'DNS queries need a reply from nginx',

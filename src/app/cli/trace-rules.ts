@@ -4,8 +4,7 @@ import { parseLabSource } from '../../config/source.ts';
 import { isFile } from '../../core/util/safe-read.ts';
 import { getImageTag, NODE_IMAGE } from '../../nodes/images/images.ts';
 import { tryReadConfigText } from '../../programs/common/files.ts';
-import { needsTrace } from '../../programs/ipvs/read-rules.ts';
-import { buildTraceCommand, parseTrace, TRACES } from '../../programs/ipvs/trace.ts';
+import { detectProgram } from '../../programs/index.ts';
 import { UNPRIVILEGED } from '../../runtime/engine/engine.ts';
 import { ensureImages } from '../../runtime/images/ensure-images.ts';
 import { withSession } from './session.ts';
@@ -29,11 +28,15 @@ function readTexts(argument: string): readonly string[] {
  * @throws Failure if there is such a script, and no container engine.
  */
 export async function traceRuleScripts(args: readonly string[]): Promise<void> {
-  for (const script of (args[0] ? args : ['.']).flatMap(readTexts).filter(needsTrace))
+  for (const script of (args[0] ? args : ['.']).flatMap(readTexts)) {
+    const program = detectProgram(script);
+    const trace = program?.role === 'director' ? program.trace : undefined;
+    if (!trace?.isNeeded(script)) continue;
     await withSession({}, async ({ engine, note }) => {
       await ensureImages(engine, [NODE_IMAGE], note);
       const [image, labels] = [getImageTag(NODE_IMAGE), { 'lvslab.probe': 'rules' }];
-      const { code, stdout } = await engine.runOnce(image, buildTraceCommand(script), REQUIREMENTS, labels);
-      if (code === 0) TRACES.write(script, parseTrace(stdout));
+      const { code, stdout } = await engine.runOnce(image, trace.buildCommand(script), REQUIREMENTS, labels);
+      if (code === 0) trace.save(script, stdout);
     });
+  }
 }

@@ -17,7 +17,7 @@ import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
 import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
 import { withMailServers } from './mail.ts';
 import { listBfdDependencies, withBfdPeers } from './nodes.ts';
-import { reviewBackends } from './proxies.ts';
+import { findRateLimitDoubts, findVersionFallbacks, reviewBackends } from './proxies.ts';
 import { findVipDoubts, reviewRouting } from './routing.ts';
 import { withDependencySteps, withDerivedScenario } from './scenario.ts';
 import { findStandInDoubts, getStandInPath } from './scripts.ts';
@@ -61,6 +61,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   ];
   const findings = [
     ...differences.map((finding) => ({ ...finding, actual: notes.redact(finding.actual) })),
+    ...findVersionFallbacks(context),
     ...collect('findings'),
     ...findLoneInstances(context),
     ...findUnloadableRules(context),
@@ -138,6 +139,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ...findLinkDoubts(tested, context),
     ...findStandInDoubts(tested, context),
     ...findVipDoubts(context),
+    ...findRateLimitDoubts(context),
   ];
   return {
     ...tested,

@@ -20,6 +20,7 @@ import type {
   Listener,
   MissedRule,
   ObservedBackend,
+  ObservedListener,
   ProxyObservation,
   Route,
   UserProxy,
@@ -40,7 +41,7 @@ import {
   isInnerServer,
   listCounterparts,
 } from '../../core/model/proxy-servers.ts';
-import type { FileFinding } from '../../core/model/user-files.ts';
+import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
@@ -223,6 +224,23 @@ export function reviewBackends(entries: readonly DerivedEntry[], context: Derive
   });
 }
 
+/** Finds the proxies that run in a version which the lab has chosen. Their files fail on a machine with the default one. */
+export function findVersionFallbacks({ proxies }: DeriveContext): readonly FileFinding[] {
+  return proxies.flatMap(({ program, fallback }): FileFinding | [] => {
+    if (!fallback) return [];
+    const actual = `${fallback.message.replaceAll(/\s+/g, ' ')} (${fallback.hint}); the lab runs ${fallback.version} instead`;
+    return { id: 'files.tested', subject: `${program} version`, verdict: 'inconclusive', actual };
+  });
+}
+
+/** The lab's clients send more requests than a rate limit for real ones may allow. */
+export function findRateLimitDoubts({ proxies: [first] }: DeriveContext): readonly Doubt[] {
+  const status = first?.config.rateLimitStatus;
+  const text =
+    "the lab's clients, which send up to 40 requests a second; raise the rate limit in the files that you test";
+  return status ? [{ text, symptom: `status ${status}` }] : [];
+}
+
 /** If another backend is on the same hosts, only the port in a server's default page shows which one has responded. */
 function buildPortExpectation(
   own: readonly ObservedBackend[],
@@ -302,7 +320,7 @@ type RouteEntry = ReturnType<typeof describeRoute>;
 
 /** Lists the services of a listener. One that the lab cannot use gets an entry with an obstacle. */
 function describeListener(
-  listener: DerivedProxy['listeners'][number],
+  listener: ObservedListener,
   proxy: DerivedProxy,
   context: DeriveContext,
 ): readonly RouteEntry[] {
@@ -470,6 +488,7 @@ function buildNameServers({ config, hints }: DerivedProxy, context: DeriveContex
       name: `dns${i || ''}`,
       command: `${assignments.join('')}exec dnsmasq ${options.join(' ')}`,
       ready: [`udp:${port}`],
+      isStandIn: true,
     };
   });
 }
@@ -532,7 +551,9 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
         ...listFileCommands(proxy.files, hints),
       ],
     }),
+    ...(proxy.fallback?.version && { builds: { ...node.builds, [program]: proxy.fallback.version } }),
     sysctls: {
+      ...(config.nameServers.some(({ host }) => host.includes(':')) && { 'net.ipv6.conf.lo.disable_ipv6': '0' }),
       ...Object.fromEntries(foreign.map(({ family }) => [`net.ipv${family}.ip_nonlocal_bind`, '1'])),
       ...node.sysctls,
     },

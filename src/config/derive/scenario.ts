@@ -625,11 +625,12 @@ export function withDependencySteps(lab: Lab, dependencies: readonly Dependency[
 export function withScriptObservation(lab: Lab, scriptObservation: ScriptObservation): Lab {
   const { supplies, dependencies, findings } = scriptObservation;
   const replaced = [...(lab.caveats?.replaced ?? []), ...supplies.map(describeSupply)];
+  const untested = [...new Set([...(lab.caveats?.untested ?? []), ...(scriptObservation.untested ?? [])])];
   const observed = {
     ...lab,
     scriptObservation,
     findings: [...(lab.findings ?? []), ...findings],
-    caveats: { ...lab.caveats, replaced },
+    caveats: { ...lab.caveats, replaced, untested },
   };
   return withDependencySteps(withSupplies(observed, supplies), dependencies);
 }

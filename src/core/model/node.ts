@@ -92,6 +92,8 @@ export interface LabNode {
 
 /** A program of the user's that the node's init process supervises. */
 export interface UserProgram {
+  /** Set if the lab has added it, so that the user's files are not to blame if it exits. */
+  readonly isStandIn?: boolean;
   readonly name: string;
   /** A shell command that stays in the foreground. */
   readonly command: string;

@@ -151,6 +151,8 @@ export interface ProxyObservation extends Pick<UserProxy, 'node' | 'program'> {
   /** The names that it looks up, other than those of the lab's nodes. */
   readonly names: readonly string[];
   readonly listeners: readonly ObservedListener[];
+  /** Set if it runs in another version, because the default one rejects its files. */
+  readonly fallback?: ProxyRejection;
   readonly backends: readonly ObservedBackend[];
 }
 
@@ -159,9 +161,11 @@ export interface ProxyRejection {
   readonly kind: 'failed' | 'environment';
   readonly message: string;
   readonly hint: string;
+  /** A version that accepts the files, if the user has chosen none. */
+  readonly version?: string;
 }
 
-interface ObservedListener extends Listener {
+export interface ObservedListener extends Listener {
   readonly routes: readonly Route[];
   readonly missedRules?: readonly MissedRule[];
 }

@@ -54,12 +54,16 @@ export interface Doubt {
   readonly text: string;
   /** Set if it can only affect the health checks of this service. Otherwise it can affect all traffic. */
   readonly service?: string;
+  /** Set if it can only cause the failures whose description has this text. */
+  readonly symptom?: string;
 }
 
 /** What running the user's scripts has shown. */
 export interface ScriptObservation {
   readonly supplies: readonly Supply[];
   readonly dependencies: readonly Dependency[];
+  /** The failures of scripts that no single fault causes. */
+  readonly untested?: readonly string[];
   readonly findings: readonly FileFinding[];
 }
 

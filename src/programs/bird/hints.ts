@@ -172,7 +172,7 @@ function readNeighbour({ block }: Protocol, bfd: readonly Statement[]): BgpNeigh
     address: parseAddress(address)?.text ?? address,
     as: remoteAs,
     localAs,
-    localAddress: parseAddress(localAddress)?.text,
+    localAddress: localAddress.includes(':') === address.includes(':') ? parseAddress(localAddress)?.text : undefined,
     device: matchLast(block, /^interface "(.+)"/)[0],
     isMultihop,
     password: matchLast(block, /^password "(.*)"/)[0],

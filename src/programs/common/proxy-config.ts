@@ -33,6 +33,8 @@ export interface ProxyConfig extends ProxyHints {
   readonly sockets: readonly string[];
   /** What the reader has assumed about the user's machines. */
   readonly assumptions?: readonly string[];
+  /** The HTTP status with which it rejects a client that exceeds a rate limit, if it has one. */
+  readonly rateLimitStatus: number | undefined;
   readonly timers: ProxyTimers;
   /** Where the proxy reads its files otherwise than their author may expect. */
   readonly remarks: readonly { readonly location: ConfigLocation; readonly text: string }[];

@@ -222,6 +222,7 @@ export function readHaproxyConfig(
     sockets: findLines(select('frontend', 'listen'), /^bind (unix@)?\//).map(
       ([, path = '']) => parseEndpoint(path).host,
     ),
+    rateLimitStatus: findLines(sections, /^http-request .*status 429\b/)[0] && 429,
     timers: readTimers(pools),
     remarks: pools.flatMap(({ own, inherited }) => readHealthCheck(own, inherited).remark ?? []),
   };

@@ -254,6 +254,8 @@ function findUsageError(options: RuleOptions): string | undefined {
   if (!names.some((name) => /^(add|edit)-(service|server)$/.test(name))) return undefined;
   const unknown = names.find((name) => name.length > 1 && !(name in OPTIONS) && !IGNORED_OPTIONS.test(name));
   if (unknown !== undefined) return `ipvsadm has no option --${unknown}; see ipvsadm(8)`;
+  if ('ipv6' in options && (options['tcp-service'] ?? options['udp-service']))
+    return 'ipvsadm accepts -6 only after -f; an address in brackets does not need it';
   const methods = names.filter((name) => ['gatewaying', 'ipip', 'masquerading'].includes(name));
   return methods.length > 1 ? 'ipvsadm accepts only one of -g, -i and -m' : undefined;
 }
@@ -376,7 +378,7 @@ function parseRules(file: string, lines: readonly ScriptLine[]): readonly Rule[]
 /** Returns whether only a shell can tell which rules a script has, and none has run it yet. */
 export function needsTrace(text: string): boolean {
   const isComputed = (rule: Rule) => isAddition(rule) && /[$`]/.test(rule.text);
-  return containsIpvsadmRules(text) && parseRules('', normalizeRuleLines(text)).some(isComputed) && !TRACES.read(text);
+  return parseRules('', normalizeRuleLines(text)).some(isComputed) && !TRACES.read(text);
 }
 
 /** Returns the commands that a script was seen to run, or else those that its text suggests. */

@@ -36,8 +36,8 @@ const INEFFECTIVE_STATEMENTS = [
   /^nat_mask\s/,
   // Only HTTP_GET and SSL_GET have ever known this name of `retry`. Other checks retry once, which the lab measures.
   /^nb_(get|sock)_retry\s+\d+$/,
-  // An unknown state counts as BACKUP, which is what these words mean.
-  /^state\s+(backup|slave|standby|equal)$/i,
+  // An unknown state counts as BACKUP, and the priorities decide the election in any case.
+  /^state\s+\w+$/,
   // The lowest quorum is the default.
   /^quorum\s+0$/,
 ];

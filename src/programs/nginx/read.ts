@@ -214,6 +214,7 @@ export function readNginxConfig(given: readonly LocalFile[], folder: ConfigFolde
     peers: [],
     allowedClients: findStatements(all, 'allow').flatMap(({ tokens }) => tokens.slice(1)),
     internalPorts: [],
+    rateLimitStatus: findLastStatement(all, 'limit_req') && Number(readStringArg(all, 'limit_req_status') ?? 503),
     sockets: listeners.filter(isInner).map(({ address }) => address.slice('unix:'.length)),
     assumptions: [...files]
       .slice(1)

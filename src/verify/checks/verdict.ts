@@ -83,7 +83,9 @@ export function applyDoubts(
   const { id, subject, step, verdict } = result;
   if (verdict !== 'failed' || FILE_CHECKS.test(id)) return result;
   const doubt =
-    doubts.find(({ service }) => service === undefined || (service === subject && id.startsWith('health.')))?.text ??
+    doubts
+      .filter(({ symptom = '' }) => result.actual.includes(symptom))
+      .find(({ service }) => service === undefined || (service === subject && id.startsWith('health.')))?.text ??
     prior.find((earlier) => earlier.step === step && earlier.doubt)?.doubt;
   return doubt
     ? { ...result, verdict: 'inconclusive', actual: `${result.actual}; this may be due to ${doubt}`, doubt }

@@ -123,13 +123,23 @@ async function observeProxy(
     const { stdout, stderr } = await rehearsal.executor.tryRun(subject.node, [subject.program, '-v']);
     return fail({ errors, files: rehearsal.files, release: /\d+\.\d+\.\d+/.exec(stdout + stderr)?.[0] });
   });
-  if (!result.ok) return fail(await explainRejection(engine, lab, subject, options, result.error));
+  if (!result.ok) {
+    const fallback = await explainRejection(engine, lab, subject, options, result.error);
+    if (!fallback.version) return fail(fallback);
+    const other = await observeProxy(engine, withVersion(lab, subject, fallback.version), subject, options);
+    return other.ok ? ok({ ...other.value, fallback }) : fail(fallback);
+  }
   // Any other result may be due to the machine.
   const { listeners, backends } = result.value;
   const hasFailedRequest = listeners.some(({ missedRules = [] }) => !missedRules.every(isAnswered));
   if (!hasFailedRequest && !listUnreachedBackends(result.value)[0] && !backends.some(({ obstacle }) => obstacle))
     OBSERVATIONS.write(key, result.value);
   return result;
+}
+
+function withVersion(lab: Lab, { node, program }: Subject, version: string): Lab {
+  const nodes = lab.nodes.map((n) => (n.name === node ? { ...n, builds: { ...n.builds, [program]: version } } : n));
+  return { ...lab, nodes };
 }
 
 /** Returns a lab with a host that has a proxy's addresses and files, and another for its servers. */
@@ -406,9 +416,8 @@ async function explainRejection(
   const [variable] = listUnsetVariables(node, errors);
   if (variable) return { kind: 'environment', message, hint: `${variable} is not set; add --env ${variable}=VALUE` };
   const accepts = (other: string) => {
-    const nodes = lab.nodes.map((n) => (n === node ? { ...n, builds: { ...n.builds, [program]: other } } : n));
     options.emit({ type: 'wait', lab: lab.name, text: `${builds.title} ${other} to read the same files` });
-    return rehearse(engine, { ...lab, nodes }, subject, options, startProxy).then(
+    return rehearse(engine, withVersion(lab, subject, other), subject, options, startProxy).then(
       (otherErrors) => !otherErrors,
       // The mirror may not have that version.
       (error: unknown) =>
@@ -422,7 +431,7 @@ async function explainRejection(
     if (!(await accepts(other))) continue;
     const isChosen = resolveProgramOverride(builds.name, lab.builds) ?? node.builds?.[builds.name];
     const hint = `${builds.title} ${other} accepts it; if your machines run that version, add --${program} ${other}`;
-    return { kind: isChosen ? 'failed' : 'environment', message, hint };
+    return isChosen ? { kind: 'failed', message, hint } : { kind: 'environment', message, hint, version: other };
   }
   const rejected = `no other version (${others.join(', ')}) accepts it`;
   if (errors.some((error) => otherBuildPattern.test(error)))

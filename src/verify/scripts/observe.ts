@@ -21,6 +21,7 @@ import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Fault } from '../../core/model/step.ts';
 import type { FileFinding, ScriptObservation, Supply, UserScript } from '../../core/model/user-files.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
 import { formatList } from '../../core/text/format.ts';
 import { DiskCache } from '../../core/util/disk-cache.ts';
 import { groupBy, uniqueBy } from '../../core/util/lists.ts';
@@ -51,13 +52,16 @@ const OBSERVATIONS = new DiskCache<ScriptObservation>('scripts');
 
 type ObserveOptions = Pick<DeployOptions, 'emit' | 'signal' | 'bootTimeoutMs'>;
 
-/** What taking one thing away did to a script. It is `ignored` if only one of the script's commands noticed. */
+/**
+ * What taking one thing away did to a script. It is `ignored` if only one of the script's commands noticed, and `redundant`
+ * if the script fails once the other such hosts are gone too.
+ */
 interface Effect {
   readonly fault: string;
   readonly label: string;
   /** Set if it is a port, which may be that of a stand-in. */
   readonly port?: { readonly isStandIn: boolean };
-  readonly outcome: 'fails' | 'ignored' | 'none';
+  readonly outcome: 'fails' | 'ignored' | 'redundant' | 'none';
 }
 
 interface ScriptResult {
@@ -124,6 +128,11 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
           supplies: supplies.filter((supply) => isNeeded(rehearsal, supply, notified)),
           dependencies: results.flatMap(({ script: { role, instances }, effects }) =>
             role === 'tracker' ? selectDependencies(effects).map(({ fault }) => ({ instances, fault })) : [],
+          ),
+          untested: results.flatMap(({ script, effects }) =>
+            effects.some(({ outcome }) => outcome === 'redundant')
+              ? `the failover when ${script.name} loses several hosts`
+              : [],
           ),
           findings: judgeScripts([...results, ...notified], succeededAtFirst, supplied),
         };
@@ -196,7 +205,7 @@ async function findStrayOperator({ executor }: Rehearsal, script: UserScript) {
   const { argv } = script;
   const index = argv.findIndex((word) => /^(\|\|?|&&|;|([\d&]?[<>]|\$\(|`)\S*)$/.test(word));
   if (index < 1) return undefined;
-  const attempts = { 'without them': argv.slice(0, index), 'in a shell': ['bash', '-c', argv.join(' ')] };
+  const attempts = { 'without them': argv.slice(0, index), 'in a shell': shellCommand('exec bash -c "$*"', ...argv) };
   for (const [how, other] of Object.entries(attempts))
     if ((await traceScript(executor, { ...script, argv: other })).succeeded)
       return `keepalived runs it without a shell, so it gets \`${argv.slice(index).join(' ')}\` as arguments and fails; it succeeds ${how}`;
@@ -281,9 +290,22 @@ async function takeDependenciesAway(rehearsal: Rehearsal, tests: readonly Script
     }
     for (const fault of absent) await heal(fault);
     if (!haveSucceeded) for (const text of standIns) needed.add(text);
-    results.push(...own);
+    for (const result of own) results.push(await withRedundantHosts(rehearsal, result));
   }
   return results;
+}
+
+/** A script may need only some of the hosts that it contacts, as for a quorum. */
+async function withRedundantHosts({ executor, bootTimeoutMs }: Rehearsal, result: ScriptResult): Promise<ScriptResult> {
+  const { script, effects } = result;
+  const hosts = effects.filter(({ label, outcome }) => outcome === 'ignored' && parseAddress(label));
+  if (!hosts[1]) return result;
+  const faults = hosts.map(({ fault }) => parseFaultOrThrow(executor.lab, fault.replace('NODE', script.node)));
+  for (const fault of faults) await faultInjectors[fault.kind].inject(executor, fault, []);
+  const { succeeded } = await traceScript(executor, script);
+  for (const fault of faults) await faultInjectors[fault.kind].heal(executor, fault, [], bootTimeoutMs);
+  if (succeeded) return result;
+  return { ...result, effects: effects.map((one) => (hosts.includes(one) ? { ...one, outcome: 'redundant' } : one)) };
 }
 
 function isNeeded({ lab, needed }: Rehearsal, supply: Supply, notified: readonly ScriptResult[]): boolean {
@@ -361,7 +383,7 @@ function judgeScripts(
     );
     const isNoticed = (fault: string) =>
       peers.some((peer) => peer.effects.some((e) => e.fault === fault && e.outcome === 'fails'));
-    const required = effects.filter(({ outcome }) => outcome === 'fails');
+    const required = effects.filter(({ outcome }) => outcome === 'fails' || outcome === 'redundant');
     const ignored = selectDependencies(effects).filter((e) => e.outcome === 'ignored' && !isNoticed(e.fault));
     if (ignored[0])
       return judge('failed', `on ${node}, it looks for ${listLabels(ignored)}, but still succeeds without`);

@@ -771,6 +771,7 @@ virtual_server 10.5.0.100 80 { protocol TCP
     expect(lab.nodes.find((n) => n.name === 'gw')?.interfaces[0]?.addresses[0]?.address).toBe('10.5.0.1');
     expect(guesses).toEqual([
       expect.stringContaining('the client network is unknown; assuming that clients are behind a router'),
+      expect.stringContaining('have the VIP, and do not answer ARP for it'),
     ]);
   });
   it('reveal that a director has no address in the VIP subnet', () => {

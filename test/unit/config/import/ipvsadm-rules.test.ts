@@ -66,3 +66,7 @@ it.each([
     { subject: 'line rules:3', verdict: 'inconclusive', actual: expect.stringContaining(reason) },
   ]);
 });
+
+it('rejects -6 for a service that has an address, as ipvsadm does', () => {
+  expect(tryImportFixture({ rules: 'ipvsadm -A -6 -t [fd00::100]:80\n' })).toMatch(/rules:1.* -6 only after -f/);
+});
