@@ -151,7 +151,7 @@ export function readLabFile(file: string, options: ReadOptions = {}): Result<Lab
  * Returns the path of a director's configuration file if the lab may read it. It may be outside the lab's folder only if it
  * configures a load balancer, and is under the working directory or was given to the import of this lab.
  */
-function locateConfig(path: string, labFile: string, rootDir: string | undefined): Result<string, string> {
+export function locateConfig(path: string, labFile: string, rootDir: string | undefined): Result<string, string> {
   const read = (root: string | undefined) => readConfigFile(path, root);
   const inside = read(rootDir);
   if (inside.ok) return ok(path);

@@ -28,13 +28,10 @@ export function readBirdHints(text: string, include: IncludeReader): RoutingHint
   const bfd = getBlocks('bfd');
   const sessions = enabled.flatMap((p) => (p.kind === 'bgp' ? { ...p, neighbour: readNeighbour(p, bfd) } : []));
   const ospf = enabled.flatMap((protocol) => (protocol.kind === 'ospf' ? listOspfInterfaces(protocol, bfd) : []));
-  const readTerms = ({ block }: Statement, family: 4 | 6) =>
-    readExportTerms(
-      select(version === '1' ? block : select(block, `ipv${family}`).flatMap((channel) => channel.block), 'export').at(
-        -1,
-      ),
-      statements,
-    );
+  const readTerms = ({ block }: Statement, family: 4 | 6) => {
+    const options = version === '1' ? block : select(block, `ipv${family}`).flatMap((channel) => channel.block);
+    return readExportTerms(select(options, 'export').at(-1), statements);
+  };
   const speakers = enabled.filter(({ kind }) => kind === 'bgp' || kind === 'ospf');
   const terms = speakers.flatMap((protocol) => [...readTerms(protocol, 4), ...readTerms(protocol, 6)]);
   const accepted = terms.flatMap(({ accepts, prefixes }) => (accepts ? prefixes : []));

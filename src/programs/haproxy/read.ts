@@ -67,10 +67,9 @@ function readListeners(section: Section, backends: readonly string[], readList: 
   const isTransparent = !isHttpMode(section);
   const rules = readRules(section, backends, readList);
   // A statistics page in `defaults` is on every port, also on one whose backend is missing.
-  const hasStatusName = /stat|monitor|health|admin/i.test(section.name);
-  const lines = hasStatusName ? section : { ...section, inherited: [] };
+  const lines = /stat|monitor|health|admin/i.test(section.name) ? section : { ...section, inherited: [] };
   const isStatusPage =
-    (hasStatusName && isTransparent && !rules.some(({ backend }) => backend)) ||
+    (/health/i.test(section.name) && isTransparent && !rules.some(({ backend }) => backend)) ||
     findLines(lines, /^(stats |monitor-uri |http-request (use-service|return) |mode health)/).length > 0;
   return findStatements(section.own, 'bind').flatMap(({ tokens: words, location }) =>
     (words[1] ?? '').split(',').flatMap((endpoint): ListenerHint | [] => {

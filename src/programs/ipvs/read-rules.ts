@@ -386,6 +386,10 @@ function readRules(file: string, text: string, notes: ImportNotes): readonly Rul
   const written = parseRules(file, normalizeRuleLines(text));
   const trace = TRACES.read(text);
   if (!trace) return written;
+  notes.assume(
+    { file, line: 1 },
+    'the script adds the same rules on your machine as in a container without its other files',
+  );
   // bash may report any line of a command that has several.
   const starts = [...new Set(splitCommands(text).map(({ line }) => line))];
   const reached = new Set(trace.map(({ line }) => starts.findLast((start) => start <= line)));
@@ -452,7 +456,7 @@ export function readIpvsadmRules(
     portAddresses: [...addresses.filter(isVip), ...networks, ...(isRun ? lips : [])],
     snat: entries.filter(isSnat).flatMap((entry) => readSnat(entry, notes)),
     script: script ? skipMachineSetup(script, file, notes) : undefined,
-    toolPaths: listToolPaths((isShellScript(text) ? rules : commands).map((rule) => rule.text)),
+    toolPaths: listToolPaths((isShellScript(text) ? normalizeRuleLines(text) : commands).map((rule) => rule.text)),
     driver: needsDpvs ? CUSTOM_BUILD_DRIVER : undefined,
   };
 }

@@ -23,12 +23,13 @@ const SKIPPED_PROGRAMS = 'ipvsadm dpip ip ifconfig route iptables modprobe sysct
 
 const TIMEOUT_SECONDS = 10;
 
-/** Returns a command for a disposable container. It prints the trace of a script, and fails if that does not end. */
+/** Returns a command for a disposable container. It prints the trace of a script, and fails if that hangs or gives up. */
 export function buildTraceCommand(script: string): readonly string[] {
   return shellCommand(
     `cd /usr/sbin; for name in ${SKIPPED_PROGRAMS}; do ln -sf /usr/bin/true $name; done
 printf %s "$1" > rules; echo 'PS4="+\\$LINENO "; BASH_XTRACEFD=9; unset BASH_ENV; set -x' > /tmp/options; ulimit -f 4000
-BASH_ENV=/tmp/options timeout -s KILL ${TIMEOUT_SECONDS} bash ./rules $2 9> /tmp/trace > /dev/null 2>&1 || [ $? -lt 128 ]
+BASH_ENV=/tmp/options timeout -s KILL ${TIMEOUT_SECONDS} bash ./rules $2 9> /tmp/trace > /dev/null 2>&1 ||
+  { [ $? -lt 128 ] && ! grep -Eq '^[+]+[0-9]+ (exit|set -)' /tmp/trace; } || exit
 cat /tmp/trace`,
     script,
     hasStopBranch(script) ? 'start' : '',

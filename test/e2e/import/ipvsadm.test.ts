@@ -1,3 +1,5 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { toPrefixLength } from '../../../src/programs/keepalived/read-service.ts';
 import { runLabOk, writeLab } from '../../support/cli.ts';
@@ -29,4 +31,15 @@ it.each(IPVSADM_RULES)('ipvsadm reads %s', async (rules, table) => {
   const script = `ipvsadm -C${toIpvsadmScript(rules)}\nipvsadm -Ln`;
   const { stdout } = await runLabOk(['exec', LAB, 'lb', '--', 'sh', '-efc', script]);
   expect(stdout.trim().split('\n').slice(3).map(formatRow).join('; ')).toBe(table);
+});
+
+it.each([
+  ['gives up', 'set -e; add 22; false; add 23', 'is not known'],
+  ['skips a rule', 'add 22\nif [ -e /etc/more ]; then\nipvsadm -at 10.9.0.1:80 -r 10.9.0.23\nfi', 'does not get here'],
+])('a script that %s in the lab cannot pass', async (title, end, reason) => {
+  const file = join(folder, 'rules.sh');
+  const start = 'ipvsadm -At 10.9.0.1:80\nipvsadm -at 10.9.0.1:80 -r 10.9.0.21';
+  writeFileSync(file, `${start}\nadd() {\n  ipvsadm -at 10.9.0.1:80 -r 10.9.0.$1\n}\n${end}\n`);
+  const { stdout } = await runLabOk(['import', file, '--dir', join(folder, title)]);
+  expect(stdout).toMatch(new RegExp(`cannot be tested:\n  line rules.sh.*${reason}`));
 });

@@ -46,7 +46,7 @@ export const exploreCommand = defineCommand({
   },
   examples: ['lab explore fnat-keepalived --no-pairs', 'lab explore ./lab.yaml --budget 10m --report out'],
   async run({ lab: args }, options) {
-    await traceRuleScripts(args);
+    await traceRuleScripts(args, options.allowOutside);
     const argument = importSingleLab(args, options);
     const loaded = loadLab(argument, options);
     const seed = options.seed ?? createSeed();

@@ -64,7 +64,7 @@ export const importCommand = defineCommand({
     const file = join(dir, 'lab.yaml');
     // A dangling symlink could point outside the folder.
     if (lstatSync(file, { throwIfNoEntry: false })) throw createFileExistsFailure(file);
-    await traceRuleScripts(confs);
+    await traceRuleScripts(confs, allowOutside);
     const isNewFolder = !existsSync(dir);
     const { files, warnings } = writeLab(confs, { file, lab: deriveLabName(dir), isMovable: true }, options);
     let loaded: LabFile;

@@ -73,7 +73,7 @@ async function runTest(args: readonly string[], options: TestCommandOptions): Pr
   }
   if (all && args.length > 0) throw commandError('--all and --bundled cannot be combined with lab names');
   const failed = findPreviousFailures(options);
-  await traceRuleScripts(args);
+  await traceRuleScripts(args, options.allowOutside);
   let labArguments = importArguments(args, options);
   if (all) labArguments = listAllLabs(options);
   else if (args.length === 0) labArguments = failed?.map((run) => run.argument) ?? [getCurrentLab()];

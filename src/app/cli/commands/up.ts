@@ -32,7 +32,7 @@ export const upCommand = defineCommand({
     'lab up fnat-keepalived --kernel host --recreate',
   ],
   async run({ lab: args }, options) {
-    await traceRuleScripts(args);
+    await traceRuleScripts(args, options.allowOutside);
     const argument = importSingleLab(args, options);
     const loaded = loadLab(argument, options, { printWarnings: true });
     const load = (overrides: LabOptions) => loadLab(argument, { ...overrides, ...options });
