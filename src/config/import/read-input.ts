@@ -119,11 +119,13 @@ export interface EnvironmentValue {
 /** A request whose `files` are those that one kind of program reads itself. */
 type ProgramRequest = ImportRequest & InputAccess;
 
-/** Returns whether two keepalived files define the same thing, so that neither is a part of the other. */
+/** Returns whether two files of keepalived or HAProxy define the same thing, so that neither is a part of the other. */
 function arePeers(...texts: readonly [string, string]): boolean {
   const [a, b] = texts.map(
     (text): readonly string[] =>
-      text.match(/(?<=^[ \t]*)(global_defs|(vrrp_instance|virtual_server)( [\w.:-]+)+)/gm) ?? [],
+      text.match(
+        /(?<=^[ \t]*)(global_defs|(vrrp_instance|virtual_server)( [\w.:-]+)+|(frontend|listen) [\w.:-]+$)/gm,
+      ) ?? [],
   );
   return a?.some((title) => b?.includes(title)) ?? false;
 }
@@ -299,7 +301,10 @@ function addProxies(directors: readonly DirectorSource[], request: ProgramReques
   if (first === undefined) return directors;
   return directors.map((source, i): DirectorSource => {
     const near = selectNearFiles(request.files, source, directors);
-    const mains = near.filter((path) => describeProxyFile(path, request).isMain);
+    const declared = near.filter((path) => describeProxyFile(path, request).isMain);
+    const areAlternatives =
+      near.length === directors.length && near.every((path) => arePeers(getText(path), getText(near[0] ?? '')));
+    const mains = !declared[0] && areAlternatives ? near : declared;
     const main = mains[mains.length === directors.length ? i : 0] ?? near[0] ?? '';
     const text =
       "cannot tell which director this file belongs to; put it in the folder of that director's keepalived.conf";
