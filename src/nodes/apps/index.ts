@@ -74,6 +74,9 @@ function defineBuiltInHttpApp(portKind: PortKind, label: string, probeMode: Prob
   };
 }
 
+/** Each flow sends as many datagrams as the probe opens connections. */
+const MAX_UDP_FLOWS = 16;
+
 /** A built-in UDP server that responds with the same information as the HTTP app. */
 const echoApp: AppDefinition = {
   ...defineBuiltInServer('answer', 'udp', 'answer'),
@@ -82,7 +85,7 @@ const echoApp: AppDefinition = {
   client: { requestArgs: ['-u'], probeMode: 'udp' },
   identifiesServer: true,
   clientClosesEarly: false,
-  countPersistentFlows: () => 1,
+  countPersistentFlows: (flows) => Math.min(flows, MAX_UDP_FLOWS),
 };
 
 /**
@@ -224,7 +227,7 @@ const UDP_APPS: Readonly<Partial<Record<AppName, AppDefinition>>> = {
     ...dnsServer,
     sharedServer: dnsApp,
     client: { requestArgs: ['-u', '-d'], probeMode: 'dns-udp' },
-    countPersistentFlows: () => 1,
+    countPersistentFlows: echoApp.countPersistentFlows,
   },
   /** The UDP counterpart of `toa`: the echo server with UOA support. Its ports count towards the TOA limit. */
   toa: { ...echoApp, ...defineBuiltInServer('uoa', 'udp', 'answer', '-u'), portKind: 'toa', portLimits: [] },

@@ -4,6 +4,7 @@ import { getDirectors } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/format.ts';
+import { groupBy } from '../../core/util/lists.ts';
 import { PROBE_INTERVAL_MS, type ProbeSample } from '../recording/entries.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
 import { computeDistribution } from '../results/statistics.ts';
@@ -171,24 +172,28 @@ export function measureHeldConnections(samples: readonly ProbeSample[], changeUs
   };
 }
 
-/** Measures the stream of numbered datagrams from one port. Returns undefined if there was none. */
+/** Measures the streams of numbered datagrams, one from each port. `gap` is the longest of any. Undefined if there was none. */
 export function measureStream(samples: readonly ProbeSample[], faultUs: number) {
   const sent = samples.filter((s) => s.kind === 'stream' && s.at >= faultUs).sort((a, b) => a.at - b.at);
   if (sent.length === 0) return undefined;
+  const flows = [...groupBy(sent, ({ port }) => port).values()];
   let gap = { startUs: faultUs, endUs: faultUs };
-  let startUs: number | undefined;
-  for (const { at, ok } of sent) {
-    if (startUs !== undefined && at - startUs > gap.endUs - gap.startUs) gap = { startUs, endUs: at };
-    startUs = ok ? undefined : (startUs ?? at);
+  for (const flow of flows) {
+    let startUs: number | undefined;
+    for (const { at, ok } of flow) {
+      if (startUs !== undefined && at - startUs > gap.endUs - gap.startUs) gap = { startUs, endUs: at };
+      startUs = ok ? undefined : (startUs ?? at);
+    }
   }
   const streamLost = sent.filter((s) => !s.ok).length;
   const streamDuplicates = samples.filter((s) => s.kind === 'again' && s.at >= faultUs).length;
   const streamGapMs = (gap.endUs - gap.startUs) / 1000;
+  const areFlowing = flows.every((flow) => flow.at(-1)?.ok && flow.every((s, i) => s.n - i === flow[0].n));
   return {
     gap,
-    /** Set if the latest datagram arrived, and no earlier one is still under way. */
-    flowingAtUs: sent.every((s, i) => s.n - i === sent[0]?.n) && startUs === undefined ? sent.at(-1)?.at : undefined,
-    description: `${streamLost} of ${sent.length} streamed datagrams lost, ${streamDuplicates} duplicate responses, longest gap ${formatMs(streamGapMs)}`,
+    /** Set if the latest datagram of every flow arrived, and no earlier one is still under way. */
+    flowingAtUs: areFlowing ? Math.min(...flows.map((flow) => flow.at(-1)?.at ?? 0)) : undefined,
+    description: `${streamLost} of ${sent.length} streamed datagrams lost${flows[1] ? ` in ${flows.length} flows` : ''}, ${streamDuplicates} duplicate responses, longest gap ${formatMs(streamGapMs)}`,
     metrics: { streamLost, streamDuplicates, streamGapMs },
   };
 }

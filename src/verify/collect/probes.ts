@@ -162,6 +162,16 @@ export class Probes {
     }
   }
 
+  /** Opens one more active connection or UDP flow. An empty `source` is the client's own address. */
+  add(series: ProbeSeries, source: string): void {
+    this.#send(series, 'add', source);
+  }
+
+  /** Closes the held connection or UDP flow with this source port. */
+  drop(series: ProbeSeries, port: number): void {
+    this.#send(series, 'drop', port);
+  }
+
   /** Sends a request on each held connection of a series. */
   wake(series: ProbeSeries): void {
     this.#send(series, 'wake');
@@ -169,7 +179,7 @@ export class Probes {
       this.#recorder.writeToCollector(collector, series.client, '\n');
   }
 
-  /** Gives up on the held connections of a series that have waited this long for a response, and ends its UDP flow. */
+  /** Gives up on the held connections of a series that have waited this long for a response, and ends its UDP flows. */
   expire(series: ProbeSeries, silenceMs: number, wakeUs: number): void {
     this.#send(series, 'expire', Math.ceil(silenceMs));
     const { nowUs } = this.#recorder.recording;
@@ -224,7 +234,7 @@ export class Probes {
     for (const [series, sample] of this.#receipts.resolve(this.#recorder.recording)) this.#record(series, sample);
   }
 
-  #send(series: ProbeSeries, command: string, ...args: readonly number[]): void {
+  #send(series: ProbeSeries, command: string, ...args: readonly (number | string)[]): void {
     const target = this.#listTargets(series.client).findIndex((other) => isSameSeries(other, series));
     this.#recorder.writeToCollector(COLLECTOR, series.client, `${[command, target, ...args].join(' ')}\n`);
   }

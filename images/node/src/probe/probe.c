@@ -10,8 +10,10 @@
  *                                                   target. The timeouts are for the handshake and the whole request
  *   hold TARGET ACTIVE IDLE   opens long-lived connections until there are this many. Active ones keep sending
  *                             requests. Idle ones send only one
+ *   add TARGET [SOURCE]       opens one more active connection, from this address
+ *   drop TARGET PORT          closes the held connection with this source port
  *   wake TARGET               sends a request on each held connection that has none open
- *   expire TARGET MS          ends the stream, and the held connections that have waited this long for a response
+ *   expire TARGET MS          ends the streams, and the held connections that have waited this long for a response
  *   release TARGET            closes all held connections
  *   sync N                    prints {"synced":N} once the new connections and datagrams so far have been reported
  *
@@ -22,8 +24,8 @@
  * schedule the request started. A held connection is never reopened. Its last response has "why":"finished" if the
  * server announced that it would close the connection.
  *
- * Over UDP, each new request uses a new source port. Instead of held connections there is a stream of numbered datagrams
- * from one port, of kind "stream". Duplicate responses to them are reported as "again".
+ * Over UDP, each new request uses a new source port. In place of each held connection there is a stream of numbered
+ * datagrams from one port, of kind "stream". Duplicate responses to them are reported as "again".
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -54,6 +56,7 @@
 #define TARGET_ARGS 7
 #define MAX_CONNECTIONS 8192
 #define MAX_STREAM 1024
+#define MAX_FLOWS 1024
 #define MAX_RESPONSE (64 << 20)
 /* The interval of requests on an active held connection, unless new connections have a longer one. */
 #define HELD_INTERVAL_US 200000
@@ -105,11 +108,18 @@ static struct target {
   struct request_options options;
   struct buf request, keep_alive_request, held_request;
   long long interval_us, connect_us, timeout_us, next_us;
-  long long new_count, held_count, stream_count;
-  struct datagram *stream; /* NULL until the first stream */
-  int stream_fd, stream_port, is_streaming;
+  long long new_count, held_count;
 } *targets;
 static int target_count;
+
+/* A stream of datagrams from one port. */
+static struct flow {
+  struct target *target; /* NULL if the slot is free */
+  int fd, port, is_streaming;
+  long long sent_count, reported_count;
+  struct datagram *datagrams;
+} flows[MAX_FLOWS];
+static int used_flows;
 
 static struct connection {
   struct stream conn; /* fd is -1 if the slot is free */
@@ -168,9 +178,10 @@ static void end_connection(struct connection *c, const char *reason) {
   close_connection(c);
 }
 
-static int open_socket(const struct target *t, enum kind kind, int *port) {
+static int open_socket(const struct target *t, enum kind kind, const char *source, int *port) {
   int one = 1, fd = socket(t->address.ss_family, (t->mode->udp ? SOCK_DGRAM : SOCK_STREAM) | SOCK_NONBLOCK | SOCK_CLOEXEC, t->mode->sctp ? IPPROTO_SCTP : 0);
   struct sockaddr_storage local = {.ss_family = t->address.ss_family};
+  if (*source && parse_address(source, 0, &local, &(socklen_t){0}) < 0) die("invalid source address \"%s\"", source);
   if (fd < 0 || bind_next_port(fd, &local, t->address_len) < 0) die("cannot open a socket: %s", strerror(errno));
   if (!t->mode->udp && !t->mode->sctp && kind != NEW) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
   *port = ntohs(((struct sockaddr_in *)&local)->sin_port);
@@ -194,12 +205,12 @@ static void send_line(int fd, enum kind kind, long long start_us) {
   send(fd, text, (size_t)size, MSG_NOSIGNAL);
 }
 
-static void open_connection(struct target *t, enum kind kind, long long lag_us) {
+static void open_connection(struct target *t, enum kind kind, long long lag_us, const char *source) {
   struct connection *c = connections;
   while (c < connections + used_slots && c->conn.fd >= 0) c++;
   if (c == connections + used_slots && ++used_slots > MAX_CONNECTIONS) die("more than %d connections are open", MAX_CONNECTIONS);
   *c = (struct connection){.target = t, .kind = kind, .n = kind == NEW ? ++t->new_count : t->held_count++, .start_us = wall_us(), .lag_us = lag_us};
-  int fd = open_socket(t, kind, &c->port);
+  int fd = open_socket(t, kind, source, &c->port);
   if (stream_open(&c->conn, fd, t->mode->encrypted, t->options.has_certificate, t->host) < 0) die("out of memory");
   c->conn.poll_events = POLLOUT;
   int result = t->mode->sctp ? sctp_connect_with_data(fd, &t->address, t->address_len, get_request(c)->data, get_request(c)->len) : connect_target(fd, t);
@@ -302,75 +313,99 @@ static void advance_connection(struct connection *c, short events) {
   else while (receive(c, events)) {}
 }
 
-static void send_stream_datagram(struct target *t, long long lag_us) {
-  char text[DNS_QUERY_MAX];
-  long long n = ++t->stream_count, start_us = wall_us();
-  if (t->mode->one_way) {
-    send_line(t->stream_fd, STREAM, start_us);
-    print_sample(t, STREAM, n, start_us, lag_us, t->stream_port, "unconfirmed", NULL);
-    return;
-  }
-  t->stream[n % MAX_STREAM] = (struct datagram){SENT, n, start_us, lag_us};
-  size_t len = t->mode->protocol == DNS ? dns_query(text, t->name, (unsigned short)(n & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", n);
-  /* An error belongs to an earlier datagram: this one is lost if no response arrives. */
-  send(t->stream_fd, text, len, MSG_NOSIGNAL);
+static void open_flow(struct target *t, const char *source) {
+  struct flow *f = flows;
+  while (f < flows + used_flows && f->target) f++;
+  if (f == flows + used_flows && ++used_flows > MAX_FLOWS) die("more than %d flows are open", MAX_FLOWS);
+  *f = (struct flow){.target = t, .is_streaming = 1, .datagrams = calloc(MAX_STREAM, sizeof *f->datagrams)};
+  if (!f->datagrams) die("out of memory");
+  connect_target(f->fd = open_socket(t, STREAM, source, &f->port), t);
 }
 
-static void receive_stream_response(struct target *t) {
+static void close_flow(struct flow *f) {
+  close(f->fd);
+  free(f->datagrams);
+  *f = (struct flow){.fd = -1};
+}
+
+static void send_stream_datagram(struct flow *f, long long lag_us) {
+  const struct target *t = f->target;
+  char text[DNS_QUERY_MAX];
+  long long n = ++f->sent_count, start_us = wall_us();
+  if (t->mode->one_way) {
+    /* The time identifies the message, and a virtual clock stands still between flows. */
+    if (is_virtual) start_us -= f - flows;
+    send_line(f->fd, STREAM, start_us);
+    print_sample(t, STREAM, n, start_us, lag_us, f->port, "unconfirmed", NULL);
+    return;
+  }
+  f->datagrams[n % MAX_STREAM] = (struct datagram){SENT, n, start_us, lag_us};
+  size_t len = t->mode->protocol == DNS ? dns_query(text, t->name, (unsigned short)(n & 0xffff), 0) : (size_t)snprintf(text, sizeof text, "%lld", n);
+  /* An error belongs to an earlier datagram: this one is lost if no response arrives. */
+  send(f->fd, text, len, MSG_NOSIGNAL);
+}
+
+static void receive_stream_response(struct flow *f) {
+  const struct target *t = f->target;
   char text[2048];
   struct response_summary summary = {.status = 200, .has_text = 1};
-  ssize_t size = recv(t->stream_fd, text, sizeof text, 0);
+  ssize_t size = recv(f->fd, text, sizeof text, 0);
   int is_dns = t->mode->protocol == DNS;
   unsigned short id = 0;
   const char *content;
   size_t content_len;
   if (size <= 0 || (is_dns && (summary.status = dns_answer(text, (size_t)size, 0, &id, &content, &content_len)) < 0)) return;
   /* An ID has the last 16 bits of the number. */
-  long long n = is_dns ? t->stream[id % MAX_STREAM].n : parse_sequence_number(text, (size_t)size);
-  struct datagram *d = &t->stream[n % MAX_STREAM];
+  long long n = is_dns ? f->datagrams[id % MAX_STREAM].n : parse_sequence_number(text, (size_t)size);
+  struct datagram *d = &f->datagrams[n % MAX_STREAM];
   if (n == 0 || d->n != n || d->state == LOST || (is_dns && (n & 0xffff) != id)) return;
   parse_server_name(text, (size_t)size, summary.server);
-  print_sample(t, d->state == SENT ? STREAM : DUPLICATE, n, d->start_us, d->lag_us, t->stream_port, NULL, &summary);
+  print_sample(t, d->state == SENT ? STREAM : DUPLICATE, n, d->start_us, d->lag_us, f->port, NULL, &summary);
   d->state = RECEIVED;
 }
 
 /* Reports the datagrams that have timed out. Returns when the oldest of the others was sent, or LLONG_MAX. */
-static long long expire_stream_datagrams(struct target *t, long long now_us) {
-  long long oldest_us = LLONG_MAX;
-  for (struct datagram *d = t->stream; d && d < t->stream + MAX_STREAM; d++) {
-    if (d->state == SENT && now_us - d->start_us > t->timeout_us) {
-      d->state = LOST;
-      print_sample(t, STREAM, d->n, d->start_us, d->lag_us, t->stream_port, "timeout", NULL);
-    }
-    if (d->state == SENT && d->start_us < oldest_us) oldest_us = d->start_us;
+static long long expire_stream_datagrams(struct flow *f, long long now_us) {
+  for (; f->reported_count < f->sent_count; f->reported_count++) {
+    struct datagram *d = &f->datagrams[(f->reported_count + 1) % MAX_STREAM];
+    if (d->state != SENT) continue;
+    if (now_us - d->start_us <= f->target->timeout_us) return d->start_us;
+    d->state = LOST;
+    print_sample(f->target, STREAM, d->n, d->start_us, d->lag_us, f->port, "timeout", NULL);
   }
-  return oldest_us;
+  return LLONG_MAX;
 }
+
+#define FOR_EACH_FLOW(f, t) \
+  for (struct flow *f = flows; f < flows + used_flows; f++) \
+    if (f->target == (t))
 
 #define FOR_EACH_HELD(c, t) \
   for (struct connection *c = connections; c < connections + used_slots; c++) \
     if (c->conn.fd >= 0 && c->target == (t) && c->kind != NEW)
 
 static void send_due_requests(struct target *t, long long lag_us) {
-  open_connection(t, NEW, lag_us);
-  if (t->is_streaming) send_stream_datagram(t, lag_us);
+  open_connection(t, NEW, lag_us, "");
+  FOR_EACH_FLOW(f, t) if (f->is_streaming) send_stream_datagram(f, lag_us);
   /* The connections take turns, so that their requests are spread over the interval. */
   long long turns = HELD_INTERVAL_US > t->interval_us ? HELD_INTERVAL_US / t->interval_us : 1;
   FOR_EACH_HELD(c, t) if (c->kind == HELD && c->state == RESTING && (c->n + t->new_count) % turns == 0) send_request(c);
   t->next_us = (lag_us > t->interval_us ? mono_us() : t->next_us) + t->interval_us;
 }
 
+static void add_held(struct target *t, enum kind kind, const char *source) {
+  if (t->mode->udp && kind == HELD) open_flow(t, source);
+  if (t->mode->protocol == HTTP) open_connection(t, kind, 0, source);
+}
+
 static void hold_connections(struct target *t, long long active, long long idle) {
-  if (t->mode->udp && active > 0 && !t->is_streaming) {
-    if (!t->stream && !(t->stream = calloc(MAX_STREAM, sizeof *t->stream))) die("out of memory");
-    if (t->stream_fd >= 0) close(t->stream_fd);
-    connect_target(t->stream_fd = open_socket(t, STREAM, &t->stream_port), t);
-    t->is_streaming = 1;
+  FOR_EACH_FLOW(f, t) {
+    if (f->is_streaming) active--;
+    else close_flow(f);
   }
-  if (t->mode->protocol != HTTP) return;
   FOR_EACH_HELD(c, t) *(c->kind == HELD ? &active : &idle) -= 1;
-  while (active-- > 0) open_connection(t, HELD, 0);
-  while (idle-- > 0) open_connection(t, IDLE, 0);
+  while (active-- > 0) add_held(t, HELD, "");
+  while (idle-- > 0) add_held(t, IDLE, "");
 }
 
 /* The number of the pending `sync` command, or -1, and when it arrived. */
@@ -392,13 +427,20 @@ static void run_command(const char *line) {
     t->interval_us = 1000 * a, t->connect_us = 1000 * b, t->timeout_us = 1000 * c;
   } else if (strcmp(name, "hold") == 0) {
     hold_connections(t, a, b);
+  } else if (strcmp(name, "add") == 0) {
+    char source[INET6_ADDRSTRLEN] = "";
+    sscanf(line, "%*s %*s %45s", source);
+    add_held(t, HELD, source);
+  } else if (strcmp(name, "drop") == 0) {
+    FOR_EACH_FLOW(f, t) if (f->port == a) f->is_streaming = 0;
+    FOR_EACH_HELD(held, t) if (held->port == a) end_connection(held, FINISHED);
   } else if (strcmp(name, "wake") == 0) {
     FOR_EACH_HELD(held, t) if (held->state == RESTING) send_request(held);
   } else if (strcmp(name, "expire") == 0) {
-    t->is_streaming = 0;
+    FOR_EACH_FLOW(f, t) f->is_streaming = 0;
     FOR_EACH_HELD(held, t) if (held->state != RESTING && wall_us() - held->start_us > 1000 * a) end_connection(held, "timeout");
   } else if (strcmp(name, "release") == 0) {
-    t->is_streaming = 0;
+    FOR_EACH_FLOW(f, t) f->is_streaming = 0;
     FOR_EACH_HELD(held, t) close_connection(held);
   } else {
     die("invalid command \"%s\"", line);
@@ -440,7 +482,7 @@ static int parse_target(int argc, char **args, struct target *t) {
   }
   const struct mode *mode = find_mode(args[0]);
   const char *request = args[4];
-  *t = (struct target){.mode = mode, .host = args[3], .status = (int)require_int_argument("STATUS", args[5], 0, 599), .text = args[6], .stream_fd = -1};
+  *t = (struct target){.mode = mode, .host = args[3], .status = (int)require_int_argument("STATUS", args[5], 0, 599), .text = args[6]};
   if (parse_address(args[1], (unsigned short)require_int_argument("PORT", args[2], 1, 65535), &t->address, &t->address_len) < 0) {
     fprintf(stderr, "probe: ADDRESS: expected an IPv4 or IPv6 address, not \"%s\"\n", args[1]);
     exit(2);
@@ -470,7 +512,7 @@ int main(int argc, char **argv) {
   for (int i = 1; i < argc || target_count == 0;) i += parse_target(argc - i, argv + i, &targets[target_count++]);
   /* One for each connection and stream, and stdin. */
   static struct pollfd *polls;
-  if (!(polls = calloc(MAX_CONNECTIONS + (size_t)target_count + 1, sizeof *polls))) die("out of memory");
+  if (!(polls = calloc(MAX_CONNECTIONS + MAX_FLOWS + 1, sizeof *polls))) die("out of memory");
   struct rlimit files;
   if (getrlimit(RLIMIT_NOFILE, &files) == 0) setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
   signal(SIGPIPE, SIG_DFL);
@@ -488,12 +530,12 @@ int main(int argc, char **argv) {
     }
     int slots = used_slots;
     for (int i = 0; i < slots; i++) polls[i] = (struct pollfd){connections[i].conn.fd, connections[i].state <= SENDING ? connections[i].conn.poll_events : POLLIN | POLLRDHUP, 0};
-    for (int i = 0; i < target_count; i++) polls[slots + i] = (struct pollfd){targets[i].stream_fd, POLLIN, 0};
-    polls[slots + target_count] = (struct pollfd){0, POLLIN, 0};
+    for (int i = 0; i < used_flows; i++) polls[slots + i] = (struct pollfd){flows[i].fd, POLLIN, 0};
+    polls[slots + used_flows] = (struct pollfd){0, POLLIN, 0};
     if (!is_virtual || time_us - command_us < COMMAND_WINDOW_US || time_us + wait_us - flushed_us > FLUSH_INTERVAL_US) fflush(stdout), flushed_us = time_us;
     long long now_us = wall_us();
     struct timespec pause = {wait_us > 0 ? wait_us / 1000000 : 0, wait_us > 0 ? wait_us % 1000000 * 1000 : 0};
-    int has_failed = ppoll(polls, (nfds_t)(slots + target_count + 1), &pause, NULL) < 0;
+    int has_failed = ppoll(polls, (nfds_t)(slots + used_flows + 1), &pause, NULL) < 0;
     if (is_virtual) woken_us = read_clock_us(CLOCK_REALTIME);
     if (has_failed) continue;
 
@@ -504,12 +546,12 @@ int main(int argc, char **argv) {
       else if (c->conn.fd >= 0 && now_us > get_deadline_us(c)) end_connection(c, "timeout");
       if (c->conn.fd >= 0 && c->kind == NEW && c->state != CLOSING && c->start_us < oldest_us) oldest_us = c->start_us;
     }
-    for (int i = 0; i < target_count; i++) {
-      if (polls[slots + i].revents) receive_stream_response(&targets[i]);
-      long long sent_us = expire_stream_datagrams(&targets[i], polls[slots + i].revents ? 0 : now_us);
+    for (int i = 0; i < used_flows; i++) {
+      if (polls[slots + i].revents) receive_stream_response(&flows[i]);
+      long long sent_us = expire_stream_datagrams(&flows[i], polls[slots + i].revents ? 0 : now_us);
       if (sent_us < oldest_us) oldest_us = sent_us;
     }
-    if (polls[slots + target_count].revents) read_commands(), command_us = mono_us();
+    if (polls[slots + used_flows].revents) read_commands(), command_us = mono_us();
     if (sync_number >= 0 && oldest_us > sync_us) {
       printf("{\"synced\":%lld}\n", sync_number);
       sync_number = -1, command_us = mono_us();
