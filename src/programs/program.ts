@@ -1,5 +1,3 @@
-// What lvslab knows about a program: data and pure functions, so that reading a user's files needs no engine.
-
 import type { DriverName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
 import type { LabNode, UserFile } from '../core/model/node.ts';
@@ -87,10 +85,14 @@ export interface ProxyProgram extends ProgramBase {
   readonly otherBuildPattern: RegExp;
   /** A shell command that succeeds once it serves. */
   readonly readyCommand: string;
+  /** The statement that limits how long old workers serve after a reload. The group is its duration, by default in `unitMs`. */
+  readonly shutdownTimeout: { readonly pattern: RegExp; readonly unitMs: number };
   /** Present if it checks its servers, and reports on them. */
   readonly state?: {
     readonly command: string;
     parse(output: string): readonly ServerState[];
+    /** Returns a shell command that takes a server out of service as a fault does, or with `heals` puts it back. */
+    formatChange(server: ServerState, kind: 'drain' | 'unhealthy', heals: boolean): string;
     /** A shell command that prints `NAME,COUNT` for each backend, with the number of requests so far. */
     readonly countCommand: string;
     /** Replacements for the lab's own files, with which the first health checks run at once. */

@@ -9,7 +9,7 @@ import {
   getVrrpMemberNames,
 } from '../../core/model/lookup.ts';
 import { isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { Service, VirtualService } from '../../core/model/service.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
 import { getMasterDownBudget, getSkewBudget, getSyncGroup, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
@@ -406,11 +406,29 @@ export const faultDefinitions = {
   }),
   drain: define({
     targetKind: 'server or routing director',
+    appliesToBackends: true,
     summary:
-      'set a real server to weight 0 on every director, keeping open connections; or give a director the maximum OSPF metric',
+      'give a server of LVS or HAProxy no new connections on any director, keeping open ones; or give a director the maximum OSPF metric',
     describe: ({ node }) => [`${node} is drained`, `${node} is returned to service`],
     getRoutingEffect: () => 'notified',
     getServerEffect: () => 'draining',
+  }),
+  unhealthy: define({
+    targetKind: 'server',
+    appliesToBackends: true,
+    validate({ node }, lab) {
+      const services = lab.services.filter((s) => s.realServers.some((r) => r.node === node));
+      if (getNode(lab, node).kind === 'director')
+        return `"${node}" is a director, and would lose its own traffic with its health checks`;
+      if (services.some(({ masquerades }) => masquerades))
+        return `the health checks of "${node}" look like its masqueraded requests; use drain:${node}`;
+      return !services[0] || services.some(noticesSilence)
+        ? undefined
+        : `"${node}" has no health check that needs a reply; use drain:${node}`;
+    },
+    summary: 'make a server of LVS or HAProxy fail its health checks while it keeps serving',
+    describe: ({ node }) => [`${node} fails its health checks`, `${node} passes its health checks again`],
+    getServerEffect: () => 'silent',
   }),
   withdraw: define({
     targetKind: 'routing director',
@@ -500,3 +518,12 @@ declare module '../../core/model/step.ts' {
 }
 
 export const FAULT_KINDS = Object.keys(faultDefinitions) as readonly (keyof typeof faultDefinitions)[];
+
+export function reloadsProxy({ kind, program }: Fault): boolean {
+  return kind === 'reload' && program !== KEEPALIVED;
+}
+
+/** UDP_CHECK treats silence as success (udp_check_thread in keepalived's check/check_udp.c). */
+export function noticesSilence({ health }: VirtualService): boolean {
+  return health !== undefined && health.probe.kind !== 'udp';
+}

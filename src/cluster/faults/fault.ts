@@ -58,6 +58,8 @@ export type TimestampUs = number;
 export interface FaultDefinition {
   readonly targetKind: FaultTargetKind;
   readonly amount?: FaultParameter;
+  /** Set if its target may also be a server of a proxy that has health checks. */
+  readonly appliesToBackends?: true;
   /** Returns why the fault cannot work on its target in this lab. */
   readonly validate?: (fault: Fault, lab: Pick<Lab, 'nodes' | 'services'>) => string | undefined;
   /** Set for an event, as opposed to a lasting state. It can be repeated, and is not repeated after a node restarts. */

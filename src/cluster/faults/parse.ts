@@ -2,6 +2,7 @@ import { fail, ok, type Result } from '../../core/errors/result.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import type { Fault, FaultKind } from '../../core/model/step.ts';
 import { didYouMean } from '../../core/text/suggest.ts';
+import { PROXY_PROGRAMS } from '../../programs/index.ts';
 import { FAULT_KINDS, faultDefinitions } from './definitions.ts';
 import { type FaultDefinition, type FaultTargetKind, getAnnouncingDomains } from './fault.ts';
 
@@ -65,7 +66,11 @@ export function parseFault(text: string, lab: Pick<Lab, 'nodes' | 'services' | '
   const announces = getAnnouncingDomains(lab, name).length > 0;
   if (targetKind === 'routing director' && !announces)
     return fail(`"${name}" does not announce any VIP over OSPF or BGP with FRR`);
-  const serves = services.some((s) => s.realServers.some((r) => r.node === name));
+  const hasProxy = PROXY_PROGRAMS.some(
+    (proxy) => proxy.state && nodes.some((n) => n.programs?.some((p) => p.name === proxy.name)),
+  );
+  const mayBeBackend = definition.appliesToBackends && hasProxy && ['host', 'realserver'].includes(node.kind);
+  const serves = mayBeBackend || services.some((s) => s.realServers.some((r) => r.node === name));
   const mustServe = targetKind === 'server' || (targetKind === 'server or routing director' && !announces);
   if (mustServe && !serves) return fail(`"${name}" is not a real server of any service`);
   if (amount !== undefined && !definition.amount) return fail(`${faultKind} does not take a value; ${usageHint}`);

@@ -7,7 +7,7 @@ import { formatMs } from '../../core/net/duration.ts';
 import { pluralize } from '../../core/text/format.ts';
 import { getServiceProgram } from '../../nodes/apps/index.ts';
 import { getDriver } from '../../programs/drivers/index.ts';
-import { faultDefinitions } from './definitions.ts';
+import { faultDefinitions, noticesSilence } from './definitions.ts';
 
 /** Returns the program that serves a service on one of its real servers, if the node's supervisor runs it. */
 export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualService, node: string): string | undefined {
@@ -16,8 +16,9 @@ export function findServerProgram(lab: Pick<Lab, 'nodes'>, service: VirtualServi
   return own?.name ?? getServiceProgram(getNode(lab, node), service);
 }
 
-/** Returns whether a fault targets a program other than the one that serves the service. */
-export function leavesServerUnaffected(lab: Lab, service: VirtualService, { node, program }: Fault): boolean {
+/** Returns whether a fault targets a program other than the one that serves the service, or a health check that it lacks. */
+export function leavesServerUnaffected(lab: Lab, service: VirtualService, { kind, node, program }: Fault): boolean {
+  if (kind === 'unhealthy') return !noticesSilence(service);
   return program !== undefined && program !== KERNEL_PROGRAM && program !== findServerProgram(lab, service, node);
 }
 
@@ -36,7 +37,7 @@ export function listDisabledServers(lab: Lab, service: VirtualService, fault: Fa
   const isCutOff = ({ address }: RealServer) =>
     fault.segments.includes(getLinkSegment(node, getEgressLinkOrFirst(node, address)));
   if (effect === 'unbounded' || leavesServerUnaffected(lab, service, fault)) return [];
-  if (targetKind === 'server' && service.protocol !== 'tcp') return [];
+  if (targetKind === 'server' && fault.kind !== 'unhealthy' && service.protocol !== 'tcp') return [];
   return service.realServers.filter((r) => r.node === node.name && (targetKind !== 'links' || isCutOff(r)));
 }
 

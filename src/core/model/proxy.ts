@@ -110,7 +110,7 @@ export interface ServerState {
   readonly address: string | undefined;
   readonly port: number | undefined;
   /** `pending` until its first health check has a result, and `unchecked` without one. */
-  readonly health: 'up' | 'down' | 'pending' | 'unchecked' | 'disabled';
+  readonly health: 'up' | 'down' | 'pending' | 'unchecked' | 'drained' | 'disabled';
   /** Set while it is still up, although its last health check has failed. */
   readonly isFailing?: boolean;
   /** The result of its last health check. */

@@ -46,6 +46,7 @@ import {
   createAdmin,
   findDrainObstacle,
   findRoutingObstacle,
+  findServerMemberships,
   freezeContainer,
   killNode,
   limitCpu,
@@ -62,6 +63,7 @@ import {
   reviveKeepalived,
   signalProgram,
 } from './program.ts';
+import { buildHealthCheckDropRules, changeProxyServers } from './servers.ts';
 
 /** Injects and heals one kind of fault in a running lab. */
 interface FaultInjector {
@@ -270,16 +272,20 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
       getAnnouncingDomains(executor.lab, fault.node).length > 0
         ? findRoutingObstacle(executor, fault, activeFaults)
         : findDrainObstacle(executor, fault.node),
-    inject: (executor, { node }) =>
-      getAnnouncingDomains(executor.lab, node).length > 0
-        ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'last'))
-        : updateServerWeight(executor, node, (admin, service, realServer) => admin.setWeight(service, realServer, 0)),
-    heal: (executor, { node }) =>
-      getAnnouncingDomains(executor.lab, node).length > 0
-        ? configureFrr(executor, node, buildPreferenceCommands(executor.lab, node, 'normal'))
-        : updateServerWeight(executor, node, (admin, service, realServer) =>
-            admin.restoreWeight(service, realServer, realServer.weight),
-          ),
+    inject: (executor, fault, others) => setDrained(executor, fault, others, true),
+    heal: (executor, fault, others) => setDrained(executor, fault, others, false),
+  },
+  unhealthy: {
+    async inject(executor, fault, others) {
+      const timeUs = await changeProxyServers(executor, fault, 'unhealthy', others);
+      await addBridgeRules(executor, fault, buildHealthCheckDropRules(executor.lab, fault));
+      return timeUs;
+    },
+    async heal(executor, fault, others) {
+      const timeUs = await removeBridgeRules(executor, fault);
+      await changeProxyServers(executor, fault, 'unhealthy', others, true);
+      return timeUs;
+    },
   },
   withdraw: {
     findObstacle: findRoutingObstacle,
@@ -343,6 +349,18 @@ export const faultInjectors: Readonly<Record<FaultKind, FaultInjector>> = {
     heal: removeServerFilter,
   },
 };
+
+async function setDrained(executor: LabExecutor, fault: Fault, others: readonly Fault[], isDrained: boolean) {
+  const { lab } = executor;
+  const { node } = fault;
+  if (getAnnouncingDomains(lab, node)[0])
+    return configureFrr(executor, node, buildPreferenceCommands(lab, node, isDrained ? 'last' : 'normal'));
+  const timeUs = await changeProxyServers(executor, fault, 'drain', others, !isDrained);
+  if (!findServerMemberships(lab, node)[0]) return timeUs;
+  return updateServerWeight(executor, node, (admin, service, server) =>
+    isDrained ? admin.setWeight(service, server, 0) : admin.restoreWeight(service, server, server.weight),
+  );
+}
 
 /** Returns a fault's duration as a number of seconds, for `sleep`. */
 function toSeconds({ amount = '' }: Fault): string {

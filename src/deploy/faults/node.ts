@@ -173,6 +173,7 @@ function listRunningDirectors({ lab, running }: LabExecutor): readonly string[] 
 
 /** Returns why draining a real server would change nothing. */
 export async function findDrainObstacle(executor: LabExecutor, node: string): Promise<string | undefined> {
+  if (!findServerMemberships(executor.lab, node)[0]) return undefined;
   const tables = await Promise.all(
     listRunningDirectors(executor).map((name) => createAdmin(executor, name).readTable()),
   );

@@ -21,10 +21,18 @@ export const haproxy: ProxyProgram = {
   read: readHaproxyConfig,
   errorPattern: /^\[ALERT\](?!.*(Fatal errors found|Error\(s\) found|Failed to load worker|Exiting))/,
   otherBuildPattern: /not supported any ?more|no longer supported|(was|been) removed|deprecated/i,
+  shutdownTimeout: { pattern: /\bhard-stop-after\s+"?(\w+)"?/, unitMs: 1 },
   readyCommand: `${formatQuery('show version')} | grep -q .`,
   state: {
     command: formatQuery('show stat -1 4 -1'),
     parse: parseHaproxyState,
+    formatChange({ backend, name }, kind, heals) {
+      const server = `${backend}/${name}`.replaceAll(/[^\w./:-]/g, '');
+      if (kind === 'drain') return formatQuery(`set server ${server} state ${heals ? 'ready' : 'drain'}`);
+      return formatQuery(
+        heals ? `enable health ${server}` : `disable health ${server}; set server ${server} health down`,
+      );
+    },
     countCommand: `${formatQuery('show stat -1 2 -1')} | cut -d , -f 1,8`,
     quickStartFiles: { [LAB_SETTINGS.path]: `${LAB_SETTINGS.text}    max-spread-checks 50ms\n` },
   },

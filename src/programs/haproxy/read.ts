@@ -24,7 +24,7 @@ export const STATS_SOCKET = '/run/lab-haproxy.sock';
 /** Without `no strict-limits`, HAProxy exits if the engine allows fewer open files than `maxconn` asks for. */
 export const LAB_SETTINGS = {
   path: '/lab/haproxy.cfg',
-  text: `global\n    no strict-limits\n    stats socket ${STATS_SOCKET} level operator\n`,
+  text: `global\n    no strict-limits\n    stats socket ${STATS_SOCKET} level admin\n`,
 };
 
 /** Removes the prefix that only selects an address family or a transport (§11). */

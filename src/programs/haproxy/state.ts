@@ -9,6 +9,7 @@ function splitCsvLine(line: string): readonly string[] {
 function parseHealth(status: string, checkStatus: string): ServerState['health'] {
   if (status === 'no check') return 'unchecked';
   if (status === 'MAINT (resolution)') return 'pending';
+  if (status === 'DRAIN') return 'drained';
   if (/^(MAINT|DRAIN|NOLB)/.test(status)) return 'disabled';
   if (checkStatus.endsWith('INI')) return 'pending';
   if (status.startsWith('DOWN')) return checkStatus.includes('OK') ? 'pending' : 'down';
