@@ -1,10 +1,9 @@
-// The default scenario of a lab that is derived from files. It exercises each mechanism that they configure.
-
 import { LOCAL_BACKEND } from '../../cluster/backend-stand-ins.ts';
+import { reloadsProxy } from '../../cluster/faults/definitions.ts';
 import { listNodePrograms, validateFaultProgram } from '../../cluster/faults/enumerate.ts';
 import { createStopFault } from '../../cluster/faults/fault.ts';
 import { parseFault } from '../../cluster/faults/parse.ts';
-import { findServerProgram, maxServerRemovalMs } from '../../cluster/faults/server-effects.ts';
+import { findServerProgram, losesQuorum, maxServerRemovalMs } from '../../cluster/faults/server-effects.ts';
 import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../cluster/stand-ins.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -16,6 +15,8 @@ import {
   getNodeAddresses,
   getPreferredMasters,
   getVrrpMemberNames,
+  hasAddress,
+  isDirector,
   listServices,
 } from '../../core/model/lookup.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
@@ -29,7 +30,9 @@ import { formatEndpoint, isInNetwork, isLoopback } from '../../core/net/cidr.ts'
 import { formatList } from '../../core/text/format.ts';
 import { uniqueBy } from '../../core/util/lists.ts';
 import type { ImportNotes } from '../../programs/common/notes.ts';
+import { splitEndpoint } from '../../programs/common/proxy-config.ts';
 import { getScriptPath } from '../../programs/common/statements.ts';
+import { getProxyProgram } from '../../programs/index.ts';
 import { KEEPALIVED } from '../../programs/keepalived/conf.ts';
 import type { CheckerConfig } from '../../programs/keepalived/config-model.ts';
 import { matchesLabService } from '../../programs/keepalived/custom-configs.ts';
@@ -90,6 +93,7 @@ function listSteps(context: ScenarioContext): readonly Step[] {
     ...buildUnmanagedVipSteps(context),
     ...listRoutedRequests(lab).map((expect): Step => ({ kind: 'check', expect })),
     ...buildServerSteps(context),
+    ...buildUnhealthyServerSteps(context),
     ...buildProxySteps(context),
     ...buildDirectorSteps(context),
     ...listRedundantNextHops(lab).flatMap((name) => createFaultStep(lab, `kill:${name}`)),
@@ -277,6 +281,50 @@ function buildServerSteps(context: ScenarioContext): readonly Step[] {
   });
 }
 
+/** Makes one real server fail its health checks while it keeps serving, which shows what happens to its connections. */
+function buildUnhealthyServerSteps(context: ScenarioContext): readonly Step[] {
+  const { lab } = context;
+  const servers = listCheckedServers(context);
+  const isRemovable = ({ service, node, program, isChecked }: (typeof servers)[number]) =>
+    isChecked &&
+    program &&
+    ['tcp', 'http', 'ssl'].includes(service.health?.probe.kind ?? '') &&
+    !losesQuorum(service, node);
+  const target = servers.find(({ node }) => servers.every((server) => server.node !== node || isRemovable(server)));
+  // Rules may masquerade the requests, which then look like health checks.
+  const mayMasquerade = getDirectors(lab).some(({ hasFirewall, setup }) => hasFirewall ?? setup);
+  return target && !mayMasquerade && servers.length <= VERY_MANY_SERVERS
+    ? createFaultStep(lab, `unhealthy:${target.node}`)
+    : [];
+}
+
+/** Drains a server of a proxy, makes it fail its health check, and reloads the proxy while it is down. */
+function buildMaintenanceSteps(
+  stops: readonly FaultStep[],
+  others: readonly FaultStep[],
+  context: ScenarioContext,
+): readonly Step[] {
+  const { lab, backends } = context;
+  const reload = others.map(({ faults }) => faults[0]).find(reloadsProxy);
+  const used = context.proxies[0]?.listeners.flatMap(({ routes }) => routes.flatMap(({ servers }) => servers)) ?? [];
+  // A spare or disabled server has no connections to lose.
+  const isUsed = (node: string) =>
+    used.some((endpoint) => hasAddress(getNode(lab, node), splitEndpoint(endpoint).host));
+  // A new worker checks the last server last.
+  const stop = stops.findLast(
+    ({ faults: [{ node }], outage }) =>
+      !outage && isUsed(node) && !isDirector(lab, node) && !isUncheckedBackend(node, context),
+  );
+  const isLarge = new Set([...backends.values()].flat()).size > VERY_MANY_SERVERS;
+  if (!stop || !reload?.program || !getProxyProgram(reload.program).state || isLarge) return [];
+  const [fault] = stop.faults;
+  return [
+    ...createFaultStep(lab, `drain:${fault.node}`),
+    ...createFaultStep(lab, `unhealthy:${fault.node}`),
+    { ...stop, faults: [fault, reload] },
+  ];
+}
+
 /**
  * Returns whether two directors' proxies have the same files, except that each may name its own host and addresses, and
  * its own copy of a certificate that the lab supplies.
@@ -371,7 +419,11 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
       ...((missing ?? isAccepted) ? [] : createFaultStep(lab, `hang:${target}`, options)),
     ];
   });
-  return [...repeatBehindBackups(backendSteps, context), ...proxySteps];
+  return [
+    ...repeatBehindBackups(backendSteps, context),
+    ...buildMaintenanceSteps(backendSteps, proxySteps, context),
+    ...proxySteps,
+  ];
 }
 
 /** Reloads keepalived under traffic. Then cuts each master's links, and kills it. */

@@ -223,7 +223,7 @@ const faultOptionsSchema = z.strictObject({
     )
     .optional(),
   flows: integerSchema(
-    'Active connections that each client holds open to each service (default 1). Idle ones are added',
+    'Active connections or UDP flows that each client holds open to each service, and at least one for each server. Idle ones are added',
     1,
     MAX_FLOWS,
   ).optional(),

@@ -1,19 +1,21 @@
 import { X509Certificate } from 'node:crypto';
 import { ObservationError } from '../../core/errors/observation-error.ts';
-import { listExpectedClients } from '../../core/model/client-addresses.ts';
+import { listExpectedClients, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import { getPrimaryClient, listUnpooledNodes } from '../../core/model/lookup.ts';
 import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import { userShellCommand } from '../../core/util/shell.ts';
 import { speaksHttp } from '../../nodes/apps/index.ts';
+import { countAvailableClients } from '../analysis/client-addresses.ts';
 import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
 import { getRequestTimeoutMs, getRespondingServers, limitRequestCount } from '../analysis/requests.ts';
 import { computeBaseline, findBaseline } from '../analysis/responses.ts';
 import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import type { Action } from './action.ts';
 import { getLargeRequestBytes, getPaddingOptions } from './large-transfer.ts';
 import { sendToMissedServers } from './reach-servers.ts';
-import { formatCurlCommand, sendBatch } from './requests.ts';
+import { formatCurlCommand, sendBatch, sendFromClients } from './requests.ts';
 
 /** Enough for a proxy to use a server with 2% of the weight, with a probability of 98%. */
 const BASELINE_REQUESTS = 200;
@@ -76,4 +78,14 @@ export async function findCertificateProblems(testbed: Testbed, service: Service
     ...(host && !certificate.checkHost(host) ? [`is not valid for ${host}`] : []),
     ...(1000 * Date.parse(certificate.validTo) < testbed.recording.nowUs ? ['has expired'] : []),
   ];
+}
+
+/** Finds the servers that a service uses after commands may have changed it. A fault must not lose any of them. */
+export function createServerBaselineAction(service: BlackBoxService): Action<readonly string[]> {
+  const run = async (testbed: Testbed) => {
+    const count = countAvailableClients(testbed.lab, service, SOURCE_ADDRESS_COUNT);
+    const batch = await (service.servers ? sendFromClients(testbed, service, count, 1) : sendBatch(testbed, service));
+    return [...new Set(getRespondingServers(batch.requests))];
+  };
+  return { name: `find the servers of ${service.name}`, run };
 }

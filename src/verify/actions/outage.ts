@@ -1,38 +1,25 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import { listDisabledServers, pinsClientsToDeadServers } from '../../cluster/faults/server-effects.ts';
-import { ObservationError } from '../../core/errors/observation-error.ts';
-import type { Lab } from '../../core/model/lab.ts';
-import {
-  findVrrpInstanceByAddress,
-  getAnyService,
-  getDirectors,
-  getHealthCheckPort,
-  getLinks,
-  getNode,
-  getPreferredMasters,
-  getRealServerName,
-  requireDefined,
-} from '../../core/model/lookup.ts';
+import { getAnyService, getNode, getRealServerName } from '../../core/model/lookup.ts';
 import { isVirtualService, type Service } from '../../core/model/service.ts';
-import { type FaultStep, isSelected } from '../../core/model/step.ts';
-import type { Packet } from '../../core/net/packet.ts';
 import { getActiveDirectors } from '../analysis/directors.ts';
 import { getRequestTimeoutMs } from '../analysis/requests.ts';
 import { hasRecovered, measureHeldConnections, measureOutage, measureStream, readSeries } from '../analysis/samples.ts';
 import { getServerWeights } from '../analysis/tables.ts';
-import { findAdverts, isAdvertForInstance } from '../analysis/vrrp-sender.ts';
+import { findAdverts } from '../analysis/vrrp-sender.ts';
 import type { Probes } from '../collect/probes.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getFailureDetectionBudget } from '../prediction/budget.ts';
 import { type Damage, dependsOnUserPrograms, getOutageBudget } from '../prediction/damage.ts';
-import { getAddedLatencyMs, listPhases, type Phase } from '../prediction/phases.ts';
-import { getTimerCycleMs, predictServerRemovals, WATCH_MS } from '../prediction/transitions.ts';
+import { getAddedLatencyMs, type Phase } from '../prediction/phases.ts';
+import { getTimerCycleMs, WATCH_MS } from '../prediction/transitions.ts';
 import { PROBE_TIMEOUT_MS, type ProbeSample } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 import { findFailbackAdvert } from './faults.ts';
+import { testHeldConnections } from './held-connections.ts';
 import { createRestartWaitAction } from './prepare-fault.ts';
-import { createSettleAction, readChange, testHeldConnections } from './settle.ts';
+import { createSettleAction, readChange } from './settle.ts';
 
 /** How long to keep recording past a budget, in order to report the size of the overrun. */
 export const OVERTIME_MS = 5000;
@@ -140,7 +127,7 @@ export function explainIncompleteRecovery(
 ): string | undefined {
   const isStreamStuck = stream && stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs;
   if (deadServers.problem !== undefined) return deadServers.problem;
-  return isStreamStuck && awaitsStream(damage) ? 'the existing UDP flow gets no responses' : undefined;
+  return isStreamStuck && awaitsStream(damage) ? 'an existing UDP flow gets no responses' : undefined;
 }
 
 /** Returns when to stop waiting for a series: for its recovery, or to see that its damage lasts. */
@@ -209,58 +196,4 @@ export function createOutageEndAction(phase: Phase, damages: readonly Damage[]):
     return { ...(await testbed.probes.sync()), waitEndUs };
   };
   return { name: `wait for the end of the outage (${phase.key})`, run };
-}
-
-/** The periodic packets whose absence or failure reveals a fault. */
-export interface DetectionTimer {
-  /** For example `advert interval`. */
-  readonly name: string;
-  readonly intervalMs: number;
-  readonly isTick: (packet: Packet) => boolean;
-}
-
-/** The sweep stays this far from a tick, in intervals, so that the fault never races with it. */
-const MARGIN = 0.02;
-
-/** Returns the advert or health check interval on which the outage of a step's first fault depends. */
-export function findDetectionTimer(lab: Lab, step: FaultStep): DetectionTimer | undefined {
-  const phase = requireDefined(listPhases(lab, step)[0], 'phase');
-  const [failover] = [...phase.failovers].sort((a, b) => b.vrrp.advertIntervalMs - a.vrrp.advertIntervalMs);
-  if (failover) {
-    const { vrrp } = failover;
-    return { name: 'advert interval', intervalMs: vrrp.advertIntervalMs, isTick: (p) => isAdvertForInstance(vrrp, p) };
-  }
-  const removal = predictServerRemovals(phase).find(({ service }) => isSelected(step, service));
-  const health = removal?.service.health;
-  if (!removal || !health) return undefined;
-  const { service, server } = removal;
-  const port = getHealthCheckPort(health, server);
-  // Each checker has its own rhythm, and the capture cannot tell those of one port apart.
-  const checkers = lab.services.flatMap(({ health: other, realServers }) =>
-    realServers.filter((r) => other && r.address === server.address && getHealthCheckPort(other, r) === port),
-  );
-  if (checkers.length > 1 || !['tcp', 'ssl', 'http', 'smtp'].includes(health.probe.kind)) return undefined;
-  const vrrp = findVrrpInstanceByAddress(lab, service.vip);
-  const director = getNode(lab, (vrrp && getPreferredMasters(vrrp)[0]?.node) ?? getDirectors(lab)[0]?.name ?? '');
-  // Requests of clients come from their own addresses, or from LIPs.
-  const sources = getLinks(director).flatMap((link) => link.addresses.map(({ address }) => address));
-  const isTick = (p: Packet) =>
-    p.kind === 'tcp' && p.syn && sources.includes(p.src) && p.dst === server.address && p.dstPort === port;
-  return { name: 'health check interval', intervalMs: health.intervalMs, isTick };
-}
-
-/** Waits for this repetition's moment of the timer: from just after a tick in the first, to just before one in the last. */
-export function createSweepAction(step: FaultStep, { intervalMs, isTick }: DetectionTimer): Action {
-  const run = async (testbed: Testbed) => {
-    const repetition = testbed.recording.entries('step').length - 1;
-    const offsetMs = intervalMs * (MARGIN + ((1 - 2 * MARGIN) * repetition) / Math.max(1, step.repeat - 1));
-    const startUs = await testbed.sync();
-    const findTick = () => testbed.recording.packets({ startUs }).find(isTick);
-    await testbed.poll(async () => testbed.sync().then(() => findTick() !== undefined), 2 * intervalMs, intervalMs / 2);
-    const tick = findTick();
-    if (!tick) throw new ObservationError('the fault cannot be timed, because no advert or health check was captured');
-    const elapsedMs = ((await testbed.sync()) - tick.timeUs) / 1000;
-    await testbed.clock.sleep((((offsetMs - elapsedMs) % intervalMs) + intervalMs) % intervalMs, testbed.signal);
-  };
-  return { name: 'wait for the moment of the fault', run };
 }

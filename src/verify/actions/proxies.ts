@@ -1,7 +1,9 @@
 // Waits for what the user's proxies report about their servers. A timeout is silent, because the checks show its effect.
 
+import { reloadsProxy } from '../../cluster/faults/definitions.ts';
 import { isNodeResponsive } from '../../cluster/faults/server-effects.ts';
 import { ignoreObservationError } from '../../core/errors/observation-error.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { getNode } from '../../core/model/lookup.ts';
 import type { ServerState, UserProxy } from '../../core/model/proxy.ts';
 import { findServerNode } from '../../core/model/proxy-servers.ts';
@@ -67,17 +69,22 @@ export async function waitForFailingServers(testbed: Testbed, faults: readonly F
   if (hasFailed) await testbed.sleep(WATCH_MS);
 }
 
-/** Waits until the proxies have noticed that a server was stopped or killed, or that it is back. */
+/** Returns whether a fault makes a proxy's health checks of its node fail. */
+function failsHealthChecks(lab: Lab, { kind, node: name, program: target }: Fault): boolean {
+  const { standIns, responder } = getNode(lab, name);
+  const isStandIn = standIns?.some(({ program = responder }) => program === target) === true;
+  return kind === 'kill' || kind === 'unhealthy' || (kind === 'stop' && isStandIn);
+}
+
+/** Waits until the proxies have noticed that a server has failed, or that it is back. A new worker must notice it again. */
 export function waitForServerState(testbed: Testbed, { lab, fault, heals, active }: Phase): Promise<void> {
   const { proxies = [], proxyTimers: { removalMs = 0, recoveryMs = 0, timeoutMs = 0 } = {} } = lab;
-  const node = getNode(lab, fault.node);
-  const stopsStandIn = node.standIns?.some(({ program = node.responder }) => program === fault.program);
-  const isNoticed = fault.kind === 'kill' || (fault.kind === 'stop' && stopsStandIn);
+  const isBack = heals && !reloadsProxy(fault);
+  const faults = reloadsProxy(fault) ? active.map((phase) => phase.fault) : [fault];
+  const nodes = faults.filter((one) => failsHealthChecks(lab, one)).map(({ node }) => node);
   const isPending = ({ address = '', health }: ServerState, proxy: UserProxy) =>
-    findServerNode(lab, { host: address }, proxy.node) === node &&
-    (heals ? health === 'down' || health === 'pending' : health === 'up');
-  const reporting = isNoticed
-    ? proxies.filter((proxy) => !active.some(({ fault: other }) => disturbs(other, proxy)))
-    : [];
-  return waitForStates(testbed, reporting, isPending, heals ? removalMs + recoveryMs : timeoutMs);
+    nodes.includes(findServerNode(lab, { host: address }, proxy.node)?.name ?? '') &&
+    (health === 'pending' || health === (isBack ? 'down' : 'up'));
+  const reporting = proxies.filter((proxy) => nodes[0] && !active.some(({ fault: other }) => disturbs(other, proxy)));
+  return waitForStates(testbed, reporting, isPending, isBack ? removalMs + recoveryMs : timeoutMs);
 }

@@ -15,6 +15,7 @@ import { formatEndpoint } from '../../core/net/cidr.ts';
 import { parseJsonWithSchema } from '../../core/util/parse-json.ts';
 import { scriptCommand } from '../../core/util/shell.ts';
 import { createCommandChange } from '../../deploy/changes.ts';
+import type { LabExecutor } from '../../deploy/executor.ts';
 import {
   getServiceApp,
   getServiceRequest,
@@ -236,14 +237,18 @@ export async function withClientAddresses<T>(
   work: (sources: readonly string[]) => Promise<T>,
 ): Promise<T> {
   if (sources.length === 0) return work(sources);
-  const client = getPrimaryClient(testbed.lab, service);
+  return testbed.changes.withChanges(...planClientAddresses(testbed.lab, service, sources), () => work(sources));
+}
+
+/** Returns the change that gives a service's first client these addresses, and the function that makes it. */
+export function planClientAddresses(lab: Lab, service: Service, sources: readonly string[]) {
+  const client = getPrimaryClient(lab, service);
   const args = [getEgressLinkOrFirst(client, service.vip).name, ...sources];
   const description = `${sources.length} extra addresses on ${client.name}, starting at ${sources[0]}`;
-  return testbed.changes.withChanges(
+  return [
     [createCommandChange(description, client.name, ['netctl', 'del', ...args])],
-    (executor) => executor.run(client.name, ['netctl', 'add', ...args]),
-    () => work(sources),
-  );
+    (executor: LabExecutor) => executor.run(client.name, ['netctl', 'add', ...args]),
+  ] as const;
 }
 
 /** Sends requests from several client addresses. `order` sets the order in which they are used. */

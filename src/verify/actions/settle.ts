@@ -1,12 +1,8 @@
-import type { Lab } from '../../core/model/lab.ts';
 import { getNode, getNodeAddresses, getRoutingDomains } from '../../core/model/lookup.ts';
-import { isVirtualService, type VirtualService } from '../../core/model/service.ts';
-import type { Fault, FaultStep } from '../../core/model/step.ts';
+import type { VirtualService } from '../../core/model/service.ts';
+import type { Fault } from '../../core/model/step.ts';
 import { JITTER_MS, soleMasterConfirmationMs, type VrrpInstance } from '../../core/model/vrrp.ts';
-import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
 import type { CheckerStatus } from '../../programs/keepalived/checker-dump.ts';
-import { getRequestTimeoutMs } from '../analysis/requests.ts';
-import { isHeld, listHeldConnections, type ProbeSeries, readSeries } from '../analysis/samples.ts';
 import {
   findChangesSince,
   findTrackerEventUs,
@@ -32,7 +28,6 @@ import {
   getTimerCycleMs,
   listExpectedTransitions,
   listLastingTransitions,
-  WATCH_MS,
 } from '../prediction/transitions.ts';
 import type { ActionResult, Recording, TimeRange } from '../recording/recording.ts';
 import type { Action } from './action.ts';
@@ -48,54 +43,6 @@ export async function closeWindow(testbed: Testbed, isUnwatched = false): Promis
   const startUs = testbed.recording.entries('window').at(-1)?.timeUs ?? timeUs;
   testbed.record({ kind: 'window', startUs, timeUs, silent, ...(isUnwatched && { isUnwatched }) });
 }
-
-/** Returns how many active and idle connections a step holds for a series. */
-export function countHeldConnections(lab: Lab, step: FaultStep, { service }: ProbeSeries) {
-  const active = getServiceApp(service).countPersistentFlows(step.flows);
-  // A server or a director may close an idle connection for reasons of its own.
-  const mayTimeOut =
-    service.hasCustomServers || lab.timeouts || (isVirtualService(service) && service.establishedTimeoutMs);
-  const hasIdle =
-    canHoldIdleConnections(service) && (step.flow !== undefined || step.failback?.flow !== undefined || !mayTimeOut);
-  return { active, idle: hasIdle ? Math.ceil(active / 4) : 0 };
-}
-
-/** Opens held connections until each series has its number, and waits for their first responses. */
-export async function holdConnectionsOpen(
-  testbed: Testbed,
-  wanted: readonly (ProbeSeries & { readonly active: number; readonly idle: number })[],
-): Promise<void> {
-  const startUs = await testbed.sync();
-  await Promise.all(wanted.map(({ active, idle, ...series }) => testbed.probes.hold(series, active, idle)));
-  const isOpen = (recording: Recording, series: (typeof wanted)[number]) => {
-    const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
-    if (series.service.protocol === 'udp') return true;
-    const ended = samples.filter((s) => isHeld(s) && s.at >= startUs && (!s.ok || s.why === 'finished'));
-    return listHeldConnections(samples).filter(({ ok }) => ok).length + ended.length >= series.active + series.idle;
-  };
-  const timeoutMs = Math.max(0, ...wanted.map(({ service }) => getRequestTimeoutMs(service, WATCH_MS)));
-  await testbed.waitUntil((recording) => wanted.every((series) => isOpen(recording, series)), timeoutMs);
-}
-
-/** Sends a request on every held connection, and gives up on those that do not respond within their `timeoutMs`. */
-export async function testHeldConnections(
-  testbed: Testbed,
-  held: readonly (ProbeSeries & { readonly timeoutMs: number })[],
-): Promise<void> {
-  const wakeUs = await testbed.sync();
-  for (const series of held) testbed.probes.wake(series);
-  const hasSilent = (recording: Recording, series: ProbeSeries) => {
-    const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
-    return listHeldConnections(samples).some((s) => s.ok && s.end < wakeUs);
-  };
-  const isDecided = (recording: Recording) =>
-    held.every((s) => !hasSilent(recording, s) || recording.nowUs > wakeUs + 1000 * s.timeoutMs);
-  await testbed.waitUntil(isDecided, Math.max(0, ...held.map(({ timeoutMs }) => timeoutMs)) + SCHEDULING_MARGIN_MS);
-  for (const series of held) testbed.probes.expire(series, series.timeoutMs - SILENCE_MARGIN_MS, wakeUs);
-}
-
-/** A request can follow the command that asks for it by this much. */
-const SILENCE_MARGIN_MS = 200;
 
 /** Returns when a phase's change began, and the period in which its timers started. */
 export function readChange(recording: Recording, phase: Phase): ActionResult<TimeRange> {

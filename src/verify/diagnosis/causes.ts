@@ -60,6 +60,13 @@ export const USUAL_FIXES = {
   'connection-sync': 'Run lvs_sync_daemon on every director, with the same id, port and group.',
   'early-failback':
     'Set preempt to false, or expect the failback to break connections. The sync daemon sends a connection again only after 50 of its packets, and an idle one never.',
+  'stuck-flow': 'Set net.ipv4.vs.expire_nodest_conn to 1, so that the next datagram of such a flow is scheduled again.',
+  'ended-connections':
+    'With keepalived, set inhibit_on_failure. With HAProxy, remove `on-marked-down shutdown-sessions`.',
+  'empty-table': 'Set a preempt_delay that is longer than delay_loop, with `state BACKUP`, or shorten delay_loop.',
+  'shutdown-timeout': 'Raise or remove that timeout, or make the clients reconnect.',
+  'forgotten-health':
+    'Set `server-state-file` and `load-server-state-from-file global`, and save `show servers state` before each reload. `option redispatch 1` also hides a server that refuses connections.',
   'idle-timeout': 'Raise the timeout, or have clients or servers send TCP keepalives more often than that.',
   'reply-source':
     'Bind the socket to the VIP, or have the server reply from the address that a request was sent to (IP_PKTINFO).',

@@ -20,6 +20,14 @@ import {
   explainTable,
 } from './director.ts';
 import type { Incident } from './incident.ts';
+import {
+  explainEmptyTable,
+  explainEndedConnections,
+  explainForgottenHealth,
+  explainShutdownTimer,
+  explainStuckFlow,
+  explainUncheckedDelay,
+} from './maintenance.ts';
 import { explainMissingMark, explainMissingVip } from './trace-request.ts';
 
 /** Lists the settings that could have caused a failed check. `mentionedNodes` are the nodes that the check names. */
@@ -50,6 +58,8 @@ const explainUnnoticedProgram: Explainer = (incident) =>
 
 /** What can make each check fail, apart from a lost request. Every row whose pattern matches the ID applies, in order. */
 const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
+  [/\.(outage|impact)$/, explainStuckFlow, explainShutdownTimer, explainForgottenHealth, explainUncheckedDelay],
+  [/\.(outage|impact)$/, explainEndedConnections, explainEmptyTable],
   [/^service\.|\.(outage|impact)$/, explainWrongResponder, explainHaproxyBackend, explainExhaustedNginx],
   [/^script\./, explainScript],
   [/^(service\.idle|run)$/, explainIdleTimeout],

@@ -1,6 +1,6 @@
 // The damage that a phase permits for each client and service. Everything else that the probes record is a failure.
 
-import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { faultDefinitions, reloadsProxy } from '../../cluster/faults/definitions.ts';
 import {
   findMasterlessInstances,
   findSplitBrainInstances,
@@ -25,6 +25,7 @@ import {
   getNode,
   getServiceVrrpInstances,
   getVrrpMemberNames,
+  isDirector,
 } from '../../core/model/lookup.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type AllowedOutage, type Fault, type FaultStep, getServiceOutage, isSelected } from '../../core/model/step.ts';
@@ -43,7 +44,14 @@ import {
   getUdpFlowBudget,
   getWithdrawalBudget,
 } from './budget.ts';
-import { isBackup, listFaultNodes, listTrackedInstances, type Phase, reconnectsDirector } from './phases.ts';
+import {
+  isBackup,
+  listFaultNodes,
+  listTrackedInstances,
+  mayForgetHealth,
+  type Phase,
+  reconnectsDirector,
+} from './phases.ts';
 import { listProbeSeries } from './probe-series.ts';
 import { listExpectedTransitions, predictServerRemovals } from './transitions.ts';
 
@@ -131,7 +139,7 @@ function getOutageLimit(step: FaultStep, series: ProbeSeries): AllowedOutage | u
 /** A connection also ends without an outage if it moves to another director, or its real server leaves the table. */
 function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Service): boolean {
   // The old workers of HAProxy and nginx close the connections that wait for another request.
-  if (fault.kind === 'reload' && fault.program !== KEEPALIVED) return true;
+  if (reloadsProxy(fault)) return true;
   const isDrained =
     faultDefinitions[fault.kind].getServerEffect(fault) === 'draining' &&
     !(isVirtualService(service) && service.expiresQuiescent);
@@ -182,6 +190,7 @@ function isOnPath(lab: Lab, fault: Fault, { service, client }: ProbeSeries): boo
 function predictBudget(phase: Phase, series: ProbeSeries, continues: boolean): Budget | undefined {
   const { lab, fault, heals, interrupted } = phase;
   const service = getAnyService(lab, series.service.name);
+  if (mayForgetHealth(phase)) return undefined;
   const isRelated = continues || isOnPath(lab, fault, { ...series, service });
   let budget: Budget | undefined = createZeroBudget('the fault is not on its path');
   if (isRelated) budget = heals ? getRecoveryBudget(phase, service, continues) : getOutageBudget(phase, service);
@@ -223,6 +232,8 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
     if (!leavesServerUnaffected(lab, service, fault)) return removal && [...budgets, removal].reduce(getLongerBudget);
   }
   if (budgets[0]) return budgets.reduce(getLongerBudget);
+  if (fault.kind === 'drain' && !isDirector(lab, fault.node))
+    return createZeroBudget('a drained server keeps its connections');
   const isMasterless = instances.some((vrrp) => findMasterlessInstances(lab, fault).includes(vrrp));
   const isBackend = fault.program !== KEEPALIVED && (service as BlackBoxService).backends?.includes(fault.node);
   const isIdle = !isBackend && instances.length > 0 && instances.every((vrrp) => isBackup(vrrp, fault.node));

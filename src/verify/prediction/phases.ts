@@ -1,4 +1,4 @@
-import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { faultDefinitions, reloadsProxy } from '../../cluster/faults/definitions.ts';
 import type { VrrpFailover, Withdrawal } from '../../cluster/faults/failovers.ts';
 import { predictFailovers, predictWithdrawals } from '../../cluster/faults/failovers.ts';
 import { listDisabledServers } from '../../cluster/faults/server-effects.ts';
@@ -92,11 +92,12 @@ export function describePhase({ fault, heals, active }: Phase): string {
 }
 
 /** Returns the instances that a tracker may move because of a fault. What a tracker depends on is unknown. */
-export function listTrackedInstances({ lab, fault, failovers }: Phase): readonly VrrpInstance[] {
+export function listTrackedInstances(phase: Phase): readonly VrrpInstance[] {
+  const { lab, fault, failovers } = phase;
   return lab.vrrp.filter(
     (vrrp) =>
       vrrp.trackerDelayMs !== undefined &&
-      !faultDefinitions[fault.kind].losslessReason &&
+      (!faultDefinitions[fault.kind].losslessReason || mayForgetHealth(phase)) &&
       !failovers.some((f) => f.vrrp === vrrp) &&
       !isBackup(vrrp, fault.node),
   );
@@ -115,4 +116,12 @@ export function getAddedLatencyMs(phases: readonly Phase[]): number {
 export function reconnectsDirector({ lab, fault, heals }: Phase): boolean {
   const isDirector = getNode(lab, fault.node).kind === 'director';
   return heals && isDirector && faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
+}
+
+/**
+ * Returns whether a reload may send requests to a server that is down. HAProxy does so by default, so a derived scenario only
+ * measures it, like the failure of that server.
+ */
+export function mayForgetHealth({ lab, step, fault }: Phase): boolean {
+  return reloadsProxy(fault) && step.faults.length > 1 && lab.hasDerivedScenario === true && !lab.isStrict;
 }

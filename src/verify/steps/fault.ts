@@ -1,4 +1,4 @@
-import { faultDefinitions } from '../../cluster/faults/definitions.ts';
+import { faultDefinitions, reloadsProxy } from '../../cluster/faults/definitions.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices, requireDefined } from '../../core/model/lookup.ts';
 import { keepsClients } from '../../core/model/scheduling.ts';
@@ -8,9 +8,12 @@ import { isSelected } from '../../core/model/step.ts';
 import { formatList } from '../../core/text/format.ts';
 import { formatBuild } from '../../nodes/images/custom-build.ts';
 import type { Action } from '../actions/action.ts';
+import { createServerBaselineAction } from '../actions/baseline.ts';
+import { createSweepAction, createWorstMomentAction, findDetectionTimer } from '../actions/fault-timing.ts';
 import { createChangeAction, createInjectAction } from '../actions/faults.ts';
+import { createHoldAction, createShutdownWaitAction } from '../actions/held-connections.ts';
 import type { OutageEnd } from '../actions/outage.ts';
-import { createOutageEndAction, createSweepAction, findDetectionTimer } from '../actions/outage.ts';
+import { createOutageEndAction } from '../actions/outage.ts';
 import {
   createAdvertWaitAction,
   createHandOverAction,
@@ -19,13 +22,7 @@ import {
   mayNeedHandOver,
 } from '../actions/prepare-fault.ts';
 import { listSessionActions } from '../actions/routing.ts';
-import {
-  countHeldConnections,
-  createSettleAction,
-  findUnrestored,
-  holdConnectionsOpen,
-  readChange,
-} from '../actions/settle.ts';
+import { createSettleAction, findUnrestored, readChange } from '../actions/settle.ts';
 import { formatFirstItems } from '../analysis/requests.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import type { Transition } from '../analysis/transitions.ts';
@@ -98,6 +95,9 @@ function planFaultStep(lab: Lab, step: FaultStep): readonly Stage[] {
   const upgrade = step.upgrade === undefined ? undefined : planUpgrade(lab, step.faults[0], step.upgrade);
   const ready = planReadyCheck(lab, step, selected);
   const stages = [
+    ...(isAsDeclared(lab, step)
+      ? []
+      : withProbesPaused([{ actions: (lab.blackBoxServices ?? []).map(createServerBaselineAction) }])),
     load?.start,
     ...phases.flatMap((plan, i) => [
       ...(plan.phase.heals ? [upgrade?.install] : []),
@@ -190,7 +190,12 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   const change = {
     waitingFor: describeWait(phase),
     requires: heals ? [effect] : [],
-    actions: [createProbeStartAction(lab, plan), ...planChange(phase), ...sessions],
+    actions: [
+      createProbeStartAction(lab, plan),
+      createHoldAction(phase, listHoldingSeries(lab, plan)),
+      ...planChange(plan),
+      ...sessions,
+    ],
     checks: [...(heals ? [] : [buildEffectCheck(phase)]), ...withPrerequisites([effect], buildTransitionChecks(phase))],
   };
   const probedOnly = listProbedOnlyServices(lab, phase);
@@ -208,7 +213,12 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
     },
     {
       waitingFor: 'the lab to settle',
-      actions: [createSettleAction(phase), end, createSlowDownAction(lab, plan)],
+      actions: [
+        createSettleAction(phase),
+        ...(reloadsProxy(fault) ? [createShutdownWaitAction(phase)] : []),
+        end,
+        createSlowDownAction(lab, plan),
+      ],
       checks: [...buildTrackerChecks(phase), ...outages],
     },
     ...[...new Set(damages.flatMap((d) => (d.lasting === 'pinned' ? d.service : [])))].map((s) =>
@@ -269,7 +279,7 @@ function describeWait({ fault, heals, failovers }: Phase): string {
   return failovers[0] ? `${describeSuccessors(failovers)} to take over` : `the effect of ${fault.text}`;
 }
 
-function planChange(phase: Phase): readonly Action[] {
+function planChange({ phase, damages }: PhasePlan): readonly Action[] {
   const { heals, interrupted, step } = phase;
   const change = createChangeAction(phase);
   const delaysMs = phase.failovers.filter(({ failsBack }) => failsBack).map(minPreemptionMs);
@@ -293,8 +303,13 @@ function planChange(phase: Phase): readonly Action[] {
   };
   if (interrupted) return [createChangeAction(interrupted), pause, change];
   const sync = createSyncAction(phase);
-  const timer = step.sweeps && findDetectionTimer(phase.lab, step);
-  const preparations = [sync, ...(timer ? [createSweepAction(step, timer)] : [])];
+  const timer = step.sweeps && findDetectionTimer(phase);
+  const isLimited = damages.some(({ budget }) => budget?.exact) && !faultDefinitions[phase.fault.kind].losslessReason;
+  const preparations = [
+    sync,
+    ...(timer ? [createSweepAction(step, timer)] : []),
+    ...(isLimited ? [createWorstMomentAction(phase)] : []),
+  ];
   const run: typeof change.run = (testbed) => {
     // This throws if the fault would miss the master, or its moment.
     for (const action of preparations) testbed.recording.result(action);
@@ -306,7 +321,14 @@ function planChange(phase: Phase): readonly Action[] {
 /** More series than this hold connections only if the step says what must happen to them. */
 const MAX_HOLDING_SERIES = 16;
 
-/** Begins a phase: speeds up the probes of the series that may see damage, and replaces the held connections that have broken. */
+function listHoldingSeries(lab: Lab, { phase: { step }, damages }: PhasePlan): readonly ProbeSeries[] {
+  const sampled = listSampledServices(lab, step);
+  return damages
+    .filter((d) => d.isSelected && !d.continues && !sampled.includes(d.service.name))
+    .slice(0, step.flow ? undefined : MAX_HOLDING_SERIES);
+}
+
+/** Begins a phase: speeds up the probes of the series that may see damage. */
 function createProbeStartAction(lab: Lab, { phase, damages }: PhasePlan): Action {
   const { step, active, heals } = phase;
   const run = async (testbed: Testbed) => {
@@ -317,18 +339,6 @@ function createProbeStartAction(lab: Lab, { phase, damages }: PhasePlan): Action
     ];
     const addedLatencyMs = getAddedLatencyMs(heals ? [phase, ...active] : active);
     await testbed.probes.setRates({ series: listProbeSeries(lab, step), urgent, addedLatencyMs });
-    const sampled = listSampledServices(lab, step);
-    const holding = damages
-      .filter((d) => d.isSelected && !d.continues && !sampled.includes(d.service.name))
-      .slice(0, step.flow ? undefined : MAX_HOLDING_SERIES);
-    await holdConnectionsOpen(
-      testbed,
-      holding.map(({ service, client }) => ({
-        service,
-        client,
-        ...countHeldConnections(lab, step, { service, client }),
-      })),
-    );
   };
   return { name: 'start the fast probes', run };
 }
@@ -417,8 +427,9 @@ function describeFaultStep(lab: Lab, step: FaultStep): string {
   const suffix = repeat > 1 ? ` (${repeat} runs)` : '';
   const isPlural = second && step.services;
   const takeover = deepest.failovers[0] ? `: ${describeSuccessors(deepest.failovers)} takes over` : '';
-  if (!damages[0] && lab.proxies) return `${description}, without any request${takeover}${suffix}`;
-  if (damages[0] && damages.every(({ lasting }) => lasting === 'down'))
+  const hasOwnRequests = step.during.some(({ kind }) => kind === 'run' || kind === 'responds');
+  if (!damages[0]) return `${description}${hasOwnRequests ? '' : ', without any request'}${takeover}${suffix}`;
+  if (damages.every(({ lasting }) => lasting === 'down'))
     return `${subject} ${isPlural ? 'go' : 'goes'} down when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
   if (damages.some(({ lasting }) => lasting && ['down', 'some', 'pinned'].includes(lasting)))
     return `${subject} ${isPlural ? 'are' : 'is'} degraded when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;

@@ -24,6 +24,7 @@ import type { Check, GetTraffic, Prerequisite, Stage } from '../checks/check.ts'
 import { withPrerequisites, withProbesPaused } from '../checks/check.ts';
 import { buildModeChecks } from '../checks/forwarding/mode.ts';
 import { planLargeTransferCheck } from '../checks/forwarding/mtu.ts';
+import { buildCloseChecks } from '../checks/forwarding/network-errors.ts';
 import { buildStandbyCheck, buildSyncGroupChecks } from '../checks/redundancy/adverts.ts';
 import { planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planEcmpCheck } from '../checks/redundancy/routes.ts';
@@ -172,7 +173,11 @@ function planServiceChecks(
     ...withPrerequisites([works], otherClients),
     {
       actions: [sendToMissed],
-      checks: [...buildModeChecks(lab, service, traffic), buildReachabilityCheck(service, traffic, state)],
+      checks: [
+        ...buildModeChecks(lab, service, traffic),
+        buildReachabilityCheck(service, traffic, state),
+        ...(isSampled ? [] : buildCloseChecks(service, traffic)),
+      ],
     },
     large,
     ...late,

@@ -223,7 +223,7 @@ describe('held connections', () => {
 
 describe('a UDP flow', () => {
   const runStream = (edits: SampleEdit[], damage: Partial<Damage> = {}) => {
-    const entries = buildSamples(20_000, () => ({ kind: 'stream' }), ...edits).map((s) => sampleEntry(s));
+    const entries = buildSamples(20_000, () => ({ kind: 'stream', port: 1 }), ...edits).map((s) => sampleEntry(s));
     return run({ budget, ...damage }, [], { entries });
   };
   it.each<[string, SampleEdit[], string, string]>([
@@ -236,7 +236,7 @@ describe('a UDP flow', () => {
       '40 of 72 streamed datagrams lost, 0 duplicate responses, longest gap 1.00 s',
     ],
     ['a longer gap', [lose(1000, 2500)], 'failed', 'longest gap 1.50 s'],
-    ['no end to its gap', [lose(1000)], 'failed', 'the existing UDP flow gets no responses'],
+    ['no end to its gap', [lose(1000)], 'failed', 'an existing UDP flow gets no responses'],
   ])('is judged with %s', async (_, edits, verdict, text) =>
     expect(await runStream(edits)).toMatchObject({ verdict, actual: expect.stringContaining(text) }),
   );
@@ -248,6 +248,27 @@ describe('a UDP flow', () => {
     expect(await runStream([lose(1000, endMs)], { streamBudget: { ...budget, ms } })).toMatchObject(result),
   );
 });
+
+it('fails if one of two UDP flows stays down', async () => {
+  const entries = [INTACT, lose(1000)].flatMap((edit, port) =>
+    buildSamples(20_000, () => ({ kind: 'stream', port }), edit).map((s) => sampleEntry(s)),
+  );
+  expect(await run({ budget }, [], { entries })).toMatchObject({
+    verdict: 'failed',
+    actual: expect.stringContaining('in 2 flows'),
+  });
+});
+
+it.each([
+  [{ ...budget, ms: 300, exact: true }, 'failed'],
+  [{ ...budget, ms: 700, exact: true }, 'passed'],
+  [budget, 'passed'],
+] as const)('judges a response that is 600 ms late by the budget %j', async (budget, verdict) =>
+  expect(await run({ budget }, [editRequest(1200, { end: 1_802_000 })])).toMatchObject({
+    verdict,
+    value: 'outage 0 ms, responses up to 600 ms late',
+  }),
+);
 
 describe('lasting damage', () => {
   const refuseFrom3900: SampleEdit = (ms) => (ms >= 3900 ? { ok: false, why: 'refused' } : {});

@@ -1,5 +1,6 @@
 import { EXIT_CODES } from '../../../core/errors/failure.ts';
 import type { Lab } from '../../../core/model/lab.ts';
+import { requireDefined } from '../../../core/model/lookup.ts';
 import type { Step } from '../../../core/model/step.ts';
 import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import { formatColumns, pluralize } from '../../../core/text/format.ts';
@@ -9,7 +10,8 @@ import { getReportsExitCode } from '../../../report/read.ts';
 import { print, printJson } from '../../../report/terminal/print.ts';
 import { printFindings } from '../../../report/terminal/verdict.ts';
 import { discoverServices } from '../../../verify/actions/discover-services.ts';
-import { findDetectionTimer } from '../../../verify/actions/outage.ts';
+import { findDetectionTimer } from '../../../verify/actions/fault-timing.ts';
+import { listPhases } from '../../../verify/prediction/phases.ts';
 import { PROBE_INTERVAL_MS } from '../../../verify/recording/entries.ts';
 import { getRunVerdict, type Report } from '../../../verify/results/history.ts';
 import { buildHistogram, type Distribution } from '../../../verify/results/statistics.ts';
@@ -102,7 +104,7 @@ function summarizeRuns(lab: Lab, step: ReturnType<typeof buildMeasurementStep>, 
   const { budgetMs, uncertaintyMs, unrecovered } = statistics;
   const { counts, virtualTime } = report;
   const { faults, services, clients } = step;
-  const timer = findDetectionTimer(lab, step);
+  const timer = findDetectionTimer(requireDefined(listPhases(lab, step)[0], 'phase'));
   const sweep = timer && { timer: timer.name, intervalMs: timer.intervalMs };
   const subject = { lab: lab.name, fault: faults[0].text, service: services[0], clients };
   const metrics = Object.fromEntries(measured.map((m) => [m.name, m.distribution]));

@@ -91,7 +91,7 @@ function buildAvailabilityCheck(subject: string, { series, getExcuse, explainedB
       pause ?? {
         verdict: hasResponse ? 'passed' : 'measured',
         actual: hasResponse ? value : 'no response yet',
-        value,
+        ...(hasResponse && { value }),
         metrics,
       }
     );

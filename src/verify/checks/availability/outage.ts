@@ -1,9 +1,17 @@
-import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
+import { faultDefinitions, noticesSilence } from '../../../cluster/faults/definitions.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/budget.ts';
 import type { Lab } from '../../../core/model/lab.ts';
-import { getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
+import {
+  getEgressLinkOrFirst,
+  getLinkSegment,
+  getNode,
+  getNodeMacs,
+  getServiceVrrpInstances,
+} from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
+import { getSchedulableServers } from '../../../core/model/scheduling.ts';
+import type { RealServer } from '../../../core/model/service.ts';
 import { isVirtualService, type Service } from '../../../core/model/service.ts';
 import type { StepOf } from '../../../core/model/step.ts';
 import { JITTER_MS, type VrrpInstance } from '../../../core/model/vrrp.ts';
@@ -11,6 +19,9 @@ import { formatLatencyMs, formatMs } from '../../../core/net/duration.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { pluralize } from '../../../core/text/format.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../../nodes/apps/index.ts';
+import { createWorstMomentAction } from '../../actions/fault-timing.ts';
+import { createInjectAction, findFailbackAdvert } from '../../actions/faults.ts';
+import { createHoldAction, createShutdownWaitAction } from '../../actions/held-connections.ts';
 import {
   explainIncompleteRecovery,
   mustRecover,
@@ -43,10 +54,11 @@ import {
 } from '../../analysis/vrrp-sender.ts';
 import { extendForAnnouncementRace, minFailureDetectionMs } from '../../prediction/budget.ts';
 import type { Damage } from '../../prediction/damage.ts';
-import { describePhase, type Phase } from '../../prediction/phases.ts';
+import { describePhase, mayForgetHealth, type Phase } from '../../prediction/phases.ts';
 import { WATCH_MS } from '../../prediction/transitions.ts';
 import { PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, type ProbeSample, RECORDING_FILE } from '../../recording/entries.ts';
 import type { ActionRef, Recording, TimeRange } from '../../recording/recording.ts';
+import { computeDistribution } from '../../results/statistics.ts';
 import { type Check, type Evaluation, type Prerequisite, passIf } from '../check.ts';
 import { evaluateDuration, getLossTiming } from '../verdict.ts';
 
@@ -95,13 +107,15 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     const seen = { ...observeOutage(recording, phase, damage, endUs, waitEndUs), recording, phase, damage };
     const { outage, held, stream } = seen;
     if (outage.attempts.length === 0) throw new ObservationError(`the probe on ${client} sent no request`);
-    const outcome = evaluateOutage(seen);
+    const outcome = evaluateEarlyFailback(seen, evaluateDelays(seen, evaluateOutage(seen)));
+    const untested = listUntested(seen);
     const extras = measureSideEffects(seen);
     const lostPorts = new Set(outage.lost.slice(0, MAX_CITED_REQUESTS).map((s) => s.port));
     const packets = outage.lost[0] ? recording.packets({ startUs: outage.lost[0].at }) : [];
     const parts = [outage, held, stream, ...extras];
     const result = {
       ...outcome,
+      ...(untested[0] && { untested }),
       actual: [outcome.actual, ...parts.flatMap((part) => part?.description ?? [])].join(', '),
       metrics: Object.assign({}, outcome.metrics, ...parts.map((part) => part?.metrics)),
       evidence: [
@@ -110,13 +124,117 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
       ],
     };
     const latency = extras.find(({ metrics }) => 'latencyMs' in metrics);
-    if (latency) result.value = [outcome.value ?? [], latency.description].flat().join(', ');
+    const isGraceful = ['reload', 'drain', 'unhealthy'].includes(phase.fault.kind);
+    const breaks = isGraceful && held?.metrics.flowsBroken ? held : undefined;
+    const values = [outcome.value, latency?.description, breaks?.description].filter(Boolean);
+    if (values[0]) result.value = values.join(', ');
     // A pause can hide losses, but does not disprove those that were seen.
     if (result.verdict === 'failed') return result;
     const maxPauseMs = Math.min(PROBE_TIMEOUT_MS, budget?.exact ? budget.ms + PROBE_INTERVAL_MS : Infinity);
     return findProbePause(client, outage.attempts, maxPauseMs) ?? evaluateFlows(seen, result);
   };
   return { ...getOutageCheckKey(phase, damage), expected: describeDamage(phase, damage), evaluate };
+}
+
+/** Returns the servers of a series to which no connection was held, and the timer of old workers that has not expired. */
+function findUnexercised({ recording, phase, damage: { service, client } }: ObservedDamage) {
+  const [holding] = recording.results(createHoldAction(phase));
+  const timer = recording.results(createShutdownWaitAction(phase))[0]?.value;
+  return {
+    servers: holding?.value.find((one) => one.service === service.name && one.client === client)?.servers ?? [],
+    timer: timer?.hasExpired ? undefined : timer,
+  };
+}
+
+function listUntested(seen: ObservedDamage): readonly string[] {
+  const { recording, phase, damage, outage } = seen;
+  const { servers, timer } = findUnexercised(seen);
+  const isUntimed = recording.results(createWorstMomentAction(phase))[0]?.value === false;
+  return [
+    servers[0] &&
+      `held connections to every server of ${damage.service.name}: those of ${damage.client} reach only some`,
+    timer && `held connections until \`${timer.statement}\` (${timer.location}) closes them after a reload`,
+    isUntimed &&
+      damage.budget?.exact &&
+      outage.lost[0] &&
+      `the longest outage of ${phase.fault.text}: it struck at an arbitrary moment of the timers`,
+    mayForgetHealth(phase) &&
+      outage.lost[0] &&
+      `a reload without losses while a server is down: ${phase.fault.program} used that server again until its first health check; see load-server-state-from-file. --strict makes this a failure`,
+  ].flatMap((text) => text || []);
+}
+
+/** An early failback that is less likely than this does not fail a step in which it did not happen. */
+const MIN_EARLY_FAILBACK_PROBABILITY = 0.001;
+
+/**
+ * Fails a failback that can precede the health checks of a director that was cut off from its real servers. Whether it does
+ * in one run is chance, because keepalived starts each checker at a random moment (keepalived.conf(5), warmup).
+ */
+function evaluateEarlyFailback({ recording, phase, damage }: ObservedDamage, result: Evaluation): Evaluation {
+  const { lab, fault, heals, failovers } = phase;
+  const service = lab.services.find(({ name }) => name === damage.service.name);
+  if (!heals || !damage.budget || !service?.health || !noticesSilence(service) || service.sorry || service.suspends)
+    return result;
+  const director = getNode(lab, fault.node);
+  const servers = getSchedulableServers(service);
+  const isCutOff = ({ node, address }: RealServer) =>
+    node !== fault.node && fault.segments.includes(getLinkSegment(director, getEgressLinkOrFirst(director, address)));
+  const failover = failovers.find((f) => f.failsBack && getServiceVrrpInstances(lab, service).includes(f.vrrp));
+  // A script may hold the failback until the table is filled.
+  const isUnconditional = failover?.syncGroup.every(({ trackerDelayMs }) => !trackerDelayMs);
+  const advert =
+    isUnconditional && failover && servers.every(isCutOff) && findFailbackAdvert(recording, fault, failover.vrrp);
+  if (!advert) return result;
+  const { intervalMs } = service.health;
+  const failbackMs = (advert.timeUs - readChange(recording, phase).value.startUs) / 1000;
+  const emptyTableMs = intervalMs - failbackMs;
+  const probability = Math.max(0, (emptyTableMs - damage.budget.ms) / intervalMs) ** servers.length;
+  if (probability < MIN_EARLY_FAILBACK_PROBABILITY) return result;
+  return {
+    verdict: 'failed',
+    value: `outage up to ${formatMs(emptyTableMs)}`,
+    actual: `${fault.node} is master after ${formatMs(failbackMs)}, but its health checks can take ${formatMs(intervalMs)} to restore a real server; this time: ${result.actual}`,
+    metrics: { ...result.metrics, emptyTableMs },
+  };
+}
+
+/** A response can be this late without any fault, on a machine that is only busy. */
+const MIN_DELAY_MS = 100;
+
+/** Returns the successful request that took longest, and how long one took before the step's first fault. */
+function findSlowestRequest({ recording, phase, damage, outage }: ObservedDamage) {
+  const getDurationMs = ({ at, end }: ProbeSample) => (end - at) / 1000;
+  const endUs = recording.results(createInjectAction(phase.step.faults[0]))[0]?.startUs ?? 0;
+  const { requests } = readSeries(recording, damage, { startUs: recording.stepStartUs, endUs });
+  const before = computeDistribution(requests.filter((s) => s.ok && s.end < endUs).map(getDurationMs));
+  const usualMs = Math.max(before?.median ?? 0, damage.service.latencyMs ?? 0);
+  const [slowest] = outage.attempts.filter((s) => s.ok).sort((a, b) => getDurationMs(b) - getDurationMs(a));
+  return slowest && { slowest, usualMs, delayMs: getDurationMs(slowest) - usualMs };
+}
+
+/** Adds the longest delay of a response to a result. A delay beyond the step's limit is damage, like a loss. */
+function evaluateDelays(seen: ObservedDamage, result: Evaluation): Evaluation {
+  const { recording, damage, phase } = seen;
+  const found = findSlowestRequest(seen);
+  if (!found || found.delayMs <= MIN_DELAY_MS || result.verdict === 'failed') return result;
+  const { slowest, usualMs, delayMs } = found;
+  const { timing } = evaluateDuration(recording, {
+    startUs: slowest.at,
+    endUs: slowest.end,
+    nodes: getProbedNodes(recording, damage.service, damage.client),
+    maxMs: damage.budget?.exact ? usualMs + damage.budget.ms : Infinity,
+  });
+  // A fault that adds latency has its own figures.
+  if (!timing && faultDefinitions[phase.fault.kind].getAddedLatencyMs) return result;
+  const text = `responses up to ${formatMs(delayMs)} late`;
+  return {
+    ...result,
+    ...(timing && { verdict: 'failed', timing }),
+    actual: `${result.actual}, ${text}`,
+    value: [result.value ?? [], text].flat().join(', '),
+    metrics: { ...result.metrics, delayMs },
+  };
 }
 
 /** Returns an inconclusive result if a probe once sent no request for longer than `maxPauseMs`. */
@@ -164,6 +282,13 @@ function evaluateFlows(seen: ObservedDamage, result: Evaluation): Evaluation {
       ? { verdict: 'inconclusive', actual: `${result.actual}, but no connection to ${service.name} could be held open` }
       : result;
   if (!flow) return result;
+  const { servers, timer } = findUnexercised(seen);
+  const { fault, step } = seen.phase;
+  const gap = servers.includes(fault.node)
+    ? `none was held to ${fault.node}`
+    : timer && `\`${timer.statement}\` has not expired`;
+  if (gap && step.flow && held.metrics.flowsBroken === 0)
+    return { verdict: 'inconclusive', actual: `${result.actual}, but ${gap}` };
   if ((held.metrics.flowsBroken === 0) === (flow === 'survives'))
     return result.verdict === 'inconclusive' ? result : { ...result, verdict: 'passed' };
   // A stall breaks a connection only if it is long enough for a peer to declare the node dead.
@@ -317,9 +442,14 @@ function evaluateRecoveredOutage(seen: ObservedDamage): Evaluation {
       ...dead,
       actual: `the dead real server stayed in service for ${dead.value}; ${client} saw ${actual}`,
     };
+  // The line must show the longest of the durations that were compared with the budget.
+  if (dead.metrics.durationMs > outageMs + JITTER_MS)
+    result.value += `, ${seen.phase.fault.node} still in service for ${dead.value}`;
   if (!stream) return { ...result, verdict: 'passed' };
+  if (stream.metrics.streamGapMs > outageMs + JITTER_MS)
+    result.value += `, UDP flow down for ${formatMs(stream.metrics.streamGapMs)}`;
   if (stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs)
-    return { ...result, verdict: 'measured', actual: `${actual}, but the UDP flow has not resumed yet` };
+    return { ...result, verdict: 'measured', actual: `${actual}, but a UDP flow has not resumed yet` };
   const maxMs = (streamBudget ?? budget).ms;
   const { verdict, timing } = evaluateDuration(recording, { ...stream.gap, ...limit, maxMs });
   return { ...result, verdict, timing };

@@ -12,7 +12,7 @@ import {
 import { formatList } from '../../../core/text/format.ts';
 import { getServiceApp, speaksHttp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
-import { findCertificateProblems } from '../../actions/baseline.ts';
+import { createServerBaselineAction, findCertificateProblems } from '../../actions/baseline.ts';
 import { createBatchAction, holdConnections, sendBatch, withExtraClientAddresses } from '../../actions/requests.ts';
 import { countAvailableClients } from '../../analysis/client-addresses.ts';
 import {
@@ -183,14 +183,16 @@ export function buildReachabilityCheck(service: VirtualService, traffic: GetTraf
 export function planProxiedServersCheck(
   service: BlackBoxService,
   earlier: ActionRef<Batches>,
-  { lab, faults, isAsDeclared, sampledServices }: State,
+  { lab, faults, isAsDeclared, keepsServers, sampledServices }: State,
 ): Stage {
   const affected = faults.flatMap(listFaultNodes);
   const recoveryMs = lab.proxyTimers?.recoveryMs ?? 0;
-  const listMissed = (recording: Recording, responders: readonly string[]) =>
-    listExpectedServers(recording, service).filter(
-      (name) => isAsDeclared && !affected.includes(name) && !responders.includes(name),
-    );
+  const listUnused = (recording: Recording, responders: readonly string[]) =>
+    listExpectedServers(recording, service).filter((name) => !affected.includes(name) && !responders.includes(name));
+  const listMissed = (recording: Recording, responders: readonly string[]) => {
+    const [before] = keepsServers ? recording.results(createServerBaselineAction(service)) : [];
+    return listUnused(recording, responders).filter((name) => isAsDeclared || before?.value.includes(name));
+  };
   const send: Action<RequestBatch> = {
     name: 'send requests to each server',
     repeatMs: Math.max(250, recoveryMs / BATCHES_PER_RECOVERY),
@@ -223,7 +225,10 @@ export function planProxiedServersCheck(
     const missed = listMissed(recording, responders);
     if (missed[0])
       return { verdict: 'failed', actual: `${responses.actual}; no request reached ${formatList(missed)}` };
-    if (responders.some(Boolean)) return responses;
+    const unused = listUnused(recording, responders).map(
+      (name) => `${name} as a server of ${service.name}: it got no request after the scenario had changed the lab`,
+    );
+    if (responders.some(Boolean)) return { ...responses, ...(unused[0] && { untested: unused }) };
     if (service.reachesStandIns && faults.length === 0) {
       const actual = `${responses.actual}, but from the proxy itself; give the service a \`request\` that it passes on, or the \`response\` that you expect`;
       return { verdict: 'inconclusive', actual, final: true };

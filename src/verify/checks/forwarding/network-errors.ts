@@ -8,7 +8,10 @@ import {
   getRequestPorts,
   hasAddress,
 } from '../../../core/model/lookup.ts';
+import type { VirtualService } from '../../../core/model/service.ts';
 import type { IcmpPacket, Packet, TcpPacket } from '../../../core/net/packet.ts';
+import { formatList } from '../../../core/text/format.ts';
+import { groupBy, uniqueBy } from '../../../core/util/lists.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import type { Action } from '../../actions/action.ts';
 import { createResendAction } from '../../actions/reach-servers.ts';
@@ -24,7 +27,8 @@ import {
   selectEvidenceFrames,
 } from '../../analysis/traffic.ts';
 import type { Recording } from '../../recording/recording.ts';
-import { type Check, type Evaluation, passIf, type Stage } from '../check.ts';
+import type { GetTraffic } from '../check.ts';
+import { type Check, defineTrafficCheck, type Evaluation, passIf, type Stage } from '../check.ts';
 import { getStepsBeforeContract } from '../configuration/node-state.ts';
 
 /**
@@ -246,4 +250,37 @@ function findRetransmissions(packets: readonly TransportPacket[]): { packet: Tra
     lastSentUs.set(key, p.timeUs);
     return position === undefined || previousUs === undefined ? [] : [{ packet: p, gapUs: p.timeUs - previousUs }];
   });
+}
+
+/**
+ * Checks that the directors forward the end of a connection. A stateful firewall can drop only that, so that requests succeed
+ * while the real servers run out of sockets.
+ */
+export function buildCloseChecks(service: VirtualService, traffic: GetTraffic): readonly Check[] {
+  if (service.protocol !== 'tcp') return [];
+  const expected = "a client's FIN or reset reaches the real server";
+  const check = defineTrafficCheck('traffic.closes', service, expected, traffic, ({ hops, client, batches }) => {
+    const closes = hops.filter(({ frame, isReply }) => frame.kind === 'tcp' && (frame.fin || frame.rst) && !isReply);
+    const arrived = new Set(closes.flatMap(({ origin, to, server }) => (to === server ? origin : [])));
+    // The close of a batch's last connection may still be under way.
+    const lastPorts = batches.map(({ requests }) => requests.at(-1)?.port);
+    const sent = uniqueBy(
+      closes.filter(({ from, server, frame }) => from === client.name && server && !lastPorts.includes(frame.srcPort)),
+      ({ origin }) => origin,
+    );
+    if (!sent[0]) return { verdict: 'measured', actual: 'no close was captured' };
+    // A rule drops every close of a path, unlike a lossy link.
+    const dropped = [...groupBy(sent, ({ server }) => server)].filter(
+      ([, own]) => own[1] && !own.some(({ origin }) => arrived.has(origin)),
+    );
+    const value = `${sent.filter(({ origin }) => arrived.has(origin)).length} of ${sent.length} closes`;
+    const frames = dropped.flatMap(([, own]) => own.map(({ frame }) => frame));
+    return {
+      verdict: passIf(!dropped[0]),
+      actual: `${value} arrived${dropped[0] ? `; none reached ${formatList(dropped.map(([server = '']) => server))}` : ''}`,
+      value,
+      evidence: describeFrames(frames),
+    };
+  });
+  return [{ ...check, requires: [{ id: 'service.responds', subject: service.name }] }];
 }

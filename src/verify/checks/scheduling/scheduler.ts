@@ -177,8 +177,10 @@ export function planSchedulerChecks(lab: Lab, service: VirtualService): readonly
   const { scheduler, protocol, persistence, hashesPort, realServers } = service;
   if (persistence || !getServiceApp(service).identifiesServer || getSchedulableServers(service).length === 0) return [];
   const defineTest = hashesPort ? definePortHashTest : TEST_FACTORIES[scheduler];
+  // UDP has no open connections for a scheduler to count.
+  const isTestable = protocol !== 'udp' || (scheduler === 'wrr' && !getServiceApp(service).oneWay);
   return Object.entries({
-    [`scheduler.${scheduler}`]: protocol !== 'udp' && realServers.length > 1 && defineTest?.(service, lab),
+    [`scheduler.${scheduler}`]: isTestable && realServers.length > 1 && defineTest?.(service, lab),
     'scheduler.limit': protocol === 'tcp' && defineLimitTest(service, lab),
     'scheduler.fallback': protocol === 'tcp' && defineFallbackTest(service, lab),
     'scheduler.ops': service.ops && defineOnePacketTest(service),

@@ -379,6 +379,9 @@ it('samples the servers without a health check first, and then one of each backe
     'kill:rs6',
     'stop:rs1/responder',
     'stop:rs8/responder',
+    'drain:rs8',
+    'unhealthy:rs8',
+    'stop:rs8/responder',
   ]);
 });
 

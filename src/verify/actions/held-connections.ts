@@ -1,0 +1,231 @@
+// The connections and UDP flows that stay open during a step.
+
+import { findExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, getNode, getPrimaryClient, parseRealServerKey } from '../../core/model/lookup.ts';
+import type { Service } from '../../core/model/service.ts';
+import { isVirtualService } from '../../core/model/service.ts';
+import type { Fault, FaultStep } from '../../core/model/step.ts';
+import { groupBy } from '../../core/util/lists.ts';
+import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
+import { parseProxyDurationMs } from '../../programs/common/proxy-config.ts';
+import { PROXY_PROGRAMS } from '../../programs/index.ts';
+import { getRequestTimeoutMs } from '../analysis/requests.ts';
+import { listExpectedServers } from '../analysis/responses.ts';
+import type { ProbeSeries } from '../analysis/samples.ts';
+import { isHeld, listHeldConnections, readSeries } from '../analysis/samples.ts';
+import { listServersInService } from '../analysis/tables.ts';
+import type { Testbed } from '../collect/testbed.ts';
+import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
+import type { Phase } from '../prediction/phases.ts';
+import { WATCH_MS } from '../prediction/transitions.ts';
+import type { ProbeSample } from '../recording/entries.ts';
+import type { Recording } from '../recording/recording.ts';
+import type { Action } from './action.ts';
+import { planClientAddresses } from './requests.ts';
+import { readChange } from './settle.ts';
+
+/** Of more servers, the target of a fault and the first ones get a held connection. */
+const MAX_HELD_SERVERS = 8;
+
+/** Returns how many active and idle connections a step holds for a series. */
+function countHeldConnections(lab: Lab, step: FaultStep, service: Service, serverCount: number) {
+  const active = getServiceApp(service).countPersistentFlows(Math.max(step.flows, serverCount));
+  // A server or a director may close an idle connection for reasons of its own.
+  const mayTimeOut =
+    service.hasCustomServers || lab.timeouts || (isVirtualService(service) && service.establishedTimeoutMs);
+  const hasIdle =
+    canHoldIdleConnections(service) && (step.flow !== undefined || step.failback?.flow !== undefined || !mayTimeOut);
+  return { active, idle: hasIdle ? Math.ceil(active / 4) : 0 };
+}
+
+/** Opens held connections until each series has its number, and waits for their first responses. */
+export async function holdConnectionsOpen(
+  testbed: Testbed,
+  wanted: readonly (ProbeSeries & { readonly active: number; readonly idle: number })[],
+): Promise<void> {
+  const startUs = await testbed.sync();
+  await Promise.all(wanted.map(({ active, idle, ...series }) => testbed.probes.hold(series, active, idle)));
+  const isOpen = (recording: Recording, series: (typeof wanted)[number]) => {
+    const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+    if (series.service.protocol === 'udp') return groupByConnection(recording, series, startUs).size >= series.active;
+    const ended = samples.filter((s) => isHeld(s) && s.at >= startUs && (!s.ok || s.why === 'finished'));
+    return listHeldConnections(samples).filter(({ ok }) => ok).length + ended.length >= series.active + series.idle;
+  };
+  const timeoutMs = Math.max(0, ...wanted.map(({ service }) => getRequestTimeoutMs(service, WATCH_MS)));
+  await testbed.waitUntil((recording) => wanted.every((series) => isOpen(recording, series)), timeoutMs);
+}
+
+/** Returns the samples of each open active connection, or of each UDP flow since `startUs`, by its source port. */
+function groupByConnection(recording: Recording, series: ProbeSeries, startUs: number) {
+  const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+  const open = new Set(listHeldConnections(samples).flatMap(({ ok, port }) => (ok ? port : [])));
+  const own = samples.filter(
+    (s) => (s.kind === 'held' && open.has(s.port)) || (s.kind === 'stream' && s.at >= startUs),
+  );
+  return groupBy(own, ({ port = 0 }) => port);
+}
+
+function listResponders(samples: readonly ProbeSample[]): readonly string[] {
+  return samples.flatMap(({ server }) => (server ? parseRealServerKey(server).node : []));
+}
+
+/** Lists the nodes that serve a service now, beginning with the target of the next fault. */
+function listServingNodes(recording: Recording, service: Service, { fault }: Phase): readonly string[] {
+  const faulty = recording.faultsAt().map(({ node }) => node);
+  const directors = getDirectors(recording.lab).flatMap(({ name }) => (faulty.includes(name) ? [] : name));
+  const nodes = isVirtualService(service)
+    ? directors.flatMap((name) => listServersInService(recording, service, [name], Infinity)).map(({ node }) => node)
+    : listExpectedServers(recording, service);
+  return [...new Set([fault.node, ...nodes])].filter((node) => nodes.includes(node) && !faulty.includes(node));
+}
+
+/** The servers of a series to which no connection could be held. */
+interface UnheldServers {
+  readonly service: string;
+  readonly client: string;
+  readonly servers: readonly string[];
+}
+
+/**
+ * Holds a connection or a UDP flow to every server of these series. If responses do not name their server, it opens one for
+ * each, and leaves the rest to the scheduler.
+ */
+export function createHoldAction(phase: Phase, all: readonly ProbeSeries[] = []): Action<readonly UnheldServers[]> {
+  return { name: `hold connections (${phase.key})`, run: (testbed) => holdToEveryServer(testbed, phase, all) };
+}
+
+async function holdToEveryServer(
+  testbed: Testbed,
+  phase: Phase,
+  all: readonly ProbeSeries[],
+): Promise<readonly UnheldServers[]> {
+  const startUs = await testbed.sync();
+  const wanted = all.map(({ service, client }) => {
+    const servers = listServingNodes(testbed.recording, service, phase);
+    const counts = countHeldConnections(testbed.lab, phase.step, service, Math.min(servers.length, MAX_HELD_SERVERS));
+    return { service, client, servers, ...counts };
+  });
+  await holdConnectionsOpen(testbed, wanted);
+  const unheld: UnheldServers[] = [];
+  for (const { servers, ...series } of wanted) {
+    const { service, client } = series;
+    const listMissed = (names: readonly string[] = servers.slice(0, MAX_HELD_SERVERS)) => {
+      const reached = listResponders([...groupByConnection(testbed.recording, series, startUs).values()].flat());
+      return reached[0] ? names.filter((name) => !reached.includes(name)) : [];
+    };
+    const { samples } = readSeries(testbed.recording, series, { startUs: startUs - HISTORY_US, endUs: Infinity });
+    const isBalanced = new Set(listResponders(samples)).size > 1;
+    for (const count of isBalanced ? [series.active, SOURCE_ADDRESS_COUNT] : [])
+      if (listMissed()[0]) await addConnections(testbed, series, Array(count).fill(''), listMissed(), startUs);
+    const isJudged = (phase.step.flow ?? phase.step.failback?.flow) !== undefined || service.protocol === 'udp';
+    if (isJudged && listMissed()[0] && client === getPrimaryClient(testbed.lab, service).name)
+      await addConnections(testbed, series, await addClientAddresses(testbed, series), listMissed(), startUs);
+    if (listMissed(servers)[0]) unheld.push({ service: service.name, client, servers: listMissed(servers) });
+  }
+  return unheld;
+}
+
+/** The probe's requests of this period show whether its address can reach several servers. */
+const HISTORY_US = 10_000_000;
+
+/** Opens a connection from each source, and keeps the first to each of these servers. */
+async function addConnections(
+  testbed: Testbed,
+  series: ProbeSeries,
+  sources: readonly string[],
+  servers: readonly string[],
+  startUs: number,
+): Promise<void> {
+  const { probes } = testbed;
+  const known = groupByConnection(testbed.recording, series, startUs);
+  const listAdded = () =>
+    [...groupByConnection(testbed.recording, series, startUs)].filter(([port]) => !known.has(port));
+  for (const source of sources) probes.add(series, source);
+  await testbed.waitUntil(() => listAdded().length >= sources.length, getRequestTimeoutMs(series.service, WATCH_MS));
+  const missed = new Set(servers);
+  for (const [port, samples] of listAdded())
+    if (!listResponders(samples).some((name) => missed.delete(name))) probes.drop(series, port);
+  await probes.sync();
+}
+
+/** The checks of a state add and remove this many extra addresses at most. */
+const RESERVED_ADDRESS_COUNT = 4 * SOURCE_ADDRESS_COUNT;
+
+/** Gives a client more addresses until the end of the step. A small subnet has none to spare. */
+async function addClientAddresses(testbed: Testbed, { service }: ProbeSeries): Promise<readonly string[]> {
+  const free = findExtraClientAddresses(testbed.lab, service, RESERVED_ADDRESS_COUNT + SOURCE_ADDRESS_COUNT);
+  const sources = free.slice(RESERVED_ADDRESS_COUNT);
+  const [changes, add] = planClientAddresses(testbed.lab, service, sources);
+  const areAdded = testbed.changes.activeDescriptions.includes(changes[0].change.what);
+  if (sources[0] && !areAdded) await testbed.changes.apply(changes, add);
+  return sources;
+}
+
+/** Sends a request on every held connection, and gives up on those that do not respond within their `timeoutMs`. */
+export async function testHeldConnections(
+  testbed: Testbed,
+  held: readonly (ProbeSeries & { readonly timeoutMs: number })[],
+): Promise<void> {
+  const wakeUs = await testbed.sync();
+  for (const series of held) testbed.probes.wake(series);
+  const hasSilent = (recording: Recording, series: ProbeSeries) => {
+    const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+    return listHeldConnections(samples).some((s) => s.ok && s.end < wakeUs);
+  };
+  const isDecided = (recording: Recording) =>
+    held.every((s) => !hasSilent(recording, s) || recording.nowUs > wakeUs + 1000 * s.timeoutMs);
+  await testbed.waitUntil(isDecided, Math.max(0, ...held.map(({ timeoutMs }) => timeoutMs)) + SCHEDULING_MARGIN_MS);
+  for (const series of held) testbed.probes.expire(series, series.timeoutMs - SILENCE_MARGIN_MS, wakeUs);
+}
+
+/** A request can follow the command that asks for it by this much. */
+const SILENCE_MARGIN_MS = 200;
+
+/** The setting after which a reloaded proxy closes the connections of its old workers. */
+interface ShutdownTimer {
+  /** As `FILE:LINE`. */
+  readonly location: string;
+  readonly statement: string;
+  readonly timeoutMs: number;
+  readonly hasExpired: boolean;
+}
+
+/** The longest timer that a step waits for: if it says what must happen to connections, and otherwise. */
+const MAX_SHUTDOWN_WAIT_MS = { judged: 3_600_000, measured: 60_000 };
+
+/** After the reload of a proxy, waits until its old workers must have exited, if they still have a held connection. */
+export function createShutdownWaitAction(phase: Phase): Action<ShutdownTimer | undefined> {
+  const { lab, step, fault, heals, key } = phase;
+  const run = async (testbed: Testbed) => {
+    const timer = heals || (step.faults[1] && !step.flow) ? undefined : findShutdownTimer(lab, fault);
+    if (!timer) return undefined;
+    const { recording } = testbed;
+    const samples = recording.samples(recording.stepStartUs).map(({ sample }) => sample);
+    const remainingMs = timer.timeoutMs - (recording.nowUs - readChange(recording, phase).endUs) / 1000;
+    if (remainingMs > 0 && !listHeldConnections(samples).some(({ ok }) => ok)) return undefined;
+    const hasExpired = timer.timeoutMs <= MAX_SHUTDOWN_WAIT_MS[step.flow ? 'judged' : 'measured'];
+    if (hasExpired) await testbed.sleep(Math.max(0, remainingMs + SCHEDULING_MARGIN_MS));
+    return { ...timer, hasExpired };
+  };
+  return { name: `wait for the old workers (${key})`, run };
+}
+
+function findShutdownTimer(lab: Lab, fault: Fault): Omit<ShutdownTimer, 'hasExpired'> | undefined {
+  const { files, programs } = getNode(lab, fault.node);
+  const paths = programs?.find(({ name }) => name === fault.program)?.configPaths ?? [];
+  const own = Object.entries(files).filter(([path]) => paths.some((prefix) => path.startsWith(prefix)));
+  const timers = own.flatMap(([, file]) =>
+    readFileText(file)
+      .split('\n')
+      .flatMap((line, i) =>
+        PROXY_PROGRAMS.flatMap(({ shutdownTimeout: { pattern, unitMs } }) => {
+          const [statement = '', value] = pattern.exec(line.replace(/#.*/, '')) ?? [];
+          const timeoutMs = parseProxyDurationMs(value, unitMs);
+          return timeoutMs ? { location: `${file.path}:${i + 1}`, statement, timeoutMs } : [];
+        }),
+      ),
+  );
+  return timers.at(-1);
+}
