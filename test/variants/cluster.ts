@@ -41,6 +41,7 @@ const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis
   'load-errors-on-backup': [1, /^failed (failover.outage|load.requests) .*status 503/m],
   'masquerade-by-nft': [0, /^passed nat.source web: 10.63.0.1 to 10.63.0.21/m],
   'one-slow-server': [0, /^passed failover.outage web/m],
+  'one-way-proxy-down': [0, /^passed fault.effect hang:lb/m],
   'own-site-without-json': [0, /^passed dr.bypass web/m],
   'partial-with-overlap': [1, /^failed service.integrity web/m],
   'probe-false-disarms': [1, /^failed service.servers web: .*no request reached rs2/m],

@@ -151,7 +151,7 @@ function mayBreakConnections({ lab, fault, withdrawals }: Phase, service: Servic
 }
 
 /** `phase` is one that injects a fault. `until-healed` applies once all faults of the step are active. */
-function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage | undefined {
+export function predictLastingDamage(phase: Phase, series: ProbeSeries): LastingDamage | undefined {
   const { lab, step, fault } = phase;
   const service = getAnyService(lab, series.service.name);
   const outage = getOutageLimit(step, series);

@@ -3,6 +3,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { type Fault, listStepFaults } from '../../core/model/step.ts';
 import type { ProbeSeries } from '../analysis/samples.ts';
 import type { Damage } from './damage.ts';
+import { predictLastingDamage } from './damage.ts';
 import { describePhase, getAddedLatencyMs, type Phase, withoutDisabledParts } from './phases.ts';
 import { isSameSeries, listAllSeries, listSampledServices } from './probe-series.ts';
 
@@ -47,6 +48,7 @@ export function createHealthyState(lab: Lab, isAsDeclared = true): State {
 export function predictState(initial: State, phase: Phase, damage: readonly Damage[]): State {
   const faults = phase.active.map(({ fault }) => fault);
   const isCovered = (series: ProbeSeries) => damage.some((d) => isSameSeries(d, series));
+  const isDegraded = (series: ProbeSeries) => phase.active.some((p) => predictLastingDamage(p, series));
   const stopped = faults.flatMap((fault) => (isNodeResponsive(fault) ? [] : fault.node));
   const keepsServers = !faults.some(({ configFile }) => configFile) && !changesTables(phase);
   return {
@@ -60,9 +62,9 @@ export function predictState(initial: State, phase: Phase, damage: readonly Dama
     addedLatencyMs: getAddedLatencyMs(phase.active),
     degraded: [
       ...damage.filter(({ lasting }) => lasting),
-      // A service that is not probed follows the others.
+      // A service that is not probed also follows the others.
       ...listAllSeries(initial.lab).filter(
-        (s) => !isCovered(s) && (stopped.includes(s.client) || damage.some((d) => d.lasting)),
+        (s) => !isCovered(s) && (stopped.includes(s.client) || damage.some((d) => d.lasting) || isDegraded(s)),
       ),
     ],
     hasSplitBrain: faults.length > 0 && phase.step.expectsSplitBrain === true,

@@ -427,8 +427,8 @@ function describeFaultStep(lab: Lab, step: FaultStep): string {
   const suffix = repeat > 1 ? ` (${repeat} runs)` : '';
   const isPlural = second && step.services;
   const takeover = deepest.failovers[0] ? `: ${describeSuccessors(deepest.failovers)} takes over` : '';
-  const hasOwnRequests = step.during.some(({ kind }) => kind === 'run' || kind === 'responds');
-  if (!damages[0]) return `${description}${hasOwnRequests ? '' : ', without any request'}${takeover}${suffix}`;
+  const hasRequests = listServices(lab)[0] || step.during.some(({ kind }) => kind === 'run' || kind === 'responds');
+  if (!damages[0]) return `${description}${hasRequests ? '' : ', without any request'}${takeover}${suffix}`;
   if (damages.every(({ lasting }) => lasting === 'down'))
     return `${subject} ${isPlural ? 'go' : 'goes'} down when ${description}, then ${isPlural ? 'recover' : 'recovers'}${suffix}`;
   if (damages.some(({ lasting }) => lasting && ['down', 'some', 'pinned'].includes(lasting)))
