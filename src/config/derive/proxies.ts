@@ -516,7 +516,10 @@ export function withProxy(node: LabNode, proxy: DerivedProxy, context: DeriveCon
     .filter((address) => !isLoopback(address) && !hasAddress(node, address.text));
   // Every director has a routed VIP.
   if (foreign.some((address) => !listAnycastVips(context).some(({ text }) => text === address.text)))
-    notes.assume(undefined, `the directors have ip_nonlocal_bind, without which ${program} cannot start on a backup`);
+    notes.assume(
+      undefined,
+      `the directors have ip_nonlocal_bind, without which ${program} cannot start or reload on a backup`,
+    );
   const syslog = logSocket &&
     SAFE_PATH.test(logSocket) && {
       name: 'syslog',

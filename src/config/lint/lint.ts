@@ -26,6 +26,8 @@ import {
 import { dpvsRules } from './rules/dpvs.ts';
 import { healthRules } from './rules/health.ts';
 import { keepalivedConfRules } from './rules/keepalived-conf.ts';
+import { kernelRules } from './rules/kernel.ts';
+import { proxyRules } from './rules/proxies.ts';
 import { routeRules } from './rules/routes.ts';
 import { scriptRules } from './rules/scripts.ts';
 import { serviceRules } from './rules/services.ts';
@@ -39,6 +41,8 @@ const lintRules: Readonly<Record<LintRuleId, LintRule>> = {
   ...healthRules,
   ...routeRules,
   ...scriptRules,
+  ...kernelRules,
+  ...proxyRules,
   ...dpvsRules,
 };
 

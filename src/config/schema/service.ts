@@ -472,6 +472,9 @@ export const snatSchema = mappingSchema('an SNAT rule: { from: SUBNET, to: ADDRE
 /** The `timeouts` section. */
 export const timeoutsSchema = mappingSchema('timeouts: { tcp: 900s, fin: 120s, udp: 300s }', {
   tcp: durationSchema('Timeout for established TCP connections', ...IPVS_TIMEOUT_RANGE),
-  fin: durationSchema('Timeout for TCP connections after a FIN', ...IPVS_TIMEOUT_RANGE),
+  fin: durationSchema(
+    'Timeout for TCP connections in the FIN_WAIT state. It does not apply to a half-closed NAT connection, which lasts 60 s',
+    ...IPVS_TIMEOUT_RANGE,
+  ),
   udp: durationSchema('Timeout for UDP flows', ...IPVS_TIMEOUT_RANGE),
 }).describe('Connection timeouts of the directors (ipvsadm --set)');

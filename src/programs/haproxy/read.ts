@@ -15,7 +15,16 @@ import {
 import { findStatements } from '../common/statements.ts';
 import { readHealthCheck } from './checks.ts';
 import { type ListReader, listAllowedClients, listMentionedRequests, readRules } from './routes.ts';
-import { findLines, getValue, isHttpMode, listServers, parseSections, type Section, tokenizeLine } from './sections.ts';
+import {
+  findLines,
+  getValue,
+  isHttpMode,
+  listServers,
+  parseEndpoint,
+  parseSections,
+  type Section,
+  tokenizeLine,
+} from './sections.ts';
 
 const FOLDER = '/etc/haproxy';
 
@@ -26,11 +35,6 @@ export const LAB_SETTINGS = {
   path: '/lab/haproxy.cfg',
   text: `global\n    no strict-limits\n    stats socket ${STATS_SOCKET} level operator\n`,
 };
-
-/** Removes the prefix that only selects an address family or a transport (§11). */
-function parseEndpoint(text: string) {
-  return splitEndpoint(text.replace(/^(ipv[46]|tcp[46]?|unix)@/, ''));
-}
 
 /** @param clientPorts The ports that a server without one of its own gets its connections on. */
 function readBackend(section: Section, clientPorts: readonly number[]): Backend {

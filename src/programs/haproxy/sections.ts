@@ -1,6 +1,8 @@
 // Section numbers refer to HAProxy's configuration manual for 3.0.
 
 import type { LocalFile } from '../common/config-folder.ts';
+import type { ConfigLocation } from '../common/notes.ts';
+import { splitEndpoint } from '../common/proxy-config.ts';
 import type { Block, ConfigStatement } from '../common/statements.ts';
 
 const SECTION =
@@ -9,6 +11,7 @@ const SECTION =
 export interface Section {
   readonly kind: string;
   readonly name: string;
+  readonly location: ConfigLocation;
   /** The statements of its `defaults`. */
   readonly inherited: Block;
   readonly own: ConfigStatement[];
@@ -48,8 +51,9 @@ export function parseSections(files: readonly Pick<LocalFile, 'path' | 'bytes'>[
       const parent = getValue(words, 'from');
       const defaults = sections.findLast((s) => s.kind === 'defaults' && (parent ?? s.name) === s.name);
       const inherited = defaults && (/end$|listen/.test(kind) || parent !== undefined) ? listStatements(defaults) : [];
-      if (SECTION.test(kind)) sections.push({ kind, name, inherited, own: [] });
-      else if (kind !== '') sections.at(-1)?.own.push({ tokens: words, location: { file: path, line: i + 1 } });
+      const location = { file: path, line: i + 1 };
+      if (SECTION.test(kind)) sections.push({ kind, name, location, inherited, own: [] });
+      else if (kind !== '') sections.at(-1)?.own.push({ tokens: words, location });
     }
   return sections;
 }
@@ -67,8 +71,15 @@ export function getValue(words: readonly string[], keyword: string): string | un
 
 /** Returns the words of the lines that match a pattern. */
 export function findLines(sections: Section | readonly Section[], pattern: RegExp): readonly (readonly string[])[] {
-  const statements = [sections].flat().flatMap(listStatements);
-  return statements.map(({ tokens }) => tokens).filter((words) => pattern.test(words.join(' ')));
+  return matchStatements(sections, pattern).map(({ tokens }) => tokens);
+}
+
+/** Returns the statements that match a pattern, including those of `defaults`. */
+export function matchStatements(sections: Section | readonly Section[], pattern: RegExp): Block {
+  return [sections]
+    .flat()
+    .flatMap(listStatements)
+    .filter(({ tokens }) => pattern.test(tokens.join(' ')));
 }
 
 export function isHttpMode(section: Section): boolean {
@@ -85,4 +96,9 @@ export function listServers(section: Section) {
     const options = [...defaults, ...own].filter((option, _, all) => !all.includes(`no-${option}`));
     return { name: keyword === 'server' ? name : `${name}1`, endpoint, location, options };
   });
+}
+
+/** Removes the prefix that only selects an address family or a transport (§11). */
+export function parseEndpoint(text: string) {
+  return splitEndpoint(text.replace(/^(ipv[46]|tcp[46]?|unix)@/, ''));
 }

@@ -24,6 +24,12 @@ const PREDICTING_RULES: Readonly<Partial<Record<LintRuleId, (incident: Incident)
   'uoa-unread': ({ failure }) => REQUEST_CHECKS.test(failure.id),
   'hash-drained': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
   'dpvs-persistent-drain': ({ failure, fault }) => REQUEST_CHECKS.test(failure.id) && fault?.kind === 'drain',
+  'notify-stops-tracked': ({ failure, fault, directors }) =>
+    /FAULT state/.test(failure.actual) ||
+    (/\.(master|outage|impact)$/.test(failure.id) &&
+      ['stop', 'disable'].includes(fault?.kind ?? '') &&
+      directors.includes(fault?.node ?? '')),
+  'haproxy-peers-loopback': ({ failure }) => failure.id.endsWith('.sticky'),
   'nat64-path-mtu': ({ failure }) => /\.(mtu|integrity)$/.test(failure.id),
   'proxy-flow-survives': ({ failure }) => Boolean(failure.metrics?.['flowsBroken']),
 };

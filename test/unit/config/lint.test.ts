@@ -407,6 +407,40 @@ const lintFrr = (vip: string, announcement: string, rest = '') =>
 const lintBandwidth = (mbps: number) =>
   lintFrr('192.0.2.1 dev lo', 'network 192.0.2.1/32', `route-map M permit 1\nset extcommunity bandwidth ${mbps}\n`);
 
+const lintListen = (lines: string, before = '') =>
+  lintYaml(derivedLab('haproxy: ./h.cfg'), {
+    'h.cfg': `${before}\nlisten web\n${lines}\nbind :80\nserver a 10.0.0.3:80 check\nserver b 10.0.0.4:80\n`,
+  });
+const HARD_STOP = 'global\nhard-stop-after 30s';
+const TCP_RULES = 'defaults\noption tcp-check\ntcp-check expect string ok';
+const lintNotify = (keyword: string, script: string, tracker = 'killall -0 haproxy') =>
+  lintTracking(scriptBlock(tracker), `${keyword} /n.sh\ntrack_script {\nS\n}`, ', files: { /n.sh: ./n.sh }', {
+    'n.sh': `#!/bin/sh\n${script}\n`,
+  });
+const lintDirector = (mode: string, sysctl: string, script = ':') =>
+  lintYaml(
+    poolLab('rr', '{ rs1: 1 }')
+      .replace('mode: dr', `mode: ${mode}`)
+      .replace('kind: director', `$&, setup: ./s.sh, sysctls: { net.ipv4.vs.${sysctl} }`),
+    { 's.sh': script },
+  );
+/** A case in which the only line of a director's script gets the warning. */
+const warnsOfRule = (mode: string, conntrack: number, rule: string) =>
+  [() => lintDirector(mode, `conntrack: ${conntrack}`, rule), `s.sh:1 ${rule}`] as const;
+const DROP_INVALID = 'nft add rule inet f input ct state invalid drop';
+const MASQUERADE = 'iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE';
+const SET_DSCP = 'iptables -t mangle -A OUTPUT -j DSCP --set-dscp 8';
+const lintRemoteChecksum = (protocol: string) =>
+  lintCustomConf(
+    'priority 80',
+    virtualServerConf('lvs_method TUN type gue port 6080 remcsum', '10.0.0.3').replace('TCP', protocol),
+  );
+const lintBfdNeighbour = (router: string) =>
+  lintYaml(ecmpLab('dr').replace('l2: 10.2.0.2', '$&, frr: ./f.conf').replace('l2: 10.2.0.1', '$&, frr: ./r.conf'), {
+    'f.conf': 'router bgp 64512\nneighbor 10.2.0.1 remote-as 64512\nneighbor 10.2.0.1 bfd\n',
+    'r.conf': `router bgp 64512\nneighbor G peer-group\nneighbor G remote-as 64512\nneighbor G bfd\n${router} peer-group G\n`,
+  });
+
 /** For each rule: inputs that trigger it, with the expected location, and similar inputs that do not. */
 const CASES: Readonly<
   Record<
@@ -1244,6 +1278,167 @@ const CASES: Readonly<
       () => lintUpstream('random two', 3, 3),
       () => lintUpstream('random two', 3, 1, 1),
       () => lintUpstream('random', 3, 1),
+    ],
+  },
+  'notify-stops-tracked': {
+    invalid: [
+      [() => lintNotify('notify_backup', 'systemctl stop haproxy.service'), 'k.conf:7 notify_backup /n.sh'],
+      [() => lintNotify('notify_backup', 'nginx -s stop', 'curl localhost'), 'k.conf:7 notify_backup /n.sh'],
+      [
+        () =>
+          lintNotify(
+            'notify',
+            'case $3 in\nMASTER) service haproxy start;;\n"BACKUP"|FAULT) service haproxy stop;;\nesac',
+          ),
+        'k.conf:7 notify /n.sh',
+      ],
+    ],
+    valid: [
+      () => lintNotify('notify_stop', 'systemctl stop haproxy'),
+      () => lintNotify('notify_backup', 'systemctl stop cron\n# systemctl stop haproxy'),
+      () => lintNotify('notify_backup', 'killall -HUP haproxy'),
+      () => lintNotify('notify_backup', 'systemctl stop haproxy\nsystemctl start haproxy'),
+      () => lintNotify('notify', 'case $3 in\nBACKUP) :;;\nSTOP) pkill haproxy;;\nesac'),
+    ],
+  },
+  'udp-unbalanced': {
+    invalid: ['sed', 'nq', 'ovf'].map((name) => [
+      () => lintYaml(poolLab(`${name}, protocol: udp`, '{ rs1: 1, rs2: 1 }')),
+      'lab.yaml:9 scheduler',
+    ]),
+    valid: ['sed', 'wlc, protocol: udp'].map((name) => () => lintYaml(poolLab(name, '{ rs1: 1, rs2: 1 }'))),
+  },
+  'twos-low-weights': {
+    invalid: [[() => lintYaml(poolLab('twos', '{ rs1: 1, rs2: 1 }')), 'lab.yaml:9 scheduler']],
+    valid: [() => lintYaml(poolLab('twos', '{ rs1: 100, rs2: 100 }'))],
+  },
+  'udp-remote-checksum': {
+    invalid: [[() => lintRemoteChecksum('UDP'), 'k.conf:9 lvs_method TUN type gue port 6080 remcsum']],
+    valid: [() => lintRemoteChecksum('TCP')],
+  },
+  'nat-to-loopback': {
+    invalid: [
+      [
+        () => lintCustomConf('priority 80', virtualServerConf('lvs_method NAT', '127.0.0.1')),
+        'k.conf:11 real_server 127.0.0.1 80 {',
+      ],
+    ],
+    valid: [() => lintCustomConf('priority 80', virtualServerConf('lvs_method DR', '127.0.0.1'))],
+  },
+  'conntrack-required': {
+    invalid: [
+      warnsOfRule('nat', 0, DROP_INVALID),
+      warnsOfRule('nat', 0, 'nft add rule f input tcp dport 80 ct count over 9 reject'),
+      warnsOfRule('nat', 0, 'iptables -t nat -A PREROUTING -j DNAT --to 10.0.0.100:80'),
+      [
+        () =>
+          lintYaml(derivedLab('keepalived: ./k.conf, firewall: ./rules'), {
+            'k.conf': virtualServerConf('lvs_method DR', '10.0.0.3'),
+            rules: '*filter\n-A INPUT -m conntrack --ctstate INVALID -j DROP\nCOMMIT\n',
+          }),
+        'lab.yaml:5 firewall',
+      ],
+    ],
+    valid: [
+      () => lintDirector('nat', 'conntrack: 1', DROP_INVALID),
+      () => lintDirector('nat', 'conntrack: 0', `sysctl net.ipv4.vs.conntrack=1\n${DROP_INVALID}`),
+      () => lintDirector('dr', 'conntrack: 0', `nft add rule inet f input ip daddr 10.0.0.100 accept\n${DROP_INVALID}`),
+      () => lintDirector('nat', 'conntrack: 0', 'nft add rule f input tcp dport 22 ct count over 9 reject'),
+    ],
+  },
+  'conntrack-conflict': {
+    invalid: [
+      warnsOfRule('tun', 1, DROP_INVALID),
+      warnsOfRule('dr', 1, MASQUERADE),
+      warnsOfRule('nat', 1, 'nft add rule f forward flow add @fast'),
+    ],
+    valid: [
+      () => lintDirector('nat', 'conntrack: 1', `${DROP_INVALID}\n${MASQUERADE}`),
+      () => lintDirector('dr', 'conntrack: 0', MASQUERADE),
+      () => lintDirector('dr', 'conntrack: 1', MASQUERADE.replace('eth0', 'eth1')),
+      () =>
+        lintDirector('nat', 'conntrack: 1', 'nft add rule f forward ct original ip daddr != 10.0.0.100 flow add @fast'),
+    ],
+  },
+  'output-rerouted': {
+    invalid: [
+      warnsOfRule('dr', 0, SET_DSCP),
+      [
+        () => lintDirector('dr', 'conntrack: 0', 'type route hook output priority 0\nmeta mark set 1'),
+        's.sh:2 meta mark set 1',
+      ],
+    ],
+    valid: [
+      () => lintDirector('nat', 'conntrack: 0', SET_DSCP),
+      () => lintDirector('dr', 'conntrack: 0', 'type filter hook output priority 0\nmeta mark set 1'),
+    ],
+  },
+  'ipvs-defence': {
+    invalid: ['drop_packet', 'secure_tcp'].map((name) => [
+      () => lintDirector('nat', `${name}: 3`),
+      `lab.yaml:5 net.ipv4.vs.${name}`,
+    ]),
+    valid: [() => lintDirector('nat', 'drop_packet: 1'), () => lintDirector('dr', 'secure_tcp: 3')],
+  },
+  'bgp-bfd-idle': {
+    invalid: [[() => lintBfdNeighbour('bgp listen range 10.2.0.0/16'), 'f.conf:3 neighbor 10.2.0.1 bfd']],
+    valid: [() => lintBfdNeighbour('neighbor 10.2.0.2')],
+  },
+  'haproxy-peers-loopback': {
+    invalid: [
+      [
+        () => lintListen('', 'peers p\nbind 127.0.0.1:1024\nserver lb\nserver b 10.0.0.2:1024'),
+        'h.cfg:2 bind 127.0.0.1:1024',
+      ],
+      [() => lintListen('', 'peers p\npeer lb localhost:1024\npeer b 10.0.0.2:1024'), 'h.cfg:2 peer lb localhost:1024'],
+    ],
+    valid: [
+      () => lintListen('', 'peers p\nbind :1024\nserver lb\nserver b 10.0.0.2:1024'),
+      () => lintListen('', 'peers p\npeer lb 127.0.0.1:1024'),
+    ],
+  },
+  'haproxy-hard-stop': {
+    invalid: ['timeout server 1h', 'mode http\ntimeout tunnel 1h'].map((lines) => [
+      () => lintListen(lines, HARD_STOP),
+      'h.cfg:2 hard-stop-after 30s',
+    ]),
+    valid: ['timeout server 30s', 'mode http\ntimeout server 1h'].map((lines) => () => lintListen(lines, HARD_STOP)),
+  },
+  'haproxy-stick-on-dst': {
+    invalid: [[() => lintListen('stick on dst'), 'h.cfg:3 stick on dst']],
+    valid: [() => lintListen('stick on src')],
+  },
+  'haproxy-hash-key': {
+    invalid: [[() => lintListen('hash-type consistent\nbalance source'), 'h.cfg:3 hash-type consistent']],
+    valid: [
+      () => lintListen('hash-type consistent\nbalance source\ndefault-server hash-key addr-port'),
+      () => lintListen('hash-type consistent'),
+    ],
+  },
+  'haproxy-removed-syntax': {
+    invalid: [
+      [() => lintListen('', 'frontend a\nbackend a'), 'h.cfg:2 backend a'],
+      [() => lintListen('', 'program api'), 'h.cfg:1 program api'],
+      [
+        () => lintListen('option httpchk GET / HTTP/1.1\\r\\nHost:a'),
+        'h.cfg:3 option httpchk GET / HTTP/1.1\\r\\nHost:a',
+      ],
+    ],
+    valid: [() => lintListen('option httpchk GET / HTTP/1.1', 'frontend a\nbackend b')],
+  },
+  'haproxy-dropped-check': {
+    invalid: [[() => lintListen('option tcp-check', TCP_RULES), 'h.cfg:5 option tcp-check']],
+    valid: [() => lintListen('', TCP_RULES), () => lintListen('option tcp-check')],
+  },
+  'haproxy-negated-check': {
+    invalid: [[() => lintListen('tcp-check expect ! string down'), 'h.cfg:3 tcp-check expect ! string down']],
+    valid: [() => lintListen('tcp-check expect ! string down\ntcp-check expect string up')],
+  },
+  'haproxy-external-timeout': {
+    invalid: [[() => lintListen('option external-check\ntimeout check 5s'), 'h.cfg:6 server a 10.0.0.3:80 check']],
+    valid: [
+      () => lintListen('option external-check\ntimeout check 5s\ndefault-server inter 5s'),
+      () => lintListen('timeout check 5s'),
     ],
   },
   'nginx-udp-sessions': {

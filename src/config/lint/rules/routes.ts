@@ -4,6 +4,7 @@ import { buildWalkthroughsByMode } from '../../../cluster/paths/packet-path.ts';
 import { buildNodeConfig } from '../../../cluster/provision/build-node-config.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
+  findNodeByAddress,
   findRoute,
   findRoutingDomain,
   findSubnetLink,
@@ -214,6 +215,24 @@ export const routeRules = {
       for (const { text, lineNumber } of readOwnFrrConf(node)?.statements ?? [])
         if (Number(/^set extcommunity bandwidth (\d+)/.exec(text)?.[1]) > MAX_LINK_BANDWIDTH_MBPS)
           yield { at: { file: node.routing?.file.path ?? '', line: lineNumber }, message };
+    },
+  },
+  'bgp-bfd-idle': {
+    title: 'BFD towards a router that accepts dynamic neighbours',
+    reason:
+      'FRR 10.3 keeps a neighbour with `bfd` in the Idle state while BFD is down, even if it has never been up. A router with `bgp listen range` starts BFD only for an established neighbour, so each waits for the other. FRR 8.4.4 and 10.7.1 are not affected.',
+    fix: 'List the directors as neighbours on the router, or upgrade FRR.',
+    *checkNode(node, { lab }) {
+      for (const { text, lineNumber } of readOwnFrrConf(node)?.statements ?? []) {
+        const address = /^neighbor (\S+) bfd\b/.exec(text)?.[1];
+        const router = address ? findNodeByAddress(lab, address) : undefined;
+        const has = (start: string) =>
+          router && readOwnFrrConf(router)?.statements.some((s) => s.text.startsWith(start));
+        const isListed = getNodeAddresses(node).some((own) => has(`neighbor ${own} `) || has(`peer ${own}`));
+        const message = `in FRR 10.3 this session stays Idle: it waits for BFD, which ${router?.name} starts only once it is established`;
+        if (has('bgp listen range ') && !isListed)
+          yield { at: { file: node.routing?.file.path ?? '', line: lineNumber }, message };
+      }
     },
   },
 } satisfies LintRules;

@@ -2,6 +2,7 @@
 
 import { getNode } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
+import { stripShellComments } from '../../../core/util/shell.ts';
 import { readFileText } from '../../../nodes/base/node-config.ts';
 import { getCommandProgram, getScriptPath, listChildren, readStringArg } from '../../../programs/common/statements.ts';
 import { listKeepalivedScripts } from '../../../programs/keepalived/conf.ts';
@@ -18,6 +19,11 @@ const PROCESS_TEST =
   /^[^#\n]*?\b(?:killall -(?:s )?0|pkill -0|pidof|pgrep|ps -C|is-active|ps [^|\n]*\| *e?grep)(?: -\S+)* ["']?(?!keepalived)(\w[\w.-]*)/m;
 
 const REQUEST = /\b(?:curl|wget|nc|socat|mysql|mysqladmin|redis-cli|psql|pg_isready|dig|nslookup)\b|\/dev\/tcp\//;
+
+/** Matches a command that stops a program, whose name is one of the groups. */
+const STOP =
+  /\b(?:systemctl stop|(?:killall|pkill)(?: -(?:9|15|TERM|KILL|x))*) (\w[\w-]*)|\b(?:service |init\.d\/)([\w-]+) stop\b|\b(nginx) -s (?:stop|quit)/g;
+const START = /\s(?:re)?start\b/;
 
 export const scriptRules = {
   'script-without-shell': {
@@ -54,6 +60,29 @@ export const scriptRules = {
       for (const { tracked } of instances) {
         const own = tracked.flatMap((item) => trackers.get(getTrackerKey(item)) ?? []);
         yield* findProcessTrackers(node, own);
+      }
+    },
+  },
+  'notify-stops-tracked': {
+    title: 'a notify script that stops a tracked program',
+    reason:
+      'keepalived runs its trackers on backups too. If a backup stops the tracked program, its tracker fails. With a weight, it loses as much priority as a failed master and never outranks it. Without one, it stays in the FAULT state (acassen/keepalived issue 2485).',
+    fix: 'Keep the program running on backups. If it binds the VIP, set net.ipv4.ip_nonlocal_bind to 1.',
+    *checkConfig({ node, instances, trackers, programs }) {
+      for (const { name, sync, tracked } of instances) {
+        const checks = tracked
+          .flatMap((item) => trackers.get(getTrackerKey(item)) ?? [])
+          .flatMap(({ kind, target }) => (kind === 'file' ? [] : readCode(node, target)));
+        const hooks = programs.filter(({ owner }) =>
+          [`vrrp_instance ${name}`, `vrrp_sync_group ${sync}`].includes(owner),
+        );
+        for (const { tokens, location: at } of hooks.map(({ statement }) => statement)) {
+          const program = listStoppedOnBackup(node, tokens).find((one) =>
+            checks.some((code) => needsProgram(code, one)),
+          );
+          const message = `${tokens[0]} stops ${program}, which ${name} tracks: the tracker fails on a backup too, so it never outranks a master whose ${program} has failed`;
+          if (program) yield { at, message };
+        }
       }
     },
   },
@@ -129,10 +158,34 @@ function* findProcessTrackers(
   node: LabNode,
   trackers: readonly { kind: string; target: string; location: YamlPath | LintLocation }[],
 ) {
-  const getCode = (command: string) => `${command}\n${readScript(node, command)}`;
-  if (trackers.some(({ kind, target }) => kind === 'script' && REQUEST.test(getCode(target)))) return;
+  if (trackers.some(({ kind, target }) => kind === 'script' && REQUEST.test(readCode(node, target)))) return;
   for (const { kind, target, location: at } of trackers.filter((tracker) => tracker.kind !== 'file')) {
-    const name = kind === 'process' ? target : PROCESS_TEST.exec(getCode(target))?.[1];
+    const name = kind === 'process' ? target : PROCESS_TEST.exec(readCode(node, target))?.[1];
     if (name) yield { at, message: `this only tests that ${name} exists: the VIP stays if it stops responding` };
   }
+}
+
+/** Returns a command and the script that it runs, without comments. */
+function readCode(node: LabNode, command: string): string {
+  return `${command}\n${stripShellComments(readScript(node, command))}`;
+}
+
+/** Lists the programs that a `notify` or `notify_backup` statement leaves stopped on a backup. */
+function listStoppedOnBackup(node: LabNode, [keyword, ...words]: readonly string[]): readonly string[] {
+  const script = readCode(node, words.join(' '));
+  const branch = /\bbackup\b["'|\w ]*\)(.*?);;/is.exec(script)?.[1];
+  // Without a branch for it, only a script that has no conditions shows what happens in this state.
+  const code = branch ?? (keyword === 'notify_backup' && !/\b(case|if)\s/.test(script) ? script : '');
+  if (!/^notify(_backup)?$/.test(keyword ?? '') || START.test(code)) return [];
+  return [...code.matchAll(STOP)].flatMap((match) => match.slice(1).find(Boolean) ?? []);
+}
+
+/** Returns whether a tracker fails without a program. One that starts it, or looks at the VRRP state, may not. */
+function needsProgram(code: string, program: string): boolean {
+  const asksProxy = /^(haproxy|nginx)$/.test(program) && REQUEST.test(code) && /localhost|127\.0\.0\.1/.test(code);
+  return (
+    (asksProxy || code.split(/[^\w-]+/).includes(program)) &&
+    !START.test(code) &&
+    !/MASTER|BACKUP|\bip .*\ba(ddr\w*)?\b/.test(code)
+  );
 }

@@ -7,7 +7,6 @@ import {
   getService,
   isFtp,
 } from '../../../core/model/lookup.ts';
-import type { LabNode } from '../../../core/model/node.ts';
 import {
   dropsClientsWhenDrained,
   getMaglevWeights,
@@ -18,18 +17,16 @@ import {
   remapsOthersWhenDrained,
 } from '../../../core/model/scheduling.ts';
 import type { VirtualService } from '../../../core/model/service.ts';
-import { describeMatchingModes, modes } from '../../../core/modes/index.ts';
-import { formatEndpoint } from '../../../core/net/cidr.ts';
+import { describeMatchingModes, modes, requiresDirectorAsGateway } from '../../../core/modes/index.ts';
+import { formatEndpoint, isLoopback } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
 import { findDoubleBalancedInstances } from '../../../nodes/base/realserver.ts';
-import { findLastStatement, findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
+import { findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
 import { maxConnectionLingerMs } from '../../../programs/drivers/index.ts';
 import { getServiceModes } from '../../../programs/drivers/table-entry.ts';
-import { getValue, listServers, parseSections } from '../../../programs/haproxy/sections.ts';
 import type { DirectorConfig } from '../../../programs/keepalived/config-model.ts';
 import { matchesLabService } from '../../../programs/keepalived/custom-configs.ts';
-import { parseDirectives } from '../../../programs/nginx/directives.ts';
 import {
   findSysctls,
   getUpstreamDirectors,
@@ -228,52 +225,56 @@ export const serviceRules = {
         yield { at: ['mark'], message: `ipvsadm saves the mark of ${name} as a negative number and cannot restore it` };
     },
   },
-  'haproxy-agent-weight': {
-    title: 'an HAProxy agent that scales a weight of 1',
+  'udp-unbalanced': {
+    title: 'a scheduler that does not balance UDP',
     reason:
-      "An agent's percentage scales the configured weight, which defaults to 1, and HAProxy 3.0.11 rounds the result down. Any answer below 100% therefore gives weight 0.",
-    fix: 'Set `weight 100` on the servers. If the agent never answers with a percentage, suppress this warning.',
-    *checkNode(node) {
-      for (const { name, options, location } of parseSections(listDirectorFiles(node, '/etc/haproxy/')).flatMap(
-        listServers,
-      )) {
-        const message = `${name} has weight 1, so it gets no new clients once its agent answers less than 100%`;
-        if (options.includes('agent-check') && (getValue(options, 'weight') ?? '1') === '1')
-          yield { at: location, message };
-      }
+      'sed, nq and ovf compare only active connections, and IPVS counts every UDP flow as inactive. *Evidence:* on Linux 7.2.7, sed gave 20 of 20 open flows to one of two equal servers. wlc gave 10 to each.',
+    fix: 'Use wlc, wrr or mh.',
+    isKernelOnly: true,
+    *checkService(service) {
+      const { name, protocol, scheduler } = service;
+      const message = `${scheduler} sends every flow of ${name} to one real server: it compares active connections, and UDP has none`;
+      if (protocol === 'udp' && ['sed', 'nq', 'ovf'].includes(scheduler) && getSchedulableServers(service)[1])
+        yield { at: ['scheduler'], message };
     },
   },
-  'nginx-random-two': {
-    title: '`random two` in nginx with two servers of different weights',
+  'twos-low-weights': {
+    title: 'twos with weights of 1',
     reason:
-      'With `random two`, nginx 1.26.3 and 1.30.6 draw two servers by weight, and take the second if both are idle. With only two servers, that is usually the lighter one.',
-    fix: 'Use `least_conn`, or `random` without `two`.',
-    *checkNode(node) {
-      const directives = listDirectorFiles(node, '/etc/nginx/').flatMap((file) => parseDirectives(file, () => []));
-      for (const { tokens, block = [], location: at } of findStatements(flattenTree(directives), 'upstream')) {
-        const weights = findStatements(block, 'server')
-          .filter(({ tokens }) => !tokens.includes('down'))
-          .map(({ tokens }) => tokens.find((token) => token.startsWith('weight=')) ?? 'weight=1');
-        const message = `while its two servers are idle, ${tokens[1]} gives each the share of the other's weight`;
-        if (readStringArg(block, 'random') === 'two' && weights.length === 2 && weights[0] !== weights[1])
-          yield { at, message };
-      }
+      'With small weights, the random draws of twos depend on the order of the table. *Evidence:* on Linux 6.12 and 7.2, a busy server with weight 1 got 44% of the new connections in one position, and 11% in another.',
+    fix: 'Multiply all weights by 100.',
+    isKernelOnly: true,
+    *checkService(service) {
+      const servers = getSchedulableServers(service);
+      const message = `with weights of 1, the share of each real server of ${service.name} depends on its position in the table`;
+      if (service.scheduler === 'twos' && servers[1] && servers.every(({ weight }) => weight === 1))
+        yield { at: ['scheduler'], message };
     },
   },
-  'nginx-udp-sessions': {
-    title: 'UDP sessions of nginx that stay open for ten minutes',
+  'nat-to-loopback': {
+    title: 'a loopback address as a server in NAT mode',
     reason:
-      'Without `proxy_responses`, nginx 1.26.3 keeps the session of each client port until `proxy_timeout`, by default for ten minutes. Each takes two of its `worker_connections`, and a server whose port is closed is not marked as failed until its session ends.',
-    fix: 'Set `proxy_responses 1` for a protocol with one reply, such as DNS, or a short `proxy_timeout`.',
-    *checkNode(node) {
-      const directives = listDirectorFiles(node, '/etc/nginx/').flatMap((file) => parseDirectives(file, () => []));
-      const shared = findStatements(directives, 'stream').flatMap(({ block = [] }) => block);
-      for (const { block = [] } of findStatements(flattenTree(directives), 'server')) {
-        const listen = findStatements(block, 'listen').find(({ tokens }) => tokens.includes('udp'));
-        const message = `every client port holds a session on port ${listen?.tokens[1]} for ten minutes`;
-        if (listen && !findLastStatement([...shared, ...block], 'proxy_responses', 'proxy_timeout'))
-          yield { at: listen.location, message };
-      }
+      'Linux 7.2 drops the packets of remote clients that IPVS translates to 127.0.0.1, even with route_localnet. A client on the director is served, so a local test succeeds.',
+    fix: "Use an address of one of the director's interfaces.",
+    isKernelOnly: true,
+    *checkVirtualServer({ realServers, sorry, mode }) {
+      const servers = realServers.map((server) => ({ ...server, location: server.statement.location }));
+      for (const { address, mode: own, location: at } of [...servers, ...(sorry ? [{ ...sorry, mode }] : [])])
+        if (isLoopback(address) && requiresDirectorAsGateway(modes[own].forwardingPath))
+          yield { at, message: `only clients on the director itself reach ${address.text} through NAT` };
+    },
+  },
+  'udp-remote-checksum': {
+    title: 'remote checksum offload for a UDP service',
+    reason:
+      'With GUE and `remcsum`, Linux 6.12 delivers datagrams that were sent as a batch with wrong checksums. QUIC implementations send such batches; the clients of a lab do not.',
+    fix: 'Use `csum` or `nocsum`.',
+    isKernelOnly: true,
+    *checkConfig({ tree }) {
+      for (const { block = [] } of findStatements(tree, 'virtual_server'))
+        for (const { tokens, location: at } of flattenTree(block))
+          if (tokens.includes('remcsum') && readStringArg(block, 'protocol')?.toUpperCase() === 'UDP')
+            yield { at, message: 'with remcsum, real servers drop the datagrams that a client sends as a batch' };
     },
   },
 } satisfies LintRules;
@@ -305,11 +306,4 @@ function explainOrderMismatch({ lab, configs }: LintSubject, service: VirtualSer
   return isSpread && service.health && !service.health.inhibit && service.realServers.length > 1
     ? `each director reorders the real servers of ${service.name} when one returns to its table`
     : undefined;
-}
-
-/** Lists a director's files in one of its folders, such as those of a proxy. Empty for other nodes. */
-function listDirectorFiles({ kind, files }: LabNode, folder: string) {
-  return Object.entries(kind === 'director' ? files : {}).flatMap(([target, { path, base64 }]) =>
-    target.startsWith(folder) ? { path, bytes: Buffer.from(base64, 'base64') } : [],
-  );
 }

@@ -1,0 +1,220 @@
+// Rules about the files of HAProxy and nginx.
+
+import type { LabNode } from '../../../core/model/node.ts';
+import { isLoopback, parseAddress } from '../../../core/net/cidr.ts';
+import { formatMs } from '../../../core/net/duration.ts';
+import { parseProxyDurationMs } from '../../../programs/common/proxy-config.ts';
+import { findLastStatement, findStatements, flattenTree, readStringArg } from '../../../programs/common/statements.ts';
+import {
+  findLines,
+  getValue,
+  isHttpMode,
+  listServers,
+  matchStatements,
+  parseEndpoint,
+  parseSections,
+  type Section,
+} from '../../../programs/haproxy/sections.ts';
+import { parseDirectives } from '../../../programs/nginx/directives.ts';
+import type { LintRules } from '../rule.ts';
+
+export const proxyRules = {
+  'haproxy-peers-loopback': {
+    title: 'HAProxy peers that listen on a loopback address',
+    reason:
+      'Peers copy their stick tables over the address in `bind`. If every peer listens on loopback, none can connect, and clients get other servers after a failover. HAProxy 3.0.11 starts without a warning (haproxy/haproxy issue 2730).',
+    fix: 'Listen on an address that the other peers can reach, as with `bind :1024`.',
+    *checkNode(node) {
+      for (const { name, own } of readSections(node, 'peers')) {
+        const endpoints = findStatements(own, 'bind', 'peer', 'server').flatMap(({ tokens, location }) => {
+          const text = tokens[tokens[0] === 'bind' ? 1 : 2];
+          return text ? { text, location, isLocal: isLoopbackEndpoint(text) } : [];
+        });
+        const local = endpoints.find(({ isLocal }) => isLocal);
+        const message = `peers ${name} listens on ${local?.text}, where no other peer can connect to share its stick tables`;
+        if (local && endpoints.some(({ isLocal }) => !isLocal)) yield { at: local.location, message };
+      }
+    },
+  },
+  'haproxy-hard-stop': {
+    title: 'a reload of HAProxy that ends long-lived connections',
+    reason:
+      "After a reload, the old worker serves its connections only until `hard-stop-after` expires, even if they are in use (HAProxy's configuration manual). The rule applies if a TCP proxy or a tunnel lets connections idle for longer than that.",
+    fix: 'Set `hard-stop-after` above the lifetime of your connections, or make sure that clients reconnect.',
+    *checkNode(node) {
+      const stop = matchStatements(readSections(node, 'global'), /^hard-stop-after /).at(-1);
+      const stopMs = parseProxyDurationMs(stop?.tokens[1], 1) ?? Infinity;
+      const lasting = readBackends(node).find(
+        (section) =>
+          (readTimeoutMs(section, 'tunnel') || (isHttpMode(section) ? 0 : readTimeoutMs(section, 'server'))) > stopMs,
+      );
+      if (stop && lasting)
+        yield {
+          at: stop.location,
+          message: `hard-stop-after closes the connections of ${lasting.name} ${formatMs(stopMs)} after each reload`,
+        };
+    },
+  },
+  'haproxy-stick-on-dst': {
+    title: 'a stick table that chooses the only active server',
+    reason:
+      '`stick on dst` keeps all clients on the server that took over. After a reload, HAProxy 2.6.12 to 3.4.7 accept clients before the table has arrived from the old worker. These go to the former primary, and their entry can replace the old one.',
+    fix: 'Make the health check pass only on the current primary, or disable the former one in the file before you reload.',
+    *checkNode(node) {
+      for (const section of readBackends(node).filter((one) => listServers(one)[1]))
+        for (const { location: at } of matchStatements(section, /^stick on dst\b/))
+          yield {
+            at,
+            message: `after a failover in ${section.name}, a reload can send clients back to the former server`,
+          };
+    },
+  },
+  'haproxy-hash-key': {
+    title: 'consistent hashing that changes between versions of HAProxy',
+    reason:
+      'With the default `hash-key`, HAProxy 3.0.11 maps clients to other servers than 2.6.12, 3.2.26 and 3.4.7 do. While only one director of a pair is upgraded, each failover moves most clients.',
+    fix: 'From 3.0 on, add `hash-key addr-port` to the servers. This change also moves clients once.',
+    *checkNode(node) {
+      for (const section of readBackends(node)) {
+        const type = matchStatements(section, /^hash-type /).at(-1);
+        const hashes = /^(source|uri|url_param|hdr|rdp-cookie|hash)/.test(
+          findLines(section, /^balance /).at(-1)?.[1] ?? '',
+        );
+        const usesId = listServers(section).some(({ options }) => (getValue(options, 'hash-key') ?? 'id') === 'id');
+        const message = `an upgrade to or from HAProxy 3.0 moves most clients of ${section.name} to another server`;
+        if (type?.tokens[1] === 'consistent' && hashes && usesId) yield { at: type.location, message };
+      }
+    },
+  },
+  'haproxy-removed-syntax': {
+    title: 'syntax that a newer HAProxy rejects',
+    reason:
+      'HAProxy 3.0.11 rejects headers after the version in `option httpchk`. 3.4.7 also rejects a frontend and a backend with the same name, and `program` sections (change log of 3.3). 3.0.11 accepts these two.',
+    fix: 'Move headers to `http-check send hdr`, give each section its own name, and run programs from the service manager. Test the result with `--haproxy 3.4`.',
+    *checkNode(node) {
+      const sections = readSections(node);
+      for (const { location: at } of matchStatements(sections, /^option httpchk .* HTTP\/\S+\\r\\n/))
+        yield { at, message: 'HAProxy 3.0 does not start with a header after the HTTP version' };
+      for (const { kind, name, location: at } of sections) {
+        if (kind === 'program') yield { at, message: 'HAProxy 3.4 does not start with a program section' };
+        if (kind === 'backend' && sections.some((other) => other.kind === 'frontend' && other.name === name))
+          yield { at, message: `HAProxy 3.4 does not start with both a frontend and a backend named ${name}` };
+      }
+    },
+  },
+  'haproxy-dropped-check': {
+    title: 'TCP check rules in `defaults` that a newer HAProxy drops',
+    reason: 'In HAProxy 3.4.7, a backend that repeats `option tcp-check` loses the `tcp-check` rules of `defaults`.',
+    fix: 'Remove the option from the backend, or repeat the rules there.',
+    *checkNode(node) {
+      for (const { name, own, inherited } of readBackends(node)) {
+        const option = findStatements(own, 'option').find(({ tokens }) => tokens[1] === 'tcp-check');
+        if (option && findLastStatement(inherited, 'tcp-check') && !findLastStatement(own, 'tcp-check'))
+          yield { at: option.location, message: `HAProxy 3.4 checks ${name} without the tcp-check rules of defaults` };
+      }
+    },
+  },
+  'haproxy-negated-check': {
+    title: 'a TCP check that only says what must not arrive',
+    reason:
+      'In HAProxy 3.0.11 to 3.4.7, `tcp-check expect ! string` passes if the server closes the connection without sending anything. In 2.6.12 it fails.',
+    fix: 'Expect a text that a healthy server sends.',
+    *checkNode(node) {
+      for (const section of readBackends(node)) {
+        const rules = matchStatements(section, /^tcp-check expect /);
+        const message = `a server of ${section.name} passes this check if it closes the connection without a response`;
+        if (rules[0] && rules.every(({ tokens }) => tokens.includes('!'))) yield { at: rules[0].location, message };
+      }
+    },
+  },
+  'haproxy-external-timeout': {
+    title: 'an external check with a timeout above its interval',
+    reason:
+      'HAProxy 2.6.12 to 3.4.7 kill the command of `external-check` after `inter`, whatever `timeout check` says.',
+    fix: 'Set `inter` above the longest run of the command.',
+    *checkNode(node) {
+      for (const section of readBackends(node).filter((one) => findLines(one, /^option external-check/)[0]))
+        for (const { name, options, location: at } of listServers(section)) {
+          const intervalMs = parseProxyDurationMs(getValue(options, 'inter'), 1) ?? 2000;
+          const message = `the external check of ${name} is killed after ${formatMs(intervalMs)} (inter), before its timeout`;
+          if (options.includes('check') && readTimeoutMs(section, 'check') > intervalMs) yield { at, message };
+        }
+    },
+  },
+  'haproxy-agent-weight': {
+    title: 'an HAProxy agent that scales a weight of 1',
+    reason:
+      "An agent's percentage scales the configured weight, which defaults to 1, and HAProxy 3.0.11 rounds the result down. Any answer below 100% therefore gives weight 0.",
+    fix: 'Set `weight 100` on the servers. If the agent never answers with a percentage, suppress this warning.',
+    *checkNode(node) {
+      for (const { name, options, location } of readSections(node).flatMap(listServers)) {
+        const message = `${name} has weight 1, so it gets no new clients once its agent answers less than 100%`;
+        if (options.includes('agent-check') && (getValue(options, 'weight') ?? '1') === '1')
+          yield { at: location, message };
+      }
+    },
+  },
+  'nginx-random-two': {
+    title: '`random two` in nginx with two servers of different weights',
+    reason:
+      'With `random two`, nginx 1.26.3 and 1.30.6 draw two servers by weight, and take the second if both are idle. With only two servers, that is usually the lighter one.',
+    fix: 'Use `least_conn`, or `random` without `two`.',
+    *checkNode(node) {
+      const directives = listDirectorFiles(node, '/etc/nginx/').flatMap((file) => parseDirectives(file, () => []));
+      for (const { tokens, block = [], location: at } of findStatements(flattenTree(directives), 'upstream')) {
+        const weights = findStatements(block, 'server')
+          .filter(({ tokens }) => !tokens.includes('down'))
+          .map(({ tokens }) => tokens.find((token) => token.startsWith('weight=')) ?? 'weight=1');
+        const message = `while its two servers are idle, ${tokens[1]} gives each the share of the other's weight`;
+        if (readStringArg(block, 'random') === 'two' && weights.length === 2 && weights[0] !== weights[1])
+          yield { at, message };
+      }
+    },
+  },
+  'nginx-udp-sessions': {
+    title: 'UDP sessions of nginx that stay open for ten minutes',
+    reason:
+      'Without `proxy_responses`, nginx 1.26.3 keeps the session of each client port until `proxy_timeout`, by default for ten minutes. Each takes two of its `worker_connections`, and a server whose port is closed is not marked as failed until its session ends.',
+    fix: 'Set `proxy_responses 1` for a protocol with one reply, such as DNS, or a short `proxy_timeout`. One unanswered query then marks its server as failed, so raise `max_fails` too.',
+    *checkNode(node) {
+      const directives = listDirectorFiles(node, '/etc/nginx/').flatMap((file) => parseDirectives(file, () => []));
+      const shared = findStatements(directives, 'stream').flatMap(({ block = [] }) => block);
+      for (const { block = [] } of findStatements(flattenTree(directives), 'server')) {
+        const listen = findStatements(block, 'listen').find(({ tokens }) => tokens.includes('udp'));
+        const message = `every client port holds a session on port ${listen?.tokens[1]} for ten minutes`;
+        if (listen && !findLastStatement([...shared, ...block], 'proxy_responses', 'proxy_timeout'))
+          yield { at: listen.location, message };
+      }
+    },
+  },
+} satisfies LintRules;
+
+/** Returns the sections of a director's HAProxy, or only those of one kind. */
+function readSections(node: LabNode, kind?: string): readonly Section[] {
+  const sections = parseSections(listDirectorFiles(node, '/etc/haproxy/'), node.environment);
+  return sections.filter((section) => section.kind === (kind ?? section.kind));
+}
+
+function readBackends(node: LabNode): readonly Section[] {
+  return readSections(node).filter(
+    (section) => ['backend', 'listen'].includes(section.kind) && listServers(section)[0],
+  );
+}
+
+/** Returns 0 if the timeout is not set. */
+function readTimeoutMs(section: Section, name: string): number {
+  return parseProxyDurationMs(findLines(section, new RegExp(`^timeout ${name} `)).at(-1)?.[2], 1) ?? 0;
+}
+
+function isLoopbackEndpoint(text: string): boolean {
+  const { host } = parseEndpoint(text);
+  const address = parseAddress(host);
+  return address ? isLoopback(address) : host === 'localhost';
+}
+
+/** Lists a director's files in one of its folders, such as those of a proxy. Empty for other nodes. */
+function listDirectorFiles({ kind, files }: LabNode, folder: string) {
+  return Object.entries(kind === 'director' ? files : {}).flatMap(([target, { path, base64 }]) =>
+    target.startsWith(folder) ? { path, bytes: Buffer.from(base64, 'base64') } : [],
+  );
+}
