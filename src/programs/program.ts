@@ -93,6 +93,8 @@ export interface ProxyProgram extends ProgramBase {
     parse(output: string): readonly ServerState[];
     /** A shell command that prints `NAME,COUNT` for each backend, with the number of requests so far. */
     readonly countCommand: string;
+    /** A shell command that prints the clients in its stick tables with their servers, in a fixed order. */
+    readonly clientsCommand: string;
     /** Replacements for the lab's own files, with which the first health checks run at once. */
     readonly quickStartFiles: Readonly<Record<string, string>>;
   };

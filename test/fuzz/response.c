@@ -8,7 +8,7 @@
 #include "fuzz.h"
 
 const struct example examples[] = {
-    EXAMPLE("HTTP/1.1 200 OK\r\nServer: nginx\r\nContent-Type: application/json\r\nContent-Length: 74\r\nX-Server: rs1\r\n\r\n"
+    EXAMPLE("HTTP/1.1 200 OK\r\nServer: nginx\r\nContent-Type: application/json\r\nContent-Length: 74\r\nX-Lab-Server: rs1\r\n\r\n"
             "{\"server\":\"rs1\",\"client\":\"10.0.0.1:10000\",\"asked\":\"10.0.0.9:80\",\"n\":7}\n"),
     EXAMPLE("HTTP/1.0 503 no\r\n\r\n"),
     EXAMPLE("HTTP/1.1 200 OK\r\ncontent-length:0\r\n\r\n"),

@@ -1,5 +1,5 @@
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { runLabOk } from './warm-lab.ts';
 
 export type Files = Readonly<Record<string, string>>;
@@ -9,10 +9,12 @@ export const HAPROXY_CFG =
 
 /** Writes a user's files. Scripts are executable, except unexecutable.sh. Returns the names of the configurations. */
 export function writeOwnFiles(folder: string, files: Files): readonly string[] {
-  for (const [file, text] of Object.entries(files))
+  for (const [file, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, file)), { recursive: true });
     writeFileSync(join(folder, file), text, {
       mode: file.endsWith('.sh') && file !== 'unexecutable.sh' ? 0o755 : 0o644,
     });
+  }
   return Object.keys(files).filter((file) => /\.(conf|cfg)$/.test(file));
 }
 

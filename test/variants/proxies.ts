@@ -1,6 +1,6 @@
 /** Proxies whose needs and routes only the running program shows. A replay does not repeat that, so all are live. */
 import { expect } from 'vitest';
-import { renderVirtualServer } from '../support/keepalived-configs.ts';
+import { renderInstance, renderPair, renderTrackingPair, renderVirtualServer } from '../support/keepalived-configs.ts';
 import { type Files, writeOwnFiles } from '../support/own-files.ts';
 import type { Variant } from '../support/variant.ts';
 
@@ -65,6 +65,24 @@ const renderUdp = (lines: string): Files => ({
 
 const OLD_SYNTAX = haproxy(listen(String.raw`option httpchk GET / HTTP/1.1\r\nHost:\ shop`));
 const BEHIND_LVS = listen('').replaceAll('10.40.', '10.50.');
+
+const STICK_TABLE = 'stick-table type ip size 1k expire 1h peers pair\n  stick on src';
+/** Renders a pair whose directors each have a folder, with the haproxy.cfg for their own and their peer's number. */
+const renderProxyPair = (render: (own: number, peer: number) => string): Files =>
+  Object.fromEntries(
+    [1, 2].flatMap((n) => [
+      [
+        `lb${n}/keepalived.conf`,
+        renderInstance(200 - 50 * n, `unicast_src_ip 10.40.0.${n}\n  unicast_peer {\n    10.40.0.${3 - n}\n  }`),
+      ],
+      [`lb${n}/haproxy.cfg`, haproxy(render(n, 3 - n))['haproxy.cfg'] ?? ''],
+    ]),
+  );
+const renderPeers = (address: string) =>
+  renderProxyPair(
+    (own, peer) =>
+      `  localpeer p${own}\n${listen(STICK_TABLE)}peers pair\n  bind ${address}:1024\n  server p${own}\n  server p${peer} 10.40.0.${peer}:1024`,
+  );
 
 const CASES: readonly Case[] = [
   {
@@ -302,6 +320,74 @@ const CASES: readonly Case[] = [
     },
     code: 3,
     output: /status 503.*raise the rate limit/,
+  },
+  {
+    title: 'clients stay below a rate limit of HAProxy',
+    files: haproxy(
+      listen(
+        'stick-table type ip size 1k store http_req_rate(10s)\n  http-request track-sc0 src\n  http-request deny if { sc_http_req_rate(0) gt 50 }',
+      ),
+    ),
+    steps: 'on rs1 is stopped',
+    code: 0,
+    output: /the rate limit itself: clients stay below it/,
+  },
+  {
+    title: 'clients stay below a rate limit of nginx, and keep the server of their hash',
+    files: {
+      ...renderPair(renderInstance),
+      'site.conf':
+        'limit_req_zone $binary_remote_addr zone=a:1m rate=10r/s;\nupstream a { ip_hash; server 10.40.0.21; server 10.40.0.22; }\nserver { limit_req zone=a burst=10 nodelay; location / { proxy_pass http://a; } }\n',
+    },
+    steps: 'when lb1 is killed',
+    code: 0,
+    output: /all of the lab's clients get rs\d.*^passed fault.sticky/ms,
+  },
+  {
+    title: 'peers keep clients on their servers across a reload and a failover',
+    files: renderPeers(''),
+    steps: 'haproxy.* reload|when lb1 is killed',
+    code: 0,
+    output: /^passed persistence.sticky(.*^passed fault.sticky port80: 0 of 32){2}/ms,
+  },
+  {
+    title: 'peers on a loopback address lose their clients in a failover',
+    files: renderPeers('127.0.0.1'),
+    steps: 'when lb1 is killed',
+    code: 1,
+    output: /On lb1 and lb2, peers pair listens on 127.*^failed fault.sticky/ms,
+  },
+  {
+    title: 'a hash moves clients if the backup lists its servers in another order',
+    files: renderProxyPair(
+      (own, peer) =>
+        `DEFAULTS\nlisten web\n  bind :80\n  balance source\n  server a 10.40.0.2${own}:80 check\n  server b 10.40.0.2${peer}:80 check`,
+    ),
+    steps: 'when lb1 is killed',
+    code: 1,
+    output: /hash has different results.*^failed fault.sticky port80: 32 of 32/ms,
+  },
+  {
+    title: 'a stick table that is too small forgets its clients',
+    files: haproxy(listen('stick-table type ip size 4\n  stick on src')),
+    code: 1,
+    output: /^failed persistence.sticky/m,
+  },
+  {
+    title: 'a backup that stops the tracked proxy never takes over',
+    files: {
+      ...renderTrackingPair(
+        '/usr/bin/pidof haproxy',
+        'weight -60',
+        'notify_master /etc/keepalived/start.sh\n  notify_backup /etc/keepalived/stop.sh',
+      ),
+      ...haproxy(listen('')),
+      'start.sh': '#!/bin/sh\nsystemctl start haproxy\n',
+      'stop.sh': '#!/bin/sh\nsystemctl stop haproxy\n',
+    },
+    steps: 'haproxy on lb1',
+    code: 1,
+    output: /On lb1 and lb2, notify_backup stops haproxy/,
   },
   {
     title: 'DNS queries need a reply from nginx',

@@ -12,6 +12,7 @@ import { uniqueBy } from '../../core/util/lists.ts';
 import { formatConfigLocation, formatImportWarning, toDisplayPath } from '../../programs/common/notes.ts';
 import { includesAddress } from '../../programs/keepalived/config-model.ts';
 import { getImportFolder } from '../discovery.ts';
+import { withStickySteps } from './affinity.ts';
 import { findBypassedListeners, findUnsuppliedServers } from './backends.ts';
 import type { DeriveContext, DerivedEntry, ScriptPlan } from './context.ts';
 import { findFirewallDoubts, findUnloadableRules } from './firewall.ts';
@@ -83,12 +84,15 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
     ),
     ...(resolved.blackBoxServices && {
       blackBoxServices: resolved.blackBoxServices.map((service) => {
-        const { reachesStandIns, backends, alternateServers } = entries.find((e) => e.name === service.name) ?? {};
+        const { reachesStandIns, backends, alternateServers, affinity, requestPauseMs } =
+          entries.find((e) => e.name === service.name) ?? {};
         return {
           ...service,
           ...(reachesStandIns && { reachesStandIns }),
           ...(backends && { backends }),
           ...(alternateServers && { alternateServers }),
+          ...(affinity && { affinity }),
+          ...(requestPauseMs && { requestPauseMs }),
         };
       }),
     }),
@@ -111,7 +115,7 @@ export function completeLab(resolved: Lab, entries: readonly DerivedEntry[], con
   const standIns = new Map([...plans].map(([name, plan]) => [name, plan.standIns]));
   const tested = context.file.scenario
     ? lab
-    : withDependencySteps(withDerivedScenario({ ...context, lab, backends, standIns }), [
+    : withDependencySteps(withStickySteps(withDerivedScenario({ ...context, lab, backends, standIns }), context), [
         ...collect('dependencies'),
         ...local.dependencies,
         ...listBfdDependencies(lab, context),

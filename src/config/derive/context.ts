@@ -2,6 +2,7 @@ import type { NodeExtension } from '../../cluster/stand-ins.ts';
 import { getLinkSegment, getLinks } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { ProxyObservation, UnobservedProxy } from '../../core/model/proxy.ts';
+import type { Affinity } from '../../core/model/service.ts';
 import type { Dependency, FileFinding, Supply, UserScript } from '../../core/model/user-files.ts';
 import type { ConfigFolder } from '../../programs/common/config-folder.ts';
 import type { ConfigLocation, ImportNotes } from '../../programs/common/notes.ts';
@@ -43,6 +44,9 @@ export interface DerivedEntry<Section extends keyof Entries = keyof Entries> {
   readonly reachesStandIns?: boolean;
   /** See `BlackBoxService.alternateServers`. */
   readonly alternateServers?: readonly string[];
+  readonly affinity?: Affinity | undefined;
+  /** See `Service.requestPauseMs`. */
+  readonly requestPauseMs?: number | undefined;
   /** The port on which the directors themselves respond for it, if they have nothing else to measure. */
   readonly probePort?: number;
   /** Whether the lab file has settings of its own for it, and how those differ from the directors' files. */

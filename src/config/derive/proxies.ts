@@ -18,6 +18,7 @@ import type { LabNode } from '../../core/model/node.ts';
 import type {
   BackendServer,
   Listener,
+  ListenerHint,
   MissedRule,
   ObservedBackend,
   ObservedListener,
@@ -41,6 +42,7 @@ import {
   isInnerServer,
   listCounterparts,
 } from '../../core/model/proxy-servers.ts';
+import type { Affinity } from '../../core/model/service.ts';
 import type { Doubt, FileFinding } from '../../core/model/user-files.ts';
 import type { Address } from '../../core/net/cidr.ts';
 import { formatEndpoint, isLoopback, parseAddress } from '../../core/net/cidr.ts';
@@ -233,11 +235,19 @@ export function findVersionFallbacks({ proxies }: DeriveContext): readonly FileF
   });
 }
 
-/** The lab's clients send more requests than a rate limit for real ones may allow. */
+/** Per second. Below this, the probe would be too slow to follow a failover. */
+const MIN_RATE_LIMIT = 2;
+
+/** Returns the pause with which a client uses half of a port's lowest rate limit. The rest is left for bursts. */
+function getRequestPauseMs(hints: readonly ListenerHint[]): number | undefined {
+  const limits = hints.flatMap(({ rateLimits = [] }) => rateLimits).filter((rate) => rate >= MIN_RATE_LIMIT);
+  return limits[0] && Math.ceil(2000 / Math.min(...limits));
+}
+
+/** A rate limit may be too low for the lab's clients, or have a form that the readers do not know. */
 export function findRateLimitDoubts({ proxies: [first] }: DeriveContext): readonly Doubt[] {
   const status = first?.config.rateLimitStatus;
-  const text =
-    "the lab's clients, which send up to 40 requests a second; raise the rate limit in the files that you test";
+  const text = "the lab's clients, which cannot slow down enough; raise the rate limit in the files that you test";
   return status ? [{ text, symptom: `status ${status}` }] : [];
 }
 
@@ -253,6 +263,12 @@ function buildPortExpectation(
   const hasOwnPage = backends.some(({ responses }) => responses?.pages.some((page) => page.path === path));
   const isUniform = servers.every(({ port }) => port === first?.port);
   return hasSibling && isUniform && !hasOwnPage ? { contains: `:${first?.port}` } : undefined;
+}
+
+/** Returns how a route keeps its clients, if only one of its backends leads to other nodes. */
+function findAffinity(own: readonly ObservedBackend[], { hints }: DerivedProxy): Affinity | undefined {
+  const [first, second] = own.filter(({ servers }) => servers.some(({ isInner }) => !isInner));
+  return second ? undefined : hints.backends.find(({ name }) => name === first?.name)?.affinity;
 }
 
 /** Describes the service that a route provides. */
@@ -312,6 +328,8 @@ function describeRoute(route: Route, listener: Listener, proxy: DerivedProxy, co
     hops,
     preferred,
     isSticky,
+    affinity: backends[1] && !supplied[0] && !hint?.isOneWay ? findAffinity(own, proxy) : undefined,
+    requestPauseMs: getRequestPauseMs(findListenerHints(proxy.hints, { ...listener, address: vip })),
     reachesStandIns,
   };
 }
@@ -420,13 +438,13 @@ export function formatAccountCommand(user: string, group = user): readonly strin
 }
 
 /** Returns the peer that each proxy is: the one with its address or its name, or else the next one with a host name. */
-function assignPeers({ proxies, nodes }: DeriveContext) {
+export function assignPeers({ proxies, nodes }: DeriveContext) {
   const taken = new Set<string>();
   return proxies.flatMap(({ node: name, config }) => {
     const node = getNode({ nodes }, name);
     const free = config.peers.filter((peer) => !taken.has(peer.name));
     const peer =
-      config.peers.find(({ host }) => hasAddress(node, host)) ??
+      config.peers.find(({ host, isLocal }) => isLocal || hasAddress(node, host)) ??
       free.find((one) => one.name === name) ??
       free.find(({ host }) => !parseAddress(host));
     if (peer) taken.add(peer.name);
@@ -438,7 +456,10 @@ function assignPeers({ proxies, nodes }: DeriveContext) {
 function listHostCommands(proxy: DerivedProxy, context: DeriveContext): readonly string[] {
   const [first = proxy] = listCounterparts(context, context.proxies, proxy);
   const entries = [
-    ...assignPeers(context).map(({ host, node }) => [host, getNodeAddresses(node)[0]]),
+    ...assignPeers(context).map(({ name, host, node, isLocal }) => {
+      const own = isLocal ? proxy.config.peers.find((peer) => peer.name === name && !peer.isLocal)?.host : host;
+      return [own, getNodeAddresses(node)[0]];
+    }),
     ...proxy.hints.listeners.map(({ address }) => [address, proxy.hints.vips[0]]),
     // A name that only a backup looks up may be a typo.
     ...first.names.map((name) => [name]),

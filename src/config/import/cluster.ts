@@ -383,7 +383,7 @@ function findPeerAddress(
   { name, index, knownAddresses }: Pick<ImportedDirector, 'name' | 'knownAddresses'> & { readonly index: number },
 ): readonly DeviceAddress[] {
   const peers = uniqueBy(proxy?.peers ?? [], (peer) => peer.name);
-  const address = parseAddress((peers.find((peer) => peer.name === name) ?? peers[index])?.host ?? '');
+  const address = parseAddress((peers.find((peer) => peer.isLocal || peer.name === name) ?? peers[index])?.host ?? '');
   const isKnown = peers.some(({ host }) => knownAddresses.some((known) => known.address.text === host));
   const dev = getInstanceDevice(config.instances[0] ?? { device: undefined });
   return address && !isKnown && !describeSpecialAddress(address) ? [{ address, dev }] : [];

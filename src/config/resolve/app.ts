@@ -151,6 +151,7 @@ export function resolveExchange(
 ): Pick<Service, 'request' | 'response' | 'hasCustomServers'> {
   const { name, app } = service;
   const isHttp = speaksHttp(service);
+  const hasText = app === 'dns' ? request?.host !== undefined : !['connect', 'syslog'].includes(app);
   const rules = [
     ['request', 'host', request?.host, isHttp || app === 'dns', 'HTTP and the app dns'],
     ['request', 'path', request?.path, isHttp, 'HTTP'],
@@ -160,7 +161,7 @@ export function resolveExchange(
     ['request', 'client_certificate', request?.client_certificate, isHttp, 'HTTP'],
     ['request', 'data', request?.data, app === 'raw', 'the app raw'],
     ['response', 'status', response?.status, isHttp || app === 'dns', 'HTTP and the app dns'],
-    ['response', 'contains', response?.contains, !['dns', 'connect', 'syslog'].includes(app), 'responses with text'],
+    ['response', 'contains', response?.contains, hasText, 'responses with text'],
   ] as const;
   const actual = `"${name}" runs ${app} over ${service.protocol}`;
   for (const [section, key, value, applies, uses] of rules)

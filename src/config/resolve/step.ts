@@ -12,7 +12,7 @@ import {
   getVrrpMemberNames,
   listServices,
 } from '../../core/model/lookup.ts';
-import { keepsClients } from '../../core/model/scheduling.ts';
+import { listStickyServices } from '../../core/model/scheduling.ts';
 import { isVirtualService, type Service, type VirtualService } from '../../core/model/service.ts';
 import {
   type DamageLimits,
@@ -287,7 +287,7 @@ function validateOptions(scope: Resolver, raw: RawOptions, faults: Fault[], sele
 }
 
 function validateStickiness(scope: Resolver, selected: readonly Service[]): void {
-  const sticky = selected.filter(keepsClients);
+  const sticky = listStickyServices(selected);
   for (const service of sticky) validateClientAddressCount(scope, service, MIN_AFFINITY_CLIENTS);
   if (selected[0] && !sticky[0])
     scope.reject(

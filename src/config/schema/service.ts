@@ -348,8 +348,10 @@ const responseSchema = mappingSchema('{ status: STATUS, contains: TEXT }', {
     200,
     599,
   ).optional(),
-  contains: stringSchema('up to 1000 characters', 'Text that the content must include', (v) =>
-    /^[^\0]{1,1000}$/.test(v),
+  contains: stringSchema(
+    'up to 1000 characters',
+    'Text that the content must include. For DNS: one of the addresses of `request.host`',
+    (v) => /^[^\0]{1,1000}$/.test(v),
   ).optional(),
 }).meta({
   description: 'The expected response (default: the status and content that the service has at the start)',
@@ -374,7 +376,7 @@ export const serviceSchema = mappingSchema('a service: { vip: ..., port: ..., mo
   response: responseSchema.optional(),
   servers: listSchema(nodeNameSchema('A node'), 'a list of nodes', 'node')
     .describe(
-      'For a service without `mode`: the nodes that must serve its requests, recognized by the `X-Server` header that `serve` adds (default: those that do at the start)',
+      'For a service without `mode`: the nodes that must serve its requests, recognized by the `X-Lab-Server` header that `serve` adds (default: those that do at the start)',
     )
     .optional(),
   mode: enumSchema(

@@ -25,7 +25,7 @@ export function getServerAddress({ nodes }: Pick<Lab, 'nodes'>, server: BackendS
   return (node && getNodeAddresses(node)[0]) ?? '127.0.0.1';
 }
 
-/** Returns how a stand-in for a server names itself in `X-Server-Address`. */
+/** Returns how a stand-in for a server names itself in `X-Lab-Server-Address`. */
 export function formatServerEndpoint(lab: Pick<Lab, 'nodes'>, server: BackendServer): string {
   return isSocket(server) ? server.host : formatEndpoint(getServerAddress(lab, server), server.port);
 }

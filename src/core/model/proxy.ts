@@ -3,7 +3,7 @@
 
 import { parseAddress } from '../net/cidr.ts';
 import type { LabNode, Page, Speech } from './node.ts';
-import type { Service } from './service.ts';
+import type { Affinity, Service } from './service.ts';
 
 /** What a client sends to select a route. */
 export type RouteRequest = Pick<NonNullable<Service['request']>, 'host' | 'path' | 'method' | 'headers'>;
@@ -38,6 +38,8 @@ export interface ListenerHint extends Listener {
   readonly isStatusPage: boolean;
   /** Set if it passes no reply on to the client. */
   readonly isOneWay?: boolean;
+  /** The requests or connections per second that each of its rate limits allows. */
+  readonly rateLimits?: readonly number[];
   /** Empty if it closes every connection on purpose, or if the lab does not speak its protocol. */
   readonly rules: readonly RouteHint[];
 }
@@ -70,6 +72,7 @@ export interface Backend {
   readonly responses?: CheckResponses;
   /** Set if clients stay with the server that took over, after their own is back. */
   readonly isSticky?: boolean;
+  readonly affinity?: Affinity | undefined;
   /** Set if the files send subrequests to it. */
   readonly getsSubrequests?: boolean;
   /** Why the lab's stand-ins cannot serve it. */

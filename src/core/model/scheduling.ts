@@ -40,8 +40,14 @@ export function gcd(a: number, b: number): number {
 }
 
 /** Returns whether a service sends a client to the same real server each time, by persistence or hashing. */
-export function keepsClients(service: Service): service is VirtualService {
-  return isVirtualService(service) && (service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler));
+function keepsClients(service: Service): boolean {
+  if (!isVirtualService(service)) return 'affinity' in service;
+  return service.persistence !== undefined || ['sh', 'mh'].includes(service.scheduler);
+}
+
+/** Lists the services to which `sticky` applies: those that are known to keep their clients, or else the black boxes. */
+export function listStickyServices(selected: readonly Service[]): readonly Service[] {
+  return selected.filter(selected.some(keepsClients) ? keepsClients : (service) => !isVirtualService(service));
 }
 
 /** Caps the connections opened to saturate a server or to observe a weighted scheduling cycle. */

@@ -131,6 +131,8 @@ export interface Service {
   readonly latencyMs?: number;
   /** The size of their largest response at that time. */
   readonly responseBytes?: number;
+  /** The time that a client leaves between its requests, in order to stay below a rate limit. */
+  readonly requestPauseMs?: number;
 }
 
 /** A service without a forwarding mode: a proxy, NAT rules or a daemon on the directors serves its VIP. */
@@ -147,6 +149,14 @@ export interface BlackBoxService extends Service {
   readonly backends?: readonly string[];
   /** The nodes of which any may respond: each director prefers another one, or clients stay with the one that took over. */
   readonly alternateServers?: readonly string[];
+  readonly affinity?: Affinity;
+}
+
+/** How a proxy keeps each client on one server. Only a hash or a table that peers share outlasts its process. */
+export interface Affinity {
+  readonly kind: 'hash' | 'table' | 'shared-table';
+  /** When an unused entry of the table expires. */
+  readonly timeoutMs?: number;
 }
 
 /** A service that the directors' tables balance over real servers. */

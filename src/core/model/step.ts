@@ -120,6 +120,8 @@ export interface FaultStep extends ServiceSelection, DamageLimits {
   readonly flows: number;
   /** Whether clients must still reach the same real servers while the fault is active. */
   readonly expectsSameServer: boolean;
+  /** The services to which that applies. Defaults to the selected ones that keep their clients. */
+  readonly stickyServices?: readonly string[];
   /** Whether two directors are expected to hold a VIP while the fault is active. */
   readonly expectsSplitBrain?: true;
   readonly during: readonly Expectation[];

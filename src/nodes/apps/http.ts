@@ -118,7 +118,7 @@ http {
         default ',"proxy":"$proxy_protocol_addr:$proxy_protocol_port"';
     }
     server {
-${listeners.join('')}${ports.some(({ portKind }) => portKind.startsWith('tls')) ? TLS_SETTINGS : ''}        add_header X-Server ${name} always;
+${listeners.join('')}${ports.some(({ portKind }) => portKind.startsWith('tls')) ? TLS_SETTINGS : ''}        add_header X-Lab-Server ${name} always;
         client_max_body_size 0;
         location = /json {
             default_type application/json;

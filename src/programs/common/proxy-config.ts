@@ -26,7 +26,13 @@ export interface ProxyConfig extends ProxyHints {
   /** The name servers that it asks itself, rather than through the C library. */
   readonly nameServers: readonly Endpoint[];
   /** The instances of the proxy that share their state. `option` makes a process the one with that `host`. */
-  readonly peers: readonly { readonly name: string; readonly host: string; readonly option: string }[];
+  readonly peers: readonly {
+    readonly name: string;
+    readonly host: string;
+    readonly option: string;
+    /** Set if the files say that this is the one that reads them. */
+    readonly isLocal: boolean;
+  }[];
   /** The addresses and networks to which it restricts some requests. */
   readonly allowedClients: readonly string[];
   /** The paths of the Unix sockets on which it accepts requests. */

@@ -26,6 +26,15 @@ export const haproxy: ProxyProgram = {
     command: formatQuery('show stat -1 4 -1'),
     parse: parseHaproxyState,
     countCommand: `${formatQuery('show stat -1 2 -1')} | cut -d , -f 1,8`,
+    clientsCommand: [
+      formatQuery('show table'),
+      String.raw`sed -n 's/^# table: \([^,]*\),.*/show table \1/p'`,
+      "paste -s -d ';'",
+      `nc -U -w 2 ${STATS_SOCKET}`,
+      String.raw`sed -n 's/.* key=\(\S*\) .* server_key=/\1 /p'`,
+      "cut -d ' ' -f 1,2",
+      'sort',
+    ].join(' | '),
     quickStartFiles: { [LAB_SETTINGS.path]: `${LAB_SETTINGS.text}    max-spread-checks 50ms\n` },
   },
 };

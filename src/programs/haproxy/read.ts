@@ -25,6 +25,7 @@ import {
   type Section,
   tokenizeLine,
 } from './sections.ts';
+import { readAffinity, readRateLimitStatus, readRateLimits } from './stick-tables.ts';
 
 const FOLDER = '/etc/haproxy';
 
@@ -96,6 +97,18 @@ function readListeners(section: Section, backends: readonly string[], readList: 
   );
 }
 
+/** A `server` without an address is the local peer, which listens as `bind` says (§3.5). It comes first. */
+function readPeers(section: Section, localName: string | undefined): ProxyConfig['peers'] {
+  const bound = findLines(section, /^bind /)[0]?.[1] ?? '';
+  const peers = findLines(section, /^(peer|server) /).map(([, name = '', endpoint]) => ({
+    name,
+    host: parseEndpoint(endpoint ?? bound).host,
+    option: !endpoint && localName ? '' : `-L ${name}`,
+    isLocal: !endpoint,
+  }));
+  return peers.sort((a, b) => Number(b.isLocal) - Number(a.isLocal));
+}
+
 /** These name folders, or what HAProxy creates. A file of the user's with the same name, such as `haproxy`, is another one. */
 const NO_INPUT_KEYWORD = /^(chroot|pidfile|stats|log|[\w-]+-base)$/;
 
@@ -162,7 +175,12 @@ export function readHaproxyConfig(
   const readList: ListReader = (path) => readLines(folder.find(path));
   const pools = select('backend', 'listen');
   const names = pools.map(({ name }) => name);
-  const listeners = select('frontend', 'listen').flatMap((section) => readListeners(section, names, readList));
+  const listeners = select('frontend', 'listen').flatMap((section) =>
+    readListeners(section, names, readList).map((listener) => {
+      const used = pools.filter(({ name }) => listener.rules.some(({ backend }) => backend === name));
+      return { ...listener, rateLimits: readRateLimits([...new Set([section, ...used])], sections) };
+    }),
+  );
   const listClientPorts = (name: string) => [
     ...new Set(listeners.flatMap(({ rules, port }) => (rules.some(({ backend }) => backend === name) ? port : []))),
   ];
@@ -204,11 +222,7 @@ export function readHaproxyConfig(
       ),
       ...findLines(sections, /^parse-resolv-conf| resolvers default/).map(() => ({ host: '127.0.0.1', port: 53 })),
     ],
-    peers: findLines(select('peers'), /^(peer|server) \S+ \S/).map(([, name = '', endpoint = '']) => ({
-      name,
-      host: parseEndpoint(endpoint).host,
-      option: `-L ${name}`,
-    })),
+    peers: select('peers').flatMap((section) => readPeers(section, getGlobal('localpeer'))),
     internalPorts: [
       ...findLines(select('peers'), /^(peer|server|bind) /),
       ...findLines(select('global'), /^stats socket /),
@@ -219,13 +233,13 @@ export function readHaproxyConfig(
     })),
     backends: pools
       .filter((s) => listServers(s)[0] ?? lacksServers(s))
-      .map((s) => readBackend(s, listClientPorts(s.name))),
+      .map((s) => ({ ...readBackend(s, listClientPorts(s.name)), affinity: readAffinity(s, sections) })),
     requests: sections.flatMap((section) => listMentionedRequests(section, readList)),
     allowedClients: sections.flatMap((section) => listAllowedClients(section, readList)),
     sockets: findLines(select('frontend', 'listen'), /^bind (unix@)?\//).map(
       ([, path = '']) => parseEndpoint(path).host,
     ),
-    rateLimitStatus: findLines(sections, /^http-request .*status 429\b/)[0] && 429,
+    rateLimitStatus: readRateLimitStatus(sections),
     timers: readTimers(pools),
     remarks: pools.flatMap(({ own, inherited }) => readHealthCheck(own, inherited).remark ?? []),
   };

@@ -62,6 +62,20 @@ const FILE_DIRECTIVE = /_(certificate|certificate_key|dhparam|crl|file|key)$/;
 /** The clients of DNS, NTP and RADIUS wait for a reply, whatever `proxy_responses` says. */
 const REPLYING_PORTS = [53, 123, 1812, 1813];
 
+/** The probe sends on several connections at once, so a lower rate does not help below this. */
+const MIN_BURST = 5;
+
+/** Returns the requests per second that each `limit_req` of a server allows. */
+function readRateLimits(server: Block, outer: Block): readonly number[] {
+  const read = ({ tokens }: ConfigStatement, name: string) =>
+    tokens.find((token) => token.startsWith(`${name}=`))?.split(/[=:]/)[1];
+  return findStatements([...outer, ...flattenTree(server)], 'limit_req').flatMap((limit) => {
+    const zone = findStatements(outer, 'limit_req_zone').find((one) => read(one, 'zone') === read(limit, 'zone'));
+    const rate = zone && Number(read(limit, 'burst')) >= MIN_BURST && read(zone, 'rate');
+    return rate ? Number.parseInt(rate, 10) / (rate.endsWith('m') ? 60 : 1) : [];
+  });
+}
+
 function readListeners({ tokens: [kind], block: outer = [], location }: ConfigStatement) {
   const defaultListen = { tokens: ['listen', '80'], location };
   return findStatements(outer, 'server').flatMap(({ block = [] }) => {
@@ -87,6 +101,7 @@ function readListeners({ tokens: [kind], block: outer = [], location }: ConfigSt
         isStatusPage: findLastStatement(flattenTree(block), 'stub_status') !== undefined,
         isOneWay:
           protocol === 'udp' && !REPLYING_PORTS.includes(port) && readStringArg(settings, 'proxy_responses') === '0',
+        rateLimits: readRateLimits(block, outer),
         rules: options.includes('quic') ? [] : readRules(block, outer, protocol),
       };
       return listener;

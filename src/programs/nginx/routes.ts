@@ -27,6 +27,9 @@ function readServer(endpoint: string, defaultPort: number, protocol: BackendServ
   return socket ? { host: socket, port: 0, protocol } : { host, port, protocol };
 }
 
+/** Matches a hash whose key is the same whenever a client repeats a request. */
+const STABLE_HASH = /^(ip_hash|hash (\$((binary_)?remote_addr|(request_)?uri|host|scheme))+( consistent)?)$/;
+
 /** Returns the backend of a `proxy_pass` or the like: an upstream of the `http` or `stream` block, or a single server. */
 export function readBackend(target: string, context: Block, protocol: BackendServer['protocol']): Backend {
   const [, scheme = '', name = ''] =
@@ -40,7 +43,9 @@ export function readBackend(target: string, context: Block, protocol: BackendSer
   if (similar) return { name, servers: [], obstacle: `it is no upstream, and may be a typo for "${similar}"` };
   const endpoints = upstream ? findStatements(upstream, 'server').map(({ tokens }) => tokens[1] ?? '') : [name];
   const defaultPort = scheme.endsWith('s') && !upstream ? 443 : 80;
-  return { name, servers: endpoints.flatMap((endpoint) => readServer(endpoint, defaultPort, protocol)) };
+  const servers = endpoints.flatMap((endpoint) => readServer(endpoint, defaultPort, protocol));
+  const hashes = upstream?.some(({ tokens }) => STABLE_HASH.test(tokens.join(' ')));
+  return { name, servers, ...(hashes && { affinity: { kind: 'hash' } }) };
 }
 
 /** Returns a text that a `server_name` or the key of a `map` matches. */

@@ -1,6 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { ObservationError } from '../../core/errors/observation-error.ts';
 import { listExpectedClients } from '../../core/model/client-addresses.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { getPrimaryClient, listUnpooledNodes } from '../../core/model/lookup.ts';
 import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
@@ -8,10 +9,10 @@ import { userShellCommand } from '../../core/util/shell.ts';
 import { speaksHttp } from '../../nodes/apps/index.ts';
 import type { RequestBatch, RequestOptions } from '../analysis/requests.ts';
 import { getRequestTimeoutMs, getRespondingServers, limitRequestCount } from '../analysis/requests.ts';
-import { computeBaseline, findBaseline } from '../analysis/responses.ts';
+import { computeBaseline, findBaseline, isBuiltInServer } from '../analysis/responses.ts';
 import { REQUEST_TIMEOUT_MS } from '../analysis/traffic.ts';
 import type { Testbed } from '../collect/testbed.ts';
-import { getLargeRequestBytes, getPaddingOptions } from './large-transfer.ts';
+import { getLargePageOptions, getLargeRequestBytes, getPaddingOptions } from './large-transfer.ts';
 import { sendToMissedServers } from './reach-servers.ts';
 import { formatCurlCommand, sendBatch } from './requests.ts';
 
@@ -46,10 +47,10 @@ export async function recordBaseline(testbed: Testbed, service: Service, standIn
   const sendOne = async (options: RequestOptions) =>
     (await sendBatch(testbed, { ...service, response: {} }, { count: 1, ...options })).requests[0];
   const payloadBytes = getLargeRequestBytes(lab, service);
-  const padded = payloadBytes ? await sendOne(getPaddingOptions(service, payloadBytes)) : undefined;
+  const padded = await sendOne(getPaddingOptions(service, payloadBytes));
   // Behind a proxy, the built-in servers still have their large page. Without any response, the path may be at fault.
   const page =
-    speaksHttp(service) && !service.request?.path && baseline.servers[0] && (await sendOne({ path: '/big' }));
+    mayHaveLargePage(lab, service, baseline.servers) && (await sendOne(getLargePageOptions(service, payloadBytes)));
   testbed.record({
     kind: 'baseline',
     timeUs: testbed.recording.nowUs,
@@ -58,6 +59,13 @@ export async function recordBaseline(testbed: Testbed, service: Service, standIn
     ...(page && { hasLargePage: [0, 200].includes(page.status) }),
     ...(service.app === 'https' && { certificateProblems: await findCertificateProblems(testbed, service) }),
   });
+}
+
+function mayHaveLargePage(lab: Lab, service: Service, responders: readonly string[]): boolean {
+  if (speaksHttp(service)) return !service.request?.path && responders.length > 0;
+  // Without a name of the user's, the padded query already asks for the large record.
+  const hasName = service.app === 'dns' && service.request?.host !== undefined;
+  return hasName && isVirtualService(service) && service.realServers.every(({ node }) => isBuiltInServer(lab, node));
 }
 
 /**

@@ -18,6 +18,7 @@ import { findBaseline } from '../analysis/responses.ts';
 import { isTooBig } from '../analysis/traffic.ts';
 import { findTransfers, isUploadAcknowledged } from '../analysis/transfers.ts';
 import type { Testbed } from '../collect/testbed.ts';
+import { PROBE_TIMEOUT_MS } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 import { forEachMissedServer } from './reach-servers.ts';
@@ -49,15 +50,10 @@ function countLargeRequests(lab: Lab, service: Service, perServer = REQUESTS_PER
   return limitRequestCount(service, count);
 }
 
-/** Returns the size of a large request. Undefined if the server would not understand one. */
-export function getLargeRequestBytes(
-  lab: Lab,
-  service: Service,
-  client = getPrimaryClient(lab, service),
-): number | undefined {
+/** Returns the size of a large request. */
+export function getLargeRequestBytes(lab: Lab, service: Service, client = getPrimaryClient(lab, service)): number {
   const { largeResponseBytes, oneWay } = getServiceApp(service);
-  if (service.protocol !== 'udp') return largeResponseBytes ?? (service.protocol === 'tcp' ? PADDING_BYTES : undefined);
-  if (service.request?.data !== undefined) return undefined;
+  if (service.protocol !== 'udp') return largeResponseBytes ?? PADDING_BYTES;
   if (service.app === 'dns' && service.hasCustomServers) return MAX_DNS_DATAGRAM_BYTES;
   const segmentMtu = getSegmentMtu(lab, getEgressSegment(client, service.vip));
   const mtu = Math.min(segmentMtu, ...client.interfaces.map((i) => getInterfaceMtu(client, i)));
@@ -65,27 +61,50 @@ export function getLargeRequestBytes(
   // The capture cannot match the fragments of a datagram to its receipt, so it must fit into any tunnel.
   const isTunnelled =
     isVirtualService(service) && splitServiceByMode(service).some((s) => getForwardingPath(s).outer !== 'none');
-  return mtu - headerBytes - (oneWay && isTunnelled ? 64 : 0);
+  return mtu - headerBytes - ((oneWay || mayIgnorePadding(service)) && isTunnelled ? 64 : 0);
 }
 
 /** Returns the options that pad a request to a server without the built-in pages. */
 export function getPaddingOptions(service: Service, bytes: number): RequestOptions {
-  return speaksHttp(service) ? { headerBytes: bytes } : { postBytes: bytes };
+  return speaksHttp(service) || service.protocol === 'sctp' ? { headerBytes: bytes } : { postBytes: bytes };
+}
+
+/** Returns whether a service gets the user's own datagram, which padding may make invalid. */
+function mayIgnorePadding({ protocol, request }: Service): boolean {
+  return protocol === 'udp' && request?.data !== undefined;
+}
+
+/** Returns whether a padded datagram got no response at the start, so that only the capture can show where it arrives. */
+export function ignoresPadding(recording: Recording, service: Service): boolean {
+  return mayIgnorePadding(service) && findBaseline(recording, service)?.paddedStatus === undefined;
+}
+
+/** Returns the options that request the large response of a built-in server. */
+export function getLargePageOptions({ app }: Service, bytes: number): RequestOptions {
+  return app === 'dns' ? { message: '', postBytes: bytes } : { path: '/big' };
 }
 
 /** Downloads and uploads large payloads. The client can exit while an upload is still in its socket, so this waits for it. */
 async function transfer(testbed: Testbed, service: Service, options: RequestOptions): Promise<LargeTransfer> {
   const { lab } = testbed;
-  const payloadBytes =
-    getLargeRequestBytes(lab, service, options.client ? getNode(lab, options.client) : undefined) ?? 0;
+  const payloadBytes = getLargeRequestBytes(lab, service, options.client ? getNode(lab, options.client) : undefined);
   const count = countLargeRequests(lab, service);
   const send = (more: RequestOptions, expectedStatus?: number) => {
     const expecting = expectedStatus ? { ...service, response: { status: expectedStatus } } : service;
     return sendBatch(testbed, expecting, { count, ...options, ...more });
   };
+  if (ignoresPadding(testbed.recording, service)) {
+    // A batch would give up after three requests.
+    const uploads: RequestBatch[] = [];
+    for (let i = 0; i < (options.count ?? count); i++) {
+      const sources = options.sources?.slice(i, i + 1) ?? [];
+      uploads.push(await send({ count: 1, sources, postBytes: payloadBytes, timeoutMs: PROBE_TIMEOUT_MS }));
+    }
+    return { payloadBytes, downloads: [], uploads };
+  }
   if (getServiceApp(service).largeResponseBytes === undefined) {
     const { hasLargePage, paddedStatus } = findBaseline(testbed.recording, service) ?? {};
-    const downloads = hasLargePage ? [await send({ path: '/big' }, 200)] : [];
+    const downloads = hasLargePage ? [await send(getLargePageOptions(service, payloadBytes), 200)] : [];
     return { payloadBytes, downloads, uploads: [await send(getPaddingOptions(service, payloadBytes), paddedStatus)] };
   }
   const downloads = [await send({ path: '/big' })];
@@ -126,6 +145,9 @@ export function createAllPathsTransferAction(
 ): Action<LargeTransfer> {
   const run = async (testbed: Testbed) => {
     const { lab } = testbed;
+    // A proxy would take the silence of its servers for a failure.
+    if (!isVirtualService(service) && ignoresPadding(testbed.recording, service))
+      return { payloadBytes: 0, downloads: [], uploads: [] };
     const count = countLargeRequests(lab, service, isRepeated ? 1 : REQUESTS_PER_SERVER);
     const addressCount = dependsOnClientAddress(lab, service) ? count : 0;
     const main = await withExtraClientAddresses(testbed, service, addressCount, (sources) =>

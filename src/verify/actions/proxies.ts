@@ -47,6 +47,22 @@ export function waitForProxyServers(testbed: Testbed): Promise<void> {
   );
 }
 
+/** HAProxy connects to a lost peer again after up to 5 s (PEER_RECONNECT_TIMEOUT in peers.c). This allows two attempts. */
+const PEER_TIMEOUT_MS = 10_000;
+
+/** Waits until the proxies that are running have the same clients in their stick tables. */
+export async function waitForPeers(testbed: Testbed): Promise<void> {
+  const faults = testbed.recording.faultsAt();
+  const proxies = (testbed.lab.proxies ?? []).filter((proxy) => !faults.some((fault) => disturbs(fault, proxy)));
+  const readTables = ({ node, program }: UserProxy) => {
+    const command = getProxyProgram(program).state?.clientsCommand;
+    return command ? testbed.tryRun(node, userShellCommand(command)) : [];
+  };
+  const agree = async () =>
+    new Set((await Promise.all(proxies.flatMap(readTables))).map(({ stdout }) => stdout)).size <= 1;
+  await testbed.poll(agree, PEER_TIMEOUT_MS, 2 * POLL_INTERVAL_MS);
+}
+
 function disturbs(fault: Fault, { node, program }: UserProxy): boolean {
   return fault.node === node && (!isNodeResponsive(fault) || (fault.program === program && fault.kind !== 'reload'));
 }

@@ -78,6 +78,7 @@ function buildCurlBatchCommand(service: Service, options: CurlOptions): readonly
   const summary = service.hasCustomServers ? `=${service.response?.contains ?? ''}` : '';
   const config = [
     ...getTransferOptions(service, options, JSON.stringify),
+    ...(service.requestPauseMs ? [`--rate ${Math.floor(60_000 / service.requestPauseMs)}/m`] : []),
     `--write-out "${summary ? '' : END_OF_BODY}${WRITE_OUT}"`,
   ];
   return scriptCommand('curl-batch', service.vip, String(options.count), summary, config.join('\n'));
@@ -89,7 +90,7 @@ export function formatCurlCommand(service: Service, options: CurlOptions): strin
     'curl -sS --fail-with-body',
     ...(options.sources ?? []).map((source) => `--interface ${source}`),
     ...(options.postBytes ? ['--data-binary @-'] : []),
-    ...(options.headerBytes ? [`--header X-Padding:$(printf %0${options.headerBytes}d 0)`] : []),
+    ...(options.headerBytes ? [`--header X-Lab-Padding:$(printf %0${options.headerBytes}d 0)`] : []),
     ...getTransferOptions(service, options, (text) => `'${text.replaceAll("'", String.raw`'\''`)}'`),
   ].join(' ');
 }
@@ -124,7 +125,8 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
   const { client, buildLargeCommand } = getServiceApp(service);
   if (postBytes && buildLargeCommand) return buildLargeCommand(service, count, timeoutMs, postBytes);
   const port = options.port ?? service.port;
-  const { host, path, message } = getServiceRequest({ ...service, port });
+  const { host, path, message: ownMessage } = getServiceRequest({ ...service, port });
+  const { message = ownMessage } = options;
   const isHttp = speaksHttp(service) || service.protocol === 'sctp';
   return [
     'request',
@@ -133,6 +135,7 @@ export function buildRequestCommand(service: Service, options: RequestOptions): 
     ...(options.hold ? ['-k'] : []),
     ...(options.onePort ? ['-o'] : []),
     ...(options.headerBytes ? ['-P', String(options.headerBytes)] : []),
+    ...(service.requestPauseMs ? ['-i', String(service.requestPauseMs)] : []),
     '-n',
     String(count),
     '-t',
@@ -282,10 +285,9 @@ export function holdConnections(
     child.stderr.resume();
     try {
       const isOpen = () => output.includes('{"held":true}') || child.stdout.readableEnded;
-      if (!(await testbed.poll(isOpen, OPEN_TIMEOUT_MS, 5)))
-        throw new ObservationError(
-          `timed out after ${OPEN_TIMEOUT_MS / 1000} s opening connections to ${service.name}`,
-        );
+      const timeoutMs = OPEN_TIMEOUT_MS + (options.count ?? REQUESTS_PER_BATCH) * (service.requestPauseMs ?? 0);
+      if (!(await testbed.poll(isOpen, timeoutMs, 5)))
+        throw new ObservationError(`timed out after ${timeoutMs / 1000} s opening connections to ${service.name}`);
       await whileOpen?.(() => child.stdin.end());
     } finally {
       child.stdin.end();

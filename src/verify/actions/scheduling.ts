@@ -1,7 +1,9 @@
 import type { VrrpFailover } from '../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../core/errors/observation-error.ts';
+import { findExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
+import type { Lab } from '../../core/model/lab.ts';
 import { getRealServerName } from '../../core/model/lookup.ts';
-import type { RealServer, VirtualService } from '../../core/model/service.ts';
+import type { BlackBoxService, RealServer, VirtualService } from '../../core/model/service.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { getLabDrivers, maxConnectionLingerMs } from '../../programs/drivers/index.ts';
 import { belongsToService, findTableEntry } from '../../programs/drivers/table-entry.ts';
@@ -10,8 +12,9 @@ import { isBatchSuccessful, type RequestBatch } from '../analysis/requests.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import type { Action } from './action.ts';
 import { waitForBackupConnections } from './prepare-fault.ts';
+import { waitForPeers } from './proxies.ts';
 import { type ServerExclusion, withServersExcluded } from './reach-servers.ts';
-import { holdConnections, sendBatch, sendFromClients } from './requests.ts';
+import { holdConnections, sendBatch, sendFromClients, withClientAddresses } from './requests.ts';
 
 /** Time allowed for the client to close its open connections. */
 const CLOSE_TIMEOUT_MS = 5000;
@@ -173,11 +176,37 @@ export function createAffinityActions(service: VirtualService, clients: number, 
     );
     return batch;
   };
-  // In this order, a fresh round-robin scheduler moves half of the clients, wherever it starts.
-  const evensThenOdds = (sources: readonly string[]) => [0, 1].flatMap((n) => sources.filter((_, i) => i % 2 === n));
   const revisit = (testbed: Testbed) => sendFromClients(testbed, service, clients, 1, evensThenOdds);
   return {
     before: { name: `assign the clients of ${service.name}`, run: assign },
     after: { name: 'reconnect clients', run: revisit },
+  };
+}
+
+/** In this order, a fresh round-robin scheduler moves half of the clients, wherever it starts. */
+function evensThenOdds(sources: readonly string[]): readonly string[] {
+  return [0, 1].flatMap((n) => sources.filter((_, i) => i % 2 === n));
+}
+
+/** Like `createAffinityActions`, for a black box. */
+export function createProxyAffinityActions(lab: Lab, service: BlackBoxService, awaitsPeers: boolean) {
+  // Other checks use the first addresses in the same order on each director, so separate tables could agree on those.
+  const clients = findExtraClientAddresses(lab, service, 4 * SOURCE_ADDRESS_COUNT).slice(-SOURCE_ADDRESS_COUNT);
+  const description = `from ${clients.length} extra client addresses`;
+  const send = (testbed: Testbed, sources: readonly string[]) =>
+    withClientAddresses(testbed, service, sources, () =>
+      sendBatch(testbed, service, { sources, count: sources.length || 1, description }),
+    );
+  const assign = async (testbed: Testbed) => {
+    const batch = await send(testbed, clients);
+    if (awaitsPeers && service.affinity?.kind === 'shared-table') await waitForPeers(testbed);
+    return batch;
+  };
+  return {
+    before: { name: `assign the clients of ${service.name}`, run: assign },
+    after: {
+      name: `reconnect the clients of ${service.name}`,
+      run: (testbed: Testbed) => send(testbed, evensThenOdds(clients)),
+    },
   };
 }

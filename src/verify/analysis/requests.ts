@@ -31,6 +31,8 @@ export interface RequestOptions {
   readonly port?: number;
   /** Path of an HTTP request. */
   readonly path?: string;
+  /** Replaces the service's message or DNS name. Empty for the default. */
+  readonly message?: string;
   readonly postBytes?: number;
   /** Adds a header of this size to an HTTP request. */
   readonly headerBytes?: number;
@@ -103,6 +105,8 @@ export interface RequestBatch extends TimeRange {
 
 const MAX_TIMEOUT_MS = 30_000;
 const MAX_BATCH_MS = 4000;
+/** Below the timeout of a command. */
+const MAX_PACED_BATCH_MS = 120_000;
 const CAPTURED_BYTES_PER_MS = 1000;
 
 const RESPONSE_BODY_SCHEMA = z
@@ -156,7 +160,11 @@ export function minRequestIntervalMs({ responseBytes = 0 }: Service): number {
 /** Returns how many of `count` sequential requests to send, so that a slow service is not kept busy for minutes. */
 export function limitRequestCount(service: Service, count: number): number {
   const affordable = 2 * Math.floor(MAX_BATCH_MS / Math.max(service.latencyMs ?? 0, minRequestIntervalMs(service)) / 2);
-  return Math.min(count, Math.max(affordable, 4, 2 * getRealServers(service).length));
+  return Math.min(
+    count,
+    Math.floor(MAX_PACED_BATCH_MS / (service.requestPauseMs ?? 0)),
+    Math.max(affordable, 4, 2 * getRealServers(service).length),
+  );
 }
 
 /** Returns the name of the real server at a node and port. */

@@ -23,7 +23,7 @@ export interface ResponseSummary {
   readonly status?: number;
   /** The server that the response names, if any. */
   readonly server?: string;
-  /** A hash of the letters in the content and the Location header. Numbers such as dates and counters do not change it. */
+  /** A hash of the letters in the content and the Location header. Numbers such as dates and counters do not change it. For DNS, a hash of the records. */
   readonly digest?: number;
 }
 
@@ -87,7 +87,7 @@ export function describeUnexpectedResponse(
   const digests = isComparable && !service.response?.contains ? baseline.digests : undefined;
   return digest === undefined || (digests?.includes(digest) ?? true)
     ? undefined
-    : `status ${status} with other content than at the start`;
+    : `${formatStatus(service, status)} with other ${service.app === 'dns' ? 'records' : 'content'} than at the start`;
 }
 
 function isExpectedServer(recording: Recording, service: Service, name: string, timeUs: number): boolean {

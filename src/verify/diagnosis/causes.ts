@@ -32,6 +32,8 @@ export const USUAL_FIXES = {
   program: "Start the program. If it exits, the node's log has the reason.",
   listener: 'Start a server on that address and port, or correct the port of the real server.',
   backend: "Correct the addresses, ports or health checks of the proxy's servers, or start them.",
+  'proxy-affinity':
+    'Give every director the same servers in the same order, and the same hash or stick rule. A stick table needs `peers` that can reach each other; see `show peers`.',
   'proxy-connections':
     'Raise worker_connections. For UDP, set `proxy_responses 1`, so that a session ends with its reply.',
   'vip-dropped': 'Remove vrrp_strict or no_accept, or add accept to the instance.',

@@ -2,6 +2,7 @@ import { predictFailovers } from '../../cluster/faults/failovers.ts';
 import { findRoutingDomain, getAnyService, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
+import type { Affinity } from '../../core/model/service.ts';
 import { formatMs } from '../../core/net/duration.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
@@ -91,6 +92,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/^(fault|failover)\.outage/, explainSlowTimers],
   [/\.(outage|impact|sticky)$/, explainBrokenConnections],
   [/\.table$/, explainTableChange],
+  [/\.sticky$/, explainMovedProxyClients],
   [/^nodes\.config/, onMentionedNodes('link', 'address', 'duplicate-address', 'dpvs-network', 'program', 'mtu')],
   [
     /^run$/,
@@ -135,6 +137,18 @@ function explainHaproxyBackend(incident: Incident): readonly Suspect[] {
     const evidence = failures?.findLast((line) => line.startsWith(`Server ${backend}/`));
     return [{ cause: 'backend', node, text: `HAProxy's backend ${backend} has no available server`, evidence }];
   });
+}
+
+const AFFINITY_PROBLEMS: Readonly<Record<Affinity['kind'], string>> = {
+  hash: "the proxy's hash has different results: its method, or the order, weights or state of its servers differ",
+  table: 'the stick table has no peers, so only one process knows its clients, or it is too small for them',
+  'shared-table': 'the peers do not exchange the stick table, or one of them does not use it',
+};
+
+function explainMovedProxyClients({ lab, failure, directors }: Incident): readonly Suspect[] {
+  const { affinity } = lab.blackBoxServices?.find(({ name }) => name === failure.subject) ?? {};
+  if (!affinity || !failure.actual.includes('moved')) return [];
+  return directors.map((node) => ({ cause: 'proxy-affinity', node, text: AFFINITY_PROBLEMS[affinity.kind] }));
 }
 
 function explainExhaustedNginx(incident: Incident): readonly Suspect[] {

@@ -7,7 +7,7 @@ import { MAX_HELD_CONNECTIONS } from '../../core/model/scheduling.ts';
 import { type BlackBoxService, getRealServers, isVirtualService, type Service } from '../../core/model/service.ts';
 import { type Fault, isSelected, listStepFaults, type Step } from '../../core/model/step.ts';
 import { formatMs } from '../../core/net/duration.ts';
-import { uniqueBy } from '../../core/util/lists.ts';
+import { sum, uniqueBy } from '../../core/util/lists.ts';
 import { getServiceApp } from '../../nodes/apps/index.ts';
 import { maxConnectionLingerMs } from '../../programs/drivers/index.ts';
 import { minRequestIntervalMs } from '../analysis/requests.ts';
@@ -75,10 +75,18 @@ export function getProbeIntervalMs(
   const own = urgent.filter(({ client }) => client === series.client);
   const index = own.findIndex((other) => isSameSeries(other, series));
   const { probeIntervalMs = PROBE_INTERVAL_MS } = getServiceApp(series.service);
-  const minMs = Math.max(probeIntervalMs, minRequestIntervalMs(series.service));
+  const minMs = Math.max(probeIntervalMs, minRequestIntervalMs(series.service), getRateLimitedIntervalMs(all, series));
   const firstMs = own.length > VERY_MANY_SERVICES ? BACKGROUND_INTERVAL_MS : 0;
   if (index >= 0) return Math.max(minMs, index === 0 ? firstMs : PROBE_INTERVAL_MS * (own.length - 1));
   return Math.max(minMs, getBackgroundIntervalMs(all, series.client));
+}
+
+/** Services may share a rate limit, and a held connection to each server sends requests too. Returns 0 without a limit. */
+function getRateLimitedIntervalMs(all: readonly ProbeSeries[], { service, client }: ProbeSeries): number {
+  if (!service.requestPauseMs) return 0;
+  const limited = all.filter((series) => series.client === client && series.service.requestPauseMs);
+  const connections = sum(limited.map((series) => 1 + (listServerNames(series.service)?.length || 1)));
+  return Math.min(connections * service.requestPauseMs, MAX_SHARED_INTERVAL_MS);
 }
 
 function getBackgroundIntervalMs(all: readonly ProbeSeries[], client: string): number {
@@ -177,7 +185,7 @@ export function listProbedOnlyServices(lab: Lab, { step, fault, heals }: Phase):
 
 const gapsByLab = new WeakMap<Lab, readonly string[]>();
 
-/** Describes what a test can miss because a lab has many services. */
+/** Describes what a test can miss because a lab has many services, or a rate limit. */
 export function describeSamplingGaps(lab: Lab): readonly string[] {
   const known = gapsByLab.get(lab);
   if (known) return known;
@@ -186,7 +194,10 @@ export function describeSamplingGaps(lab: Lab): readonly string[] {
   const gapMs = Math.max(0, ...uniqueBy(all, (s) => s.client).map((s) => getBackgroundIntervalMs(all, s.client)));
   const sampled = new Set(lab.scenario.flatMap((step) => listSampledServices(lab, step))).size;
   const total = listServices(lab).length;
+  const limitedMs = Math.max(0, ...all.map((series) => getRateLimitedIntervalMs(all, series)));
   const gaps = [
+    limitedMs > PROBE_INTERVAL_MS &&
+      `outages that are shorter than ${formatMs(limitedMs)}, and the rate limit itself: clients stay below it`,
     gapMs > BACKGROUND_INTERVAL_MS &&
       `outages of a single service that are shorter than ${formatMs(gapMs)}: ${total} services share the probe`,
     getTableIntervalMs(lab) > 0 && `changes of a table that last less than ${formatMs(getTableIntervalMs(lab))}`,

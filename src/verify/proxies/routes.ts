@@ -48,7 +48,8 @@ type Outcome = Route & Pick<MissedRule, 'status' | 'isLoop'>;
 
 const TIMEOUT_SECONDS = 3;
 
-const RESPONSE_FORMAT = '> %{http_code} %header{x-server-address}\\n< %{url} %{redirect_url} %header{set-cookie}\\n';
+const RESPONSE_FORMAT =
+  '> %{http_code} %header{x-lab-server-address}\\n< %{url} %{redirect_url} %header{set-cookie}\\n';
 
 /** @param redirect The URL of a request, the location in its response, and the cookie that may end a loop. */
 function isRedirectLoop(redirect: string): boolean {

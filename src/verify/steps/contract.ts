@@ -28,6 +28,7 @@ import { buildStandbyCheck, buildVrrpChecks } from '../checks/redundancy/adverts
 import { planLipOwnerCheck, planVipOwnerCheck } from '../checks/redundancy/neighbour.ts';
 import { planRoutingChecks } from '../checks/redundancy/routes.ts';
 import { planPortAffinityChecks } from '../checks/scheduling/persistence.ts';
+import { planProxyPersistenceCheck } from '../checks/scheduling/proxy-affinity.ts';
 import { buildRoundRobinChecks, planSchedulerChecks } from '../checks/scheduling/scheduler.ts';
 import { tableTimeoutMs } from '../prediction/budget.ts';
 import { listSampledContracts } from '../prediction/probe-series.ts';
@@ -51,7 +52,13 @@ export const contractStepHandler: StepHandler<StepOf<'contract'>> = {
     const domain = findRoutingDomain(lab, service.name);
     const routing = domain ? [planRoutingChecks(lab, domain)] : [];
     if (!isVirtualService(service))
-      return [configuration, { checks: vrrpChecks }, ...routing, ...planSteadyState(lab, [service], state)];
+      return [
+        configuration,
+        { checks: vrrpChecks },
+        ...routing,
+        ...planSteadyState(lab, [service], state),
+        ...planProxyPersistenceCheck(lab, service),
+      ];
     const health = getHealthPrerequisites(lab, service);
     const steady = planSteadyState(lab, [service], state, { extend: (traffic) => planDetails(lab, service, traffic) });
     const tableChecks = buildTableChecks(lab, service, tableTimeoutMs(service.health));

@@ -1,7 +1,7 @@
 import { faultDefinitions } from '../../cluster/faults/definitions.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getNode, listServices, requireDefined } from '../../core/model/lookup.ts';
-import { keepsClients } from '../../core/model/scheduling.ts';
+import { listStickyServices } from '../../core/model/scheduling.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import type { Fault, FaultStep, StepOf } from '../../core/model/step.ts';
 import { isSelected } from '../../core/model/step.ts';
@@ -54,6 +54,7 @@ import {
   minPreemptionMs,
 } from '../checks/redundancy/transitions.ts';
 import { planAffinityCheck } from '../checks/scheduling/persistence.ts';
+import { planProxyAffinityCheck } from '../checks/scheduling/proxy-affinity.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { getRouteRecoveryBudget, SCHEDULING_MARGIN_MS, tableTimeoutMs } from '../prediction/budget.ts';
 import type { Damage } from '../prediction/damage.ts';
@@ -161,8 +162,14 @@ function planPhase(lab: Lab, plan: PhasePlan, earlier: readonly PhasePlan[]): re
   const reload = planReloadChecks(phase);
   const isDeepest = !heals && phase.active.length === step.faults.length && !interrupted;
   const sticky =
-    step.expectsSameServer && isDeepest ? lab.services.filter((s) => isSelected(step, s) && keepsClients(s)) : [];
-  const affinity = sticky.map((service) => planAffinityCheck(phase, service));
+    step.expectsSameServer && isDeepest
+      ? listStickyServices(
+          listServices(lab).filter((s) => step.stickyServices?.includes(s.name) ?? isSelected(step, s)),
+        )
+      : [];
+  const affinity = sticky.map((service) =>
+    isVirtualService(service) ? planAffinityCheck(phase, service) : planProxyAffinityCheck(phase, service),
+  );
   const listOutageKeys = (plans: readonly PhasePlan[], matches: (damage: Damage) => boolean) =>
     plans.flatMap((p) =>
       p.damages.filter((d) => hasOutageCheck(d) && matches(d)).map((d) => getOutageCheckKey(p.phase, d)),

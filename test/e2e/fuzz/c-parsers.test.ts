@@ -380,7 +380,7 @@ ${requests.map((options) => `request -t 9000 ${options} 127.0.0.1 8094`).join('\
       'Content-Length: 4\r\n\r\nok 1',
       '\r\nok 22',
       'Transfer-Encoding: chunked\r\n\r\n1\r\no\r\n1\r\nk\r\n0\r\n\r\n',
-      'X-Server: rs1\r\n\r\nsorry',
+      'X-Lab-Server: rs1\r\n\r\nsorry',
       'Location: /a\r\n\r\nok',
       'Content-Length: 4\r\n\r\nok',
       'Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n',

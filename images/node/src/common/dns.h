@@ -4,6 +4,8 @@
 
 #include <stddef.h>
 
+#include "response.h"
+
 #define DNS_QUERY_MAX 288
 
 /*
@@ -13,16 +15,16 @@
 size_t dns_query(char out[DNS_QUERY_MAX], const char *name, unsigned short id, int tcp);
 
 /*
- * Writes a query for TXT large.lab, padded to `size` bytes (RFC 7830), which must be at least DNS_QUERY_MAX. Over TCP,
- * that includes its length.
+ * Writes a query for the A record of `name`, or for TXT large.lab if that is empty. It is padded to `size` bytes (RFC 7830),
+ * which must be at least DNS_QUERY_MAX. Over TCP, that includes its length.
  */
-void dns_large_query(char *out, size_t size, int tcp);
+void dns_large_query(char *out, const char *name, size_t size, int tcp);
 
 /*
- * Parses a DNS response and extracts its ID and TXT data. Returns 0 if it is incomplete, -1 if it is invalid, and otherwise
- * the nearest HTTP status: 200 with records, 204 without, 403 for REFUSED, 404 for NXDOMAIN, 500 for other errors. The TXT
- * data is optional, because a custom name server does not know the name.
+ * Summarizes a DNS response and extracts its ID. Returns 0 if it is incomplete, -1 if it is invalid, and otherwise the nearest
+ * HTTP status: 200 with records, 204 without, 403 for REFUSED, 404 for NXDOMAIN, 500 for other errors. The digest covers the
+ * A and CNAME records of the answer, but not their order or TTL. `text` is looked for in the addresses.
  */
-int dns_answer(const char *data, size_t len, int tcp, unsigned short *id, const char **text, size_t *text_len);
+int dns_answer(const char *data, size_t len, int tcp, const char *text, unsigned short *id, struct response_summary *out);
 
 #endif

@@ -54,10 +54,8 @@ static int is_name_char(char c) {
 }
 
 void parse_server_name(const char *data, size_t len, char out[SERVER_NAME_MAX + 1]) {
-  /* A proxy may put the name that it has for a server in X-Server. */
   const char *name = find_after(data, len, "\nX-Lab-Server: "), *end = data + len;
   size_t n = 0;
-  if (!name) name = find_after(data, len, "\nX-Server: ");
   if (!name) name = find_after(data, len, "{\"server\":\"");
   while (name && name < end && n < SERVER_NAME_MAX && is_name_char(*name)) out[n++] = *name++;
   out[n] = 0;
@@ -69,9 +67,6 @@ long long parse_sequence_number(const char *data, size_t len) {
   if (digits) parse_leading_number(digits, (size_t)(data + len - digits), LLONG_MAX, &number);
   return number;
 }
-
-#define FNV_OFFSET 2166136261u
-#define FNV_PRIME 16777619u
 
 /* Adds letters to an FNV-1a hash. Bytes outside ASCII count as letters. */
 static unsigned digest_letters(unsigned digest, const char *data, size_t len) {

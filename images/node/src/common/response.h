@@ -6,6 +6,9 @@
 
 #define SERVER_NAME_MAX 63
 
+#define FNV_OFFSET 2166136261u
+#define FNV_PRIME 16777619u
+
 /* A parsed HTTP response header. */
 struct http_response {
   int status;

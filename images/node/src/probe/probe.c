@@ -227,7 +227,7 @@ static void send_request(struct connection *c) {
 static int parse_response(struct connection *c, int ended, struct response_summary *out) {
   const struct target *t = c->target;
   char *data = c->response.data;
-  size_t len = c->response.len, text_len;
+  size_t len = c->response.len;
   *out = (struct response_summary){.status = t->status ? t->status : 200, .has_text = 1};
   if (t->mode->protocol == RAW) {
     summarize_raw_response(data, len, t->text, out);
@@ -235,9 +235,7 @@ static int parse_response(struct connection *c, int ended, struct response_summa
   }
   if (t->mode->protocol == DNS) {
     unsigned short id;
-    const char *text;
-    parse_server_name(data, len, out->server);
-    return out->status = dns_answer(data, len, !t->mode->udp, &id, &text, &text_len);
+    return dns_answer(data, len, !t->mode->udp, t->text, &id, out);
   }
   if (get_request(c) == &t->request || get_request(c) == &t->keep_alive_request || t->mode->holding == HOLD_REQUESTS)
     return summarize_http_response(data, len, ended, t->text, out);
@@ -322,9 +320,7 @@ static void receive_stream_response(struct target *t) {
   ssize_t size = recv(t->stream_fd, text, sizeof text, 0);
   int is_dns = t->mode->protocol == DNS;
   unsigned short id = 0;
-  const char *content;
-  size_t content_len;
-  if (size <= 0 || (is_dns && (summary.status = dns_answer(text, (size_t)size, 0, &id, &content, &content_len)) < 0)) return;
+  if (size <= 0 || (is_dns && dns_answer(text, (size_t)size, 0, t->text, &id, &summary) < 0)) return;
   /* An ID has the last 16 bits of the number. */
   long long n = is_dns ? t->stream[id % MAX_STREAM].n : parse_sequence_number(text, (size_t)size);
   struct datagram *d = &t->stream[n % MAX_STREAM];

@@ -4,7 +4,7 @@
  * response size, unacknowledged SCTP chunks, its summary (common/response.h), the response, and why there was none.
  * Stops after three failures to avoid further timeouts.
  *
- *   request [-u [-o] [-w]] [-p] [-d] [-e] [-r] [-l] [-c] [-n COUNT] [-k] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST]
+ *   request [-u [-o] [-w]] [-p] [-d] [-e] [-r] [-l] [-c] [-n COUNT] [-k] [-t MS] [-i MS] [-s SOURCE]... [-g PATH] [-H HOST]
  *           [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] [-X METHOD] [-A HEADER]... [-y] [-C] ADDRESS PORT
  *
  *   -u  use UDP, with a new source port for each datagram
@@ -15,6 +15,7 @@
  *   -e  use TLS, without verifying the certificate
  *   -r  send nothing; print the source ports to use (ports.h), one per line
  *   -k  keep all connections open until stdin closes
+ *   -i  wait this long before each request
  *   -s  source address; repeat to rotate through several
  *   -b  send this many bytes: as a POST, a padded datagram or query, or after the response to -l or -m
  *   -P  pad an HTTP request with a header of this size
@@ -67,7 +68,7 @@ struct result {
 
 static char data[MAX_RESPONSE];
 static int datagram, sctp, one_port, one_way, dns, encrypted, reserve_ports, keep_open, read_banner, connect_only;
-static long long timeout_ms = 3000, post_bytes = -1, padding_bytes;
+static long long timeout_ms = 3000, post_bytes = -1, padding_bytes, pause_ms;
 static const char *path = "/json", *host, *message, *wanted_text = "";
 static struct sockaddr_storage target;
 static socklen_t target_len;
@@ -107,7 +108,7 @@ static int send_all(struct stream *to_server, const char *payload, size_t size, 
 /* Parses the DNS response received so far. Returns 0 if more data is needed. */
 static int read_dns(size_t received, struct result *r) {
   unsigned short id;
-  int parsed = dns_answer(data, received, !datagram, &id, &r->content, &r->content_len);
+  int parsed = dns_answer(data, received, !datagram, wanted_text, &id, &r->summary);
   if (parsed > 0) r->status = parsed, r->bytes = received;
   return parsed;
 }
@@ -162,7 +163,7 @@ static int count_unacknowledged_chunks(int fd) {
 static void build_http_head(void) {
   add_request_head(&head, &options, path, host, post_bytes);
   buf_print(&head, "Connection: %s\r\n", asks_to_close() ? "close" : "keep-alive");
-  if (padding_bytes > 0) buf_print(&head, "X-Padding: %0*d\r\n", (int)padding_bytes, 0);
+  if (padding_bytes > 0) buf_print(&head, "X-Lab-Padding: %0*d\r\n", (int)padding_bytes, 0);
   buf_add(&head, "\r\n", 2);
 }
 
@@ -212,7 +213,7 @@ static void request_raw(struct stream *s, struct result *r, double deadline_ms) 
 static size_t write_message(const char *text) {
   size_t size = post_bytes < DNS_QUERY_MAX ? 0 : post_bytes < MAX_RESPONSE ? (size_t)post_bytes : MAX_RESPONSE;
   if (dns && size == 0) return dns_query(data, message ? message : "", 1, !datagram);
-  if (dns) dns_large_query(data, size, !datagram);
+  if (dns) dns_large_query(data, message ? message : "", size, !datagram);
   else memcpy(memset(data, ' ', size), text, strlen(text));
   return size > strlen(text) ? size : strlen(text);
 }
@@ -261,7 +262,7 @@ int main(int argc, char **argv) {
   long long count = 1;
   int n_sources = 0, failed = 0, option, fd = -1;
   if (!sources) die("out of memory");
-  while ((option = getopt(argc, argv, "+uowpderklcn:t:s:g:b:P:H:m:x:" REQUEST_OPTIONS)) != -1) {
+  while ((option = getopt(argc, argv, "+uowpderklcn:t:i:s:g:b:P:H:m:x:" REQUEST_OPTIONS)) != -1) {
     if (option == 'u') datagram = 1;
     else if (option == 'o') one_port = 1;
     else if (option == 'w') one_way = 1;
@@ -277,6 +278,7 @@ int main(int argc, char **argv) {
     else if (option == 'x') wanted_text = optarg;
     else if (option == 'n') count = require_int_argument("-n", optarg, 1, INT_MAX);
     else if (option == 't') timeout_ms = require_int_argument("-t", optarg, 1, INT_MAX);
+    else if (option == 'i') pause_ms = require_int_argument("-i", optarg, 0, INT_MAX);
     else if (option == 's') sources[n_sources++] = optarg;
     else if (option == 'g') path = optarg;
     else if (option == 'b') post_bytes = require_int_argument("-b", optarg, 0, INT_MAX);
@@ -284,7 +286,7 @@ int main(int argc, char **argv) {
     else if (!set_request_option(&options, option, optarg)) return 2;
   }
   if (argc - optind != 2) {
-    fputs("usage: request [-uowpderklcyC] [-n COUNT] [-t MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] [-X METHOD] [-A HEADER]... ADDRESS PORT\n", stderr);
+    fputs("usage: request [-uowpderklcyC] [-n COUNT] [-t MS] [-i MS] [-s SOURCE]... [-g PATH] [-H HOST] [-m MESSAGE] [-x TEXT] [-b BYTES] [-P BYTES] [-X METHOD] [-A HEADER]... ADDRESS PORT\n", stderr);
     return 2;
   }
   if (sctp && (datagram || one_way || dns || encrypted || read_banner)) {
@@ -302,6 +304,7 @@ int main(int argc, char **argv) {
     struct sockaddr_storage local;
     socklen_t local_len = target_len;
     char text[INET6_ADDRSTRLEN] = "";
+    if (pause_ms > 0) poll(NULL, 0, (int)pause_ms);
     double start_ms = now_ms(), deadline_ms = start_ms + (double)timeout_ms;
     struct result r = {0};
     int reuse_socket = one_port && fd >= 0;

@@ -16,7 +16,7 @@ int handle_http(struct session *s) {
   s->state = HTTP;
   s->is_closing = parsed < 0 || !r.keep_alive;
   if (parsed < 0) {
-    buf_print(&s->out, "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\nX-Server: %s\r\nX-Server-Address: %s\r\n\r\n", s->server, s->local);
+    buf_print(&s->out, "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\nX-Lab-Server: %s\r\nX-Lab-Server-Address: %s\r\n\r\n", s->server, s->local);
     return 1;
   }
   s->request = (struct request){.is_head = r.is_head};
@@ -24,11 +24,11 @@ int handle_http(struct session *s) {
   if (r.host) set_request_field(&s->request, "host", 4, r.host, r.host_len);
   if (r.key && ws_accept(r.key, r.key_len, accept) == 0) {
     s->state = WEBSOCKET;
-    buf_print(&s->out, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\nX-Server: %s\r\nX-Server-Address: %s\r\n\r\n",
+    buf_print(&s->out, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\nX-Lab-Server: %s\r\nX-Lab-Server-Address: %s\r\n\r\n",
               accept, s->server, s->local);
   } else if (s->is_lab_app && strcmp(s->request.path, "/download") == 0) {
     s->download = r.is_head ? 0 : DOWNLOAD_BYTES;
-    buf_print(&s->out, "HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: %lld\r\nX-Server: %s\r\n\r\n", DOWNLOAD_BYTES, s->server);
+    buf_print(&s->out, "HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: %lld\r\nX-Lab-Server: %s\r\n\r\n", DOWNLOAD_BYTES, s->server);
   } else {
     add_response(&s->out, s, "HTTP/1.1", r.keep_alive ? "Connection: keep-alive\r\n" : "Connection: close\r\n");
   }

@@ -86,7 +86,7 @@ struct page build_page(const struct session *s) {
   int has_content = p.status >= 200 && p.status != 204 && p.status != 304;
   if (!find_after(p.headers.data, p.headers.len, "content-type:")) buf_print(&p.headers, "Content-Type: %s\r\n", type);
   if (has_content) buf_print(&p.headers, "Content-Length: %zu\r\n", p.body.len);
-  buf_print(&p.headers, "X-Server: %s\r\nX-Lab-Server: %s\r\nX-Server-Address: %s\r\n", s->server, s->server, s->local);
+  buf_print(&p.headers, "X-Lab-Server: %s\r\nX-Lab-Server-Address: %s\r\n", s->server, s->local);
   if (!has_content || r->is_head) p.body.len = 0;
   return p;
 }

@@ -3,7 +3,7 @@
  *
  * A server that stands in for any other. It detects the protocol of each connection (session.c): a PROXY header, TLS, and
  * then HTTP/1, HTTP/2, FastCGI, uwsgi or SCGI, or the health check of a mail server, database or directory. Its responses
- * have the headers X-Server and X-Lab-Server, with its NAME, and X-Server-Address, with the local endpoint.
+ * have the headers X-Lab-Server, with its NAME, and X-Lab-Server-Address, with the local endpoint.
  *
  *   /json      for checks: "client" is the peer, and "proxy" and "toa" are the client that it has passed on
  *   /big       60,000 bytes

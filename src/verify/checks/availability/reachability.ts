@@ -229,7 +229,7 @@ export function planProxiedServersCheck(
       return { verdict: 'inconclusive', actual, final: true };
     }
     const actual = 'the responses do not name a server';
-    const untested = [`which servers respond for ${service.name}: ${actual} (X-Server)`];
+    const untested = [`which servers respond for ${service.name}: ${actual} (X-Lab-Server)`];
     return { verdict: 'measured', actual, untested };
   };
   const expected = `connections reach ${service.servers ? formatList(service.servers) : 'every server that responded at the start'}`;

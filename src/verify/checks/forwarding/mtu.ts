@@ -11,7 +11,7 @@ import {
   hasCustomMtu,
   isDirector,
 } from '../../../core/model/lookup.ts';
-import type { Service, VirtualService } from '../../../core/model/service.ts';
+import { getRealServers, type Service, type VirtualService } from '../../../core/model/service.ts';
 import { modes } from '../../../core/modes/index.ts';
 import type { IpPacket, Packet } from '../../../core/net/packet.ts';
 import { getServiceApp } from '../../../nodes/apps/index.ts';
@@ -20,6 +20,7 @@ import {
   createAllPathsTransferAction,
   createTransferAction,
   getLargeRequestBytes,
+  ignoresPadding,
   type LargeTransfer,
 } from '../../actions/large-transfer.ts';
 import { type Hop, toHops } from '../../analysis/hops.ts';
@@ -65,7 +66,8 @@ function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransf
   const [downloadCount, uploadCount] = [countPlanned(downloads), countPlanned(uploads)];
   const rejected = listRequests([...downloads, ...uploads]).filter((r) => !r.ok && r.status > 0);
   const parts = [
-    downloadCount > 0 && `${downloaded} of ${downloadCount} ${hasPage ? 'responses' : 'downloads of /big'} intact`,
+    downloadCount > 0 &&
+      `${downloaded} of ${downloadCount} ${hasPage || service.app === 'dns' ? 'responses' : 'downloads of /big'} intact`,
     `${uploaded} of ${uploadCount} ${hasPage ? 'POSTs intact' : 'large requests succeeded'}`,
     rejected[0] && formatTally(rejected.map((r) => formatStatus(service, r.status))),
   ].filter(Boolean);
@@ -75,6 +77,35 @@ function evaluateTransfer(recording: Recording, result: ActionResult<LargeTransf
     failure: explainFailedRequests(lab, [...downloads, ...uploads]),
     transfers: hasPage ? [...downloads.flatMap((batch) => findTransfers(lab, batch, packets)), ...posts] : [],
     packets,
+  };
+}
+
+/** Evaluates whether full-size datagrams to which the servers do not respond were forwarded to them. */
+function evaluateUnansweredDatagrams(
+  recording: Recording,
+  service: Service,
+  result: ActionResult<LargeTransfer>,
+): Evaluation {
+  const { payloadBytes, uploads } = result.value;
+  const servers = getRealServers(service).map(({ node }) => node);
+  const reason = 'a padded request gets no response';
+  const packets = recording.packets(result);
+  // Fragments are not decoded.
+  if (!servers[0] || packets.some(isTooBig))
+    return { verdict: 'measured', actual: reason, untested: [`full-size packets of ${service.name}: ${reason}`] };
+  const listHops = (batch: RequestBatch) =>
+    toHops(
+      recording,
+      recording.packets(batch).filter((p) => p.kind === 'udp' && p.length > payloadBytes),
+    );
+  const sent = uploads.map(listHops).filter((hops) => hops[0]);
+  if (!sent[0]) throw new ObservationError('no full-size datagram was captured');
+  const forwarded = sent.filter((hops) => hops.some(({ to }) => servers.includes(to)));
+  return {
+    verdict: passIf(forwarded.length === sent.length),
+    final: true,
+    actual: `${forwarded.length} of ${sent.length} large requests were forwarded to a real server`,
+    untested: [`full-size packets within the servers of ${service.name}, and from them: ${reason}`],
   };
 }
 
@@ -92,11 +123,8 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
     !state.faults.some(({ kind }) => faultDefinitions[kind].netem);
   const action = createAllPathsTransferAction(service, clients, state.description !== '');
   const evaluate = (recording: Recording): Evaluation => {
-    if (payloadBytes === undefined) {
-      const actual = 'the server may not understand a padded request';
-      return { verdict: 'measured', actual, untested: [`full-size packets of ${service.name}: ${actual}`] };
-    }
     const latest = recording.result(action);
+    if (ignoresPadding(recording, service)) return evaluateUnansweredDatagrams(recording, service, latest);
     const { ok, failure, packets } = evaluateTransfer(recording, latest);
     const rounds = recording
       .results(action)
@@ -125,9 +153,9 @@ export function planLargeTransferCheck(lab: Lab, service: Service, clients: read
     const verdict = passIf(ok && lossyRounds < 2);
     return { verdict, final: true, actual, evidence, ...failure, ...(ok && !hasLargeResponse && { untested }) };
   };
-  const expected = `${payloadBytes ? `${payloadBytes}-byte` : 'full-size'} requests and their responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
+  const expected = `${payloadBytes}-byte requests and their responses arrive intact${detectsLoss ? `, with packet loss in at most one of ${ROUNDS} rounds` : ''}`;
   const check = { id: 'service.integrity', subject: service.name, expected, waitMs: EXTRA_ROUNDS_WAIT_MS, evaluate };
-  return { actions: payloadBytes === undefined ? [] : [action], checks: [check] };
+  return { actions: [action], checks: [check] };
 }
 
 /** Plans the checks of path MTU discovery that a tunnel or custom MTUs call for. */

@@ -32,6 +32,53 @@ describe('a pair of proxies', () => {
     expect(findFaultStep(imported, `disable:lb1/${program}`)).not.toHaveProperty('outage');
   });
 
+  const PEERS = 'peers p\n  peer a 10.40.0.11:1024\n  peer b 10.40.0.12:1024\n';
+  const renderTable = (options: string, rule = 'src') =>
+    renderHaproxy('', `stick-table type ip size 1k ${options}\nstick on ${rule}`);
+  const listStickyFaults = (text: string) =>
+    importPair(text).lab.scenario.flatMap((step) =>
+      step.kind === 'fault' && step.expectsSameServer ? step.faults[0].kind : [],
+    );
+
+  it.each([
+    renderTable('peers p') + PEERS,
+    `${renderHaproxy('', 'stick on src table p/t')}${PEERS}  table t type ip size 1k\n`,
+    renderHaproxy('', 'balance source'),
+    renderNginx('', 'ip_hash;'),
+    renderNginx('', 'hash $remote_addr consistent;'),
+  ])('must keep its clients on their servers (%#)', (text) =>
+    expect(listStickyFaults(text)).toEqual(['reload', 'kill']),
+  );
+
+  it.each([
+    renderHaproxy(),
+    renderTable(''),
+    renderTable('peers p expire 10s') + PEERS,
+    renderTable('peers p', 'src if { path /a }') + PEERS,
+    `${renderTable('peers p')}peers p\n  peer a 127.0.0.1:1024\n`,
+    renderHaproxy('', 'balance source\nhash-balance-factor 150'),
+    renderNginx('', 'hash $remote_addr$remote_port;'),
+  ])('need not keep its clients on their servers (%#)', (text) => expect(listStickyFaults(text)).toEqual([]));
+
+  const renderLimit = (count: number) =>
+    `${renderHaproxy(`http-request track-sc0 src table t\nacl fast sc0_conn_rate gt ${count}\nhttp-request deny if fast`)}backend t\n  stick-table type ip size 1k store conn_rate(10s),http_req_rate(1m)\n`;
+  const renderZone = (options: string) =>
+    renderNginx(`limit_req zone=z ${options};`).replace(
+      'upstream',
+      'limit_req_zone $uri zone=z:1m rate=600r/m;\nupstream',
+    );
+
+  it.each([
+    [100, 403, renderLimit(200)],
+    [undefined, 403, renderLimit(10)],
+    [200, 503, renderZone('burst=5')],
+    [undefined, 503, renderZone('')],
+  ])('has clients that pause for %s ms under a rate limit with status %i', (pauseMs, status, text) => {
+    const { lab } = importPair(text);
+    expect(listServices(lab).map((service) => service.requestPauseMs)).toEqual([pauseMs]);
+    expect(lab.doubts).toMatchObject([{ symptom: `status ${status}` }]);
+  });
+
   it('gets ip_nonlocal_bind only for a listener on the VIP, which the verdict lists', () => {
     const { lab, guesses } = importPair(renderHaproxy());
     expect(getNode(lab, 'lb2').sysctls).toEqual({ 'net.ipv4.ip_nonlocal_bind': '1' });

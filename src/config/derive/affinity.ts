@@ -1,0 +1,67 @@
+// Where the default scenario expects the clients of a proxy to keep their servers.
+
+import type { Lab } from '../../core/model/lab.ts';
+import { getDirectors, hasAddress, isDirector } from '../../core/model/lookup.ts';
+import type { BlackBoxService } from '../../core/model/service.ts';
+import type { Step } from '../../core/model/step.ts';
+import { parseAddress } from '../../core/net/cidr.ts';
+import { formatMs } from '../../core/net/duration.ts';
+import type { DeriveContext } from './context.ts';
+import { assignPeers } from './proxies.ts';
+
+/** An entry that expires sooner may not last for a step. */
+const MIN_TIMEOUT_MS = 120_000;
+
+/**
+ * Returns whether the lab has the peers that one director's files describe. If another director then cannot join them, its
+ * files are at fault rather than the lab's addresses.
+ */
+function hasPeerAddresses(context: DeriveContext): boolean {
+  const assigned = assignPeers(context);
+  const isAssigned = (node: string, name: string) =>
+    assigned.some((one) => one.node.name === node && one.name === name);
+  return context.proxies.some(({ node: owner, config: { peers } }) =>
+    getDirectors(context).every((node) =>
+      peers.some(({ name, host, isLocal }) => {
+        if (isLocal) return node.name === owner;
+        return parseAddress(host) ? hasAddress(node, host) : isAssigned(node.name, name);
+      }),
+    ),
+  );
+}
+
+/** Says why a service's clients may get other servers from another process of the proxy. */
+function explainLostAffinity(
+  { affinity, alternateServers }: BlackBoxService,
+  context: DeriveContext,
+): string | undefined {
+  const { kind, timeoutMs = Infinity } = affinity ?? {};
+  if (kind === 'hash') return alternateServers && 'the directors prefer different servers';
+  if (kind === 'table') return 'its stick table has no peers, so they do not';
+  if (timeoutMs < MIN_TIMEOUT_MS) return `its stick table forgets them after ${formatMs(timeoutMs)}`;
+  return hasPeerAddresses(context) ? undefined : 'the directors do not have the addresses of the peers';
+}
+
+/** Returns a lab in which clients must keep their servers when a proxy reloads and when a director dies. */
+export function withStickySteps(lab: Lab, context: DeriveContext): Lab {
+  const services = (lab.blackBoxServices ?? []).filter((service) => {
+    const reason = service.affinity && explainLostAffinity(service, context);
+    if (reason)
+      context.notes.warn(
+        undefined,
+        `whether clients of ${service.name} keep their servers after a reload or a failover: ${reason}`,
+      );
+    return service.affinity && !reason;
+  });
+  const scenario = lab.scenario.map((step): Step => {
+    if (step.kind !== 'fault' || step.faults[1]) return step;
+    const [{ kind, node, program }] = step.faults;
+    const reloadsProxy = kind === 'reload' && context.proxies.some((proxy) => proxy.program === program);
+    // A director that is also a server changes the hash when it dies.
+    const stickyServices = services
+      .filter(({ backends }) => reloadsProxy || (kind === 'kill' && isDirector(lab, node) && !backends?.includes(node)))
+      .map(({ name }) => name);
+    return stickyServices[0] ? { ...step, expectsSameServer: true, stickyServices } : step;
+  });
+  return { ...lab, scenario };
+}

@@ -1,0 +1,52 @@
+// Reads what HAProxy remembers about its clients. Section numbers refer to its configuration manual for 3.0.
+
+import type { Affinity } from '../../core/model/service.ts';
+import { parseProxyDurationMs } from '../common/proxy-config.ts';
+import { findLines, getValue, type Section } from './sections.ts';
+
+/** Compares a counter with a constant, as in `sc_http_req_rate(0) gt 100` (§7.3.3). */
+const RATE_CONDITION = /\b(?:sc\d?|src|table)_((?:http_req|conn|sess)_rate)\S* (?:-m int )?g[te] (\d+)/g;
+
+/** Returns the events per second that the rules of some sections allow. A table that they track may be in any other. */
+export function readRateLimits(own: readonly Section[], all: readonly Section[]): readonly number[] {
+  const lines = findLines(own, /_rate|track-sc/).map((words) => words.join(' '));
+  return [...lines.join('\n').matchAll(RATE_CONDITION)].flatMap(([, counter, count]) => {
+    const named = all.filter(({ name }) => lines.some((line) => line.split(/[ (),/]/).includes(name)));
+    const tables = findLines([...own, ...named], /^(stick-)?table /).join();
+    const periods = [...tables.matchAll(new RegExp(`${counter}\\((\\w+)\\)`, 'g'))];
+    return periods.map(([, period]) => (1000 * Number(count)) / (parseProxyDurationMs(period, 1) ?? Infinity));
+  });
+}
+
+/** Returns the status with which a client that exceeds a rate limit is rejected, if there is one. */
+export function readRateLimitStatus(sections: readonly Section[]): number | undefined {
+  if (findLines(sections, /^http-request .*status 429\b/)[0]) return 429;
+  const acls = findLines(sections, /^acl .*_rate\b/).map(([, name]) => name);
+  const rule = findLines(sections, /^http-request deny /).find((words) =>
+    words.some((word) => /_rate\b/.test(word) || acls.includes(word)),
+  );
+  return rule && Number(getValue(rule, 'deny_status') ?? getValue(rule, 'status') ?? 403);
+}
+
+/** Returns how a backend keeps a client without cookies on one server, if it always does (§4.2, balance and stick on). */
+export function readAffinity(backend: Section, all: readonly Section[]): Affinity | undefined {
+  const [rule] = findLines(backend, /^stick (on|match) src(,\S+)?( table \S+)?$/);
+  if (!rule) {
+    const balance =
+      findLines(backend, /^balance /)
+        .at(-1)
+        ?.join(' ') ?? '';
+    const isOverridden = findLines(backend, /^(hash-balance-factor [1-9]|stick )/).length > 0;
+    return /^balance (source|uri|hdr\(host\)|hash (src|path))(?!\w)/i.test(balance) && !isOverridden
+      ? { kind: 'hash' }
+      : undefined;
+  }
+  const [owner, name] = (getValue(rule, 'table') ?? backend.name).split('/');
+  const tables = findLines(
+    all.filter((section) => section.name === owner),
+    /^(stick-)?table /,
+  );
+  const table = tables.findLast((words) => (name ? words[1] === name : words[0] === 'stick-table')) ?? [];
+  const timeoutMs = parseProxyDurationMs(getValue(table, 'expire'), 1);
+  return { kind: name || table.includes('peers') ? 'shared-table' : 'table', ...(timeoutMs && { timeoutMs }) };
+}
