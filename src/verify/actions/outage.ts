@@ -136,10 +136,13 @@ function awaitsStream({ budget, streamBudget, flow }: Damage): boolean {
 /** Describes why a service does not count as recovered although requests may succeed. */
 export function explainIncompleteRecovery(
   damage: Damage,
-  { deadServers, stream, settledUs }: OutageObservation,
+  { deadServers, stream, settledUs, requests }: OutageObservation,
 ): string | undefined {
   const isStreamStuck = stream && stream.metrics.streamLost > 0 && (stream.flowingAtUs ?? 0) < settledUs;
   if (deadServers.problem !== undefined) return deadServers.problem;
+  // Wrong responses describe the failure better, and the flow gets them too.
+  const last = requests.at(-1);
+  if (last?.status && !last.ok) return undefined;
   return isStreamStuck && awaitsStream(damage) ? 'the existing UDP flow gets no responses' : undefined;
 }
 
