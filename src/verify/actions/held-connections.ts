@@ -104,7 +104,9 @@ async function holdToEveryServer(
   const startUs = await testbed.sync();
   const wanted = all.map(({ service, client }) => {
     const servers = listServingNodes(testbed.recording, service, phase);
-    const counts = countHeldConnections(testbed.lab, phase.step, service, Math.min(servers.length, MAX_HELD_SERVERS));
+    // A rate limit may reject so many connections at once.
+    const serverCount = service.requestPauseMs ? 1 : Math.min(servers.length, MAX_HELD_SERVERS);
+    const counts = countHeldConnections(testbed.lab, phase.step, service, serverCount);
     return { service, client, servers, ...counts };
   });
   await holdConnectionsOpen(testbed, wanted);
@@ -117,11 +119,15 @@ async function holdToEveryServer(
     };
     const { samples } = readSeries(testbed.recording, series, { startUs: startUs - HISTORY_US, endUs: Infinity });
     const isBalanced = new Set(listResponders(samples)).size > 1;
-    for (const count of isBalanced ? [series.active, SOURCE_ADDRESS_COUNT] : [])
-      if (listMissed()[0]) await addConnections(testbed, series, Array(count).fill(''), listMissed(), startUs);
+    const trySources = async (sources: string[]) => {
+      // Rounds of one size could keep in step with a rotation.
+      for (let round = 0; sources.length > 0 && listMissed()[0]; round++)
+        if (!(await addConnections(testbed, series, sources.splice(0, 1 + (round % 3)), listMissed(), startUs))) return;
+    };
+    if (isBalanced) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
     const isJudged = (phase.step.flow ?? phase.step.failback?.flow) !== undefined || service.protocol === 'udp';
     if (isJudged && listMissed()[0] && client === getPrimaryClient(testbed.lab, service).name)
-      await addConnections(testbed, series, await addClientAddresses(testbed, series), listMissed(), startUs);
+      await trySources([...(await addClientAddresses(testbed, series))]);
     if (listMissed(servers)[0]) unheld.push({ service: service.name, client, servers: listMissed(servers) });
   }
   return unheld;
@@ -130,24 +136,29 @@ async function holdToEveryServer(
 /** The probe's requests of this period show whether its address can reach several servers. */
 const HISTORY_US = 10_000_000;
 
-/** Opens a connection from each source, and keeps the first to each of these servers. */
+/** Opens a connection from each source, and keeps the first to each of these servers. Returns whether all have opened. */
 async function addConnections(
   testbed: Testbed,
   series: ProbeSeries,
   sources: readonly string[],
   servers: readonly string[],
   startUs: number,
-): Promise<void> {
+): Promise<boolean> {
   const { probes } = testbed;
   const known = groupByConnection(testbed.recording, series, startUs);
   const listAdded = () =>
     [...groupByConnection(testbed.recording, series, startUs)].filter(([port]) => !known.has(port));
+  await testbed.sleep(sources.length * (series.service.requestPauseMs ?? 0));
   for (const source of sources) probes.add(series, source);
-  await testbed.waitUntil(() => listAdded().length >= sources.length, getRequestTimeoutMs(series.service, WATCH_MS));
+  const areOpen = await testbed.waitUntil(
+    () => listAdded().length >= sources.length,
+    getRequestTimeoutMs(series.service, WATCH_MS),
+  );
   const missed = new Set(servers);
   for (const [port, samples] of listAdded())
     if (!listResponders(samples).some((name) => missed.delete(name))) probes.drop(series, port);
   await probes.sync();
+  return areOpen;
 }
 
 /** The checks of a state add and remove this many extra addresses at most. */
