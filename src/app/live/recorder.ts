@@ -5,6 +5,7 @@ import type { Lab } from '../../core/model/lab.ts';
 import { findVrrpInstanceByAddress, getDirectors } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { getAdvertSegments } from '../../core/model/vrrp.ts';
 import { describeJournalEntry, FOLLOW_JOURNAL_COMMAND, readJournal } from '../../deploy/changes.ts';
 import type { RunningLab } from '../../deploy/lab-state.ts';
 import { includesAddress } from '../../nodes/base/devices.ts';
@@ -76,7 +77,7 @@ export class LiveRecorder extends Recorder {
   static async open(engine: Engine, running: RunningLab, callbacks: RecorderCallbacks, signal: AbortSignal) {
     const { lab, fabric } = running;
     // The capture is also the recording's clock, so a lab without VRRP needs one too.
-    const segments = lab.vrrp[0] ? lab.vrrp.map((v) => v.segment) : lab.segments.slice(0, 1).map((s) => s.name);
+    const segments = lab.vrrp[0] ? lab.vrrp.flatMap(getAdvertSegments) : lab.segments.slice(0, 1).map((s) => s.name);
     let onPackets = () => {};
     const options = { signal, filter: FILTER };
     const capture = await startPacketCapture(engine, fabric.id, [...new Set(segments)], () => onPackets(), options);

@@ -11,7 +11,13 @@ import {
 import { isBgp, isStatic, type RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service } from '../../core/model/service.ts';
 import { type Fault, KERNEL_PROGRAM } from '../../core/model/step.ts';
-import { getMasterDownBudget, getSkewBudget, getSyncGroup, type VrrpInstance } from '../../core/model/vrrp.ts';
+import {
+  getAdvertSegments,
+  getMasterDownBudget,
+  getSkewBudget,
+  getSyncGroup,
+  type VrrpInstance,
+} from '../../core/model/vrrp.ts';
 import { parseAddress } from '../../core/net/cidr.ts';
 import { parseDuration } from '../../core/net/duration.ts';
 import type { DataPlane } from '../../programs/drivers/driver.ts';
@@ -47,7 +53,11 @@ export function getNodeDataPlane(lab: Pick<Lab, 'nodes'>, fault: Fault): DataPla
  * instance in the sync group.
  */
 function getBlockedLinkAdvertEffect(fault: Fault, vrrp: VrrpInstance, lab: Lab): AdvertEffect {
-  return getSyncGroup(lab.vrrp, vrrp).every((v) => fault.segments.includes(v.segment)) ? 'stop' : 'continue';
+  return getSyncGroup(lab.vrrp, vrrp).every((v) => blocksAdverts(fault, v)) ? 'stop' : 'continue';
+}
+
+function blocksAdverts({ segments }: Fault, vrrp: VrrpInstance): boolean {
+  return getAdvertSegments(vrrp).every((segment) => segments.includes(segment));
 }
 
 /** Returns the effect of a failed link on a director in a routing domain. */
@@ -62,6 +72,7 @@ function getLinkRoutingEffect(fault: Fault, domain: RoutingDomain): RoutingEffec
 function getCarrierLossAdvertEffect(fault: Fault, vrrp: VrrpInstance, lab: Lab): AdvertEffect {
   const isAffected = (v: VrrpInstance) =>
     fault.segments.includes(v.segment) ||
+    blocksAdverts(fault, v) ||
     v.track.some((t) => 'segment' in t && t.weight === 0 && fault.segments.includes(t.segment));
   return getSyncGroup(lab.vrrp, vrrp).some(isAffected) ? 'stop' : 'continue';
 }

@@ -1,5 +1,7 @@
 import {
+  findEgressLink,
   getAddressFamily,
+  getLinkSegment,
   getLinks,
   getNode,
   getPreferredMasters,
@@ -351,7 +353,7 @@ function maxScriptDelayMs({ intervalMs, timeoutMs = intervalMs, rise, fall }: Tr
 }
 
 /**
- * Adds what only custom keepalived.conf files say about instances: their names and their trackers. If the lab file
+ * Adds what only custom keepalived.conf files say about instances: their names, peers and trackers. If the lab file
  * declares scripts, such a file cannot make them slower.
  */
 export function addCustomSettings(
@@ -386,13 +388,29 @@ export function addCustomSettings(
       ...custom.filter((t) => t.kind === 'script' && isAsDeclared(t)).map(maxScriptDelayMs),
     ];
   };
+  // Unicast adverts follow the route to the peer, unless the instance names an interface
+  // (findings/keepalived-unicast-ignores-route.sh).
+  const listAdvertSegments = (vrrp: VrrpInstance, node: LabNode) => {
+    const custom = findCustom(vrrp, node.name);
+    if (!custom || custom.keywordLocations.has('interface')) return [vrrp.segment];
+    const peers = custom.peers.filter(({ address }) => !isLinkLocal(address));
+    const links = peers.flatMap(({ address }) => findEgressLink(node, address.text) ?? []);
+    const device = vrrp.members.find((m) => m.node === node.name)?.device;
+    return links[0] ? links.map((l) => (l.name !== device && getLinkSegment(node, l)) || vrrp.segment) : [vrrp.segment];
+  };
   return instances.map((vrrp) => {
+    const segments = vrrp.members.flatMap(({ node }) => listAdvertSegments(vrrp, getNode({ nodes }, node)));
     const group = instances.filter((v) => v === vrrp || (v.sync !== undefined && v.sync === vrrp.sync));
     const delaysMs = group.flatMap(listDelaysMs);
     const members = vrrp.members.map((member) => {
       const instanceName = findCustom(vrrp, member.node)?.name ?? vrrp.name;
       return instanceName === vrrp.name ? member : { ...member, instanceName };
     });
-    return { ...vrrp, members, ...(delaysMs.length > 0 && { trackerDelayMs: Math.max(...delaysMs) }) };
+    return {
+      ...vrrp,
+      members,
+      ...(segments.some((s) => s !== vrrp.segment) && { advertSegments: [...new Set(segments)] }),
+      ...(delaysMs.length > 0 && { trackerDelayMs: Math.max(...delaysMs) }),
+    };
   });
 }

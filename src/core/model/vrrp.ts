@@ -12,6 +12,8 @@ export const VRRP_PASSWORD_PATTERN = /^[\w.,:@%&*?+=/-]{1,8}$/;
 export interface VrrpInstance {
   readonly name: string;
   readonly segment: string;
+  /** The segments on which the members' routes send unicast adverts, unless that is only `segment`. */
+  readonly advertSegments?: readonly string[];
   readonly id: number;
   readonly version: 2 | 3;
   readonly advertIntervalMs: number;
@@ -123,6 +125,10 @@ export function describeMasterDownInterval(vrrp: VrrpTiming, priority: number): 
 
 export function getMasterDownBudget(vrrp: VrrpTiming, priority: number): Budget {
   return { ms: masterDownIntervalMs(vrrp, priority), description: describeMasterDownInterval(vrrp, priority) };
+}
+
+export function getAdvertSegments({ segment, advertSegments }: VrrpInstance): readonly string[] {
+  return advertSegments ?? [segment];
 }
 
 /** Returns the instances that change state together with one, including itself. */

@@ -16,7 +16,7 @@ import {
 import type { LabNode } from '../../core/model/node.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { Service, VirtualService } from '../../core/model/service.ts';
-import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
+import { getAdvertSegments, JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
 import type { Packet } from '../../core/net/packet.ts';
 import { getDomainVips } from '../../programs/frr/domain.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
@@ -70,14 +70,17 @@ export function findMasterPeriods(recording: Recording, vrrp: VrrpInstance, sinc
   return vrrp.members.flatMap(({ node }) => findPeriods(node)).sort((a, b) => a.startUs - b.startUs);
 }
 
-/** Returns the current masters, most recent sender first. Two masters that alternate both send within 1.5 intervals. */
+/** Returns how soon after a period's packet a director that is still master sends the next one. */
+export function maxSilenceUs(vrrp: VrrpInstance, { packet }: MasterPeriod): number {
+  return 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS + (packet.kind === 'vrrp' ? 0 : ADDRESS_RESOLUTION_RETRY_MS));
+}
+
+/** Returns the current masters, most recent sender first. */
 export function getCurrentMasters(recording: Recording, vrrp: VrrpInstance): readonly string[] {
   const periods = findMasterPeriods(recording, vrrp, recording.nowUs)
     .filter(({ endUs }) => endUs >= recording.nowUs)
     .reverse();
-  const sinceUs = (periods[0]?.startUs ?? 0) - 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
-  const isRecent = ({ startUs, packet }: MasterPeriod) =>
-    startUs >= sinceUs - (packet.kind === 'vrrp' ? 0 : 1000 * ADDRESS_RESOLUTION_RETRY_MS);
+  const isRecent = (period: MasterPeriod) => period.startUs >= (periods[0]?.startUs ?? 0) - maxSilenceUs(vrrp, period);
   return [...new Set(periods.filter(isRecent).map(({ node }) => node))];
 }
 
@@ -220,7 +223,7 @@ function findBlockedAdverts(recording: Recording, vrrp: VrrpInstance, startUs: n
   const declared = recording.lab.vrrp.find(({ name }) => name === vrrp.name) ?? vrrp;
   const members = declared.members.map(({ node }) => getNode(recording.lab, node));
   return recording.packets({ startUs }, 'control').flatMap((packet) => {
-    const address = packet.segment === vrrp.segment && getUnresolvedAddress(packet);
+    const address = getAdvertSegments(vrrp).includes(packet.segment) && getUnresolvedAddress(packet);
     const sender = members.find((member) => getNodeMacs(member).includes(packet.srcMac));
     if (!address || !sender || !members.some((peer) => peer !== sender && hasAddress(peer, address))) return [];
     // keepalived sends its first advert just before it logs the new state.

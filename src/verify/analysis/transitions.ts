@@ -4,11 +4,11 @@ import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getRealServerName, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { RoutingDomain } from '../../core/model/routing-protocols.ts';
 import type { VirtualService } from '../../core/model/service.ts';
-import { JITTER_MS, type VrrpInstance } from '../../core/model/vrrp.ts';
+import type { VrrpInstance } from '../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../core/net/cidr.ts';
 import type { ServiceTable } from '../../programs/drivers/table-entry.ts';
 import type { Recording } from '../recording/recording.ts';
-import { advertLifetimeMs, findMasterPeriods, getVipRoutes, type MasterPeriod } from './directors.ts';
+import { advertLifetimeMs, findMasterPeriods, getVipRoutes, type MasterPeriod, maxSilenceUs } from './directors.ts';
 import { findResolvedEntry, findTableAt, getServiceSettings } from './tables.ts';
 
 /** A change in one of the timelines. */
@@ -48,13 +48,12 @@ export function readTransitions(recording: Recording, startUs: number): readonly
 /** A master's term ends when its last advert expires, or earlier if another director then advertises alone. */
 export function readMasterTransitions(recording: Recording, vrrp: VrrpInstance, startUs: number): Transition[] {
   const periods = findMasterPeriods(recording, vrrp, startUs - 1000 * advertLifetimeMs(vrrp));
-  const rivalWindowUs = 1000 * (1.5 * vrrp.advertIntervalMs + JITTER_MS);
   const transitions = vrrp.members.flatMap(({ node }) => {
     const own = periods.filter((p) => p.node === node);
     const getEndUs = (period: MasterPeriod, next: MasterPeriod | undefined) => {
       const nextUs = next?.startUs ?? recording.nowUs;
       const rival = periods.find((p) => p.node !== node && p.startUs > period.startUs && p.startUs < nextUs);
-      if (rival && nextUs - period.startUs > rivalWindowUs) return Math.min(rival.startUs, period.endUs);
+      if (rival && nextUs - period.startUs > maxSilenceUs(vrrp, period)) return Math.min(rival.startUs, period.endUs);
       return period.endUs < nextUs ? period.endUs : undefined;
     };
     const create = (isUp: boolean, timeUs: number): Transition => {

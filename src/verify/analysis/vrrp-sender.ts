@@ -9,7 +9,7 @@ import {
 } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import type { Fault } from '../../core/model/step.ts';
-import type { VrrpInstance } from '../../core/model/vrrp.ts';
+import { getAdvertSegments, type VrrpInstance } from '../../core/model/vrrp.ts';
 import { macToLinkLocal } from '../../core/net/cidr.ts';
 import type { Packet, VrrpPacket } from '../../core/net/packet.ts';
 import type { Recording, TimeRange } from '../recording/recording.ts';
@@ -19,8 +19,13 @@ import type { Recording, TimeRange } from '../recording/recording.ts';
  * IPv6 instances can share an ID.
  */
 export function isAdvertForInstance(vrrp: VrrpInstance, packet: Packet): packet is VrrpPacket {
-  if (packet.kind !== 'vrrp' || packet.id !== vrrp.id || packet.segment !== vrrp.segment) return false;
-  return getAddressFamily(packet.src) === getAdvertFamily(vrrp);
+  if (packet.kind !== 'vrrp' || packet.id !== vrrp.id || getAddressFamily(packet.src) !== getAdvertFamily(vrrp))
+    return false;
+  // A script or a reload can move adverts to any link. There, only their addresses tell them from another instance's.
+  return (
+    getAdvertSegments(vrrp).includes(packet.segment) ||
+    vrrp.addresses.some(({ address }) => !address.startsWith('fe80:') && packet.addresses.includes(address))
+  );
 }
 
 /**

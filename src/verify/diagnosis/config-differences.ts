@@ -1,5 +1,13 @@
 import type { Lab } from '../../core/model/lab.ts';
-import { getNode, getNodeVrrpInstances, getVrrpMemberNames } from '../../core/model/lookup.ts';
+import {
+  findNodeByAddress,
+  findSubnetLink,
+  getAddressFamily,
+  getLinks,
+  getNode,
+  getNodeVrrpInstances,
+  getVrrpMemberNames,
+} from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
 import { formatEndpoint, parseAddress } from '../../core/net/cidr.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
@@ -209,6 +217,15 @@ function listStatusCodes({ statement }: CheckerConfig): readonly string[] {
   return [...new Set(codes)];
 }
 
+/** Returns the address by which a generated file names a peer. One on the link of unicast_src_ip is just as good. */
+function toGeneratedPeer(lab: Lab, name: string, { source }: VrrpInstanceConfig, peer: string): string {
+  const node = findNodeByAddress(lab, peer);
+  if (!node || !source || findSubnetLink(node, source.text) !== findSubnetLink(node, peer)) return peer;
+  const member = lab.vrrp.find((vrrp) => vrrp.name === name)?.members.find((m) => m.node === node.name);
+  const { addresses = [] } = getLinks(node).find((link) => link.name === member?.device) ?? {};
+  return addresses.find(({ address }) => getAddressFamily(address) === source.family)?.address ?? peer;
+}
+
 function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanceConfig): SettingsBlock {
   const addresses = instance.vips.map((vip) => vip.address.text).sort();
   const { name } = lab.vrrp.find((v) => v.addresses.some((a) => addresses.includes(a.address))) ?? instance;
@@ -228,7 +245,7 @@ function toInstanceBlock(lab: Lab, config: DirectorConfig, instance: VrrpInstanc
         auth_pass: instance.password,
         vrrp_mcast_group4: instance.group,
         unicast_peer: instance.peers
-          .map((peer) => peer.address.text)
+          .map((peer) => toGeneratedPeer(lab, name, instance, peer.address.text))
           .sort()
           .join(', '),
       },

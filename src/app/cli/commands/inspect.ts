@@ -2,6 +2,7 @@ import { LABEL } from '../../../core/model/docker-labels.ts';
 import { getDirectors, listServices } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import type { VrrpInstance } from '../../../core/model/vrrp.ts';
+import { getAdvertSegments } from '../../../core/model/vrrp.ts';
 import { formatEndpoint } from '../../../core/net/cidr.ts';
 import { escapeToSingleLine } from '../../../core/text/escape.ts';
 import { formatColumns } from '../../../core/text/format.ts';
@@ -165,7 +166,7 @@ async function detectVrrpMasters(
   signal: AbortSignal,
 ): Promise<VrrpState[]> {
   if (lab.vrrp.length === 0) return [];
-  const segments = [...new Set(lab.vrrp.map((v) => v.segment))];
+  const segments = [...new Set(lab.vrrp.flatMap(getAdvertSegments))];
   const capture = await startPacketCapture(engine, fabric.id, segments, () => undefined);
   try {
     const hasRepeatedSender = (v: VrrpInstance) => {

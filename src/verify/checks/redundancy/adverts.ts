@@ -11,7 +11,7 @@ import {
   getVrrpMemberNames,
   requireDefined,
 } from '../../../core/model/lookup.ts';
-import { soleMasterConfirmationMs, type VrrpInstance } from '../../../core/model/vrrp.ts';
+import { getAdvertSegments, soleMasterConfirmationMs, type VrrpInstance } from '../../../core/model/vrrp.ts';
 import { describeSpecialAddress, parseAddress } from '../../../core/net/cidr.ts';
 import { formatMs } from '../../../core/net/duration.ts';
 import type { Packet, VrrpPacket } from '../../../core/net/packet.ts';
@@ -28,7 +28,13 @@ import {
 import { findElectionJoinUs } from '../../analysis/keepalived-startup.ts';
 import type { TimingFailure } from '../../analysis/stalls.ts';
 import { citeFrames } from '../../analysis/traffic.ts';
-import { type AdvertSender, findAdvertSenders, findLatestAdverts, isAdvertSentBy } from '../../analysis/vrrp-sender.ts';
+import {
+  type AdvertSender,
+  findAdvertSenders,
+  findLatestAdverts,
+  isAdvertForInstance,
+  isAdvertSentBy,
+} from '../../analysis/vrrp-sender.ts';
 import { maxElectionMs, maxStartupElectionMs } from '../../prediction/budget.ts';
 import { listFaultNodes } from '../../prediction/phases.ts';
 import type { State } from '../../prediction/state.ts';
@@ -40,8 +46,11 @@ import { type Check, type Evaluation, passIf } from '../check.ts';
  * when two clusters on one segment share an ID and join each other's election.
  */
 export function findForeignAdverts(lab: Lab, vrrp: VrrpInstance, packets: readonly Packet[]): readonly VrrpPacket[] {
+  // A routed advert arrives with the router's MAC address.
+  const isRouted = ({ src }: VrrpPacket) =>
+    vrrp.unicast && getVrrpMemberNames(vrrp).includes(findNodeByAddress(lab, src)?.name ?? '');
   return findLatestAdverts(vrrp, packets).filter(
-    (p) => !vrrp.members.some((m) => isAdvertSentBy(getNode(lab, m.node), p)),
+    (p) => !isRouted(p) && !vrrp.members.some((m) => isAdvertSentBy(getNode(lab, m.node), p)),
   );
 }
 
@@ -133,13 +142,15 @@ export function buildVrrpMasterCheck(vrrp: VrrpInstance): Check {
 
 /** Checks that all directors use the configured virtual router ID, over a full election period. */
 export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): Check {
-  const ids = new Set(lab.vrrp.filter((v) => v.segment === vrrp.segment).map((v) => v.id));
+  const segments = getAdvertSegments(vrrp);
+  const ids = new Set(lab.vrrp.filter((v) => getAdvertSegments(v).some((s) => segments.includes(s))).map((v) => v.id));
   const describeSender = (p: VrrpPacket) =>
     `${findNodeByAddress(lab, p.src)?.name ?? describeMacOwner(lab, p.srcMac)} uses ID ${p.id}`;
   const evaluate = (recording: Recording): Evaluation => {
     const adverts = recording
       .packets({ startUs: recording.stepStartUs - 1000 * maxElectionMs(vrrp) }, 'control')
-      .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.segment === vrrp.segment && p.priority > 0);
+      .filter((p): p is VrrpPacket => p.kind === 'vrrp' && p.priority > 0)
+      .filter((p) => segments.includes(p.segment) || isAdvertForInstance(vrrp, p));
     const wrong = adverts.filter((p) => !ids.has(p.id));
     return {
       verdict: adverts.length > 0 && wrong.length === 0 ? passAfterElection(recording, vrrp) : 'failed',
@@ -148,7 +159,7 @@ export function buildVrrpIdCheck(lab: Lab, vrrp: VrrpInstance): Check {
       ...citeFrames(adverts, wrong),
     };
   };
-  const expected = `all adverts on ${vrrp.segment} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(maxElectionMs(vrrp))}`;
+  const expected = `all adverts on ${formatList(segments)} use virtual router ID ${[...ids].join(' or ')} for ${formatMs(maxElectionMs(vrrp))}`;
   return { id: 'vrrp.id', subject: vrrp.name, expected, waitMs: maxStartupElectionMs(vrrp), evaluate };
 }
 
