@@ -111,6 +111,11 @@ export interface RoutingProgram extends ProgramBase {
   readonly inspectCommand: readonly string[];
   /** Reads a main file. It skips what it does not know, and never fails. */
   read(text: string, include: IncludeReader): RoutingHints;
+  /**
+   * Says what keeps a router's file from using `pathCount` equal BGP paths from `systemCount` autonomous systems. The
+   * result completes a sentence that starts with the file's name.
+   */
+  findMultipathLimit(text: string, pathCount: number, systemCount: number): string | undefined;
   /** Returns the files of a node that runs it, the commands that validate them, and the programs to start. */
   configure(lab: Lab, node: LabNode, file: UserFile, hints: RoutingHints): Partial<NodeConfig>;
 }

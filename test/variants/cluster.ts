@@ -8,6 +8,8 @@ const FIXTURES = 'test/fixtures/verdicts';
 
 /** The exit code of each lab, a result that it must report, and its diagnosis. */
 const EXPECTED: Record<string, readonly [code: number, result: RegExp, diagnosis?: RegExp]> = {
+  'adverts-on-other-link': [0, /^passed failover.master VI/m],
+  'anycast-one-next-hop': [1, /^failed bgp.nexthops .* to dns\d$/m, /bgp bestpath as-path multipath-relax/],
   'backup-fails-later': [
     1,
     /^failed cluster.stable .* lb2 changed the weight of rs\d in web from 1 to none/m,

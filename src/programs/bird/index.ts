@@ -30,6 +30,10 @@ export const bird: RoutingProgram = {
   process: 'bird',
   inspectCommand: ['birdc', 'show', 'protocols'],
   read: readBirdHints,
+  findMultipathLimit: (text) =>
+    /^[^#\n]*\bmerge\s+paths\b(?!\s+(off|no)\b)/m.test(text)
+      ? undefined
+      : 'lacks "merge paths on" in its kernel protocol',
   configure(_lab, _node, file, { version, neighbours }) {
     // BIRD 1 has one program for each address family.
     const daemon = version === '1' && neighbours.some(({ address }) => address.includes(':')) ? 'bird6' : 'bird';

@@ -13,6 +13,13 @@ export const frr: RoutingProgram = {
   path: FRR_CONF,
   inspectCommand: ['vtysh', '-c', 'show bgp summary', '-c', 'show ip ospf neighbor'],
   read: readFrrHints,
+  findMultipathLimit(text, pathCount, systemCount) {
+    const [, statement, limit] = /^[ \t]*(maximum-paths (?:ibgp )?(\d+))/m.exec(text) ?? [];
+    if (Number(limit) < pathCount) return `has "${statement}"`;
+    return systemCount > 1 && !/^[ \t]*bgp bestpath as-path multipath-relax/m.test(text)
+      ? 'lacks "bgp bestpath as-path multipath-relax", which directors with different AS numbers need'
+      : undefined;
+  },
   configure: (lab, node) => buildFrrConfig(lab, node, 'addresses'),
   builds: FRR_BUILDS,
 };

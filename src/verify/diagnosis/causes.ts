@@ -28,6 +28,8 @@ export const USUAL_FIXES = {
   'ecmp-hash': 'Include the source address and port in the multipath hash.',
   'sloppy-tcp': 'Set net.ipv4.vs.sloppy_tcp to 1 and use the same hash scheduler on every director.',
   firewall: 'Remove the rule, or accept this traffic before it.',
+  'firewalld-invalid':
+    'In an nftables table of your own, add `ip daddr VIP notrack` to a prerouting chain with priority raw.',
   translation: 'Restore the source translation that the mode requires, and remove any other.',
   program: "Start the program. If it exits, the node's log has the reason.",
   listener: 'Start a server on that address and port, or correct the port of the real server.',
@@ -72,6 +74,11 @@ export const USUAL_FIXES = {
   routing: 'Use the same area, timers and BFD settings on both neighbours, and announce the VIP.',
   announcement:
     'Check the sessions with `lab inspect`, and that the export policy permits the VIP. FRR needs one for an external neighbour, unless it has `no bgp ebgp-requires-policy`.',
+  multipath: "Change that statement in the router's file, so that it uses the routes of all directors.",
+  'cloud-multicast': 'List the other directors in unicast_peer.',
+  'cloud-direct-routing': 'Use Full-NAT, NAT with masquerading, or a proxy.',
+  'floating-address':
+    'A cloud ignores gratuitous ARP. Run `floating-ip assign ADDRESS` as root from notify_master, and again when a split brain ends.',
   timers: 'Shorten these timers, or raise the limit.',
   expectation: 'Change what the scenario step expects.',
   unknown: 'Start with the captures and logs that the failed check lists.',

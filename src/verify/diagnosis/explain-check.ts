@@ -1,10 +1,13 @@
 import { predictFailovers } from '../../cluster/faults/failovers.ts';
+import { readRoutingHints } from '../../cluster/provision/routing.ts';
 import { findRoutingDomain, getAnyService, getNode, getNodeMacs, getRoutingDomains } from '../../core/model/lookup.ts';
 import type { HostAddress } from '../../core/model/node.ts';
 import { listNextHops } from '../../core/model/routing-protocols.ts';
 import { formatMs } from '../../core/net/duration.ts';
+import { readFileText } from '../../nodes/base/node-config.ts';
 import { getDriver, getEffectiveTimeouts } from '../../programs/drivers/index.ts';
 import { findRealServerRow, findTableEntry } from '../../programs/drivers/table-entry.ts';
+import { getRoutingProgram } from '../../programs/index.ts';
 import { getVipRoutes } from '../analysis/directors.ts';
 import { toHops } from '../analysis/hops.ts';
 import { getDestinationEndpoint, getSourceEndpoint, isServiceRequest, isTooBig } from '../analysis/traffic.ts';
@@ -63,6 +66,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [
     /^(ospf|bgp|static)\.|\.nexthops$/,
     explainMissingNextHop,
+    explainSinglePath,
     onAnyNode('routing'),
     onDirectors('program', 'link', 'address', 'firewall'),
   ],
@@ -86,6 +90,7 @@ const EXPLAINERS: readonly (readonly [id: RegExp, ...Explainer[]])[] = [
   [/\.localnode$/, explainSecondBalancing],
   [/^tun\.mtu/, onDirectors('path-mtu')],
   [/^traffic\.errors/, explainNetworkErrors],
+  [/^service\.integrity/, onDirectors('firewalld-invalid')],
   [/\.mtu$|^service\.integrity|^traffic\.|^snat\./, onAnyNode('mtu', 'firewall'), explainLostIcmp],
   [/^(fault|failover)\.(outage|impact|master)/, explainUnnoticedProgram, explainLateScript],
   [/^(fault|failover)\.outage/, explainSlowTimers],
@@ -240,6 +245,25 @@ function explainMissingNextHop(incident: Incident, mentionedNodes: readonly stri
   return incident.findSilentDaemons(
     listNextHops(domain).filter((name) => routes.some((r) => !r.directors.includes(name))),
   );
+}
+
+/** Finds a router whose own file keeps it from using more than one director. */
+function explainSinglePath({ lab, recording, failure }: Incident): readonly Suspect[] {
+  const domain = lab.bgp?.find(({ name }) => name === failure.subject);
+  if (!domain) return [];
+  const nextHops = listNextHops(domain);
+  const neighbours = nextHops.flatMap((name) => readRoutingHints(getNode(lab, name))?.neighbours ?? []);
+  const systemCount = new Set(neighbours.map(({ localAs }) => localAs)).size;
+  return getVipRoutes(recording, domain).flatMap(({ router, directors }): Suspect | [] => {
+    const { routing } = getNode(lab, router);
+    if (!routing || !directors[0] || directors.length >= nextHops.length) return [];
+    const limit = getRoutingProgram(routing.program).findMultipathLimit(
+      readFileText(routing.file),
+      nextHops.length,
+      systemCount,
+    );
+    return limit ? { cause: 'multipath', node: router, text: `${routing.file.path} ${limit}` } : [];
+  });
 }
 
 function explainSpread(incident: Incident): readonly Suspect[] {

@@ -348,6 +348,20 @@ function* inspectNftables(lab: Lab, { output }: NodeSnapshot): Settings {
     const mayHaveDropped = /\b(drop|reject)\b/.test(rule) && !rule.includes('packets 0 ');
     const port = /dport (\d+) /.exec(rule)?.[1];
     if (!isNative || !isRuleOrPolicy || !mayHaveDropped || (port && !ports.includes(Number(port)))) continue;
+    // Only firewalld may change its table, and the user never wrote these rules.
+    if (table === 'inet firewalld') {
+      const fix = 'Open the ports of the services in the zone, and admit VRRP with `firewall-cmd --add-protocol=112`.';
+      if (
+        chain === 'filter_INPUT' &&
+        rule === 'ct state invalid drop' &&
+        lab.services[0] &&
+        !/\bnotrack\b/.test(output.nftables)
+      )
+        yield ['firewalld-invalid', 'firewalld drops packets of IPVS connections as invalid'];
+      if (chain === 'filter_INPUT' && rule.startsWith('reject'))
+        yield ['firewall', 'firewalld rejects what its zones do not admit', { fix }];
+      continue;
+    }
     const quote = (text: string) => `'${text.replaceAll("'", '')}'`;
     const set = (text: string) =>
       `nft ${quote(handle ? `replace rule ${table} ${chain} handle ${handle} ${text}` : `chain ${table} ${chain} { ${text}; }`)}`;
