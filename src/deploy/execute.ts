@@ -4,6 +4,7 @@ import { getMissingFeatureHint } from '../cluster/provision/kernel-requirements.
 import { environmentError, type Failure } from '../core/errors/failure.ts';
 import { unreachable } from '../core/errors/result.ts';
 import type { Event, EventSink } from '../core/events.ts';
+import { hasCloudSegment } from '../core/model/cloud.ts';
 import { LABEL } from '../core/model/docker-labels.ts';
 import type { KernelName } from '../core/model/keywords.ts';
 import type { Lab } from '../core/model/lab.ts';
@@ -19,6 +20,7 @@ import type { ContainerSpec, Engine } from '../runtime/engine/engine.ts';
 import { DOCTOR_HINT, hasHttpStatus } from '../runtime/engine/engine-error.ts';
 import { APPLICATION_KIND, getApplicationName, getContainerName, packLab } from '../runtime/engine/labels.ts';
 import { readContainerLog } from '../runtime/engine/streams.ts';
+import { configureCloud } from '../runtime/fabric/cloud.ts';
 import { buildWiringInput, LINKS_SEPARATOR, verifyWiring, WIRING_COMMAND } from '../runtime/fabric/wiring.ts';
 import { forEachContainer, getNodeConcurrency } from './concurrency.ts';
 import {
@@ -128,6 +130,8 @@ export class PlanRunner {
         this.lock = await LabLock.acquireAsCreator(this.#engine, this.#getContainerId());
         return;
       case 'connect':
+        if (op.bridges && hasCloudSegment(this.#lab))
+          await configureCloud(this.#engine, this.#getContainerId(), this.#lab);
         await this.#connectNodes(op.nodes, op);
         await Promise.all(op.nodes.map((node) => this.#assertApplicationRuns(node)));
         return;

@@ -28,6 +28,7 @@ program probe "$@" probe/probe.c common/address.c common/response.c common/buf.c
 program summarize "$@" summarize/summarize.c common/response.c common/buf.c common/numbers.c common/die.c
 program udp-server "$@" udp-server/udp-server.c common/address.c common/clients.c common/option.c common/numbers.c
 program netctl "$@" netctl/*.c common/address.c common/buf.c common/numbers.c common/die.c
+program floating-ip "$@" floating-ip/floating-ip.c common/die.c
 program heartbeat "$@" heartbeat/heartbeat.c common/numbers.c
 # shellcheck disable=SC2086 # word splitting is intended
 program responder "$@" responder/*.c common/address.c common/response.c common/buf.c common/clients.c common/numbers.c common/option.c common/segment.c common/tls-config.c common/websocket.c common/die.c -lnghttp2 $tls

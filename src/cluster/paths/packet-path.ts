@@ -63,7 +63,7 @@ export function traceBlackBoxPath(
   const selectChecks = (...ids: readonly string[]) => expectations.filter(({ id }) => ids.includes(id));
   const action = `${director.name} responds from ${vip}; the lab file does not say how it handles the request`;
   const legs: PathLeg[] = [
-    { ...request, checks: selectChecks('vip.arp', 'service.responds') },
+    { ...request, checks: selectChecks('vip.arp', 'vip.assigned', 'service.responds') },
     { ...answer, action, checks: selectChecks('service.servers', 'service.integrity') },
   ];
   return { title: `${service.name}: ${service.protocol} ${vip}, black box`, legs, similarNodes: [] };
@@ -104,7 +104,9 @@ function buildWalkthrough(lab: Lab, service: VirtualService, realServer: RealSer
   const destination = target === 'vip' ? vip : formatEndpoint(realServer.address, realServer.port);
   const selectChecks = (...ids: readonly string[]) =>
     all.filter((p) => ids.map((id) => (id.startsWith('.') ? `${service.mode}${id}` : id)).includes(p.id));
-  const legs: PathLeg[] = [{ ...request, checks: selectChecks('vip.arp', ...ROUTING_CHECKS, 'service.responds') }];
+  const legs: PathLeg[] = [
+    { ...request, checks: selectChecks('vip.arp', 'vip.assigned', ...ROUTING_CHECKS, 'service.responds') },
+  ];
   const addForwarded = (path: TracedPath, action: string) => {
     const checks = selectChecks('.source', '.ttl', '.toa', '.uoa', '.localnode');
     legs.push({ ...path, name: 'forwarded', direction: 'request', action, checks });

@@ -6,6 +6,7 @@ import { createStopFault } from '../../cluster/faults/fault.ts';
 import { parseFault } from '../../cluster/faults/parse.ts';
 import { findServerProgram, maxServerRemovalMs } from '../../cluster/faults/server-effects.ts';
 import { describeSupply, NOTIFICATION_LOG, withSupplies } from '../../cluster/stand-ins.ts';
+import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findNodeByAddress,
@@ -392,7 +393,10 @@ function buildDirectorSteps(context: ScenarioContext): readonly Step[] {
       const node = getNode(lab, master);
       // A master that is also a backend takes that with it, and the other proxies need time to notice.
       const removalMs = backendNodes.includes(master) ? (lab.proxyTimers?.timeoutMs ?? 0) : 0;
-      const options = removalMs > 0 ? { outage: removalMs + Math.max(...instances.map(maxMasterChangeMs)) } : {};
+      const vips = listServices(lab).map(({ vip }) => vip);
+      const moveMs = getAddressMoveBudget(lab, vips)?.ms ?? 0;
+      const options =
+        removalMs > 0 ? { outage: removalMs + moveMs + Math.max(...instances.map(maxMasterChangeMs)) } : {};
       const cuts = [...new Set(node.interfaces.map(({ segment }) => segment))].flatMap((segment) => {
         const tracks = (v: VrrpInstance) =>
           v.segment === segment || v.track.some((t) => 'segment' in t && t.segment === segment);

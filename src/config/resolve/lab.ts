@@ -58,7 +58,13 @@ export function resolveModel(resolver: Resolver): Result<Lab, readonly Diagnosti
     source: raw.source ?? '',
     segments: [...resolver.segments].map(([segment, subnets]) => {
       const mtu = resolver.mtus.get(segment);
-      return { name: segment, subnets: subnets.map(formatSubnet), ...(mtu && { mtu }) };
+      const moveDelayMs = resolver.moveDelaysMs.get(segment);
+      return {
+        name: segment,
+        subnets: subnets.map(formatSubnet),
+        ...(mtu && { mtu }),
+        ...(moveDelayMs && { cloud: { moveDelayMs } }),
+      };
     }),
     nodes,
     services: services.map((s) => markCustomServers(applySharedHealthPort(services, s), nodes)),

@@ -44,8 +44,10 @@ function validateIpv6Mtu(scope: Resolver, mtu: number, addresses: readonly strin
     scope.reject('mtu', `MTU ${mtu} is too small for ${ipv6}; IPv6 needs at least ${MIN_IPV6_MTU} (RFC 8200)`);
 }
 
-/** Resolves the subnets and the MTU of each segment. */
-export function resolveSegments({ raw, root, segments, mtus }: Resolver): void {
+const DEFAULT_MOVE_DELAY_MS = 2000;
+
+/** Resolves the subnets and the options of each segment. */
+export function resolveSegments({ raw, root, segments, mtus, moveDelaysMs }: Resolver): void {
   for (const [name, value] of Object.entries(raw.segments)) {
     const segment = root.at('segments', name);
     const conflict = getDeviceNameConflict(name);
@@ -67,6 +69,9 @@ export function resolveSegments({ raw, root, segments, mtus }: Resolver): void {
       subnets.push(network);
     }
     if (isLongForm && value.mtu !== undefined) mtus.set(name, value.mtu);
+    if (!isLongForm || !value.cloud) continue;
+    if (list === 'none') segment.rejectKey('cloud', 'a cloud segment forwards by IP address; give it a subnet');
+    moveDelaysMs.set(name, value.cloud === true ? DEFAULT_MOVE_DELAY_MS : value.cloud.delay);
   }
   for (const [name, mtu] of mtus)
     validateIpv6Mtu(root.at('segments', name), mtu, segments.get(name)?.map((s) => s.address.text) ?? []);

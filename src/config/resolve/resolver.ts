@@ -84,6 +84,8 @@ export class Resolver {
   readonly segments = new Map<string, readonly Subnet[]>();
   /** Explicit MTUs, by segment. */
   readonly mtus = new Map<string, number>();
+  /** The delay of each cloud segment. */
+  readonly moveDelaysMs = new Map<string, number>();
   readonly nodes: LabNode[] = [];
   readonly lab: PartialLab = {
     nodes: this.nodes,

@@ -6,6 +6,7 @@ import {
   arraySchema,
   booleanSchema,
   buildsSchema,
+  durationSchema,
   enumSchema,
   expecting,
   identifierSchema,
@@ -40,6 +41,16 @@ const segmentSchema = unionSchema(
     mappingSchema('a segment: { subnet: SUBNET, mtu: 9000 }', {
       subnet: unionSchema(SUBNETS_HINT, subnetForms).describe('A subnet, a list of subnets, or `none`'),
       mtu: mtuSchema('Size of the largest IP packet in bytes (default 1500)').optional(),
+      cloud: unionSchema('true, false or { delay: 2s }', [
+        z.boolean(),
+        mappingSchema('a cloud network: { delay: 2s }', {
+          delay: durationSchema('Time that `floating-ip assign` takes to move an address (default 2s)', '10ms', '5m'),
+        }),
+      ])
+        .describe(
+          "Behave like a cloud's network: no multicast or gratuitous ARP, and each address reaches only the node that it is assigned to",
+        )
+        .optional(),
     }),
   ],
 );
@@ -117,7 +128,7 @@ export const labFileSchema = mappingSchema('a lab: lab, segments, nodes', {
     segmentSchema,
   ).meta({
     description:
-      'Layer-2 networks of the lab. Each is a subnet, a list of subnets, `none` (no addresses), or `{ subnet, mtu }`',
+      'Layer-2 networks of the lab. Each is a subnet, a list of subnets, `none` (no addresses), or `{ subnet, mtu, cloud }`',
     examples: [{ wan: '10.0.0.0/24', lan: '192.168.100.0/24' }, { lan: { subnet: '10.0.0.0/24', mtu: 9000 } }],
   }),
   nodes: recordSchema('nodes, each with its kind and addresses', nodeNameSchema('A node'), nodeSchema).meta({

@@ -31,6 +31,8 @@ export interface Lab {
   readonly startsUnconfigured?: true;
   readonly snat: readonly SnatRule[];
   readonly vrrp: readonly VrrpInstance[];
+  /** Set in a copy that lacks the VRRP instances from which they follow. */
+  readonly floatingAddresses?: readonly FloatingAddress[];
   readonly ospf: readonly OspfDomain[];
   /** Absent if the lab does not use BGP. */
   readonly bgp?: readonly BgpDomain[];
@@ -91,10 +93,20 @@ interface LabOrigin {
  */
 export type CustomBuilds = Readonly<Record<string, string>>;
 
-interface Segment {
+export interface Segment {
   readonly name: string;
   /** Networks in CIDR form with host bits cleared. Empty for a segment without addresses. */
   readonly subnets: readonly string[];
   /** MTU in bytes. Defaults to 1500. */
   readonly mtu?: number;
+  /** Set if the segment has no multicast, and delivers each address only to the node that it is assigned to. */
+  readonly cloud?: { readonly moveDelayMs: number };
+}
+
+/** An address that a cloud segment delivers to one node at a time, and that `floating-ip assign` moves. */
+export interface FloatingAddress {
+  readonly address: string;
+  readonly segment: string;
+  readonly initialOwner: string;
+  readonly moveDelayMs: number;
 }

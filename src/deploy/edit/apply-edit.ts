@@ -1,4 +1,5 @@
 import { type Failure, usageError } from '../../core/errors/failure.ts';
+import { hasCloudSegment } from '../../core/model/cloud.ts';
 import { LABEL } from '../../core/model/docker-labels.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { collectLabSecrets } from '../../core/model/lab-secrets.ts';
@@ -9,6 +10,7 @@ import { NODE_IMAGE } from '../../nodes/images/images.ts';
 import { restoreSourcePaths } from '../../programs/keepalived/source-paths.ts';
 import { packLab } from '../../runtime/engine/labels.ts';
 import { readContainerLog } from '../../runtime/engine/streams.ts';
+import { configureCloud } from '../../runtime/fabric/cloud.ts';
 import { buildBridgeCommands, packFiles } from '../../runtime/fabric/wiring.ts';
 import { startHelper } from '../containers.ts';
 import { type ExecuteOptions, PlanRunner } from '../execute.ts';
@@ -62,6 +64,7 @@ export async function applyEdit(executor: LabExecutor, lock: LabLock, plan: Edit
   const edit: Edit = { executor, plan, options, updates, modified: [] };
   try {
     await changeBridges(executor, listExtraSegments(plan.lab, oldLab).flatMap(buildBridgeCommands));
+    await updateCloud(executor, oldLab, plan.lab);
     for (const nodes of groupReplacements(plan)) {
       edit.modified.push(...nodes);
       await replaceNodes(edit, nodes);
@@ -136,6 +139,7 @@ async function rollBack(edit: Edit): Promise<void> {
   const plan = { lab, kernels: getRunningKernels(running) };
   const uncommitted = edit.updates.filter(({ node }) => !modified.includes(node));
   await revertUpdates(executor, uncommitted);
+  await updateCloud(executor, edit.plan.lab, lab);
   await storeDefinition(executor, lab, await inspectDeployment(executor.engine, lab.name));
   // A node whose large file has changed cannot be restored, and must not take the others with it.
   const withLargeFiles = lab.nodes
@@ -180,6 +184,10 @@ async function storeDefinition(executor: LabExecutor, lab: Lab, { revision }: La
 /** Returns the names of the segments that `other` lacks. */
 function listExtraSegments(lab: Lab, other: Lab): readonly string[] {
   return lab.segments.map(({ name }) => name).filter((name) => !other.segments.some((s) => s.name === name));
+}
+
+async function updateCloud({ engine, running }: LabExecutor, before: Lab, after: Lab): Promise<void> {
+  if ([before, after].some(hasCloudSegment)) await configureCloud(engine, running.fabric.id, after);
 }
 
 function deleteBridges(executor: LabExecutor, segments: readonly string[]): Promise<void> {

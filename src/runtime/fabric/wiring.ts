@@ -39,6 +39,8 @@ export function getFabricPorts({ name, interfaces }: LabNode, segments?: readonl
  */
 export function buildLinkBatch(lab: Lab, targets: readonly WiringTarget[], { bridges }: { bridges: boolean }): string {
   const lines = bridges ? ['link set lo up', ...lab.segments.flatMap(({ name }) => buildBridgeCommands(name))] : [];
+  // images/node/lib/cloud.sh has created the port of the API.
+  for (const { name, cloud } of lab.segments) if (bridges && cloud) lines.push(`link set ${name}~ap master ${name}`);
   for (const [targetIndex, { node }] of targets.entries()) {
     for (const [i, iface] of node.interfaces.entries()) {
       const port = getFabricPortName(node.name, i);

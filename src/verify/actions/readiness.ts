@@ -25,6 +25,7 @@ import { extraWarmupMs, getAdjacencyBudget, getPropagationBudget, maxStartupElec
 import { listProbeSeries } from '../prediction/probe-series.ts';
 import { PROBE_INTERVAL_MS } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
+import { waitForAddressMoves } from './floating-addresses.ts';
 import { waitForBonds } from './node-state.ts';
 import { waitForProxyServers } from './proxies.ts';
 import { waitForRoutingSessions } from './routing.ts';
@@ -205,6 +206,7 @@ export async function waitForSoleMaster(testbed: Testbed, vrrp: VrrpInstance, no
     (r) => isStartupElectionOver(r, vrrp) && eligible.some((name) => isSoleMaster(r, vrrp, name)),
     maxStartupElectionMs(vrrp),
   );
+  await waitForAddressMoves(testbed);
 }
 
 /** Waits until every router has routes to all directors, with BFD up if configured. */

@@ -37,6 +37,7 @@ import {
 import type { ActionResult, Recording, TimeRange } from '../recording/recording.ts';
 import type { Action } from './action.ts';
 import { createChangeAction, createInjectAction, findVrrpSettleTimeUs } from './faults.ts';
+import { waitForAddressMoves } from './floating-addresses.ts';
 import { waitForBonds } from './node-state.ts';
 import { waitForFailingServers, waitForServerState } from './proxies.ts';
 import { getCheckerReadPauseMs, maxFirstResultMs, readServiceCheckers, waitForRoutes } from './readiness.ts';
@@ -152,6 +153,7 @@ export function createSettleAction(phase: Phase): Action<readonly string[]> {
     ];
     const timeoutMs = Math.max(...timeoutsMs) + 2 * SCHEDULING_MARGIN_MS;
     await testbed.waitUntil(isSettled, timeoutMs);
+    await waitForAddressMoves(testbed);
     await waitForServerState(testbed, phase);
     // The first health checks of a new master, or the last ones of an isolated one, can still change where traffic goes.
     const checked = lab.services.filter((s) => reconnectsDirector(phase) || (s.suspends && phase.failovers[0]));

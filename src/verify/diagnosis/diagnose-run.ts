@@ -7,6 +7,7 @@ import type { RecordingEntry } from '../recording/entries.ts';
 import { EntryLog, Recording } from '../recording/recording.ts';
 import type { SavedRun } from '../recording/saved-run.ts';
 import { type ConfirmedCause, type Suspect, type Symptom, USUAL_FIXES } from './causes.ts';
+import { explainCloudLimits } from './cloud.ts';
 import { describeFailedCheck, explainFailedCheck } from './explain-check.ts';
 import { CONFIRM_ACTION_NAME, Incident, SNAPSHOT_ACTION_NAME } from './incident.ts';
 import type { OfflineSnapshot } from './node-settings.ts';
@@ -96,8 +97,9 @@ export function listSymptoms(incident: Incident): readonly Symptom[] {
   const { id } = incident.failure;
   try {
     const symptom = explainFailedCheck(incident);
-    const warnings = findWarnings(incident);
-    if (warnings[0]) return [{ ...symptom, suspects: warnings }, symptom];
+    const dependsOnNetwork = REQUEST_CHECKS.test(id) || /^(vrrp|vip)\./.test(id);
+    const certain = [...findWarnings(incident), ...(dependsOnNetwork ? explainCloudLimits(incident) : [])];
+    if (certain[0]) return [{ ...symptom, suspects: certain }, symptom];
     // Most faults lose a few requests, which says nothing about why established connections broke.
     const isAboutConnections = /\.(outage|impact)$/.test(id) && symptom.suspects.length > 0;
     const isExplained = isAboutConnections || symptom.suspects[0]?.cause === 'reply-source';

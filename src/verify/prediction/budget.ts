@@ -24,6 +24,7 @@ import {
   multiplyBudget,
   withReason,
 } from '../../core/model/budget.ts';
+import { findFloatingAddress, getAddressMoveBudget } from '../../core/model/cloud.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
   findRoutingDomain,
@@ -291,7 +292,9 @@ export function getHandoverBudget(lab: Lab, fault: Fault, instances: readonly Vr
   );
   if (!slowest) return { ms: 0, description: 'recovery should not interrupt traffic' };
   const advert = createBudget('advert interval', slowest.advertIntervalMs);
-  if (!faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab)) return advert;
+  const needsGarp = (v: VrrpInstance) =>
+    !v.addresses[0] || v.addresses.some((a) => !findFloatingAddress(lab, a.address));
+  if (!faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab) || !instances.some(needsGarp)) return advert;
   const refreshed = instances.every((v) => v.garpRefreshMs > 0)
     ? createBudget('garp_master_refresh', slowest.garpRefreshMs)
     : createBudget('neighbour entry lifetime', NEIGHBOUR_LIFETIME_MS);
@@ -348,7 +351,7 @@ export function maxStartupMs(lab: Lab, service: Service): number {
     getServiceApp(service).startTimeoutMs ??
     (service.hasCustomServers ? CUSTOM_RESPONSE_TIMEOUT_MS : RESPONSE_TIMEOUT_MS);
   const responseMs = startMs + (getFirstHealthCheckBudget(service)?.ms ?? 0);
-  return electionMs + announcementMs + responseMs;
+  return electionMs + (getAddressMoveBudget(lab, [service.vip])?.ms ?? 0) + announcementMs + responseMs;
 }
 
 /** Returns how long an instance that the fault left without a master may take to elect one. */

@@ -14,6 +14,7 @@ import {
   listDisabledServers,
 } from '../../cluster/faults/server-effects.ts';
 import { addBudgets, type Budget, createBudget, getLongerBudget } from '../../core/model/budget.ts';
+import { getAddressMoveBudget } from '../../core/model/cloud.ts';
 import type { FlowOutcome } from '../../core/model/keywords.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import {
@@ -201,7 +202,8 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
   const { losslessReason, getRepairBudget, isHarmlessOnBackup, isErratic, netem } = faultDefinitions[fault.kind];
   if (losslessReason) return createZeroBudget(losslessReason);
   const repair = getRepairBudget?.(fault, service, lab);
-  if (repair) return repair;
+  const move = getAddressMoveBudget(lab, [service.vip]);
+  if (repair) return repair.ms > 0 ? addBudgets(repair, move) : repair;
   const instances = getServiceVrrpInstances(lab, service);
   const firstCheck = isVirtualService(service) && service.suspends ? getFirstHealthCheckBudget(service) : undefined;
   const tracked = listTrackedInstances(phase).filter(
@@ -212,7 +214,7 @@ export function getOutageBudget(phase: Phase, service: Service): Budget | undefi
     ...(isErratic || netem ? [] : tracked.map(getTrackerBudget)),
   ];
   const budgets = [
-    ...takeovers.map((takeover) => addBudgets(takeover, firstCheck)),
+    ...takeovers.map((takeover) => addBudgets(takeover, move, firstCheck)),
     ...withdrawals.filter(({ domain }) => domain.services.includes(service.name)).map(getRoutingOutageBudget),
     ...(isBondMember(lab, fault) ? [BOND_FAILOVER] : []),
   ];
@@ -265,7 +267,7 @@ function getRecoveryBudget(phase: Phase, service: Service, continues: boolean): 
       : getServiceRecoveryBudget(lab, service, fault),
     ...(continues ? [NEIGHBOUR_RETRY, ...trackers.map(getTrackerBudget)] : []),
     isBondMember(lab, fault) && BOND_RECOVERY,
-    ...(changing[0] ? [handover, getFirstHealthCheckBudget(service)] : []),
+    ...(changing[0] ? [handover, getAddressMoveBudget(lab, [service.vip]), getFirstHealthCheckBudget(service)] : []),
     ...staleServers.filter((r) => r.service.name === service.name).map((r) => r.budget),
   ];
   return parts.some(Boolean) ? addBudgets(...parts) : handover;

@@ -16,6 +16,7 @@ import {
 } from '../../cluster/stand-ins.ts';
 import { withScriptObservation } from '../../config/derive/scenario.ts';
 import type { EventSink } from '../../core/events.ts';
+import { listFloatingAddresses } from '../../core/model/cloud.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { findNodeByAddress, getNode } from '../../core/model/lookup.ts';
 import type { LabNode } from '../../core/model/node.ts';
@@ -146,7 +147,14 @@ async function runRehearsals(engine: Engine, lab: Lab, options: ObserveOptions):
 function toRehearsal({ scripts: _, ...lab }: Lab, name: string): Lab {
   const replaceKeepalived = ({ keepalived, ...node }: LabNode): LabNode =>
     keepalived ? extendNode({ ...node, manual: true }, { programs: [buildIdleProgram({ name: KEEPALIVED })] }) : node;
-  return { ...lab, name, vrrp: [], scenario: [], nodes: lab.nodes.map(replaceKeepalived) };
+  return {
+    ...lab,
+    name,
+    vrrp: [],
+    floatingAddresses: listFloatingAddresses(lab),
+    scenario: [],
+    nodes: lab.nodes.map(replaceKeepalived),
+  };
 }
 
 /** Returns a script's command line, and the text of the director's files that it used. */

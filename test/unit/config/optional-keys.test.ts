@@ -203,6 +203,7 @@ const ARTIFACT_CASES: Readonly<Record<string, KeyCase>> = {
     ', interfaces: [{ on: lan }]',
     ', interfaces: [{ on: lan, address: 10.0.0.22 }]',
   ],
+  'segments.*.cloud': ['lan', '{ subnet: 10.0.0.0/24 }', '{ subnet: 10.0.0.0/24, cloud: true }'],
   'segments.*.mtu': ['lan', '{ subnet: 10.0.0.0/24 }', '{ subnet: 10.0.0.0/24, mtu: 9000 }'],
   'nodes.*.interfaces[].mtu': ['rs', ', interfaces: [{ on: lan }]', ', interfaces: [{ on: lan, mtu: 1400 }]'],
   'nodes.*.devices.*.mtu': [

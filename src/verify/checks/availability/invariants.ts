@@ -4,6 +4,7 @@
 import { getSilentServerBudget } from '../../../cluster/faults/server-effects.ts';
 import { describeSnatGaps } from '../../../cluster/provision/build-node-config.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
+import { describeCloudGaps } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { findRoutingDomain, getDirectors, getRoutingDomains, listServices } from '../../../core/model/lookup.ts';
 import { formatMs } from '../../../core/net/duration.ts';
@@ -125,6 +126,7 @@ function buildStabilityCheck(
       ...omitted,
       ...describeSamplingGaps(lab),
       ...describeSnatGaps(lab),
+      ...describeCloudGaps(lab),
       ...recording
         .entries('slowdown')
         .filter(({ timeUs }) => timeUs > startUs)

@@ -1,6 +1,7 @@
 import { faultDefinitions } from '../../../cluster/faults/definitions.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
 import type { Budget } from '../../../core/model/budget.ts';
+import { findFloatingAddress } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import { getNode, getNodeMacs, getServiceVrrpInstances } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
@@ -260,6 +261,11 @@ export function isLostWhileMoving(recording: Recording, service: Service, { at, 
   const { lab } = recording;
   const packets = recording.packets({ endUs: end }, 'control');
   const findClaims = (vrrp: VrrpInstance, node: LabNode): readonly Packet[] => {
+    // A cloud ignores claims. The capture shows to whom it delivers.
+    if (findFloatingAddress(lab, service.vip))
+      return recording
+        .packets({ startUs: recording.stepStartUs, endUs: end })
+        .filter((p) => 'dst' in p && p.dst === service.vip && getNodeMacs(node).includes(p.dstMac));
     // Frames to a virtual MAC address follow the latest advert.
     if (vrrp.vmac) return findAdverts(recording, vrrp, [node]);
     const addresses = vrrp.addresses.map((a) => a.address);
@@ -327,7 +333,7 @@ function evaluateRecoveredOutage(seen: ObservedDamage): Evaluation {
 
 /** Extends a derived budget if the capture shows that the yielding director announced the addresses last. */
 function extendAfterRace({ recording, phase, damage: { service } }: ObservedDamage, budget: Budget): Budget {
-  if (!phase.heals || budget.exact) return budget;
+  if (!phase.heals || budget.exact || findFloatingAddress(phase.lab, service.vip)) return budget;
   const packets = recording.packets({ startUs: readChange(recording, phase).startUs }, 'control');
   const race = phase.failovers
     .filter((failover) => failover.failsBack && getServiceVrrpInstances(phase.lab, service).includes(failover.vrrp))

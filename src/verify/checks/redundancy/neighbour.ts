@@ -1,4 +1,5 @@
 import { ObservationError } from '../../../core/errors/observation-error.ts';
+import { findFloatingAddress, getAddressMoveBudget } from '../../../core/model/cloud.ts';
 import type { Lab } from '../../../core/model/lab.ts';
 import {
   describeMacOwner,
@@ -20,6 +21,7 @@ import type { Service, VirtualService } from '../../../core/model/service.ts';
 import type { Fault } from '../../../core/model/step.ts';
 import type { Packet } from '../../../core/net/packet.ts';
 import { formatList } from '../../../core/text/format.ts';
+import { readOwnersAction } from '../../actions/floating-addresses.ts';
 import { ARP_REPLY_TIMEOUT_MS, createArpRequestAction, createNeighbourQueryAction } from '../../actions/neighbours.ts';
 import { findAddressClaims, getActiveDirector, getEgressSegment, isMuted } from '../../analysis/directors.ts';
 import { citeFrames, getRealServerNodes } from '../../analysis/traffic.ts';
@@ -108,12 +110,29 @@ function getAllowedVipMacs(lab: Lab, vip: string, director: LabNode, segment: st
   return director.keepalived || director.setup || director.manual ? [interfaceMac, virtualMac] : [interfaceMac];
 }
 
-/** Checks that only the active director replies to ARP or NDP for an address, if any node is on its segment. */
+/** Checks that a floating address is assigned to the master. Without VRRP, only requests can tell where it belongs. */
+function planAssignmentCheck(lab: Lab, subject: string, vip: string, description: string): Stage {
+  if (!findVrrpInstanceByAddress(lab, vip)) return {};
+  const expected = `the cloud delivers ${vip} to the active director${description}`;
+  const check = { id: 'vip.assigned', subject, expected, waitMs: getAddressMoveBudget(lab, [vip])?.ms ?? 0 };
+  return planCheck(readOwnersAction, check, ({ value }, recording) => {
+    const [owner = 'no node', next] = value[vip] ?? [];
+    const { name } = getActiveDirector(recording, { vip });
+    const actual = `${vip} is assigned to ${owner}${next ? ` and moving to ${next}` : ''}; the active director is ${name}`;
+    return { verdict: passIf(owner === name && !next), actual, value: owner };
+  });
+}
+
+/**
+ * Checks that only the active director replies to ARP or NDP for an address, if any node is on its segment. In a cloud,
+ * the assignment counts instead.
+ */
 export function planVipOwnerCheck(
   lab: Lab,
   { name, vip }: Pick<Service, 'name' | 'vip'>,
   { faults, description }: State,
 ): Stage {
+  if (findFloatingAddress(lab, vip)) return planAssignmentCheck(lab, name, vip, description);
   const querier = findQueryNode(lab, vip, faults);
   if (!querier) return {};
   const query = createNeighbourQueryAction([{ querier, address: vip }]);

@@ -6,6 +6,8 @@ import {
   type VrrpFailover,
 } from '../../../cluster/faults/failovers.ts';
 import { ObservationError } from '../../../core/errors/observation-error.ts';
+import { findFloatingAddress } from '../../../core/model/cloud.ts';
+import type { Lab } from '../../../core/model/lab.ts';
 import { getAddressFamily, getNode, getVrrpMember, getVrrpMemberNames } from '../../../core/model/lookup.ts';
 import type { LabNode } from '../../../core/model/node.ts';
 import { masterDownIntervalMs, skewTimeMs, VRRP_OWNER_PRIORITY, type VrrpInstance } from '../../../core/model/vrrp.ts';
@@ -95,7 +97,13 @@ export function buildTrackerChecks(phase: Phase): readonly Check[] {
   return (interrupted ? [] : listTrackedInstances(phase)).map((vrrp) => {
     const budget = getTrackerBudget(vrrp);
     const members = vrrp.members.map(({ node }) => getNode(lab, node));
-    const [announcement] = buildAnnouncementChecks(prefix, vrrp, members, createChangeAction(phase), 0);
+    const [announcement] = buildAnnouncementChecks(
+      prefix,
+      withoutFloatingAddresses(lab, vrrp),
+      members,
+      createChangeAction(phase),
+      0,
+    );
     const evaluate = (recording: Recording): Evaluation => {
       const { startUs, endUs } = readChange(recording, phase);
       const takeover = readMasterTransitions(recording, vrrp, startUs).findLast(({ isUp }) => isUp);
@@ -108,7 +116,7 @@ export function buildTrackerChecks(phase: Phase): readonly Check[] {
       if (!announced || timed.verdict !== 'passed') return timed;
       return { ...timed, verdict: announced.verdict, actual: `${timed.actual}; announcements: ${announced.actual}` };
     };
-    const expected = `if a tracker moves ${vrrp.name}, the new master takes over within ${formatMs(budget.ms)} (${budget.description}) and announces its addresses`;
+    const expected = `if a tracker moves ${vrrp.name}, the new master takes over within ${formatMs(budget.ms)} (${budget.description})${announcement ? ' and announces its addresses' : ''}`;
     return { id: `${prefix}.master`, subject: vrrp.name, expected, evaluate };
   });
 }
@@ -162,7 +170,13 @@ function buildTakeoverChecks(phase: Phase, failover: VrrpFailover): readonly Che
   const waitMs = detectionMs + budget.ms + maxElectionMs(vrrp);
   return [
     { id: 'failover.master', subject: vrrp.name, expected, waitMs, evaluate },
-    ...buildAnnouncementChecks('failover', vrrp, successors, createChangeAction(phase), getTakeoverBudget(failover).ms),
+    ...buildAnnouncementChecks(
+      'failover',
+      withoutFloatingAddresses(phase.lab, vrrp),
+      successors,
+      createChangeAction(phase),
+      getTakeoverBudget(failover).ms,
+    ),
   ];
 }
 
@@ -195,7 +209,16 @@ function buildFailbackChecks(phase: Phase, failover: VrrpFailover): readonly Che
   const maySkipGarp = faultDefinitions[fault.kind].maySkipGarpOnRecovery(fault, lab);
   if (maySkipGarp && vrrp.garpRefreshMs === 0) return [check];
   const timeoutMs = (vrrp.trackerDelayMs ?? 0) + totalMs + (maySkipGarp ? vrrp.garpRefreshMs : 0);
-  return [check, ...buildAnnouncementChecks('return', vrrp, [from], createChangeAction(phase), timeoutMs)];
+  return [
+    check,
+    ...buildAnnouncementChecks(
+      'return',
+      withoutFloatingAddresses(lab, vrrp),
+      [from],
+      createChangeAction(phase),
+      timeoutMs,
+    ),
+  ];
 }
 
 /**
@@ -275,6 +298,12 @@ function evaluateTakeover(
   }
   const isConfirmed = master.startUs > overlap.endUs && recording.nowUs >= overlap.endUs + 1500 * vrrp.advertIntervalMs;
   return { ...result, verdict: isConfirmed ? 'passed' : 'inconclusive', final: false, actual };
+}
+
+/** A cloud ignores announcements, so they prove nothing there. `vip.assigned` checks those addresses. */
+function withoutFloatingAddresses(lab: Lab, vrrp: VrrpInstance): VrrpInstance {
+  const addresses = vrrp.addresses.filter(({ address }) => !findFloatingAddress(lab, address));
+  return { ...vrrp, addresses };
 }
 
 /** Checks that the new master announces every address of an instance after a change (RFC 5798 §6.4). */
