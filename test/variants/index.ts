@@ -10,6 +10,7 @@ import { FORWARDING_VARIANTS } from './forwarding.ts';
 import { HIGH_AVAILABILITY_VARIANTS } from './high-availability.ts';
 import { IMPORTED_VARIANTS } from './imported.ts';
 import { LOAD_VARIANTS } from './load.ts';
+import { NETWORK_VARIANTS } from './networks.ts';
 import { OUTAGE_VARIANTS } from './outage.ts';
 import { OWN_FILE_VARIANTS } from './own-files.ts';
 import { PROXY_VARIANTS } from './proxies.ts';
@@ -43,6 +44,7 @@ export const FULL_VARIANTS = nameVariants({
   'dpvs-imported': DPVS_IMPORTED_VARIANTS,
   'high-availability': HIGH_AVAILABILITY_VARIANTS,
   'runtime-changes': RUNTIME_CHANGE_VARIANTS,
+  networks: NETWORK_VARIANTS,
   routing: ROUTING_VARIANTS,
   'dpvs-snat': DPVS_SNAT_VARIANTS,
   outage: OUTAGE_VARIANTS,
