@@ -409,15 +409,17 @@ function buildProxySteps(context: ScenarioContext): readonly Step[] {
     const options = masters[0] ? {} : { outage: lab.vrrp[0] ? ('until-healed' as const) : listProxyOutages(lab, name) };
     const missing = [...config.trackers.values()].find((tracker) => runsStandIn(tracker.target, standIns.get(name)));
     const isAccepted = accepted.includes(`hung ${proxy.program}`);
-    if (missing ?? isAccepted)
-      notes.warn(
-        missing?.location,
-        `a hung ${proxy.program}: ${missing ? 'the script that would notice it is missing' : 'the lab file lists it as untested'}`,
-      );
+    const isRateLimited = !masters[0] && listServices(lab).some(({ requestPauseMs }) => requestPauseMs);
+    const obstacle = [
+      missing && 'the script that would notice it is missing',
+      isAccepted && 'the lab file lists it as untested',
+      isRateLimited && 'the requests that wait for it would exceed its rate limit',
+    ].find(Boolean);
+    if (obstacle) notes.warn(missing?.location, `a hung ${proxy.program}: ${obstacle}`);
     return [
       ...createFaultStep(lab, `reload:${target}`),
       ...createFaultStep(lab, `disable:${target}`, options),
-      ...((missing ?? isAccepted) ? [] : createFaultStep(lab, `hang:${target}`, options)),
+      ...(obstacle ? [] : createFaultStep(lab, `hang:${target}`, options)),
     ];
   });
   return [

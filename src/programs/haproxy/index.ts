@@ -28,10 +28,13 @@ export const haproxy: ProxyProgram = {
     parse: parseHaproxyState,
     formatChange({ backend, name }, kind, heals) {
       const server = `${backend}/${name}`.replaceAll(/[^\w./:-]/g, '');
-      if (kind === 'drain') return formatQuery(`set server ${server} state ${heals ? 'ready' : 'drain'}`);
-      return formatQuery(
-        heals ? `enable health ${server}` : `disable health ${server}; set server ${server} health down`,
-      );
+      const action = heals ? 'enable' : 'disable';
+      const commands =
+        kind === 'drain'
+          ? [`set server ${server} state ${heals ? 'ready' : 'drain'}`]
+          : [`${action} health ${server}`, ...(heals ? [] : [`set server ${server} health down`])];
+      // An agent's next report would undo the change.
+      return [`${action} agent ${server}`, ...commands].map(formatQuery).join('; ');
     },
     countCommand: `${formatQuery('show stat -1 2 -1')} | cut -d , -f 1,8`,
     clientsCommand: [

@@ -27,7 +27,8 @@ export function parseHaproxyState(output: string): readonly ServerState[] {
       name: get('svname'),
       address: port === undefined ? undefined : host,
       port: port || undefined,
-      health: parseHealth(get('status'), get('check_status')),
+      // During `slowstart`, a server has only a part of its weight.
+      health: get('throttle') ? 'pending' : parseHealth(get('status'), get('check_status')),
       ...(/^UP \d/.test(get('status')) && { isFailing: true }),
       detail: [get('check_desc'), get('last_chk')].filter(Boolean).join(': '),
     };

@@ -14,6 +14,6 @@ export const nginx: ProxyProgram = {
   // Removed directives, then those of Tengine, NGINX Plus, OpenResty and modules that Debian does not package.
   otherBuildPattern:
     /unknown directive "(ssl|spdy_\w+|limit_zone|check(_\w+)?|(session_)?sticky|health_check|status_zone|least_time|consistent_hash|(req_status|vhost_traffic_status|upsync|dyups|pagespeed|passenger|modsecurity)\w*)"|invalid parameter "(spdy|slow_start=\w+)"|module '[\w.]+' not found|dlopen\(\)/,
-  shutdownTimeout: { pattern: /\bworker_shutdown_timeout\s+"?(\w+)"?/, unitMs: 1000 },
+  shutdownTimeout: { pattern: /\bworker_shutdown_timeout\s+([^;]+)/, unitMs: 1000 },
   readyCommand: "pgrep -f '^nginx: worker' > /dev/null",
 };

@@ -3,10 +3,10 @@
 import { findExtraClientAddresses, SOURCE_ADDRESS_COUNT } from '../../core/model/client-addresses.ts';
 import type { Lab } from '../../core/model/lab.ts';
 import { getDirectors, getNode, getPrimaryClient, parseRealServerKey } from '../../core/model/lookup.ts';
-import type { Service } from '../../core/model/service.ts';
+import type { BlackBoxService, Service } from '../../core/model/service.ts';
 import { isVirtualService } from '../../core/model/service.ts';
 import type { Fault, FaultStep } from '../../core/model/step.ts';
-import { groupBy } from '../../core/util/lists.ts';
+import { groupBy, sum } from '../../core/util/lists.ts';
 import { canHoldIdleConnections, getServiceApp } from '../../nodes/apps/index.ts';
 import { readFileText } from '../../nodes/base/node-config.ts';
 import { parseProxyDurationMs } from '../../programs/common/proxy-config.ts';
@@ -19,6 +19,7 @@ import { listServersInService } from '../analysis/tables.ts';
 import type { Testbed } from '../collect/testbed.ts';
 import { SCHEDULING_MARGIN_MS } from '../prediction/budget.ts';
 import type { Phase } from '../prediction/phases.ts';
+import { listProbeSeries } from '../prediction/probe-series.ts';
 import { WATCH_MS } from '../prediction/transitions.ts';
 import type { ProbeSample } from '../recording/entries.ts';
 import type { Recording } from '../recording/recording.ts';
@@ -71,13 +72,27 @@ function listResponders(samples: readonly ProbeSample[]): readonly string[] {
   return samples.flatMap(({ server }) => (server ? parseRealServerKey(server).node : []));
 }
 
+/** The probe's requests of this period show which servers its address reaches. */
+const HISTORY_US = 10_000_000;
+
+function listRecentResponders(recording: Recording, series: ProbeSeries): readonly string[] {
+  const { samples } = readSeries(recording, series, { startUs: recording.nowUs - HISTORY_US, endUs: Infinity });
+  return [...new Set(listResponders(samples))];
+}
+
 /** Lists the nodes that serve a service now, beginning with the target of the next fault. */
-function listServingNodes(recording: Recording, service: Service, { fault }: Phase): readonly string[] {
+function listServingNodes(recording: Recording, series: ProbeSeries, { fault }: Phase): readonly string[] {
+  const { service } = series;
   const faulty = recording.faultsAt().map(({ node }) => node);
   const directors = getDirectors(recording.lab).flatMap(({ name }) => (faulty.includes(name) ? [] : name));
   const nodes = isVirtualService(service)
     ? directors.flatMap((name) => listServersInService(recording, service, [name], Infinity)).map(({ node }) => node)
-    : listExpectedServers(recording, service);
+    : [
+        ...listExpectedServers(recording, service),
+        ...((service as BlackBoxService).alternateServers ?? []),
+        // A spare server may have taken over.
+        ...(faulty[0] ? listRecentResponders(recording, series) : []),
+      ];
   return [...new Set([fault.node, ...nodes])].filter((node) => nodes.includes(node) && !faulty.includes(node));
 }
 
@@ -103,9 +118,9 @@ async function holdToEveryServer(
 ): Promise<readonly UnheldServers[]> {
   const startUs = await testbed.sync();
   const wanted = all.map(({ service, client }) => {
-    const servers = listServingNodes(testbed.recording, service, phase);
-    // A rate limit may reject so many connections at once.
-    const serverCount = service.requestPauseMs ? 1 : Math.min(servers.length, MAX_HELD_SERVERS);
+    const servers = listServingNodes(testbed.recording, { service, client }, phase);
+    // A proxy may limit the connections of a client, so it gets only those that reach another server.
+    const serverCount = isVirtualService(service) ? Math.min(servers.length, MAX_HELD_SERVERS) : 1;
     const counts = countHeldConnections(testbed.lab, phase.step, service, serverCount);
     return { service, client, servers, ...counts };
   });
@@ -117,14 +132,15 @@ async function holdToEveryServer(
       const reached = listResponders([...groupByConnection(testbed.recording, series, startUs).values()].flat());
       return reached[0] ? names.filter((name) => !reached.includes(name)) : [];
     };
-    const { samples } = readSeries(testbed.recording, series, { startUs: startUs - HISTORY_US, endUs: Infinity });
-    const isBalanced = new Set(listResponders(samples)).size > 1;
     const trySources = async (sources: string[]) => {
-      // Rounds of one size could keep in step with a rotation.
-      for (let round = 0; sources.length > 0 && listMissed()[0]; round++)
-        if (!(await addConnections(testbed, series, sources.splice(0, 1 + (round % 3)), listMissed(), startUs))) return;
+      for (let round = 0; sources.length > 0 && listMissed()[0]; round++) {
+        // A flow begins with the probe's next request, so rounds of one size would keep in step with a rotation.
+        const count = service.protocol === 'udp' ? 1 + (round % 3) : 1;
+        if (!(await addConnections(testbed, series, sources.splice(0, count), listMissed(), startUs))) return;
+      }
     };
-    if (isBalanced) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
+    const recent = listRecentResponders(testbed.recording, series);
+    if (recent[1] ?? listMissed(recent)[0]) await trySources(Array(SOURCE_ADDRESS_COUNT).fill(''));
     const isJudged = (phase.step.flow ?? phase.step.failback?.flow) !== undefined || service.protocol === 'udp';
     if (isJudged && listMissed()[0] && client === getPrimaryClient(testbed.lab, service).name)
       await trySources([...(await addClientAddresses(testbed, series))]);
@@ -132,9 +148,6 @@ async function holdToEveryServer(
   }
   return unheld;
 }
-
-/** The probe's requests of this period show whether its address can reach several servers. */
-const HISTORY_US = 10_000_000;
 
 /** Opens a connection from each source, and keeps the first to each of these servers. Returns whether all have opened. */
 async function addConnections(
@@ -210,15 +223,21 @@ const MAX_SHUTDOWN_WAIT_MS = { judged: 3_600_000, measured: 60_000 };
 export function createShutdownWaitAction(phase: Phase): Action<ShutdownTimer | undefined> {
   const { lab, step, fault, heals, key } = phase;
   const run = async (testbed: Testbed) => {
-    const timer = heals || (step.faults[1] && !step.flow) ? undefined : findShutdownTimer(lab, fault);
+    const timer = findShutdownTimer(lab, fault);
     if (!timer) return undefined;
     const { recording } = testbed;
-    const samples = recording.samples(recording.stepStartUs).map(({ sample }) => sample);
+    const open = listProbeSeries(lab, step).flatMap((series) => {
+      const { samples } = readSeries(recording, series, { startUs: recording.stepStartUs, endUs: Infinity });
+      return listHeldConnections(samples).flatMap(({ ok, port = 0 }) => (ok ? { series, port } : []));
+    });
     const remainingMs = timer.timeoutMs - (recording.nowUs - readChange(recording, phase).endUs) / 1000;
-    if (remainingMs > 0 && !listHeldConnections(samples).some(({ ok }) => ok)) return undefined;
-    const hasExpired = timer.timeoutMs <= MAX_SHUTDOWN_WAIT_MS[step.flow ? 'judged' : 'measured'];
+    if (remainingMs > 0 && !open[0]) return undefined;
+    const isRepeat = heals || (step.faults.length > 1 && !step.flow);
+    const hasExpired = !isRepeat && timer.timeoutMs <= MAX_SHUTDOWN_WAIT_MS[step.flow ? 'judged' : 'measured'];
     if (hasExpired) await testbed.sleep(Math.max(0, remainingMs + SCHEDULING_MARGIN_MS));
-    return { ...timer, hasExpired };
+    // The timer would otherwise close them in a later state, which has nothing to do with it.
+    else if (isRepeat || !step.flow) for (const { series, port } of open) testbed.probes.drop(series, port);
+    return isRepeat ? undefined : { ...timer, hasExpired };
   };
   return { name: `wait for the old workers (${key})`, run };
 }
@@ -232,8 +251,10 @@ function findShutdownTimer(lab: Lab, fault: Fault): Omit<ShutdownTimer, 'hasExpi
       .split('\n')
       .flatMap((line, i) =>
         PROXY_PROGRAMS.flatMap(({ shutdownTimeout: { pattern, unitMs } }) => {
-          const [statement = '', value] = pattern.exec(line.replace(/#.*/, '')) ?? [];
-          const timeoutMs = parseProxyDurationMs(value, unitMs);
+          const [statement = '', value = ''] = pattern.exec(line.replace(/#.*/, '')) ?? [];
+          const timeoutMs = sum(
+            (value.match(/\d+[a-z]*/g) ?? []).map((part) => parseProxyDurationMs(part, unitMs) ?? 0),
+          );
           return timeoutMs ? { location: `${file.path}:${i + 1}`, statement, timeoutMs } : [];
         }),
       ),

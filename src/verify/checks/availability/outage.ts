@@ -126,7 +126,7 @@ export function buildOutageCheck(phase: Phase, damage: Damage, end: ActionRef<Ou
     };
     const latency = extras.find(({ metrics }) => 'latencyMs' in metrics);
     const isGraceful = ['reload', 'drain', 'unhealthy'].includes(phase.fault.kind);
-    const breaks = isGraceful && held?.metrics.flowsBroken ? held : undefined;
+    const breaks = (isGraceful || damage.flow === 'survives') && held?.metrics.flowsBroken ? held : undefined;
     const values = [outcome.value, latency?.description, breaks?.description].filter(Boolean);
     if (values[0]) result.value = values.join(', ');
     // A pause can hide losses, but does not disprove those that were seen.
